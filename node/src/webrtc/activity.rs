@@ -14,7 +14,8 @@ use super::transmit::Transmitter;
 use crate::session::SessionEnd;
 use crate::session::record::SessionCounters;
 
-/// Packets held until the claim is answered, including those from before it: four seconds of 8 Mbit/s. Later ones are dropped.
+/// Packets buffered until the claim completes, including earlier ones: four seconds at 8 Mbit/s. Later ones are
+/// dropped.
 const CLAIM_PACKETS_MAX: usize = 4096;
 
 /// A publisher goes through the last three states in order.
@@ -29,7 +30,7 @@ pub(super) enum Activity {
 }
 
 impl Activity {
-    /// Takes a protected packet. Whether the client has written it, as far as was looked.
+    /// Handles an SRTP or SRTCP packet. Returns whether it was authenticated as the client's.
     pub(super) fn handle_input(
         &mut self,
         bytes: &[u8],
@@ -64,7 +65,7 @@ impl Activity {
         true
     }
 
-    /// Hands on what was heard.
+    /// Publishes the received media.
     pub(super) fn flush(&mut self, now: Now) -> Result<(), SessionEnd> {
         match self {
             Self::Publishing(publishing) => Ok(publishing.flush(now)?),
@@ -81,7 +82,7 @@ impl Activity {
         }
     }
 
-    /// Time has passed.
+    /// Runs the publisher's timers.
     pub(super) fn handle_timeout(
         &mut self,
         (dtls, out): (&mut DtlsTransport, &mut Transmitter),
@@ -111,7 +112,7 @@ impl Activity {
         }
     }
 
-    /// When a publisher was heard last, or since when it is waited for.
+    /// When the publisher last sent media, or when the wait for its first packet began.
     pub(super) fn received_at(&self) -> Option<Now> {
         match self {
             Self::Publishing(publishing) => Some(publishing.last_media()),
@@ -127,12 +128,12 @@ fn hold(held: &mut Vec<(Now, Bytes)>, packet: Bytes, now: Now) {
     }
 }
 
-/// Names of tracks, for people.
+/// Human-readable track names.
 pub(super) fn labels<'a>(tracks: impl Iterator<Item = &'a Track>) -> String {
     tracks.map(|track| track.codec.label()).collect::<Vec<_>>().join(", ")
 }
 
-/// What is published, as the fabric takes it.
+/// Collects tracks into the fabric's track list.
 pub(super) fn tracks_of<'a>(tracks: impl Iterator<Item = &'a Track>) -> Option<Tracks> {
     Tracks::new(tracks.cloned().collect()).ok()
 }

@@ -1,4 +1,5 @@
-//! Sessions as the API lists them. Names and order are MediaMTX's: today's names, then the older ones.
+//! Sessions as the API lists them. Field names and order follow MediaMTX: current names first, then the deprecated
+//! ones.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,5 +1,4 @@
-//! The candidate pairs between a session and its client: which are proven, and which one is taken. What comes on proven
-//! ones is the session's.
+//! Tracks a session's validated and selected candidate pairs, and routes their datagrams to the session.
 
 use std::sync::Arc;
 
@@ -11,32 +10,32 @@ use weft_proto::webrtc::stun::{self, TransactionId};
 
 use super::mux::{IceTarget, Mux};
 
-/// What a check came to.
+/// The result of a connectivity check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CheckOutcome {
-    /// Nothing that the session has to know.
+    /// The selected pair is unchanged.
     Known,
-    /// Media takes another candidate pair from now on.
+    /// Media uses this candidate pair from now on.
     Selected(CandidatePair),
 }
 
-/// See the module.
+/// A session's ICE agent and its routes in the mux.
 pub(super) struct CandidatePairs {
     mux: Arc<Mux>,
     target: IceTarget,
     ice: LiteAgent,
-    /// Those under whose addresses the mux knows the session.
+    /// Validated pairs that are registered with the mux.
     proven: Vec<CandidatePair>,
 }
 
 impl CandidatePairs {
-    /// The mux finds the session from now on.
+    /// Registers the session with the mux.
     pub(super) fn new(mux: Arc<Mux>, target: IceTarget, ice: LiteAgent) -> Self {
         mux.add_name(&ice.local().ufrag, &target);
         Self { mux, target, ice, proven: Vec::new() }
     }
 
-    /// Takes a datagram of STUN, and gives what is to be said to `send`. `None`: it is none of this session's.
+    /// Handles a STUN datagram and passes any replies to `send`. `None` if it is not for this session.
     pub(super) fn handle_input(
         &mut self,
         datagram: &Bytes,
@@ -47,8 +46,8 @@ impl CandidatePairs {
         let message = stun::StunMessage::parse(datagram)?;
         let outcome = self.ice.handle_input(&message, pair, now);
         if !matches!(outcome, StunOutcome::Nothing) {
-            // Before the answer: the client follows it with DTLS at once, and another worker may receive that.
-            self.tell_mux(pair);
+            // Before responding: the client follows up with DTLS immediately, and another worker may receive that.
+            self.update_routes(pair);
         }
         Some(match outcome {
             StunOutcome::Nothing => return None,
@@ -62,8 +61,8 @@ impl CandidatePairs {
             }
             StunOutcome::Wanted(answer) => {
                 send(pair, &answer);
-                if let Some(question) = self.ice.ask(pair, new_transaction()) {
-                    send(pair, &question);
+                if let Some(request) = self.ice.ask(pair, new_transaction()) {
+                    send(pair, &request);
                 }
                 CheckOutcome::Known
             }
@@ -71,11 +70,11 @@ impl CandidatePairs {
         })
     }
 
-    /// What comes on a proven candidate pair is this session's; on those that are proven no more it is not.
-    fn tell_mux(&mut self, pair: CandidatePair) {
+    /// Adds a route for a validated pair, and removes the routes of pairs that are no longer valid.
+    fn update_routes(&mut self, pair: CandidatePair) {
         let Self { mux, target: IceTarget { inbox, .. }, ice, proven } = self;
         if ice.is_proven(pair) {
-            // Again with each check: another session may have had the address meanwhile.
+            // Repeat on every check, because another session may have taken the address meanwhile.
             mux.add_pair(pair, inbox);
         }
         if ice.is_proven(pair) && !proven.contains(&pair) {
@@ -90,45 +89,45 @@ impl CandidatePairs {
         });
     }
 
-    /// Whether a check has proven that the client is there.
+    /// Whether a connectivity check has validated this pair.
     pub(super) fn is_proven(&self, pair: CandidatePair) -> bool {
         self.ice.is_proven(pair)
     }
 
-    /// Whether the client was never heard of.
+    /// Whether no pair has been validated.
     pub(super) const fn is_empty(&self) -> bool {
         self.proven.is_empty()
     }
 
-    /// The client has chosen one.
+    /// Whether the client has nominated a pair.
     pub(super) fn is_selected(&self) -> bool {
         self.ice.selected().is_some()
     }
 
-    /// The one that is selected, or one that works so far.
+    /// The selected pair, or else the most recently validated one.
     pub(super) fn best(&self) -> Option<CandidatePair> {
         self.ice.selected().or_else(|| self.proven.last().copied())
     }
 
-    /// ICE begins anew under other names (RFC 8445 section 2.4).
+    /// Restarts ICE with new credentials (RFC 8445 section 2.4).
     pub(super) fn restart(&mut self, local: IceCredentials, remote: IceCredentials) {
         self.mux.remove_name(&self.ice.local().ufrag);
         self.mux.add_name(&local.ufrag, &self.target);
         self.ice.restart(local, remote);
     }
 
-    /// The client has written something else that came on this candidate pair, see [`LiteAgent::keep`].
+    /// Records other traffic from the client on this pair; see [`LiteAgent::keep`].
     pub(super) fn keep(&mut self, pair: CandidatePair, now: Now) {
         self.ice.keep(pair, now);
     }
 
-    /// Lets go of what the client does not prove any more. Whether it still consents (RFC 7675).
+    /// Expires stale pairs. Returns whether the client still consents (RFC 7675).
     pub(super) fn expire(&mut self, now: Now) -> bool {
         self.ice.expire(now)
     }
 }
 
-/// Also where a panic ended the session: nothing is its any more, and nobody is to wait for what it will never do.
+/// Removes the session's routes, even after a panic.
 impl Drop for CandidatePairs {
     fn drop(&mut self) {
         self.mux.remove_name(&self.ice.local().ufrag);
@@ -136,20 +135,20 @@ impl Drop for CandidatePairs {
     }
 }
 
-/// How operators know the other end of a candidate pair.
+/// Formats the remote candidate of a pair for the API.
 pub(super) fn remote_candidate(pair: CandidatePair) -> String {
     let transport = if matches!(pair.from, LocalEndpoint::Tcp(_)) { "tcp" } else { "udp" };
     format!("prflx/{transport}/{}/{}", pair.to.ip(), pair.to.port())
 }
 
-/// The name of a question that nobody guesses.
+/// A random STUN transaction id.
 pub(super) fn new_transaction() -> TransactionId {
     let mut transaction = TransactionId::default();
     transaction.copy_from_slice(&uuid::Uuid::new_v4().into_bytes()[..12]);
     transaction
 }
 
-/// Names that nobody guesses (RFC 8445 section 5.3 wants 24 and 128 bits).
+/// Random ICE credentials (RFC 8445 section 5.3 requires 24 and 128 bits).
 pub(super) fn new_credentials() -> IceCredentials {
     let word = || uuid::Uuid::new_v4().simple().to_string();
     IceCredentials { ufrag: word()[..16].to_owned(), password: word() }
@@ -162,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_is_known_by_its_address_before_it_has_the_answer() {
+    fn route_is_added_before_the_response() {
         let (mux, [local, remote]) = (Arc::<Mux>::default(), [new_credentials(), new_credentials()]);
         let check = StunWriter::request(&[1; 12], (&local.ufrag, &remote.ufrag), 7, IceRole::Controlling(1));
         let check = check.signed(&local.password).into();

@@ -1,4 +1,4 @@
-//! The keys of WebRTC, and the server's settings.
+//! WebRTC configuration keys and server settings.
 
 use std::sync::Arc;
 use std::time;
@@ -54,37 +54,37 @@ static PATH_KEYS: &[Key] = &[
     key("whepTrackGatherTimeout", Duration(1, DAY), "2s", "How long to wait for all tracks.").shared().served(),
 ];
 
-/// A server that helps clients to connect (RFC 8489, RFC 8656).
+/// A STUN or TURN server (RFC 8489, RFC 8656).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IceServer {
     /// `stun:…`, `turn:…` or `turns:…`.
     pub url: String,
-    /// The user, empty for none; `AUTH_SECRET` where the password is a secret that both servers share.
+    /// The user, or empty. `AUTH_SECRET` means that the password is a secret shared with that server.
     pub username: String,
     /// The password.
     pub password: String,
-    /// Only clients are to ask it.
+    /// Only clients use it, not this node.
     pub client_only: bool,
 }
 
 /// The server's settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Web origins that may ask; `*` is all.
+    /// Allowed CORS origins; `*` allows all.
     pub(super) allow_origins: Vec<String>,
-    /// Proxies that may name the real client.
+    /// Proxies trusted to report the client's address.
     pub(super) trusted_proxies: Arc<[IpRange]>,
-    /// What `candidates` are gathered from.
+    /// The inputs for gathering `candidates`.
     pub(super) hosts: HostCandidates,
-    /// Where clients reach this node's own addresses, the best first.
+    /// This node's host candidates, best first.
     pub(super) candidates: Vec<Candidate>,
     /// STUN and TURN servers; none while the server is off.
     pub(super) ice_servers: Vec<IceServer>,
-    /// How long these may take.
+    /// Timeout for gathering candidates from those servers.
     pub(super) gather_timeout: time::Duration,
     /// How long ICE and DTLS may take.
     pub(super) handshake_timeout: time::Duration,
-    /// How long all tracks of a publisher are waited for, from the end of the handshake.
+    /// How long to wait for all of a publisher's tracks after the handshake.
     pub(super) track_timeout: time::Duration,
 }
 

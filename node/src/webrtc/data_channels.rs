@@ -1,7 +1,7 @@
-//! Data channels of a reader (RFC 8831): each track of data, such as KLV, is a channel of its own, each of its units a message.
+//! A reader's data channels (RFC 8831). Each data track, such as KLV, gets its own channel, with one message per unit.
 //!
-//! The browser begins (it makes a channel of its own, so that its offer has a section for them); once both ends are connected
-//! this end opens its channels (RFC 8832). What the browser says is taken and not looked into.
+//! The browser starts the association (it creates a channel so that its offer has an application section). Once
+//! connected, the server opens its channels (RFC 8832). Messages from the browser are discarded.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use rtc::shared::TransportProtocol;
 use rtc::shared::marshal::Marshal as _;
 use weft_proto::media::TrackId;
 
-/// The other end, which DTLS has found.
+/// A placeholder peer address: SCTP runs over DTLS.
 const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 5000);
 
-/// Bytes that may wait for a browser that takes nothing; what comes then is left out.
+/// Bytes buffered for a browser that is not reading. Further messages are dropped.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 /// Channels that a browser may open.
 const STREAMS_MAX: u16 = 16;
 
-/// What goes wrong ends the channels; pictures go on.
+/// An error closes the data channels; media continues.
 type Result<T> = core::result::Result<T, rtc::shared::error::Error>;
 
 /// A session's channels.
@@ -46,7 +46,7 @@ struct DataChannel {
 }
 
 impl DataChannels {
-    /// Channels for these tracks. `is_client`: this end began with DTLS, and has the even numbers (RFC 8832 section 6).
+    /// Creates a channel for each track. The DTLS client uses even stream ids (RFC 8832 section 6).
     pub(super) fn new(tracks: impl IntoIterator<Item = (TrackId, String)>, is_client: bool) -> Self {
         let config = (Arc::new(EndpointConfig::default()), Some(Arc::new(server_config())));
         let endpoint = Endpoint::new(PEER, TransportProtocol::UDP, config.0, config.1);
@@ -59,7 +59,7 @@ impl DataChannels {
         Self { endpoint, association: None, channels, is_connected: false }
     }
 
-    /// Takes what has come over DTLS.
+    /// Handles an SCTP packet received over DTLS.
     pub(super) fn handle_input(&mut self, data: Bytes, now: Instant) -> Result<()> {
         match self.endpoint.handle(now, PEER, None, data) {
             Some((handle, DatagramEvent::NewAssociation(association))) => {
@@ -82,7 +82,7 @@ impl DataChannels {
         self.association.as_ref()?.1.poll_timeout()
     }
 
-    /// Sends again what was not taken.
+    /// Retransmits unacknowledged data.
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Result<()> {
         if let Some((_, association)) = &mut self.association {
             association.handle_timeout(now);
@@ -105,12 +105,12 @@ impl DataChannels {
                 _ => {}
             }
         }
-        // Nobody asks for streams that the browser opens; they are not to pile up.
+        // Streams opened by the browser are unused; do not let them pile up.
         while association.accept_stream().is_some() {}
         Ok(())
     }
 
-    /// Sends a message of a track. One for a browser that takes nothing is left out.
+    /// Sends a message on a track's channel, or drops it if the buffer is full.
     pub(super) fn send(&mut self, track: TrackId, message: &Bytes, now: Instant) -> Result<()> {
         let Some((_, association)) = self.association.as_mut().filter(|_| self.is_connected) else { return Ok(()) };
         let Some(channel) = self.channels.iter().find(|channel| channel.track == track) else { return Ok(()) };
@@ -122,7 +122,7 @@ impl DataChannels {
         Ok(())
     }
 
-    /// The next packets that are to go over DTLS.
+    /// The next packets to send over DTLS.
     pub(super) fn poll_transmit(&mut self, now: Instant) -> Option<Vec<Bytes>> {
         match self.association.as_mut()?.1.poll_transmit(now)?.message {
             Payload::RawEncode(packets) => Some(packets),
@@ -147,7 +147,7 @@ impl DataChannel {
     }
 }
 
-/// Takes what the browser says; a channel that it opens is agreed to.
+/// Discards the browser's messages and acknowledges the channels that it opens.
 fn read(association: &mut Association, id: StreamId, now: Instant) -> Result<()> {
     let mut stream = association.stream(id)?;
     while let Some(chunks) = stream.read()? {

@@ -1,7 +1,7 @@
-//! What makes a session's packets its own: DTLS (RFC 6347) agrees on keys, SRTP (RFC 3711, RFC 7714) uses them (RFC 5764).
+//! DTLS-SRTP (RFC 5764): DTLS (RFC 6347) negotiates the keys, and SRTP (RFC 3711, RFC 7714) protects media with them.
 //!
-//! DTLS is fed only from addresses that ICE has proven, so that its flights, which are longer than what asks for them, go to
-//! nobody who has not asked.
+//! DTLS only receives input from addresses that ICE has validated, so that its flights cannot be used for
+//! amplification.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,26 +25,26 @@ use weft_proto::webrtc::description::Fingerprint;
 
 use super::srtp::{PacketIndex, SrtpEncryptor};
 
-/// The strongest that costs least first. All browsers have the first; the last is what all must have (RFC 8827 section 6.5).
+/// In order of preference. All browsers support the first; the last is mandatory (RFC 8827 section 6.5).
 const PROFILES: [Offered; 3] =
     [Offered::Srtp_Aead_Aes_128_Gcm, Offered::Srtp_Aead_Aes_256_Gcm, Offered::Srtp_Aes128_Cm_Hmac_Sha1_80];
 
-/// Bytes of a flight's datagrams: what passes every network, with room for a tunnel.
+/// Handshake MTU: small enough for any network, including tunnel overhead.
 const FLIGHT_BYTES: usize = 1200;
 
-/// Packets that may come late and are still taken once: half a second of a large picture's packets.
+/// Replay window in packets: half a second of high-resolution video.
 const REPLAY_WINDOW: usize = 1024;
 
-/// Datagrams that a handshake may take: it has a dozen, and each may be sent again some times.
+/// Limit on handshake datagrams. A handshake needs about a dozen, plus retransmissions.
 const HANDSHAKE_DATAGRAMS_MAX: usize = 256;
 
-/// Sources of a session, authentic or not: a browser has two for each track, and one for reports.
-const STRANGERS_MAX: usize = 64;
+/// Limit on a session's SSRCs, authenticated or not. A browser uses two per track and one for reports.
+const SSRCS_MAX: usize = 64;
 
-/// One session has one other end, wherever it is: its addresses change, and DTLS is not to care.
+/// A placeholder peer address. A session has one peer, and DTLS must not notice when its address changes.
 const PEER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 1);
 
-/// What this node shows in DTLS: one certificate for all sessions, made when the node starts.
+/// The node's DTLS certificate, generated at startup and shared by all sessions.
 pub(crate) struct DtlsCertificate {
     server: Arc<HandshakeConfig>,
     client: Arc<HandshakeConfig>,
@@ -53,7 +53,7 @@ pub(crate) struct DtlsCertificate {
 }
 
 impl DtlsCertificate {
-    /// A new one.
+    /// Generates a self-signed certificate.
     pub(crate) fn generate() -> Result<Self, String> {
         let crypto = default_provider().map_err(|error| error.to_string())?;
         let signed = Signed::generate_self_signed(vec!["weft".to_owned()], crypto.as_ref().crypto());
@@ -61,7 +61,7 @@ impl DtlsCertificate {
         let hash = digest(&SHA256, signed.certificate.first().ok_or("no certificate")?);
         let fingerprint = hash.as_ref().try_into().map_err(|_| "no hash")?;
         let config = |is_client| {
-            // Certificates of browsers are nobody's; what the description says of them is compared instead.
+            // Browser certificates are self-signed, so the SDP fingerprint is verified instead.
             let builder = ConfigBuilder::default()
                 .with_crypto_provider(crypto.clone())
                 .with_certificates(vec![signed.clone()])
@@ -75,40 +75,40 @@ impl DtlsCertificate {
         Ok(Self { server, client, fingerprint: Fingerprint(fingerprint), crypto })
     }
 
-    /// Its hash, as descriptions say it.
+    /// The fingerprint to put in SDP.
     pub(crate) const fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
 }
 
-/// What came of a datagram.
+/// An event produced by a DTLS datagram.
 #[derive(Debug)]
 pub(super) enum DtlsOutput {
-    /// The other end is who it said it was, and keys are agreed.
+    /// The peer's fingerprint matches and the keys are ready.
     Established,
-    /// What the transport of data channels says.
+    /// An SCTP packet for the data channels.
     Application(Bytes),
 }
 
-/// Why a session cannot be trusted, or is over.
+/// Why DTLS failed or ended.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DtlsError {
-    /// The other end said goodbye.
+    /// The peer closed the connection.
     #[error("closed by the client")]
     Closed,
-    /// More than any handshake takes.
+    /// The handshake exceeded its datagram limit.
     #[error("DTLS: too many handshake packets")]
     Flood,
-    /// It has another certificate than its description said.
+    /// The peer's certificate does not match its SDP fingerprint.
     #[error("the client's certificate does not match the fingerprint in its SDP")]
-    Stranger,
+    FingerprintMismatch,
     /// The handshake failed.
     #[error("DTLS: {0}")]
     Dtls(#[from] Error),
-    /// Nothing that both ends know protects media.
+    /// The peers have no SRTP profile in common.
     #[error("DTLS: no common SRTP profile")]
     NoProfile,
-    /// What DTLS has agreed on makes no keys of AES-GCM.
+    /// AES-GCM keys cannot be derived from the keying material.
     #[error("SRTP: no keys can be derived")]
     NoKeys,
 }
@@ -120,23 +120,23 @@ pub(super) struct DtlsTransport {
     expected: Fingerprint,
     is_client: bool,
     keys: Option<SrtpContexts>,
-    /// Datagrams so far.
-    fed: usize,
-    /// Sources that were authentic, and those that were not so far.
+    /// Datagrams received so far.
+    received: usize,
+    /// SSRCs that have been authenticated, and those that have not yet.
     known: Vec<u32>,
-    strangers: Vec<u32>,
+    unverified: Vec<u32>,
 }
 
 struct SrtpContexts {
     inbound: Context,
-    /// Of media, where the profile has AES-GCM.
+    /// Protects RTP if the profile uses AES-GCM.
     encryptor: Option<SrtpEncryptor>,
-    /// Of reports, and of media otherwise.
+    /// Protects RTCP, and RTP under other profiles.
     outbound: Context,
 }
 
 impl DtlsTransport {
-    /// `expected`: the certificate that the other end must have. `is_client`: this end begins.
+    /// `expected` is the peer's fingerprint. If `is_client`, this end starts the handshake.
     pub(super) fn new(certificate: Arc<DtlsCertificate>, expected: Fingerprint, is_client: bool) -> Self {
         let server = (!is_client).then(|| certificate.server.clone());
         let endpoint = Endpoint::new(PEER, TransportProtocol::UDP, server);
@@ -146,23 +146,23 @@ impl DtlsTransport {
             expected,
             is_client,
             keys: None,
-            fed: 0,
+            received: 0,
             known: Vec::new(),
-            strangers: Vec::new(),
+            unverified: Vec::new(),
         }
     }
 
-    /// Whether this end began.
+    /// Whether this end is the DTLS client.
     pub(super) const fn is_client(&self) -> bool {
         self.is_client
     }
 
-    /// Whether keys are agreed.
+    /// Whether the handshake is complete.
     pub(super) const fn is_established(&self) -> bool {
         self.keys.is_some()
     }
 
-    /// There is a candidate pair to the other end: begins, where that is this end's to do.
+    /// Starts the handshake if this end is the client. Call it once a candidate pair is selected.
     pub(super) fn begin(&mut self, now: Instant) -> Result<(), DtlsError> {
         if self.is_client && self.endpoint.get_connection_state(PEER).is_none() {
             self.endpoint.connect(now, PEER, self.certificate.client.clone(), None)?;
@@ -170,42 +170,42 @@ impl DtlsTransport {
         Ok(())
     }
 
-    /// Takes a datagram of DTLS.
+    /// Handles a DTLS datagram.
     pub(super) fn handle_input(&mut self, datagram: &[u8], now: Instant) -> Result<Vec<DtlsOutput>, DtlsError> {
-        let mut heard = Vec::new();
-        self.fed += 1;
-        if !self.is_established() && self.fed > HANDSHAKE_DATAGRAMS_MAX {
+        let mut outputs = Vec::new();
+        self.received += 1;
+        if !self.is_established() && self.received > HANDSHAKE_DATAGRAMS_MAX {
             return Err(DtlsError::Flood);
         }
         let events = match self.endpoint.read(now, PEER, None, BytesMut::from(datagram)) {
             Ok(events) => events,
-            // The other end gives up, and says so.
+            // The peer sent a fatal alert or `close_notify`.
             Err(Error::ErrAlertFatalOrClose) => return Err(DtlsError::Closed),
-            // What makes no sense may be anybody's, and is dropped (RFC 6347 section 4.1.2.7). A handshake that fails ends by time.
+            // Invalid records may be spoofed, so drop them (RFC 6347 section 4.1.2.7). A failed handshake times out.
             Err(error) => {
                 debug!(%error, "DTLS: a datagram was dropped");
-                return Ok(heard);
+                return Ok(outputs);
             }
         };
         for event in events {
             match event {
                 EndpointEvent::HandshakeComplete => {
                     self.establish()?;
-                    heard.push(DtlsOutput::Established);
+                    outputs.push(DtlsOutput::Established);
                 }
-                EndpointEvent::ApplicationData(data) => heard.push(DtlsOutput::Application(data.freeze())),
+                EndpointEvent::ApplicationData(data) => outputs.push(DtlsOutput::Application(data.freeze())),
                 EndpointEvent::PeerClosed => return Err(DtlsError::Closed),
                 _ => {}
             }
         }
-        Ok(heard)
+        Ok(outputs)
     }
 
     fn establish(&mut self) -> Result<(), DtlsError> {
-        let state = self.endpoint.get_connection_state(PEER).ok_or(DtlsError::Stranger)?;
-        let shown = state.peer_certificates.first().ok_or(DtlsError::Stranger)?;
+        let state = self.endpoint.get_connection_state(PEER).ok_or(DtlsError::FingerprintMismatch)?;
+        let shown = state.peer_certificates.first().ok_or(DtlsError::FingerprintMismatch)?;
         if digest(&SHA256, shown).as_ref() != self.expected.0 {
-            return Err(DtlsError::Stranger);
+            return Err(DtlsError::FingerprintMismatch);
         }
         let profile = match state.srtp_protection_profile() {
             Offered::Srtp_Aead_Aes_128_Gcm => ProtectionProfile::AeadAes128Gcm,
@@ -237,72 +237,72 @@ impl DtlsTransport {
         Ok(())
     }
 
-    /// The next datagram of DTLS that is to be sent.
+    /// The next DTLS datagram to send.
     pub(super) fn poll_transmit(&mut self) -> Option<Bytes> {
         self.endpoint.poll_transmit().map(|transmit| transmit.message.freeze())
     }
 
     /// When [`Self::handle_timeout`] is due.
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        // A handshake that is over has no timers: its last flight is sent again when it is asked for.
+        // A finished handshake has no timers: its last flight is resent only when the peer retransmits.
         if self.is_established() {
             return None;
         }
         self.endpoint.poll_timeout(&PEER)
     }
 
-    /// Sends again what was not answered.
+    /// Retransmits the unanswered flight.
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Result<(), DtlsError> {
         Ok(self.endpoint.handle_timeout(PEER, now)?)
     }
 
-    /// Sends what the transport of data channels says.
+    /// Sends an SCTP packet for the data channels.
     pub(super) fn write(&mut self, data: &[u8], now: Instant) -> Result<(), DtlsError> {
         Ok(self.endpoint.write(now, PEER, data)?)
     }
 
-    /// Says goodbye.
+    /// Sends `close_notify`.
     pub(super) fn close(&mut self, now: Instant) {
         let _ = self.endpoint.close(now);
     }
 
-    /// The plain RTP packet; `None` where it is nobody's, or came before.
+    /// Decrypts an SRTP packet; `None` if it fails authentication or is a replay.
     pub(super) fn open_rtp(&mut self, packet: &[u8]) -> Option<Bytes> {
         let source = self.admit(packet.get(8..12)?)?;
         let plain = self.keys.as_mut()?.inbound.decrypt_rtp(packet).ok()?.freeze();
-        self.know(source);
+        self.mark_verified(source);
         Some(plain)
     }
 
-    /// The plain RTCP packet; `None` where it is nobody's, or came before.
+    /// Decrypts an SRTCP packet; `None` if it fails authentication or is a replay.
     pub(super) fn open_rtcp(&mut self, packet: &[u8]) -> Option<Bytes> {
         let source = self.admit(packet.get(4..8)?)?;
         let plain = self.keys.as_mut()?.inbound.decrypt_rtcp(packet).ok()?.freeze();
-        self.know(source);
+        self.mark_verified(source);
         Some(plain)
     }
 
-    /// Whether a packet of this source may be looked into: SRTP remembers each source that it looks at, authentic or not.
+    /// Limits the SSRCs passed to SRTP, which keeps state for each one that it sees, authenticated or not.
     fn admit(&mut self, source: &[u8]) -> Option<u32> {
         let source = u32::from_be_bytes(source.try_into().ok()?);
-        if !self.known.contains(&source) && !self.strangers.contains(&source) {
-            if self.strangers.len() >= STRANGERS_MAX {
+        if !self.known.contains(&source) && !self.unverified.contains(&source) {
+            if self.unverified.len() >= SSRCS_MAX {
                 return None;
             }
-            self.strangers.push(source);
+            self.unverified.push(source);
         }
         Some(source)
     }
 
-    fn know(&mut self, source: u32) {
-        if !self.known.contains(&source) && self.known.len() < STRANGERS_MAX {
+    fn mark_verified(&mut self, source: u32) {
+        if !self.known.contains(&source) && self.known.len() < SSRCS_MAX {
             self.known.push(source);
-            self.strangers.retain(|stranger| *stranger != source);
+            self.unverified.retain(|ssrc| *ssrc != source);
         }
     }
 
-    /// Protects the RTP packet that ends `buffer` and begins at `start`, see [`SrtpEncryptor::protect`]. `None` where
-    /// that cannot be: what is there then must not be sent.
+    /// Protects the RTP packet in `buffer[start..]`; see [`SrtpEncryptor::protect`]. On `None`, those bytes must not be
+    /// sent.
     pub(super) fn protect_rtp(&mut self, index: PacketIndex, buffer: &mut Vec<u8>, start: usize) -> Option<()> {
         let keys = self.keys.as_mut()?;
         if let Some(encryptor) = &keys.encryptor {
@@ -314,25 +314,25 @@ impl DtlsTransport {
         Some(())
     }
 
-    /// A protected RTCP packet.
+    /// Protects an RTCP packet.
     pub(super) fn protect_rtcp(&mut self, packet: &[u8]) -> Option<BytesMut> {
         self.keys.as_mut()?.outbound.encrypt_rtcp(packet).ok()
     }
 }
 
-/// Sessions with keys, for tests of what they send.
+/// DTLS transports for tests.
 #[cfg(test)]
 pub(super) mod testing {
     use super::*;
 
-    /// One that has no keys yet.
+    /// A transport before its handshake.
     pub(crate) fn early() -> DtlsTransport {
         let certificate = Arc::new(DtlsCertificate::generate().unwrap());
         let expected = certificate.fingerprint();
         DtlsTransport::new(certificate, expected, false)
     }
 
-    /// Both ends of one.
+    /// Both ends of an established transport.
     pub(crate) fn agreed() -> (DtlsTransport, DtlsTransport) {
         let certificates = [(); 2].map(|()| Arc::new(DtlsCertificate::generate().unwrap()));
         let [here, there] = &certificates;
@@ -357,13 +357,13 @@ mod tests {
     use super::testing::{agreed, early};
     use super::*;
 
-    /// A packet of media of SSRC 7 with this number.
+    /// An RTP packet with SSRC 7 and this sequence number.
     fn packet(sequence: u8) -> Vec<u8> {
         [&[0x80, 96, 0, sequence, 0, 0, 0, 5, 0, 0, 0, 7][..], b"media"].concat()
     }
 
     #[test]
-    fn what_one_end_protects_the_other_opens_once() {
+    fn round_trip_rejects_replays() {
         let (mut here, mut there) = agreed();
         assert!(here.is_client() && here.keys.as_ref().is_some_and(|keys| keys.encryptor.is_some()));
         for (from, to) in [(0, 1), (1, 0)] {
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_without_aes_gcm_is_spoken_too() {
+    fn aes_cm_profile_round_trips() {
         let (mut here, mut there) = agreed();
         let crypto = here.certificate.crypto.clone();
         let context = || {
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn without_keys_nothing_is_protected() {
+    fn protect_fails_before_handshake() {
         let mut buffer = packet(1);
         assert_eq!(early().protect_rtp(PacketIndex::first(1), &mut buffer, 0), None);
         assert_eq!(buffer, packet(1));

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use tracing::{debug, warn};
 use weft_proto::webrtc::answer::Candidate;
 
-/// What host candidates are gathered from.
+/// The inputs for gathering host candidates.
 #[derive(Clone, Debug)]
 pub(super) struct HostCandidates {
     /// The media socket for UDP.
@@ -21,20 +21,20 @@ pub(super) struct HostCandidates {
 }
 
 impl HostCandidates {
-    /// Where clients reach media, UDP first. Blocks while names are looked up; `is_loud` warns of those that do not resolve.
-    pub(super) fn gather(&self, is_loud: bool) -> Vec<Candidate> {
-        let of = |bound: Option<SocketAddr>| bound.into_iter().flat_map(|bound| addresses(self, bound, is_loud));
+    /// Gathers the candidates, UDP first. Blocks on DNS lookups; `should_warn` logs failed ones as warnings.
+    pub(super) fn gather(&self, should_warn: bool) -> Vec<Candidate> {
+        let of = |bound: Option<SocketAddr>| bound.into_iter().flat_map(|bound| addresses(self, bound, should_warn));
         of(self.udp).map(Candidate::udp).chain(of(self.tcp).map(Candidate::tcp)).collect()
     }
 }
 
-/// Where clients reach a port: what the operator names first, then the machine's own addresses, its loopback last.
-fn addresses(config: &HostCandidates, bound: SocketAddr, is_loud: bool) -> Vec<SocketAddr> {
+/// The addresses to advertise for a port: configured hosts first, then the interfaces, with loopback last.
+fn addresses(config: &HostCandidates, bound: SocketAddr, should_warn: bool) -> Vec<SocketAddr> {
     let mut addresses: Vec<IpAddr> = Vec::new();
     for host in &config.additional_hosts {
         match (host.as_str(), bound.port()).to_socket_addrs() {
             Ok(found) => addresses.extend(found.map(|address| address.ip())),
-            Err(error) if is_loud => warn!("webrtcAdditionalHosts: cannot resolve {host}: {error}; will retry"),
+            Err(error) if should_warn => warn!("webrtcAdditionalHosts: cannot resolve {host}: {error}; will retry"),
             Err(error) => debug!("webrtcAdditionalHosts: {host}: {error}"),
         }
     }
@@ -43,17 +43,17 @@ fn addresses(config: &HostCandidates, bound: SocketAddr, is_loud: bool) -> Vec<S
     } else if config.ips_from_interfaces {
         addresses.extend(interfaces(&config.interfaces));
     }
-    let mut told: Vec<IpAddr> = Vec::new();
+    let mut advertised: Vec<IpAddr> = Vec::new();
     for address in addresses.into_iter().map(|address| address.to_canonical()) {
-        let is_reached = address.is_ipv4() || bound.is_ipv6();
-        if is_reached && !told.contains(&address) {
-            told.push(address);
+        let is_reachable = address.is_ipv4() || bound.is_ipv6();
+        if is_reachable && !advertised.contains(&address) {
+            advertised.push(address);
         }
     }
-    told.into_iter().map(|ip| SocketAddr::new(ip, bound.port())).collect()
+    advertised.into_iter().map(|ip| SocketAddr::new(ip, bound.port())).collect()
 }
 
-/// Addresses of these interfaces, or of all; those that are good on one link only are left out.
+/// The addresses of the given interfaces, or of all, except link-local ones.
 fn interfaces(wanted: &[String]) -> Vec<IpAddr> {
     let found = match if_addrs::get_if_addrs() {
         Ok(found) => found,

@@ -1,5 +1,5 @@
-//! The STUN and TURN servers that this node asks itself: which they are, and what they have said so far. Answers to clients have
-//! that in them. [`stun`] and [`turn`] ask.
+//! The STUN and TURN servers that this node uses, and the candidates gathered from them for SDP answers. [`stun`] and
+//! [`turn`] are the clients.
 
 pub(crate) mod stun;
 pub(crate) mod turn;
@@ -17,20 +17,20 @@ use weft_proto::webrtc::server_url::{ServerKind, ServerTransport, ServerUrl};
 
 use super::config::IceServer;
 
-/// A server that is to be asked.
+/// A server to query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct IceServerTarget {
-    /// As it is configured.
+    /// The configured entry.
     pub(super) server: IceServer,
-    /// Its URL, taken apart.
+    /// Its parsed URL.
     pub(super) url: ServerUrl,
 }
 
-/// What a server has said.
+/// The candidates gathered from one server.
 #[derive(Clone, Debug)]
 struct ServerCandidates {
     server: IceServer,
-    /// It has answered, or is known not to.
+    /// The server has responded or failed.
     is_settled: bool,
     candidates: Vec<Candidate>,
 }
@@ -38,34 +38,34 @@ struct ServerCandidates {
 #[derive(Clone, Debug)]
 struct CandidateGathering {
     servers: Vec<ServerCandidates>,
-    /// Answers to clients wait for the servers up to here.
+    /// SDP answers wait for the servers until this deadline.
     until: Instant,
 }
 
-/// All servers that this node asks itself.
+/// All STUN and TURN servers that this node uses.
 #[derive(Debug)]
 pub(crate) struct IceServers {
     target: watch::Sender<Arc<[IceServerTarget]>>,
     gathering: watch::Sender<CandidateGathering>,
-    /// Whom TURN servers are to let through, and for how many sessions.
+    /// Peers that need a TURN permission, with the number of sessions for each.
     peers: watch::Sender<PermittedPeers>,
 }
 
 type PermittedPeers = HashMap<IpAddr, u32>;
 
-/// Addresses that a session names: a browser has some, of two families.
+/// Limit on peer addresses per session. A browser has a few in each address family.
 const PERMITS_MAX: usize = 16;
 
-/// Whom TURN servers let through for a session, as long as this is there.
+/// A session's TURN permissions, released on drop.
 #[derive(Debug)]
 pub(super) struct TurnPermissions {
-    /// None where there is no TURN server.
+    /// `None` if there is no TURN server.
     peers: Option<watch::Sender<PermittedPeers>>,
     own: Vec<IpAddr>,
 }
 
 impl TurnPermissions {
-    /// Lets these through as well.
+    /// Adds permissions for these peers.
     pub(super) fn add<'a>(&mut self, peers: impl Iterator<Item = &'a IpAddr>) {
         let Some(all) = &self.peers else { return };
         let before = self.own.len();
@@ -106,11 +106,11 @@ impl Default for IceServers {
 }
 
 impl IceServers {
-    /// Asks these from now on, and no others. `has_udp`: there is a port for media that STUN servers can see. Answers wait for new
-    /// ones for `timeout`.
+    /// Replaces the set of servers. STUN servers are used only if there is a UDP media port (`has_udp`). SDP answers
+    /// wait up to `timeout` for new servers.
     pub(crate) fn set(&self, servers: &[IceServer], has_udp: bool, timeout: Duration) {
-        let is_asked = |target: &IceServerTarget| has_udp || target.url.kind == ServerKind::Turn;
-        let target: Arc<[IceServerTarget]> = servers.iter().filter_map(target).filter(is_asked).collect();
+        let is_usable = |target: &IceServerTarget| has_udp || target.url.kind == ServerKind::Turn;
+        let target: Arc<[IceServerTarget]> = servers.iter().filter_map(target).filter(is_usable).collect();
         if *self.target.borrow() == target {
             return;
         }
@@ -128,23 +128,23 @@ impl IceServers {
         self.target.send_replace(target);
     }
 
-    /// What is to be asked, as it changes.
+    /// Watches the set of servers.
     pub(super) fn subscribe(&self) -> watch::Receiver<Arc<[IceServerTarget]>> {
         self.target.subscribe()
     }
 
-    /// Nobody yet, whom TURN servers let through for a session.
+    /// An empty set of TURN permissions for a new session.
     pub(super) fn permits(&self) -> TurnPermissions {
         let has_turn = self.target.borrow().iter().any(|target| target.url.kind == ServerKind::Turn);
         TurnPermissions { peers: has_turn.then(|| self.peers.clone()), own: Vec::new() }
     }
 
-    /// Whom they are to let through for all sessions, as it changes.
+    /// Watches the peers that need a permission, across all sessions.
     pub(super) fn peers(&self) -> watch::Receiver<PermittedPeers> {
         self.peers.subscribe()
     }
 
-    /// A server has said this; nothing where it is known not to answer.
+    /// Stores a server's candidates; empty if it has failed.
     pub(super) fn settle(&self, server: &IceServer, candidates: Vec<Candidate>) {
         self.gathering.send_if_modified(|gathering| {
             let known = gathering.servers.iter_mut().find(|found| found.server == *server);
@@ -156,7 +156,7 @@ impl IceServers {
         });
     }
 
-    /// Waits until all servers have answered or are known not to, but no longer than is configured.
+    /// Waits until every server has responded or failed, up to the configured timeout.
     pub(super) async fn gathered(&self) {
         let mut gathering = self.gathering.subscribe();
         let until = gathering.borrow().until;
@@ -164,11 +164,12 @@ impl IceServers {
         let _ = timeout_at(until, settled).await;
     }
 
-    /// Where clients reach this node: `hosts`, and what servers have said beside that.
+    /// All of this node's candidates: `hosts`, then the gathered ones.
     pub(super) fn candidates(&self, hosts: &[Candidate]) -> Vec<Candidate> {
         let mut all = hosts.to_vec();
         for found in self.gathering.borrow().servers.iter().flat_map(|found| &found.candidates) {
-            // Without NAT the machine is seen where it is; two servers see the same.
+            // Skip duplicates: without NAT the reflexive address is a host address, and two servers may report the same
+            // one.
             if !all.iter().any(|known| known.address == found.address && !known.is_tcp) {
                 all.push(found.clone());
             }
@@ -176,8 +177,8 @@ impl IceServers {
         all
     }
 
-    /// The candidate through which a client at `from` has reached the port of media at `ip`, if that is known: kind, transport,
-    /// address and port.
+    /// Formats the local candidate (type, transport, address, port) through which a client at `from` reached the media
+    /// port at `ip`.
     pub(super) fn local_candidate(
         &self,
         (ip, port): (Option<IpAddr>, u16),
@@ -192,11 +193,11 @@ impl IceServers {
         }
     }
 
-    /// The address of a NAT through which a client at `from` has reached `ip`, if it cannot have reached that itself: it was not told
-    /// of it, or the address leads nowhere from there.
+    /// The NAT address through which a client at `from` reached `ip`, if it cannot have done so directly because `ip`
+    /// was not advertised or is not routable from there.
     fn seen_from(&self, from: IpAddr, ip: IpAddr, hosts: &[Candidate]) -> Option<SocketAddr> {
-        let is_told = hosts.iter().any(|host| host.address.ip() == ip && !host.is_tcp);
-        if is_told && (!is_private(ip) || is_private(from)) {
+        let is_advertised = hosts.iter().any(|host| host.address.ip() == ip && !host.is_tcp);
+        if is_advertised && (!is_private(ip) || is_private(from)) {
             return None;
         }
         let gathering = self.gathering.borrow();
@@ -205,7 +206,7 @@ impl IceServers {
     }
 }
 
-/// Whether an address is known on its own network only.
+/// Whether an address is not globally routable.
 const fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => ip.is_private() || ip.is_loopback() || ip.is_link_local(),
@@ -256,47 +257,47 @@ mod tests {
         Candidate::reflexive(address(seen), address(base))
     }
 
-    /// Whether answers to clients would wait now.
+    /// Whether an SDP answer would have to wait now.
     async fn waits(servers: &IceServers) -> bool {
         servers.gathered().now_or_never().is_none()
     }
 
     #[tokio::test]
-    async fn answers_wait_for_servers_but_not_for_long() {
+    async fn gathering_waits_until_timeout() {
         let (servers, long) = (IceServers::default(), Duration::from_secs(3600));
-        assert!(!waits(&servers).await, "there are none");
+        assert!(!waits(&servers).await, "no servers");
         servers.set(&[server("stun:a"), server("stun:b")], true, long);
         servers.settle(&server("stun:a"), Vec::new());
         assert!(waits(&servers).await);
         servers.settle(&server("stun:b"), Vec::new());
         assert!(!waits(&servers).await);
         servers.set(&[server("stun:b"), server("stun:c")], true, long);
-        assert!(waits(&servers).await, "another one");
+        assert!(waits(&servers).await, "a new server");
         servers.settle(&server("stun:c"), Vec::new());
-        assert!(!waits(&servers).await, "the one of before has answered already");
+        assert!(!waits(&servers).await, "the old server has already responded");
         servers.set(&[server("stun:d")], true, Duration::ZERO);
         servers.gathered().await;
     }
 
     #[test]
-    fn what_servers_have_said_stands_behind_the_hosts() {
+    fn gathered_candidates_follow_hosts() {
         let servers = IceServers::default();
         let hosts = [Candidate::udp(address("10.0.0.1:8189")), Candidate::tcp(address("198.51.100.1:8189"))];
         servers.set(&[server("stun:a"), server("stun:b"), server("nonsense")], true, Duration::ZERO);
         servers.settle(&server("stun:a"), vec![reflexive("198.51.100.1:8189", "10.0.0.1:8189")]);
         servers.settle(&server("stun:b"), vec![reflexive("198.51.100.1:8189", "10.0.0.1:8189")]);
         servers.settle(&server("stun:c"), vec![reflexive("198.51.100.9:1", "10.0.0.1:8189")]);
-        let told = servers.candidates(&hosts);
-        assert_eq!(told.iter().map(Candidate::kind).collect::<Vec<_>>(), ["host", "host", "srflx"]);
+        let advertised = servers.candidates(&hosts);
+        assert_eq!(advertised.iter().map(Candidate::kind).collect::<Vec<_>>(), ["host", "host", "srflx"]);
         servers.settle(&server("stun:a"), Vec::new());
         servers.settle(&server("stun:b"), vec![reflexive("10.0.0.1:8189", "10.0.0.1:8189")]);
         assert_eq!(servers.candidates(&hosts), hosts, "no NAT");
         servers.set(&[server("stun:a")], false, Duration::ZERO);
-        assert!(servers.subscribe().borrow().is_empty(), "there is no port that it could see");
+        assert!(servers.subscribe().borrow().is_empty(), "STUN needs a UDP port");
     }
 
     #[test]
-    fn operators_see_through_which_address_a_client_came() {
+    fn local_candidate_accounts_for_nat() {
         let servers = IceServers::default();
         let hosts = [Candidate::udp(address("10.0.0.1:8189"))];
         servers.set(&[server("stun:a")], true, Duration::ZERO);
@@ -306,11 +307,11 @@ mod tests {
         };
         assert_eq!(local("10.0.0.9:5000", &hosts), "host/udp/10.0.0.1/8189");
         assert_eq!(local("203.0.113.9:5000", &hosts), "srflx/udp/198.51.100.1/9000");
-        assert_eq!(local("10.0.0.9:5000", &[]), "srflx/udp/198.51.100.1/9000", "it was told of nothing else");
+        assert_eq!(local("10.0.0.9:5000", &[]), "srflx/udp/198.51.100.1/9000", "no host candidate was advertised");
     }
 
     #[test]
-    fn peers_are_let_through_as_long_as_a_session_wants_them() {
+    fn permissions_are_reference_counted() {
         let servers = IceServers::default();
         let [one, two] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from);
         let mut nobody = servers.permits();

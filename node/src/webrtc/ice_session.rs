@@ -1,71 +1,72 @@
-//! Which ICE session a request to a WHIP or WHEP session means (RFC 9725 section 4.3.1). Requests overtake each other: what was said
-//! of the ICE session before a restart must not begin another one. [`super::request`] asks; the session itself tells of restarts.
+//! Matches WHIP and WHEP requests to an ICE session (RFC 9725 section 4.3.1). Requests can be reordered, so one from
+//! before an ICE restart must not trigger another restart. [`super::request`] checks requests; the session reports
+//! restarts.
 
 use weft_proto::webrtc::description::IceCredentials;
 
 use super::respond::HttpError;
 
-/// What both ends have said of ICE.
+/// The ICE credentials of both ends.
 #[derive(Debug)]
 pub(super) struct IceSession {
     remote: IceCredentials,
-    /// The client's before the last restart.
+    /// The client's credentials before the last restart.
     before: Option<IceCredentials>,
-    /// This end's name fragment, which is another one after each restart and nobody else's.
+    /// The local username fragment, which is unique and changes with each restart.
     tag: String,
-    /// The client has named its ICE session once, and so knows that it has to.
-    has_named: bool,
+    /// The client has sent a matching `If-Match` before, so it is required from now on.
+    requires_if_match: bool,
 }
 
-/// What new words of the client come to.
+/// The meaning of the credentials in a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum IceUpdate {
-    /// They are about the ICE session that there is.
+    /// They belong to the current ICE session.
     Known,
-    /// They are about one that is over.
+    /// They belong to the previous ICE session.
     Late,
-    /// ICE is to begin anew with these.
+    /// They request an ICE restart.
     Restart(IceCredentials),
 }
 
 impl IceSession {
-    /// The first one of a session.
+    /// The initial ICE session.
     pub(super) fn new(local: &IceCredentials, remote: IceCredentials) -> Self {
-        Self { remote, before: None, tag: local.ufrag.clone(), has_named: false }
+        Self { remote, before: None, tag: local.ufrag.clone(), requires_if_match: false }
     }
 
-    /// ICE has begun anew.
+    /// Records an ICE restart.
     pub(super) fn restart(&mut self, local: &IceCredentials, remote: IceCredentials) {
         self.before = Some(std::mem::replace(&mut self.remote, remote));
         self.tag.clone_from(&local.ufrag);
     }
 
-    /// Whether a request with this `If-Match` means this ICE session. Many clients name none, and go on being served; who has named
-    /// one and names none is asked to.
+    /// Checks a request's `If-Match` against this ICE session. Many clients omit the header and are still served,
+    /// unless they have sent it before.
     pub(super) fn check(&mut self, if_match: Option<&str>) -> Result<(), HttpError> {
         let Some(named) = if_match else {
-            return if self.has_named { Err(HttpError::Unnamed) } else { Ok(()) };
+            return if self.requires_if_match { Err(HttpError::Unnamed) } else { Ok(()) };
         };
-        // Proxies that compress make a tag weak, and the examples of RFC 9725 have the asterisk in quotes.
+        // Compressing proxies make the tag weak, and the examples in RFC 9725 quote the asterisk.
         let mut tags = named.split(',').map(|tag| tag.trim().trim_start_matches("W/").trim_matches('"'));
         if tags.clone().any(|tag| tag == self.tag) {
-            self.has_named = true;
+            self.requires_if_match = true;
             return Ok(());
         }
         if tags.any(|tag| tag == "*") { Ok(()) } else { Err(HttpError::Stale) }
     }
 
-    /// What it means that the client shows these credentials.
-    pub(super) fn handle_input(&self, said: Option<IceCredentials>) -> IceUpdate {
-        match said {
-            Some(said) if self.before.as_ref() == Some(&said) => IceUpdate::Late,
-            Some(said) if said != self.remote => IceUpdate::Restart(said),
+    /// Classifies the credentials that the client sent.
+    pub(super) fn handle_input(&self, received: Option<IceCredentials>) -> IceUpdate {
+        match received {
+            Some(received) if self.before.as_ref() == Some(&received) => IceUpdate::Late,
+            Some(received) if received != self.remote => IceUpdate::Restart(received),
             _ => IceUpdate::Known,
         }
     }
 }
 
-/// The entity-tag of the ICE session in which this end has said this (RFC 9110 section 8.8.3).
+/// The entity-tag of the ICE session with these local credentials (RFC 9110 section 8.8.3).
 pub(super) fn entity_tag(local: &IceCredentials) -> String {
     format!("\"{}\"", local.ufrag)
 }
@@ -83,10 +84,10 @@ mod tests {
     }
 
     #[test]
-    fn who_names_another_ice_session_is_told_so() {
+    fn stale_etag_is_rejected() {
         let mut ice = IceSession::new(&credentials("first"), credentials("client"));
         let first = entity_tag(&credentials("first"));
-        assert_eq!(status(ice.check(None)), 204, "it has never named one");
+        assert_eq!(status(ice.check(None)), 204, "If-Match is optional at first");
         for known in [&*first, "*", "\"*\"", "W/\"first\"", "\"other\", \"first\""] {
             assert_eq!(status(ice.check(Some(known))), 204, "{known}");
         }
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_late_begins_nothing() {
+    fn late_request_does_not_restart_ice() {
         let mut ice = IceSession::new(&credentials("first"), credentials("client"));
         assert_eq!(ice.handle_input(None), IceUpdate::Known);
         assert_eq!(ice.handle_input(Some(credentials("client"))), IceUpdate::Known);

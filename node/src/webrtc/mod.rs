@@ -1,10 +1,10 @@
 //! WebRTC: WHIP and WHEP over HTTP, media over one UDP port.
 //!
-//! [`request`] says what an HTTP request comes to, and [`ice_session`] which ICE session it means; [`session`] is one
-//! browser from its offer to its end: [`dtls`] makes its packets its own, with [`srtp`] for what is sent,
-//! [`candidate_pairs`] knows where they go, [`play`] sends, each track over a [`outbound_track`], [`publish`] receives.
-//! [`mux`] finds a datagram's session. [`ice_servers`] asks others how this node is
-//! reached, [`turn_relay`] is media through them. [`source`] is the other end: streams that this node pulls by WHEP.
+//! [`request`] handles HTTP requests, and [`ice_session`] matches them to an ICE session. [`session`] runs one client
+//! from its offer to its end: [`dtls`] and [`srtp`] secure its packets, [`candidate_pairs`] tracks where they go,
+//! [`play`] sends media with one [`outbound_track`] per track, and [`publish`] receives it. [`mux`] finds a datagram's
+//! session. [`ice_servers`] gathers candidates from STUN and TURN servers, and [`turn_relay`] carries media over TURN.
+//! [`source`] is the client side: streams that this node pulls over WHEP.
 
 mod activity;
 mod api;
@@ -36,10 +36,11 @@ mod track_gatherer;
 mod transmit;
 mod turn_relay;
 
-/// The name that descriptions and reports say of what this node sends (RFC 3550 section 6.5.1).
+/// This node's CNAME in SDP and RTCP (RFC 3550 section 6.5.1).
 const CNAME: &str = "weft";
 
-/// The header by which another node that pulls says that it takes B-frames: it does not show them, and players of other protocols can.
+/// The header with which a pulling node accepts B-frames. It only forwards them, and players of other protocols support
+/// them.
 const TAKES_REORDERED: &str = "weft-takes-reordered";
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Finds the session of a datagram on any of WebRTC's transports: by the username fragment in a connectivity check, or else by an
-//! address that a check has validated.
+//! Finds the session of a datagram on any of WebRTC's transports: by the username fragment in a connectivity check, or
+//! else by an address that a check has validated.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -19,7 +19,7 @@ use crate::worker::udp::{UdpInbox, UdpPort, UdpRouter};
 /// A session's datagrams, tagged with the candidate pair on which they came.
 pub(super) type SessionInbox = UdpInbox<CandidatePair>;
 
-/// A session as its transports know it.
+/// The transports' handle to a session.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IceTarget {
     pub(super) inbox: Arc<SessionInbox>,
@@ -30,32 +30,32 @@ pub(super) struct IceTarget {
 /// The sessions and transports of the node.
 #[derive(Debug, Default)]
 pub(crate) struct Mux {
-    /// By the name fragment that this end has said.
+    /// Sessions by local username fragment.
     names: RwLock<HashMap<Box<str>, IceTarget>>,
-    /// By addresses that are proven.
+    /// Sessions by validated address.
     router: UdpRouter<CandidatePair>,
-    /// What waits to be written to connections, by their numbers.
+    /// Write queues of TCP connections, by connection id.
     connections: RwLock<HashMap<u64, Sender<IceTcpWrite>>>,
     connected: AtomicU64,
     /// Allocations at TURN servers, by their numbers.
     relays: RwLock<HashMap<u32, Arc<TurnRelay>>>,
     allocated: AtomicU32,
-    /// STUN servers that are being asked.
+    /// Subscribers to the responses of each STUN server.
     servers: RwLock<HashMap<SocketAddr, Vec<Sender<StunResponse>>>>,
 }
 
-/// What a STUN server has answered.
+/// A response from a STUN server.
 #[derive(Clone, Debug)]
 pub(super) struct StunResponse {
     /// The server.
     pub(super) from: SocketAddr,
-    /// Which of this machine's addresses it has answered to, where that is known.
+    /// The local address that received it, if known.
     pub(super) to: Option<IpAddr>,
-    /// The answer.
+    /// The STUN message.
     pub(super) bytes: Bytes,
 }
 
-/// A STUN server's answers are waited for until this is dropped.
+/// Receives a STUN server's responses until dropped.
 pub(super) struct StunSubscription<'a> {
     mux: &'a Mux,
     server: SocketAddr,
@@ -75,48 +75,48 @@ impl Drop for StunSubscription<'_> {
 }
 
 impl Mux {
-    /// Answers of this STUN server go to `answers`, as long as that has room for them; to others who ask it as well.
+    /// Subscribes `answers` to this STUN server's responses. Every subscriber gets a copy, unless its channel is full.
     pub(super) fn ask(&self, server: SocketAddr, answers: Sender<StunResponse>) -> StunSubscription<'_> {
         self.servers.write().entry(server).or_default().push(answers.clone());
         StunSubscription { mux: self, server, answers }
     }
 
-    /// Checks with this name are for `session`.
+    /// Routes checks with this username fragment to `session`.
     pub(super) fn add_name(&self, ufrag: &str, session: &IceTarget) {
         self.names.write().insert(ufrag.into(), session.clone());
     }
 
-    /// Forgets a name.
+    /// Removes a username fragment.
     pub(super) fn remove_name(&self, ufrag: &str) {
         self.names.write().remove(ufrag);
     }
 
-    /// A connection by TCP has come; its number.
+    /// Registers a TCP connection and returns its id.
     pub(super) fn connect(&self, queue: Sender<IceTcpWrite>) -> u64 {
         let id = self.connected.fetch_add(1, Ordering::Relaxed);
         self.connections.write().insert(id, queue);
         id
     }
 
-    /// It has gone.
+    /// Unregisters a TCP connection.
     pub(super) fn disconnect(&self, id: u64) {
         self.connections.write().remove(&id);
     }
 
-    /// Writes a packet to a connection. What it has no room for is lost.
+    /// Queues a packet on a connection, or drops it if the queue is full.
     pub(super) fn write(&self, id: u64, write: IceTcpWrite) {
         let queue = self.connections.read().get(&id).cloned();
         let _ = queue.map(|queue| queue.try_send(write));
     }
 
-    /// An allocation at a TURN server, with a number that none before had.
+    /// Registers a TURN allocation under a new number.
     pub(super) fn add_relay(&self, make: impl FnOnce(u32) -> TurnRelay) -> Arc<TurnRelay> {
         let relay = Arc::new(make(self.allocated.fetch_add(1, Ordering::Relaxed)));
         self.relays.write().insert(relay.number(), relay.clone());
         relay
     }
 
-    /// It is lost.
+    /// Unregisters a TURN allocation.
     pub(super) fn remove_relay(&self, number: u32) {
         self.relays.write().remove(&number);
     }
@@ -126,11 +126,11 @@ impl Mux {
         self.relays.read().get(&number).cloned()
     }
 
-    /// What comes on this candidate pair is for `inbox`: an authentic check has just come on it.
+    /// Routes a candidate pair to `inbox`. An authenticated check must have just arrived on it.
     pub(super) fn add_pair(&self, pair: CandidatePair, inbox: &Arc<SessionInbox>) {
         match pair.from {
             LocalEndpoint::Udp(_) => self.router.insert(pair.to, inbox, pair),
-            // A connection is one session's.
+            // A TCP connection belongs to a single session.
             LocalEndpoint::Tcp(_) => {}
             LocalEndpoint::Relay(number) => {
                 self.relay(number).iter().for_each(|relay| relay.router.insert(pair.to, inbox, pair));
@@ -149,7 +149,7 @@ impl Mux {
         }
     }
 
-    /// Media takes this candidate pair.
+    /// Binds a TURN channel if the newly selected pair is relayed.
     pub(super) fn select_pair(&self, pair: CandidatePair) {
         if let LocalEndpoint::Relay(number) = pair.from {
             self.relay(number).iter().for_each(|relay| relay.command(TurnCommand::Bind(pair.to)));
@@ -166,8 +166,8 @@ impl Mux {
         self.names.read().get(receiver).cloned()
     }
 
-    /// Whose a datagram is: a check names its session, anything else is found by where it has come from. Answers to checks have no
-    /// names in them (RFC 8489 section 9.1.3), nor have keep-alives (RFC 8445 section 11).
+    /// Finds a datagram's session: by username for a check, otherwise by source address. Responses (RFC 8489 section
+    /// 9.1.3) and keep-alives (RFC 8445 section 11) carry no username.
     pub(super) fn find(
         &self,
         bytes: &[u8],
@@ -183,7 +183,7 @@ impl Mux {
         self.named_in(&message).map(|session| session.inbox)
     }
 
-    /// Whose a datagram at the port is. A STUN server's answers are no session's.
+    /// Finds the session of a datagram on the UDP port. Responses from STUN servers go to their subscribers instead.
     pub(super) fn find_at_port(&self, from: SocketAddr, to: Option<IpAddr>, bytes: &[u8]) -> Option<Arc<SessionInbox>> {
         self.find(bytes, || {
             if stun::is_stun(bytes)
@@ -198,7 +198,7 @@ impl Mux {
         })
     }
 
-    /// Gives what comes in at a socket to its sessions, for ever. What is nobody's is dropped: nobody is answered who is not known.
+    /// Delivers a socket's datagrams to their sessions, forever. Datagrams from unknown senders are dropped unanswered.
     pub(crate) async fn receive(&self, port: &UdpPort) {
         let route = |from, to, bytes: &[u8]| {
             if let Some(inbox) = self.find_at_port(from, to, bytes) {
@@ -221,14 +221,14 @@ mod tests {
     }
 
     #[test]
-    fn answers_find_who_has_asked() {
+    fn stun_responses_route_by_address() {
         let (mux, session) = (Mux::default(), IceTarget::default());
         mux.add_name("here", &session);
         let found = |port, bytes: Vec<u8>| mux.find_at_port(address(port), None, &bytes).is_some();
         let check = |name| StunWriter::request(&[1; 12], (name, "there"), 7, IceRole::Controlling(1)).signed("x");
         assert!(found(1, check("here")) && !found(1, check("elsewhere")));
         let answer = || StunWriter::success(&[1; 12], address(9)).signed("x");
-        assert!(!found(1, answer()), "nothing was asked there");
+        assert!(!found(1, answer()), "the address is not validated yet");
         mux.add_pair(CandidatePair { from: LocalEndpoint::Udp(None), to: address(1) }, &session.inbox);
         assert!(found(1, answer()) && !found(2, answer()));
         let keep_alive = [&[0, 0x11, 0, 0, 0x21, 0x12, 0xa4, 0x42][..], &[1; 12]].concat();
@@ -237,15 +237,15 @@ mod tests {
     }
 
     #[test]
-    fn what_a_stun_server_answers_is_no_sessions() {
+    fn server_responses_go_to_subscribers() {
         let (mux, (sender, mut answers)) = (Mux::default(), mpsc::channel(1));
         let answer = || Bytes::from(StunWriter::success(&[1; 12], address(9)).unsigned());
         let asked = mux.ask(address(1), sender);
         for _ in 0..3 {
-            assert!(mux.find_at_port(address(1), None, &answer()).is_none(), "more than there is room for is lost");
+            assert!(mux.find_at_port(address(1), None, &answer()).is_none(), "excess responses are dropped");
         }
         assert_eq!(answers.try_recv().map(|answered| answered.from), Ok(address(1)));
-        // Who asks next may begin before the last one has ended.
+        // A new subscription may overlap with the previous one.
         let (sender, mut next) = mpsc::channel(1);
         let other = mux.ask(address(1), sender);
         drop(asked);

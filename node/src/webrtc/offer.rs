@@ -1,4 +1,4 @@
-//! An offer becomes a session and its answer.
+//! Creates a session and an SDP answer from an offer.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -34,13 +34,13 @@ use crate::session::permit::{Permit, Refusal, Role, standby_rank};
 use crate::session::reading::Reading;
 use crate::session::record::SessionRecord;
 
-/// Bytes of an RTP packet before it is protected: what browsers send themselves, and what passes every tunnel.
+/// Maximum RTP packet size before encryption. Browsers use the same size, and it fits through any tunnel.
 const PACKET_BYTES: usize = 1_200;
 
-/// Bytes a second of the burst that a reader begins with.
+/// Pacing rate of a reader's initial burst.
 const BURST_BYTES_PER_SECOND: u32 = 8 << 20;
 
-/// What is to be published once there is a candidate pair.
+/// A publish request that is waiting for the client to connect.
 pub(super) struct PendingPublish {
     path: PathName,
     standby: Option<std::num::NonZeroU8>,
@@ -64,15 +64,15 @@ impl PendingPublish {
 /// A session that was opened.
 pub(super) struct OpenedSession {
     pub(super) record: Arc<SessionRecord<Details>>,
-    /// The description that answers the offer.
+    /// The SDP answer.
     pub(super) answer: String,
-    /// Names its ICE session.
+    /// Identifies its ICE session.
     pub(super) entity_tag: String,
-    /// The codecs that the stream has and this client does not take, for people; empty where it takes all.
+    /// Human-readable names of the stream's codecs that this client does not support; empty if it supports all.
     pub(super) left_out: String,
 }
 
-/// A publisher's offer: the session and its answer.
+/// Handles a publisher's offer.
 pub(super) fn publish(
     local_server: &Rc<LocalServer>,
     head: &RequestHead,
@@ -93,7 +93,7 @@ pub(super) fn publish(
     open(local_server, record, local, offer, &agreed.sections, InitialActivity::Publishing(pending))
 }
 
-/// A reader's offer: the session and its answer.
+/// Handles a reader's offer.
 pub(super) async fn read(
     local_server: &Rc<LocalServer>,
     head: &RequestHead,
@@ -136,7 +136,7 @@ pub(super) async fn read(
     Ok(OpenedSession { left_out, ..opened })
 }
 
-/// Browsers show pictures in the order in which they are decoded.
+/// Refuses a stream with B-frames unless the client accepts them. Browsers display frames in decoding order.
 fn reordered(subscription: &Subscription, agreed: &[ReadTrack], head: &RequestHead) -> Result<BFramePolicy, HttpError> {
     if head.takes_reordered || parameter(&head.query, "reordered") == Some("1") {
         return Ok(BFramePolicy::Taken);
@@ -182,7 +182,7 @@ fn reader(
     RtpReader::new(egress, tracks.clone(), reader_tracks, subscription.stream().born_wall())
 }
 
-/// Says in the answer what is sent.
+/// Adds the SSRCs of the outgoing tracks to the answer.
 fn name_sources(sections: &mut [LocalSection], agreed: &[ReadTrack], reader: &RtpReader) {
     for (id, track) in reader.tracks() {
         let Some(mapping) = agreed.iter().find(|mapping| mapping.track == id) else { continue };
@@ -196,7 +196,7 @@ fn name_sources(sections: &mut [LocalSection], agreed: &[ReadTrack], reader: &Rt
     }
 }
 
-/// The record of a session that may come of an offer, and this end's ICE credentials.
+/// Creates the session's record and the local ICE credentials.
 fn new_record(
     local_server: &LocalServer,
     head: &RequestHead,
@@ -241,10 +241,10 @@ fn open(
         sections,
     }
     .to_string();
-    // It was asked before the description was read; many may have been read at once.
+    // The limits were checked before the offer was read, but many offers may be read concurrently.
     let registered = register(&server.sessions, record).ok_or_else(full)?;
     let record = registered.clone();
-    // Who names no address but that of its own network is seen as it is seen here.
+    // A client that lists only private addresses reaches the TURN server from the address that we see.
     record.details.permits.lock().add([record.peer.ip()].iter().chain(&offer.transport.addresses));
     let session = Session::new(SessionParts {
         local_server: local_server.clone(),
@@ -258,7 +258,7 @@ fn open(
     Ok(OpenedSession { record, answer, entity_tag, left_out: String::new() })
 }
 
-/// The answer to who would be one too many.
+/// The error for a session that would exceed the limits.
 pub(super) fn full() -> HttpError {
     HttpError::Later("too many WebRTC sessions on this node".into())
 }

@@ -1,5 +1,4 @@
-//! A track as one reader is sent it: its packets' numbers, headers and encryption, and which of them may be asked for
-//! again.
+//! One track as sent to one reader: sequence numbers, header rewriting, encryption and retransmission history.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,62 +14,62 @@ use super::srtp::PacketIndex;
 use super::transmit::Transmitter;
 use crate::egress::rtp::{PackedUnit, RtpStream};
 
-/// Units, or parts of them, whose packets may be asked for again; what the stream's history has forgotten is not sent in any case.
+/// Units, or parts of units, kept for retransmission. Packets that have left the stream's history are never resent.
 const SENT_PARTS_MAX: usize = 256;
 
-/// Those for which there is room in any case.
+/// Capacity that the history keeps when it shrinks.
 const SENT_PARTS_KEPT: usize = 32;
 
-/// Numbers behind the newest that may be asked for again.
+/// How many sequence numbers back a packet can be retransmitted.
 const SENT_NUMBERS_MAX: u64 = 1 << 14;
 
-/// Bytes of packets that are kept for this reader alone, and units of them that go with each unit of others: of ten seconds of pictures
-/// the last go after a second.
+/// Limit on the bytes kept for this reader alone, and how many such units are released per shared unit sent: ten
+/// seconds of video are released within a second.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 const KEPT_UNITS_FORGOTTEN: usize = 10;
 
-/// How long a player may keep a picture: it is to show it as soon as it can, and never to fall far behind.
-const PLAYOUT_MOST: Duration = Duration::from_millis(300);
+/// Maximum playout delay. The player should show each frame as soon as it can, and never fall far behind.
+const PLAYOUT_DELAY_MAX: Duration = Duration::from_millis(300);
 
-/// A track that is sent.
+/// An outgoing track.
 pub(super) struct OutboundTrack {
     format: RtpParams,
-    /// The sources of its packets and of those that are asked for again.
+    /// The SSRCs for media and for retransmissions.
     ssrc: u32,
     rtx_ssrc: u32,
-    /// The next packets of both. Each goes out under the next number, so no two packets have one.
+    /// The next packet index of each SSRC. An index is never used for two different packets.
     next: PacketIndex,
     rtx_next: PacketIndex,
     sent: VecDeque<SentUnit>,
-    /// Packets that nobody else keeps, and their bytes.
+    /// Packets kept only for this reader, and their total size.
     kept: VecDeque<Arc<PackedUnit>>,
     kept_bytes: usize,
-    /// A packet that is sent again, before it is in its repair.
+    /// Scratch buffer for a packet before it is wrapped in RTX.
     packet: Vec<u8>,
 }
 
-/// How packets of a unit differ from those of other readers, beside their numbers.
+/// Per-reader changes to a unit's RTP headers, apart from sequence numbers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct HeaderRewrite {
-    /// What is added to their timestamps.
+    /// Offset added to the timestamps.
     pub(super) shift: u32,
-    /// Number of the first packet over all tracks.
+    /// Transport-wide sequence number of the first packet.
     pub(super) transport_sequence: u16,
-    /// Decoding can begin with them.
+    /// The unit is a random access point.
     pub(super) random_access: bool,
 }
 
-/// A packet that was sent again.
+/// A retransmitted packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Retransmission {
     pub(super) bytes: usize,
-    /// Its old number over all tracks, if it was not given a new one.
+    /// Its original transport-wide sequence number, unless it got a new one.
     pub(super) known_as: Option<u16>,
 }
 
-/// Packets of a unit as this reader was sent them.
+/// The packets of a unit as they were sent to this reader.
 struct SentUnit {
-    /// Of the first, which is number `from` of the unit.
+    /// Index of the first packet, which is packet `from` of the unit.
     index: PacketIndex,
     from: u16,
     rewrite: HeaderRewrite,
@@ -78,7 +77,7 @@ struct SentUnit {
 }
 
 impl OutboundTrack {
-    /// A track that this reader has not been sent anything of.
+    /// Creates a track with no history.
     pub(super) fn new(format: RtpParams, shared: RtpStream) -> Self {
         Self {
             format,
@@ -93,13 +92,12 @@ impl OutboundTrack {
         }
     }
 
-    /// The source of its packets.
+    /// The media SSRC.
     pub(super) const fn ssrc(&self) -> u32 {
         self.ssrc
     }
 
-    /// Sends packets of a unit, those of a range, and says of each how many bytes it has. Those of the last ones are remembered where
-    /// the reader may ask for them again.
+    /// Sends a range of a unit's packets and reports each size to `sent`. Remembers them if the reader supports NACK.
     pub(super) fn send(
         &mut self,
         (packed, range): (&Arc<PackedUnit>, Range<u16>),
@@ -120,32 +118,32 @@ impl OutboundTrack {
             return;
         }
         self.sent.push_back(SentUnit { index, from, rewrite, packed: Arc::downgrade(packed) });
-        while self.sent.len() > SENT_PARTS_MAX || self.sent.front().is_some_and(|sent| self.is_over(sent)) {
+        while self.sent.len() > SENT_PARTS_MAX || self.sent.front().is_some_and(|sent| self.is_expired(sent)) {
             self.sent.pop_front();
         }
-        // A burst's room is given back: thousands of readers must not keep theirs.
+        // Free the capacity left by a burst: it would add up over thousands of readers.
         if self.sent.capacity() > SENT_PARTS_KEPT && self.sent.len() < SENT_PARTS_KEPT / 2 {
             self.sent.shrink_to(SENT_PARTS_KEPT);
         }
     }
 
-    /// Whether its packets cannot be sent again any more: their numbers mean others, or nobody keeps them.
-    fn is_over(&self, sent: &SentUnit) -> bool {
+    /// Whether a unit can no longer be retransmitted: its sequence numbers are too old, or its packets were freed.
+    fn is_expired(&self, sent: &SentUnit) -> bool {
         sent.index.count_to(self.next) > SENT_NUMBERS_MAX || sent.packed.strong_count() == 0
     }
 
-    /// Whether the reader tells of its packets by their numbers over all tracks.
-    pub(super) const fn is_told(&self) -> bool {
+    /// Whether packets carry transport-wide sequence numbers for feedback.
+    pub(super) const fn has_twcc(&self) -> bool {
         self.format.extensions.transport_sequence.is_some()
     }
 
-    /// Whether the reader asks for packets again.
-    pub(super) const fn can_be_asked(&self) -> bool {
+    /// Whether the reader supports NACK.
+    pub(super) const fn supports_nack(&self) -> bool {
         self.format.nack
     }
 
-    /// Keeps the packets of a unit that was sent, where only this reader may want them again: it was given long ago. With each unit
-    /// that others have as well some of these go.
+    /// Keeps a sent unit's packets if it is old and only this reader may need them (`only_here`). Each shared unit
+    /// releases some of the kept ones.
     pub(super) fn keep(&mut self, packed: &Arc<PackedUnit>, only_here: bool) {
         let mut forget = if only_here { 0 } else { KEPT_UNITS_FORGOTTEN };
         if only_here && self.format.nack {
@@ -159,8 +157,9 @@ impl OutboundTrack {
         }
     }
 
-    /// Sends a packet again, if it is still known and `is_allowed` for its bytes. `transport_sequence`: the next number over all
-    /// tracks, which it gets if it is sent anew. Else it is exactly as it was, for it has the number that it had.
+    /// Retransmits a packet if it is still available and `is_allowed` accepts its size. With RTX it gets
+    /// `transport_sequence`, the next transport-wide number. Without RTX it reuses its index, so it must be identical
+    /// to the original.
     pub(super) fn retransmit(
         &mut self,
         sequence: u16,
@@ -171,7 +170,7 @@ impl OutboundTrack {
         let behind = self.sent.partition_point(|sent| (sequence.wrapping_sub(sent.index.sequence()) as i16) >= 0);
         let SentUnit { index, from, rewrite, packed } = self.sent.get(behind.checked_sub(1)?)?;
         let (at, packed) = (sequence.wrapping_sub(index.sequence()), packed.upgrade()?);
-        // Of a unit that is sent in parts the rest has no numbers yet: protected now and then again it might differ.
+        // The unsent rest of a partly sent unit has no indices yet. Encrypting it now could reuse a nonce.
         if index.after(at) >= self.next {
             return None;
         }
@@ -194,8 +193,8 @@ impl OutboundTrack {
         Some(Retransmission { bytes, known_as: None })
     }
 
-    /// Appends packet number `at` of those that begin with number `index`, as this reader gets it:
-    /// `[header | extensions | payload]`.
+    /// Appends packet `at` of the run that starts at `index`, rewritten for this reader: `[header | extensions |
+    /// payload]`.
     fn write(&self, plain: &[u8], (index, at): (PacketIndex, u16), rewrite: HeaderRewrite, out: &mut Vec<u8>) {
         let Some((head, payload)) = plain.split_first_chunk::<HEADER_BYTES>() else { return };
         let mut head = *head;
@@ -209,7 +208,7 @@ impl OutboundTrack {
             block.transport_sequence(id, rewrite.transport_sequence.wrapping_add(at));
         }
         if let Some(id) = self.format.extensions.playout_delay.filter(|_| rewrite.random_access) {
-            block.playout_delay(id, Duration::ZERO, PLAYOUT_MOST);
+            block.playout_delay(id, Duration::ZERO, PLAYOUT_DELAY_MAX);
         }
         let block = block.finish();
         if !block.is_empty() {
@@ -221,7 +220,7 @@ impl OutboundTrack {
     }
 }
 
-/// The source of what is asked for again, beside a track's own: no other track of the stream has it (`RtpEgress`).
+/// The RTX SSRC for a media SSRC. `RtpEgress` ensures that no other track of the stream uses it.
 pub(super) const fn rtx_ssrc(ssrc: u32) -> u32 {
     ssrc ^ 1
 }
@@ -237,9 +236,9 @@ mod tests {
     use super::*;
 
     const TRANSPORT_ID: u8 = 3;
-    const MARKS: HeaderRewrite = HeaderRewrite { shift: 7, transport_sequence: 500, random_access: true };
+    const REWRITE: HeaderRewrite = HeaderRewrite { shift: 7, transport_sequence: 500, random_access: true };
 
-    /// A reader of this kind that has been sent nothing, whose numbers begin with 0x7f80.
+    /// A new track whose sequence numbers start at 0x7f80.
     fn output(rtx_payload_type: Option<u8>, nack: bool) -> OutboundTrack {
         let extensions = ExtensionIds { transport_sequence: Some(TRANSPORT_ID), ..ExtensionIds::default() };
         let format = RtpParams { payload_type: 96, rtx_payload_type, nack, extensions, ..RtpParams::default() };
@@ -262,7 +261,7 @@ mod tests {
         out: &mut Transmitter,
     ) -> Vec<Vec<u8>> {
         let mut sizes = Vec::new();
-        output.send((unit, 0..unit.count()), MARKS, (dtls, out), |at, size| sizes.push((at, size)));
+        output.send((unit, 0..unit.count()), REWRITE, (dtls, out), |at, size| sizes.push((at, size)));
         let packets = out.take();
         let lengths = packets.iter().map(Vec::len);
         assert_eq!(sizes, (0..).zip(lengths).collect::<Vec<_>>());
@@ -274,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_gets_its_own_heads() {
+    fn headers_are_rewritten_per_reader() {
         let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let packets = sent(&mut output(None, true), &unit(3), &mut here, &mut out);
         for (n, packet) in (0..).zip(packets) {
@@ -288,10 +287,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sent_again_is_the_same_bytes_after_a_rollover_too() {
+    fn retransmission_is_identical_after_rollover() {
         let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let (mut output, unit) = (output(None, true), unit(128));
-        // From 0x7f80 on to the last numbers, whatever the receiver gets of them.
+        // Send from 0x7f80 up to the rollover; the receiver sees only some of the packets.
         let mut last = Vec::new();
         for _ in 0..257 {
             last = sent(&mut output, &unit, &mut here, &mut out);
@@ -311,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn repairs_have_numbers_of_their_own_that_begin_anew_too() {
+    fn rtx_sequence_numbers_roll_over() {
         let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let mut output = output(Some(97), true);
         let unit = unit(2);
@@ -325,14 +324,14 @@ mod tests {
             assert_eq!((sequence(&repair), repair[11]), (n as u16, 9));
             let restored = rtx::restore(repair, 96, 8).unwrap();
             let numbers: Vec<_> = extensions(&restored).map(|(_, value)| transport_sequence(value)).collect();
-            assert_eq!(numbers, [Some(number)], "it is another packet on the way");
+            assert_eq!(numbers, [Some(number)], "RTX gets a new transport-wide number");
             let [restored, original] = [&restored, &original].map(|packet| Packet::parse(packet.clone()).unwrap());
             assert_eq!((restored.sequence, restored.payload), (original.sequence, original.payload.clone()));
         }
     }
 
     #[test]
-    fn what_is_unknown_forgotten_or_too_much_is_not_sent_again() {
+    fn unavailable_packets_are_not_retransmitted() {
         let ((mut here, _there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let (mut output, kept, forgotten) = (output(None, true), unit(2), unit(2));
         sent(&mut output, &forgotten, &mut here, &mut out);
@@ -349,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_keeps_takes_no_room() {
+    fn history_shrinks_after_a_burst() {
         let ((mut here, _there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let (mut output, burst) = (output(None, true), unit(1));
         (0..200).for_each(|_| drop(sent(&mut output, &burst, &mut here, &mut out)));
@@ -360,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_remembered_for_who_never_asks() {
+    fn no_history_without_nack() {
         let ((mut here, _there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let mut output = output(None, false);
         sent(&mut output, &unit(1), &mut here, &mut out);
@@ -368,10 +367,10 @@ mod tests {
     }
 
     #[test]
-    fn before_keys_are_agreed_nothing_leaves() {
+    fn nothing_is_sent_before_handshake() {
         let (mut out, mut output) = (Transmitter::new(None, Arc::default()), output(None, true));
         let mut early = super::super::dtls::testing::early();
-        output.send((&unit(2), 0..2), MARKS, (&mut early, &mut out), |_, _| panic!("it was sent"));
+        output.send((&unit(2), 0..2), REWRITE, (&mut early, &mut out), |_, _| panic!("it was sent"));
         assert_eq!(out.take(), Vec::<Vec<u8>>::new());
         let _: Option<Bytes> = early.open_rtp(&[0; 40]);
     }

@@ -1,4 +1,4 @@
-//! What the link to a reader carries, and so when it has room for pictures again.
+//! Paces video to the estimated bandwidth of a reader's link.
 
 use std::time::Duration;
 
@@ -6,86 +6,86 @@ use weft_proto::rtp::rtcp::TransportFeedback;
 use weft_proto::time::Now;
 use weft_proto::webrtc::estimate::{BandwidthEstimator, LEAST, START};
 
-/// How much may be under way at the estimated rate: that is how long sound waits behind pictures.
+/// How much data may be queued at the estimated rate. This bounds how long audio waits behind video.
 const AHEAD_MAX: Duration = Duration::from_millis(150);
 
-/// Pictures have to go after that in any case, however little is believed in, or nothing is ever heard of them.
-const SILENT_MAX: Duration = Duration::from_millis(250);
+/// Video is sent at least this often, however low the estimate, or there would be no feedback on it.
+const VIDEO_GAP_MAX: Duration = Duration::from_millis(250);
 
-/// Room for less than that is none: a reader is not to be woken for each packet.
+/// Minimum budget to wait for, so that a reader is not woken for every packet.
 const STEP: Duration = Duration::from_millis(10);
 
-/// See the module.
+/// Tracks the send budget of one reader.
 pub(super) struct Pacer {
-    /// Where the reader reports.
+    /// Present if the reader sends feedback.
     estimator: Option<Box<BandwidthEstimator>>,
-    /// Something was heard of the link.
+    /// Feedback has been received.
     is_estimated: bool,
-    /// When what was sent so far has left at the estimated rate.
+    /// When everything sent so far will have drained at the estimated rate.
     busy_until: Now,
-    /// When something of a picture was sent last.
-    pictured: Now,
+    /// When video was last sent.
+    video_sent_at: Now,
 }
 
 impl Pacer {
-    /// Nothing is known yet. `reports`: the reader will tell of what comes.
+    /// Creates a pacer with no estimate. `reports` says whether the reader sends transport-wide feedback.
     pub(super) fn new(reports: bool) -> Self {
         let estimator = reports.then(|| Box::new(BandwidthEstimator::new(START)));
-        Self { estimator, is_estimated: false, busy_until: Now::default(), pictured: Now::default() }
+        Self { estimator, is_estimated: false, busy_until: Now::default(), video_sent_at: Now::default() }
     }
 
-    /// A packet that the reader will tell of, by this number, was sent.
+    /// Records a sent packet with this transport-wide sequence number.
     pub(super) fn sent_packet(&mut self, transport_sequence: u16, bytes: usize, now: Now) {
         if let Some(estimator) = &mut self.estimator {
             estimator.sent(transport_sequence, bytes, now);
         }
     }
 
-    /// A packet that the reader will tell of was sent once more under its number.
+    /// Records a retransmission under the original transport-wide sequence number.
     pub(super) fn sent_again(&mut self, transport_sequence: u16) {
         if let Some(estimator) = &mut self.estimator {
             estimator.sent_again(transport_sequence);
         }
     }
 
-    /// Packets of so many bytes were sent.
-    pub(super) fn sent(&mut self, bytes: usize, is_picture: bool, now: Now) {
+    /// Charges sent bytes to the budget.
+    pub(super) fn sent(&mut self, bytes: usize, is_video: bool, now: Now) {
         let Some(rate) = self.rate(now) else { return };
         let takes = Duration::from_micros(bytes as u64 * 8_000_000 / rate);
         let busy_until = self.busy_until.max(now).after(takes);
-        if is_picture {
-            (self.busy_until, self.pictured) = (busy_until, now);
+        if is_video {
+            (self.busy_until, self.video_sent_at) = (busy_until, now);
         } else {
-            // Sound goes on whatever there is room for: what it takes is not all remembered.
-            let most = now.after(AHEAD_MAX + SILENT_MAX).max(self.busy_until);
+            // Audio is sent regardless of the budget, so cap the debt that it can build up.
+            let most = now.after(AHEAD_MAX + VIDEO_GAP_MAX).max(self.busy_until);
             self.busy_until = busy_until.min(most);
         }
     }
 
-    /// Bits per second, where that is known.
+    /// Bits per second, if known.
     fn rate(&self, now: Now) -> Option<u64> {
         let estimator = self.estimator.as_ref().filter(|_| self.is_estimated)?;
         Some(if estimator.is_unheard(now) { LEAST } else { estimator.estimate().max(1) })
     }
 
-    /// Bytes that may be sent now of pictures, where that is known: none or some packets. What waits too long in the
-    /// log meanwhile is skipped there, up to the next random access point: so nothing queues on the link.
+    /// Bytes of video that may be sent now; `None` without an estimate. Video that waits too long in the log is skipped
+    /// there, up to the next random access point, so no queue builds up on the link.
     pub(super) fn room(&self, now: Now) -> Option<usize> {
         let rate = self.rate(now)?;
         let time = now.after(AHEAD_MAX).since(self.busy_until.max(now));
         let bytes = u64::try_from(time.as_micros()).unwrap_or(u64::MAX).saturating_mul(rate) / 8_000_000;
-        let is_none = time.is_zero() && now.since(self.pictured) < SILENT_MAX;
+        let is_none = time.is_zero() && now.since(self.video_sent_at) < VIDEO_GAP_MAX;
         Some(if is_none { 0 } else { usize::try_from(bytes).unwrap_or(usize::MAX).max(1) })
     }
 
-    /// When there is room again, where there is none.
+    /// When sending can resume, if the budget is exhausted.
     pub(super) fn full_until(&self, now: Now) -> Option<Now> {
         let free_at = Now::from_micros(self.busy_until.micros().saturating_sub(AHEAD_MAX.as_micros() as u64));
-        let at = free_at.after(STEP).min(self.pictured.after(SILENT_MAX));
+        let at = free_at.after(STEP).min(self.video_sent_at.after(VIDEO_GAP_MAX));
         (self.room(now) == Some(0)).then_some(at)
     }
 
-    /// The reader has told which packets came. Whether it is back: what was held as if it were not is held no longer.
+    /// Handles transport-wide feedback. Returns true if it ends a feedback outage, which resets the budget.
     pub(super) fn handle_input(&mut self, feedback: &TransportFeedback<'_>, now: Now) -> bool {
         let Some(estimator) = &mut self.estimator else { return false };
         let is_back = estimator.is_unheard(now);
@@ -97,7 +97,7 @@ impl Pacer {
         is_back
     }
 
-    /// The reader has said what it believes that the link carries, in bits per second.
+    /// Applies the reader's bandwidth estimate (REMB), in bits per second.
     pub(super) fn limit(&mut self, bits: u64) {
         if let Some(estimator) = &mut self.estimator {
             estimator.remb(bits);
@@ -105,7 +105,7 @@ impl Pacer {
         }
     }
 
-    /// Bytes that the link carries in a second, as far as that is known.
+    /// The estimated bandwidth in bytes per second, if known.
     pub(super) fn bytes_per_second(&self) -> Option<usize> {
         let estimator = self.estimator.as_ref().filter(|_| self.is_estimated)?;
         usize::try_from(estimator.estimate() / 8).ok()
@@ -120,16 +120,16 @@ mod tests {
         Now::from_micros(1_000_000 + millis * 1000)
     }
 
-    /// Bytes of pictures that go in ten seconds where as much is sent as there is room for, in packets, beside sound of so many bytes
-    /// each 20 ms; and the longest time without any.
-    fn pictures_beside(sound: usize, rate: u64) -> (usize, u64) {
+    /// Sends as much video as allowed for ten seconds, alongside `audio` bytes every 20 ms. Returns the video bytes
+    /// sent and the longest gap.
+    fn video_with_audio(audio: usize, rate: u64) -> (usize, u64) {
         const PACKET: usize = 1200;
         let mut pacer = Pacer::new(true);
         pacer.limit(rate);
         let (mut bytes, mut last, mut longest) = (0, 0, 0);
         for millis in 0..10_000 {
             if millis % 20 == 0 {
-                pacer.sent(sound, false, at(millis));
+                pacer.sent(audio, false, at(millis));
             }
             let mut room = pacer.room(at(millis)).unwrap();
             while room > 0 {
@@ -143,23 +143,23 @@ mod tests {
     }
 
     #[test]
-    fn sound_and_pictures_together_have_the_rate() {
-        // 80 kbit/s of sound: 52,500 bytes a second are left, and what was ahead at once.
-        let (bytes, longest) = pictures_beside(200, 500_000);
+    fn audio_and_video_share_the_rate() {
+        // 80 kbit/s of audio leaves 52,500 bytes a second, plus the initial burst.
+        let (bytes, longest) = video_with_audio(200, 500_000);
         assert!((525_000..540_000).contains(&bytes), "{bytes}");
         assert!(longest < 50, "{longest}");
     }
 
     #[test]
-    fn pictures_go_on_whatever_sound_takes() {
-        // 80 kbit/s of sound where 64 go.
-        let (bytes, longest) = pictures_beside(200, 64_000);
+    fn audio_cannot_starve_video() {
+        // 80 kbit/s of audio on a 64 kbit/s link.
+        let (bytes, longest) = video_with_audio(200, 64_000);
         assert!((48_000..50_000).contains(&bytes), "{bytes}");
         assert!(longest <= 250, "{longest}");
     }
 
     #[test]
-    fn where_nothing_is_known_nothing_waits() {
+    fn no_pacing_without_an_estimate() {
         for mut pacer in [Pacer::new(true), Pacer::new(false)] {
             pacer.sent(10_000_000, true, at(0));
             assert_eq!((pacer.full_until(at(0)), pacer.room(at(0)), pacer.bytes_per_second()), (None, None, None));

@@ -1,4 +1,4 @@
-//! The reading half of a session: deliveries of the fabric to protected packets.
+//! The reading side of a session: turns deliveries from the fabric into SRTP packets.
 
 use std::time::Duration;
 
@@ -22,45 +22,45 @@ use crate::egress::rtp_reader::{RtpReader, SequencedUnit};
 use crate::session::reading::Reading;
 use crate::session::record::SessionCounters;
 
-/// Bytes of a message of metadata; browsers take 256 KB.
+/// Maximum size of a metadata message; browsers accept 256 KB.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
-/// How soon after keys are agreed a reader takes media. Firefox makes its receivers anew then, and loses what comes before that: the
-/// first packets of a picture, of which it knows nothing and for which it does not ask.
+/// Delay between the handshake and the first media. Firefox recreates its receivers at that point and drops earlier
+/// packets without sending a NACK for them.
 const RECEIVER_READY: Duration = Duration::from_millis(20);
 
-/// Bytes of a group that is given again: what the link carries in a second, and that where it is not known.
+/// Size limit for resending a GOP without a bandwidth estimate. With one, the limit is a second of bandwidth.
 const REPAIR_BYTES: usize = 1 << 20;
 
 /// A session that reads.
 pub(super) struct Player {
-    /// Its `resume_at` is set while the burst is paced, or pictures wait.
+    /// Its `resume_at` is set while the burst is paced or video is held back.
     pub(super) reading: Reading,
     reader: RtpReader,
     send_queue: SendQueue,
-    /// Tracks that go over data channels, each with what has come of its next message.
+    /// Data channel tracks, each with its partial next message.
     data: Vec<(TrackId, BytesMut)>,
-    /// Messages that are to go there.
+    /// Complete messages for the data channels.
     messages: Vec<(TrackId, Bytes)>,
     started: bool,
     reordered: BFramePolicy,
-    /// Sound goes on, as it comes, before `resume_at`.
-    sound_goes_on: bool,
-    /// There is something that goes on while pictures wait.
+    /// Audio keeps flowing before `resume_at`.
+    audio_continues: bool,
+    /// Some track can keep flowing while video is held back.
     has_independent: bool,
     repair: KeyframeRepair,
-    /// The stream has one picture: which of several a lost packet is of would have to be known.
+    /// The stream has a single video track. With several, losses would have to be tracked for each.
     can_repair: bool,
-    /// A group is given again: its packets are kept, for they were given long ago, and sound goes on beside it.
+    /// A GOP is being resent. Its packets are old, so this reader keeps them; audio continues meanwhile.
     is_repairing: bool,
 }
 
-/// Pictures that are shown in another order than they are decoded in.
+/// How to handle frames whose display order differs from their decoding order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BFramePolicy {
-    /// The receiver takes them.
+    /// The receiver accepts them.
     Taken,
-    /// The session ends when one comes; the newest time of a picture of each track so far.
+    /// The session ends at the first one. Holds each video track's highest PTS so far.
     Refused(Vec<(TrackId, i64)>),
 }
 
@@ -77,8 +77,8 @@ impl Player {
             outputs[usize::from(id.0)] =
                 found.map(|output| OutboundTrack::new(output.format.clone(), track.rtp_stream));
         }
-        let pictures: Vec<TrackId> = pictures(&reading.subscription).collect();
-        let has_independent = !data.is_empty() || agreed.iter().any(|output| !pictures.contains(&output.track));
+        let video_tracks: Vec<TrackId> = video_tracks(&reading.subscription).collect();
+        let has_independent = !data.is_empty() || agreed.iter().any(|output| !video_tracks.contains(&output.track));
         let reports = agreed.iter().any(|output| output.format.transport_cc);
         Self {
             reading,
@@ -88,20 +88,20 @@ impl Player {
             messages: Vec::new(),
             started: false,
             reordered,
-            sound_goes_on: false,
+            audio_continues: false,
             has_independent,
             repair: KeyframeRepair::default(),
-            can_repair: pictures.len() == 1,
+            can_repair: video_tracks.len() == 1,
             is_repairing: false,
         }
     }
 
-    /// Keys are agreed: media goes, once the reader is ready for it.
+    /// Schedules the first media after the handshake.
     pub(super) fn begin(&mut self, now: Now) {
         self.reading.resume_at = Some(now.after(RECEIVER_READY));
     }
 
-    /// Takes the next batch from the log. Whether there is more at once; `None` when this receiver cannot show what comes.
+    /// Sends the next batch from the log. Returns whether more is ready; `None` if the receiver cannot play the stream.
     pub(super) fn pump(
         &mut self,
         dtls: &mut DtlsTransport,
@@ -113,7 +113,7 @@ impl Player {
         let left = self.send_queue.send_held((dtls, out), now);
         self.count(left, counters, now);
         self.pass_latency_sample(out);
-        let (waiting, data_is_ahead) = (self.pictures_wait_until(now), self.sound_goes_on);
+        let (waiting, data_is_ahead) = (self.video_held_until(now), self.audio_continues);
         let mut state = match waiting {
             Some(_) => self.reading.subscription.read_independent(&mut batch),
             None => self.reading.subscription.read_within(self.send_queue.pacer.room(now), &mut batch),
@@ -123,7 +123,7 @@ impl Player {
             state.more = self.reading.subscription.read_independent(&mut batch).more;
         }
         if self.reading.note_skips() {
-            // Half of a message is none.
+            // A skip invalidates partial messages.
             self.data.iter_mut().filter(|_| !data_is_ahead).for_each(|(_, message)| message.clear());
         }
         for delivery in batch.drain(..) {
@@ -133,7 +133,7 @@ impl Player {
             let Some(numbered) = self.reader.number(&delivery) else { continue };
             self.reordered.note(&delivery)?;
             if !core::mem::replace(&mut self.started, true) {
-                // Players need both clocks before the first packet, or lips go out of sync.
+                // Players need both sender reports before the first packet, or lip sync is off.
                 self.send_reports(dtls, out, counters);
             }
             let left = self.send(numbered, &delivery, (dtls, out), now);
@@ -142,25 +142,25 @@ impl Player {
         self.reading.recycle(batch);
         self.pass_latency_sample(out);
         let full = self.send_queue.pacer.full_until(now);
-        self.sound_goes_on = self.has_independent && (!is_paced || self.is_repairing);
+        self.audio_continues = self.has_independent && (!is_paced || self.is_repairing);
         self.reading.resume_at = state.resume_at.max(waiting).max(full);
         Some(state.more)
     }
 
-    /// A sample follows its batch once the pacer holds nothing of that back.
+    /// Passes the latency sample to the transmitter once the pacer has released its whole batch.
     fn pass_latency_sample(&mut self, out: &mut Transmitter) {
         if !self.send_queue.is_holding() && out.latency_sample.is_none() {
             out.latency_sample = self.reading.subscription.take_latency_sample();
         }
     }
 
-    /// Whether it may be read now: nothing has to wait, or sound goes on, or a new random access point ends the waiting.
+    /// Whether to read the log now: nothing is held back, audio keeps flowing, or a new keyframe may end the wait.
     pub(super) const fn may_read(&self) -> bool {
-        self.reading.resume_at.is_none() || self.sound_goes_on || self.repair.is_waiting()
+        self.reading.resume_at.is_none() || self.audio_continues || self.repair.is_waiting()
     }
 
-    /// Until when pictures wait, sound going on: the link is full, or the reader has lost what they refer to.
-    fn pictures_wait_until(&mut self, now: Now) -> Option<Now> {
+    /// How long video is held back, because the link is full or the reader has lost a reference frame.
+    fn video_held_until(&mut self, now: Now) -> Option<Now> {
         if self.send_queue.is_holding() {
             return Some(self.send_queue.pacer.full_until(now).unwrap_or(now));
         }
@@ -178,7 +178,7 @@ impl Player {
         self.send_queue.pacer.full_until(now)
     }
 
-    /// Puts a unit of metadata into its message, which ends with the marker (RFC 6597 section 4.2). Whether it is one.
+    /// Appends a metadata unit to its message, which ends at the marker (RFC 6597 section 4.2). False for other units.
     fn take_data(&mut self, delivery: &Delivery) -> bool {
         let unit = &delivery.entry.unit;
         let current = self.reading.subscription.map_tracks(&delivery.entry.tracks);
@@ -208,30 +208,30 @@ impl Player {
         now: Now,
     ) -> SendOutcome {
         let SequencedUnit { track, packed, shift, .. } = numbered;
-        let is_picture = delivery.is_dependent();
-        if is_picture {
+        let is_video = delivery.is_dependent();
+        if is_video {
             self.is_repairing &= delivery.squeeze.is_some();
         }
-        let (random_access, only_here) = (delivery.entry.unit.random_access, is_picture && self.is_repairing);
-        self.send_queue.send(QueuedUnit { track, packed, shift, random_access, is_picture, only_here }, transport, now)
+        let (random_access, only_here) = (delivery.entry.unit.random_access, is_video && self.is_repairing);
+        self.send_queue.send(QueuedUnit { track, packed, shift, random_access, is_video, only_here }, transport, now)
     }
 
-    /// Counts what has left.
+    /// Records sent packets.
     fn count(&mut self, left: SendOutcome, counters: &SessionCounters, now: Now) {
         if left.packets == 0 {
             return;
         }
-        if left.group_begins {
+        if left.keyframe_starts {
             self.repair.sent(now);
         }
-        if left.group_goes_on {
-            self.repair.goes_on(now);
+        if left.keyframe_continues {
+            self.repair.sent_more(now);
         }
         self.reading.subscription.count_sent(left.bytes);
         SessionCounters::add(&counters.outbound_packets, left.packets);
     }
 
-    /// Takes RTCP of the reader.
+    /// Handles RTCP from the reader.
     pub(super) fn handle_input(
         &mut self,
         datagram: &[u8],
@@ -247,7 +247,7 @@ impl Player {
                         let is_sent = self.send_queue.retransmit(media, sequence, (dtls, out), now).is_some();
                         SessionCounters::add(&counters.outbound_packets, usize::from(is_sent));
                         SessionCounters::add(&counters.outbound_repeated, usize::from(is_sent));
-                        if self.is_picture(media) {
+                        if self.is_video(media) {
                             self.repair.asked(sequence, is_sent);
                         }
                     }
@@ -255,9 +255,9 @@ impl Player {
                 RtcpItem::TransportFeedback(feedback) => self.handle_feedback(&feedback, now),
                 RtcpItem::ReceiverEstimate { bits, .. } => self.send_queue.pacer.limit(bits),
                 RtcpItem::ReceiverReport { reports, .. } => {
-                    let mut lossy = reports.iter().filter(|one| one.fraction_lost > 0 && self.is_picture(one.ssrc));
-                    if lossy.any(|one| self.send_queue.is_never_asked(one.ssrc)) {
-                        self.repair.hurt();
+                    let mut lossy = reports.iter().filter(|one| one.fraction_lost > 0 && self.is_video(one.ssrc));
+                    if lossy.any(|one| self.send_queue.lacks_nack(one.ssrc)) {
+                        self.repair.note_loss();
                     }
                 }
                 RtcpItem::PictureLoss { .. } | RtcpItem::FullIntraRequest { .. } => self.request(now),
@@ -266,7 +266,7 @@ impl Player {
         }
     }
 
-    /// The reader has told which packets came.
+    /// Handles transport-wide feedback.
     fn handle_feedback(&mut self, feedback: &TransportFeedback<'_>, now: Now) {
         let is_back = self.send_queue.pacer.handle_input(feedback, now);
         if is_back {
@@ -275,7 +275,7 @@ impl Player {
         }
     }
 
-    /// The reader wants a random access point.
+    /// Handles a keyframe request.
     fn request(&mut self, now: Now) {
         if self.repair.request(now) {
             self.reading.subscription.want_keyframe();
@@ -287,10 +287,10 @@ impl Player {
         }
     }
 
-    /// Whether a source is a picture's.
-    fn is_picture(&self, ssrc: u32) -> bool {
-        let mut pictures = pictures(&self.reading.subscription).filter_map(|id| self.send_queue.output(id));
-        pictures.any(|output| output.ssrc() == ssrc)
+    /// Whether an SSRC belongs to a video track.
+    fn is_video(&self, ssrc: u32) -> bool {
+        let mut video_tracks = video_tracks(&self.reading.subscription).filter_map(|id| self.send_queue.output(id));
+        video_tracks.any(|output| output.ssrc() == ssrc)
     }
 
     /// Sends a sender report for each track.
@@ -303,19 +303,19 @@ impl Player {
         }
     }
 
-    /// Says that the stream is over.
+    /// Sends an RTCP BYE for each track.
     pub(super) fn send_byes(&self, dtls: &mut DtlsTransport, out: &mut Transmitter) {
         self.send_queue.send_byes(dtls, out);
     }
 }
 
 /// The joined tracks whose units depend on earlier ones.
-fn pictures(subscription: &Subscription) -> impl Iterator<Item = TrackId> + '_ {
+fn video_tracks(subscription: &Subscription) -> impl Iterator<Item = TrackId> + '_ {
     subscription.tracks().iter().filter(|(_, track)| track.codec.has_dependent_units()).map(|(id, _)| id)
 }
 
 impl BFramePolicy {
-    /// Notes a unit; `None` when it comes after one that is shown later.
+    /// Checks a unit; `None` if it is out of display order.
     pub(super) fn note(&mut self, delivery: &Delivery) -> Option<()> {
         let Self::Refused(newest) = self else { return Some(()) };
         let unit = &delivery.entry.unit;

@@ -1,4 +1,5 @@
-//! Media that comes, from a publisher or a source: plain packets in, units into the fabric, and what is asked of the sender.
+//! Receives media from a publisher or a source: turns decrypted packets into units for the fabric, and generates
+//! feedback.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -20,49 +21,49 @@ use super::CNAME;
 use crate::ingress::rtp::{RtpIngress, TrackSpec};
 use crate::session::record::SessionCounters;
 
-/// Keyframes are asked for no more often: a round trip to the other side of the world, and the time to make one.
-const KEYFRAME_EVERY_LEAST: Duration = Duration::from_millis(500);
+/// Minimum interval between keyframe requests: a worst-case round trip plus encoding time.
+const KEYFRAME_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
-/// A group gets no longer than that: whoever joins begins at once, and HLS has segments. Browsers make keyframes only when asked.
-const KEYFRAME_EVERY_MOST: Duration = Duration::from_secs(2);
+/// Maximum GOP duration, so that readers start quickly and HLS can cut segments. Browsers send keyframes only on
+/// request.
+const KEYFRAME_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// How often it is looked whether a keyframe is to be asked for.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// How often to check whether a keyframe request is due.
+const KEYFRAME_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Reports that are kept of sources that have sent nothing yet.
+/// Sender reports kept for SSRCs that have sent no media yet.
 const EARLY_MAX: usize = 8;
 
 /// A session that publishes.
 pub(super) struct Publisher {
     ingress: RtpIngress,
     inputs: Vec<InboundTrack>,
-    /// When packets came, where the sender wants to know.
+    /// Packet arrival times, if the sender wants transport-wide feedback.
     twcc: Option<TwccRecorder>,
-    look_at: Now,
+    keyframe_check_at: Now,
     last_media: Now,
-    /// Reports of sources that have sent nothing yet: they come first, so that pictures and sound are tied together from the
-    /// beginning.
+    /// Sender reports that arrived before their SSRC's first packet. They keep audio and video in sync from the start.
     early: Vec<(u32, Bytes)>,
 }
 
-/// A track on its way in.
+/// An incoming track.
 pub(super) struct InboundTrack {
     pub(super) agreed: PublishTrack,
-    /// The source of its packets, once one was seen.
+    /// The media SSRC, once known.
     pub(super) source: Option<u32>,
-    /// The source of its repetitions, once one was seen.
+    /// The RTX SSRC, once known.
     repeat: Option<u32>,
     is_video: bool,
-    /// What is asked for again, where the publisher sends again.
+    /// NACK state, if the publisher retransmits.
     nacks: Option<NackGenerator>,
-    keyframe_asked: Option<Now>,
-    /// A reader waits for one that was not asked for yet.
+    keyframe_requested_at: Option<Now>,
+    /// A reader needs a keyframe that has not been requested yet.
     is_wanted: bool,
-    keyframe_came: Option<Now>,
+    keyframe_received_at: Option<Now>,
 }
 
 impl InboundTrack {
-    /// Nothing of it has come yet.
+    /// Creates a track that has received nothing yet.
     pub(super) fn new(agreed: PublishTrack) -> Self {
         Self {
             source: agreed.source,
@@ -70,9 +71,9 @@ impl InboundTrack {
             is_video: agreed.track.codec.has_dependent_units(),
             nacks: agreed.format.nack.then(|| NackGenerator::new(WAIT)),
             agreed,
-            keyframe_asked: None,
+            keyframe_requested_at: None,
             is_wanted: false,
-            keyframe_came: None,
+            keyframe_received_at: None,
         }
     }
 }
@@ -92,7 +93,7 @@ impl Publisher {
             ingress: RtpIngress::new(publication, &expected, (WAIT, REPAIR_PACKETS_MAX), now).skipping_losses(),
             inputs: agreed.into_iter().map(InboundTrack::new).collect(),
             twcc: reports.then(TwccRecorder::new),
-            look_at: now,
+            keyframe_check_at: now,
             last_media: now,
             early: Vec::new(),
         }
@@ -103,12 +104,12 @@ impl Publisher {
         self.ingress.publication()
     }
 
-    /// When the last packet came.
+    /// When the last packet arrived.
     pub(super) const fn last_media(&self) -> Now {
         self.last_media
     }
 
-    /// Takes a plain RTP packet. Units wait for [`Self::flush`].
+    /// Handles a decrypted RTP packet. Units are buffered until [`Self::flush`].
     pub(super) fn rtp(&mut self, packet: Bytes, now: Now, counters: &SessionCounters) {
         SessionCounters::add(&counters.inbound_packets, 1);
         let Some(head) = packet.first_chunk::<HEADER_BYTES>().map(Header::read) else { return };
@@ -136,7 +137,7 @@ impl Publisher {
         self.take_early(track, now);
     }
 
-    /// Takes what has come before there was a path, with the times at which it came.
+    /// Replays the packets buffered before the path was claimed, with their arrival times.
     pub(super) fn take_held(&mut self, held: Vec<(Now, Bytes)>, counters: &SessionCounters) -> Result<(), Replaced> {
         for (at, packet) in held {
             if is_rtcp(&packet) {
@@ -149,7 +150,7 @@ impl Publisher {
         Ok(())
     }
 
-    /// Takes the report of a source that has just begun.
+    /// Applies the early sender report of an SSRC that has just started.
     fn take_early(&mut self, track: TrackId, now: Now) {
         let source = self.ingress.receiver(track).and_then(TrackReceiver::ssrc);
         if let Some(at) = self.early.iter().position(|(early, _)| Some(*early) == source) {
@@ -158,10 +159,10 @@ impl Publisher {
         }
     }
 
-    /// Notes when a packet came, for the publisher's estimate of the link.
+    /// Records a packet's arrival time for the publisher's bandwidth estimate.
     fn note_arrival(&mut self, packet: &[u8], now: Now) {
         let Some(twcc) = &mut self.twcc else { return };
-        // All sections of a bundle have the same numbers.
+        // All sections of a bundle use the same extension ids.
         let id = self.inputs.iter().find_map(|input| input.agreed.format.extensions.transport_sequence);
         let number = extensions(packet).find(|(known, _)| Some(*known) == id);
         if let Some(number) = number.and_then(|(_, value)| transport_sequence(value)) {
@@ -169,12 +170,12 @@ impl Publisher {
         }
     }
 
-    /// Takes plain RTCP; says whether a track's source left.
+    /// Handles decrypted RTCP. Returns whether a track's sender has left.
     pub(super) fn rtcp(&mut self, datagram: &Bytes, now: Now) -> bool {
         let mut left = false;
         let mut known: Vec<u32> = Vec::new();
         for track in self.tracks() {
-            // A track whose source is not known yet would take another one's report for its own.
+            // A track with an unknown SSRC would mistake another track's report for its own.
             if let Some(source) = self.ingress.receiver(track).and_then(TrackReceiver::ssrc) {
                 known.push(source);
                 left |= self.ingress.rtcp(track, datagram, now);
@@ -193,12 +194,12 @@ impl Publisher {
         left
     }
 
-    /// Hands what is ready to the readers.
+    /// Publishes the complete units.
     pub(super) fn flush(&mut self, now: Now) -> Result<(), Replaced> {
         self.note_keyframes(now);
-        // Readers that can show nothing are not to wait for the next look.
+        // Readers that need a keyframe should not wait for the next check.
         if self.ingress.publication().is_keyframe_wanted() {
-            self.look_at = now;
+            self.keyframe_check_at = now;
         }
         self.ingress.flush(now)
     }
@@ -206,7 +207,7 @@ impl Publisher {
     fn note_keyframes(&mut self, now: Now) {
         for (index, input) in self.inputs.iter_mut().enumerate() {
             if self.ingress.take_random_access(TrackId(index as u8)) {
-                (input.keyframe_came, input.is_wanted) = (Some(now), false);
+                (input.keyframe_received_at, input.is_wanted) = (Some(now), false);
             }
         }
     }
@@ -215,21 +216,20 @@ impl Publisher {
     pub(super) fn next_timeout(&self) -> Option<Now> {
         let nacks = self.inputs.iter().filter_map(|input| input.nacks.as_ref()?.next_timeout());
         let twcc = self.twcc.as_ref().and_then(TwccRecorder::next_timeout);
-        self.ingress.next_timeout().into_iter().chain(nacks).chain(twcc).chain([self.look_at]).min()
+        self.ingress.next_timeout().into_iter().chain(nacks).chain(twcc).chain([self.keyframe_check_at]).min()
     }
 
-    /// Gives up waiting for what did not come, and says what is to be said of what did: plain RTCP, to be protected and
-    /// sent.
+    /// Gives up on overdue packets, and passes any due feedback to `send` as unencrypted RTCP.
     pub(super) fn handle_timeout(&mut self, now: Now, send: &mut dyn FnMut(&[u8])) -> Result<(), Replaced> {
         if self.ingress.next_timeout().is_some_and(|at| at <= now) {
             self.ingress.handle_timeout(now)?;
             self.note_keyframes(now);
         }
         let mut packet = Vec::new();
-        self.ask_again(now, &mut packet);
-        if self.look_at <= now {
-            self.look_at = now.after(LOOK_EVERY);
-            self.ask_for_keyframes(now, &mut packet);
+        self.write_nacks(now, &mut packet);
+        if self.keyframe_check_at <= now {
+            self.keyframe_check_at = now.after(KEYFRAME_CHECK_INTERVAL);
+            self.request_keyframes(now, &mut packet);
         }
         if !packet.is_empty() {
             send(&packet);
@@ -238,8 +238,8 @@ impl Publisher {
         Ok(())
     }
 
-    /// Writes what is asked for again.
-    fn ask_again(&mut self, now: Now, out: &mut Vec<u8>) {
+    /// Writes the NACKs that are due.
+    fn write_nacks(&mut self, now: Now, out: &mut Vec<u8>) {
         for (index, input) in self.inputs.iter_mut().enumerate() {
             let (Some(nacks), Some(source)) = (&mut input.nacks, input.source) else { continue };
             let track = TrackId(index as u8);
@@ -247,12 +247,12 @@ impl Publisher {
             if !lost.is_empty() {
                 rtcp::write_nack(out, self.ingress.report_ssrc(track), source, &lost);
             }
-            // What it was needed for is found to be lost by who puts packets in order.
+            // The reorder buffer detects these losses by itself.
             nacks.take_given_up();
         }
     }
 
-    /// Says when packets came.
+    /// Sends transport-wide feedback.
     fn report_arrivals(&mut self, now: Now, send: &mut dyn FnMut(&[u8])) {
         let Some(twcc) = &mut self.twcc else { return };
         let source = self.inputs.iter().find_map(|input| input.source.or(input.repeat)).unwrap_or_default();
@@ -266,17 +266,17 @@ impl Publisher {
     }
 
     /// Writes a request for a keyframe of each track that needs one.
-    fn ask_for_keyframes(&mut self, now: Now, out: &mut Vec<u8>) {
+    fn request_keyframes(&mut self, now: Now, out: &mut Vec<u8>) {
         let wanted = self.ingress.publication().take_keyframe_wanted();
         for (index, input) in self.inputs.iter_mut().enumerate().filter(|(_, input)| input.is_video) {
             let track = TrackId(index as u8);
-            let since = |at: Option<Now>| at.is_none_or(|at| now.since(at) >= KEYFRAME_EVERY_MOST);
-            // Whoever asks too early is not forgotten.
+            let since = |at: Option<Now>| at.is_none_or(|at| now.since(at) >= KEYFRAME_INTERVAL_MAX);
+            // Remember a request that is rate limited.
             input.is_wanted |= wanted;
-            let is_needed = input.is_wanted || self.ingress.skips(track) || since(input.keyframe_came);
-            let may = input.keyframe_asked.is_none_or(|at| now.since(at) >= KEYFRAME_EVERY_LEAST);
+            let is_needed = input.is_wanted || self.ingress.skips(track) || since(input.keyframe_received_at);
+            let may = input.keyframe_requested_at.is_none_or(|at| now.since(at) >= KEYFRAME_INTERVAL_MIN);
             if let (true, true, Some(source)) = (is_needed, may, input.source) {
-                (input.keyframe_asked, input.is_wanted) = (Some(now), false);
+                (input.keyframe_requested_at, input.is_wanted) = (Some(now), false);
                 rtcp::write_picture_loss(out, self.ingress.report_ssrc(track), source);
             }
         }
@@ -289,14 +289,14 @@ impl Publisher {
         }
     }
 
-    /// Brings the API's figures of reception up to date.
+    /// Updates the reception statistics for the API.
     pub(super) fn count(&self, counters: &SessionCounters) {
         counters.inbound_jitter.store(self.ingress.jitter().to_bits(), Ordering::Relaxed);
         counters.inbound_lost.store(self.ingress.lost(), Ordering::Relaxed);
     }
 }
 
-/// Whose a packet is, and whether it repeats another one.
+/// Finds a packet's track, and whether the packet is a retransmission.
 pub(super) fn input_of(inputs: &[InboundTrack], head: &Header, packet: &[u8]) -> Option<(usize, bool)> {
     let known = inputs.iter().position(|input| input.source == Some(head.ssrc));
     if let Some(index) = known.filter(|index| inputs[*index].agreed.format.payload_type == head.payload_type) {
@@ -306,7 +306,7 @@ pub(super) fn input_of(inputs: &[InboundTrack], head: &Header, packet: &[u8]) ->
         return Some((index, true));
     }
     let carried = |id: Option<u8>| extensions(packet).find(|(known, _)| Some(*known) == id).map(|(_, value)| value);
-    // Sections may share payload types; then packets say which one they are of.
+    // Sections may share payload types; the MID extension then tells them apart.
     let is_elsewhere = |input: &InboundTrack| {
         let format = &input.agreed.format;
         carried(format.extensions.mid).is_some_and(|mid| mid != format.mid.as_bytes())

@@ -1,4 +1,4 @@
-//! What requests and the API know of a WebRTC session, and how many sessions there may be.
+//! The state of a WebRTC session that requests and the API can access, and the session limits.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,20 +16,21 @@ use crate::session::record::{Registration, SessionKind, SessionRecord, SessionTa
 
 pub(super) static KIND: SessionKind = SessionKind { name: "webRTCSession", protocol: "WebRTC" };
 
-/// What only WebRTC knows of a session.
+/// The WebRTC-specific part of a session record.
 #[derive(Debug)]
 pub(super) struct Details {
-    /// What clients show to change or end it: another secret than the id that the API lists.
+    /// Authorizes the client to change or end the session. Distinct from the id that the API lists.
     pub(super) secret: Uuid,
     /// The selected candidate pair, once there is one: the local and the remote candidate.
     pub(super) selected_pair: Mutex<Option<(String, String)>>,
     /// The DTLS handshake is done.
     pub(super) established: Arc<AtomicBool>,
-    /// What both ends have said of ICE.
+    /// The current ICE session.
     pub(super) ice: Mutex<IceSession>,
-    /// Whom TURN servers let through for it.
+    /// The session's TURN permissions.
     pub(super) permits: Mutex<TurnPermissions>,
-    /// Takes ICE restarts to the session's task. Each belongs to an HTTP request that waits for it, which bounds the queue.
+    /// Takes ICE restarts to the session's task. Each belongs to an HTTP request that waits for it, which bounds the
+    /// queue.
     pub(super) restarts: OnceLock<UnboundedSender<IceRestart>>,
 }
 
@@ -46,7 +47,7 @@ impl Details {
     }
 }
 
-/// Lists a session under its secret; `None` where it would be one too many.
+/// Registers a session under its secret; `None` if that would exceed the limits.
 pub(super) fn register(
     table: &Arc<SessionTable<Details>>,
     record: SessionRecord<Details>,
@@ -56,7 +57,7 @@ pub(super) fn register(
     fits(table, registration.peer.ip(), 0).then_some(registration)
 }
 
-/// Whether the limits hold with `more` further sessions from this address: in all, and of its sessions that are not established.
+/// Whether `more` sessions from this address fit within the total limit and the per-address limit on pending ones.
 pub(super) fn fits(table: &SessionTable<Details>, from: IpAddr, more: usize) -> bool {
     table.scan(|all| {
         let count = all.len();
@@ -79,14 +80,14 @@ mod tests {
     }
 
     #[test]
-    fn one_address_has_few_sessions_without_keys() {
+    fn pending_sessions_are_limited_per_address() {
         let sessions = Arc::default();
         let add = |address| register(&sessions, record(address));
-        let mut held: Vec<_> = (0..WEBRTC_PENDING_MAX).map(|_| add([192, 0, 2, 1]).expect("room")).collect();
-        assert!(add([192, 0, 2, 1]).is_none(), "however they were let in so far");
-        held.push(add([192, 0, 2, 2]).expect("room for others"));
+        let mut held: Vec<_> = (0..WEBRTC_PENDING_MAX).map(|_| add([192, 0, 2, 1]).expect("below the limit")).collect();
+        assert!(add([192, 0, 2, 1]).is_none(), "the limit is reached");
+        held.push(add([192, 0, 2, 2]).expect("other addresses are unaffected"));
         held[0].details.established.store(true, Ordering::Relaxed);
-        held.push(add([192, 0, 2, 1]).expect("room, now that one has keys"));
+        held.push(add([192, 0, 2, 1]).expect("established sessions do not count"));
         held.clear();
         assert_eq!(sessions.scan(|all| all.len()), 0);
     }

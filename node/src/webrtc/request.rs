@@ -1,4 +1,4 @@
-//! What a request comes to: WHIP (RFC 9725), WHEP (draft-ietf-wish-whep), pages and scripts.
+//! Handles HTTP requests: WHIP (RFC 9725), WHEP (draft-ietf-wish-whep), pages and scripts.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -37,10 +37,10 @@ use crate::web::{self, Body};
 const SDP: &str = "application/sdp";
 const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
-/// What is asked for.
+/// The target of a request.
 #[derive(Debug, PartialEq, Eq)]
 enum Route {
-    /// The path without a slash behind it.
+    /// A path without a trailing slash.
     Bare,
     /// The page that plays it.
     Reader(PathName),
@@ -48,32 +48,32 @@ enum Route {
     Publisher(PathName),
     /// A script.
     Script(Role),
-    /// Where offers go.
+    /// The WHIP or WHEP endpoint.
     Endpoint(PathName, Role),
     /// A session.
     Session(Uuid, Role),
 }
 
-/// Who asks, and with what.
+/// The client's address and the relevant parts of its request.
 pub(super) struct RequestHead {
     method: Method,
     pub(super) peer: SocketAddr,
     secure: bool,
-    /// The port under which the client knows this node.
+    /// The port that the client used to reach this node.
     port: u16,
-    /// Where a proxy serves this node.
+    /// The URL prefix under which a proxy serves this node.
     prefix: String,
     path: String,
     pub(super) query: String,
     content_type: String,
     credentials: Option<ClientCredentials>,
     login_prompt: LoginPrompt,
-    /// Of the session that an offer opens.
+    /// The id for the session that an offer opens.
     pub(super) id: Uuid,
-    /// Which ICE session is meant.
+    /// The ETag of the targeted ICE session.
     if_match: Option<String>,
     pub(super) user_agent: String,
-    /// The client takes pictures that are shown in another order than they come in.
+    /// The client accepts B-frames.
     pub(super) takes_reordered: bool,
     origin: Option<HeaderValue>,
 }
@@ -201,12 +201,12 @@ impl RequestHead {
         }
     }
 
-    /// What a browser may ask, and for whoever may go on which servers help.
+    /// Answers a CORS preflight, and lists the ICE servers for authorized clients.
     async fn options(&self, server: &WebrtcServer, path: &PathName, role: Role) -> HttpResponse {
         let mut response = nothing();
         preflight(response.headers_mut());
         response.headers_mut().insert("accept-post", HeaderValue::from_static(SDP));
-        // Not to everybody: there may be passwords in them. Browsers show pages no headers of what they ask in advance.
+        // The links may contain passwords, so they need authorization. Browsers hide preflight headers from pages.
         let settings = server.settings.load_full();
         if !settings.ice_servers.is_empty() && self.permit(server, path, role).await.is_ok() {
             link_ice_servers(response.headers_mut(), &settings.ice_servers);
@@ -244,7 +244,7 @@ impl RequestHead {
         if !fits(&server.sessions, self.peer.ip(), 1) {
             return Err(offer::full());
         }
-        let sdp = whole_soon(body, DESCRIPTION_BYTES_MAX).await?;
+        let sdp = read_body_with_timeout(body, DESCRIPTION_BYTES_MAX).await?;
         let offer = description::parse(&sdp).map_err(|error| HttpError::Bad(error.to_string()))?;
         server.ice_servers.gathered().await;
         let opened = match role {
@@ -261,7 +261,7 @@ impl RequestHead {
         *response.status_mut() = StatusCode::CREATED;
         let headers = response.headers_mut();
         for (name, value) in [
-            // From the root: OBS puts what is here behind the host, whatever it begins with.
+            // Use an absolute path: OBS always appends this value to the host.
             (LOCATION, format!("{}{}/{}", self.prefix, self.path, record.details.secret)),
             (ETAG, entity_tag),
             ("id".parse().map_err(|_| HttpError::Method)?, record.id.to_string()),
@@ -283,13 +283,13 @@ impl RequestHead {
         Ok(response)
     }
 
-    /// The same at another node.
+    /// This request's URL on another node.
     fn elsewhere(&self, fabric: &Fabric) -> Option<String> {
         let host = fabric.elsewhere()?;
         Some(web::at_node(&host, self.secure, self.port, &self.path, &self.query))
     }
 
-    /// What is said of ICE later.
+    /// Handles a PATCH: trickled candidates or an ICE restart.
     async fn change<B>(
         &self,
         server: &WebrtcServer,
@@ -304,23 +304,23 @@ impl RequestHead {
         if !is_type(&self.content_type, FRAGMENT) {
             return Err(HttpError::Format(FRAGMENT));
         }
-        let said = whole_soon(body, FRAGMENT_BYTES_MAX).await?;
-        let said =
-            fragment::parse(&said).ok_or_else(|| HttpError::Bad("the SDP fragment is not valid UTF-8".into()))?;
-        let heard = {
+        let received = read_body_with_timeout(body, FRAGMENT_BYTES_MAX).await?;
+        let received =
+            fragment::parse(&received).ok_or_else(|| HttpError::Bad("the SDP fragment is not valid UTF-8".into()))?;
+        let update = {
             let mut ice = record.details.ice.lock();
             ice.check(self.if_match.as_deref())?;
-            ice.handle_input(said.credentials)
+            ice.handle_input(received.credentials)
         };
-        if heard != IceUpdate::Late {
-            record.details.permits.lock().add(said.addresses.iter());
+        if update != IceUpdate::Late {
+            record.details.permits.lock().add(received.addresses.iter());
         }
-        let IceUpdate::Restart(remote) = heard else { return Ok(nothing()) };
+        let IceUpdate::Restart(remote) = update else { return Ok(nothing()) };
         let (answer, answered) = oneshot::channel();
         if record.details.restarts.get().is_none_or(|restarts| restarts.send(IceRestart { remote, answer }).is_err()) {
             return Err(GONE);
         }
-        let answered = tokio::time::timeout(WITHIN, answered).await;
+        let answered = tokio::time::timeout(REQUEST_TIMEOUT, answered).await;
         let local = answered.map_err(|_| HttpError::Later("the session is busy".into()))?.map_err(|_| GONE)?;
         let mut response = ok(FRAGMENT, Body::from(restarted(&local, &server.candidates())));
         response.headers_mut().extend(HeaderValue::from_str(&entity_tag(&local)).map(|tag| (ETAG, tag)));
@@ -353,7 +353,7 @@ fn end(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<HttpResponse, 
     Ok(ok("text/plain; charset=utf-8", Body::default()))
 }
 
-/// This end's part of a restart (RFC 9725 section 4.3.3).
+/// The SDP fragment that answers an ICE restart (RFC 9725 section 4.3.3).
 fn restarted(local: &IceCredentials, candidates: &[Candidate]) -> String {
     let mut text = format!(
         "a=ice-lite\r\na=ice-options:trickle\r\na=ice-ufrag:{}\r\na=ice-pwd:{}\r\nm=audio 9 UDP/TLS/RTP/SAVPF 0\r\na=mid:0\r\n",
@@ -365,39 +365,39 @@ fn restarted(local: &IceCredentials, candidates: &[Candidate]) -> String {
     text + "a=end-of-candidates\r\n"
 }
 
-/// How long a client may take to say what it wants, and a session to do it.
-const WITHIN: Duration = Duration::from_secs(10);
+/// Timeout for reading a request body, and for the session to act on it.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The whole body, if it comes soon.
-async fn whole_soon<B: http_body::Body + Unpin>(body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
-    let whole = tokio::time::timeout(WITHIN, whole(body, bytes_max)).await;
-    whole.map_err(|_| HttpError::Bad("timed out reading the request body".into()))?
+/// Reads the whole body, with a timeout.
+async fn read_body_with_timeout<B: http_body::Body + Unpin>(body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
+    let result = tokio::time::timeout(REQUEST_TIMEOUT, read_body(body, bytes_max)).await;
+    result.map_err(|_| HttpError::Bad("timed out reading the request body".into()))?
 }
 
-/// The whole body, if it is no longer than that.
-async fn whole<B: http_body::Body + Unpin>(mut body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
+/// Reads the whole body, up to `bytes_max`.
+async fn read_body<B: http_body::Body + Unpin>(mut body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(HttpError::TooLarge);
     }
-    let mut whole = Vec::new();
+    let mut bytes = Vec::new();
     while let Some(frame) = std::future::poll_fn(|cx| std::pin::Pin::new(&mut body).poll_frame(cx)).await {
         let frame = frame.map_err(|_| HttpError::Bad("the request ended early".into()))?;
         let Ok(mut data) = frame.into_data() else { continue };
         while data.has_remaining() {
             let chunk = data.chunk();
-            if whole.len() + chunk.len() > bytes_max {
+            if bytes.len() + chunk.len() > bytes_max {
                 return Err(HttpError::TooLarge);
             }
-            whole.extend_from_slice(chunk);
+            bytes.extend_from_slice(chunk);
             let taken = chunk.len();
             data.advance(taken);
         }
     }
-    Ok(whole)
+    Ok(bytes)
 }
 
-fn is_type(said: &str, wanted: &str) -> bool {
-    said.split(';').next().is_some_and(|word| word.trim().eq_ignore_ascii_case(wanted))
+fn is_type(received: &str, wanted: &str) -> bool {
+    received.split(';').next().is_some_and(|word| word.trim().eq_ignore_ascii_case(wanted))
 }
 
 #[cfg(test)]
@@ -405,7 +405,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_name_what_they_ask_for() {
+    fn urls_map_to_routes() {
         let name = |text: &str| PathName::new(text).unwrap();
         let secret = Uuid::from_u128(7);
         for (url, target) in [
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn types_have_parameters() {
+    fn content_type_ignores_parameters() {
         assert!(is_type("application/sdp", SDP) && is_type("Application/SDP; charset=utf-8", SDP));
         assert!(!is_type("", SDP) && !is_type("application/sdpx", SDP));
     }

@@ -19,10 +19,10 @@ use crate::web::{self, Body};
 
 pub(super) type HttpResponse = Response<Body>;
 
-/// Why a request is not answered with what it asks for.
+/// Why a request failed.
 #[derive(Debug)]
 pub(super) enum HttpError {
-    /// 400: it cannot be meant so.
+    /// 400: the request is malformed.
     Bad(String),
     /// 401, 429 or 503.
     Auth(AuthError),
@@ -30,24 +30,24 @@ pub(super) enum HttpError {
     NotFound(&'static str),
     /// 405.
     Method,
-    /// 406: nothing of it can be carried.
+    /// 406: no usable media.
     Unusable(String),
-    /// 409: somebody else has it.
+    /// 409: the path already has a publisher.
     Taken(String),
-    /// 412: it means an ICE session that is over.
+    /// 412: the request targets an earlier ICE session.
     Stale,
     /// 413.
     TooLarge,
-    /// 415: in another format.
+    /// 415: wrong content type; holds the expected one.
     Format(&'static str),
-    /// 428: it does not say which ICE session it means, and others of the client do.
+    /// 428: `If-Match` is missing, although the client has sent it before.
     Unnamed,
-    /// 503: later perhaps.
+    /// 503: the client may retry.
     Later(String),
 }
 
 impl HttpError {
-    /// In words, where an operator wants to know: not that a client was asked for a password, or what it must not ask at all.
+    /// The reason to log. `None` for routine errors, such as a password challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
             Self::Bad(why) | Self::Unusable(why) | Self::Taken(why) | Self::Later(why) => Some(why),
@@ -79,18 +79,18 @@ impl From<Refusal> for HttpError {
     }
 }
 
-/// What the stream has and the client does not take: a page says so instead of showing nothing.
+/// Lists the stream's codecs that the client does not support, so that a page can explain why they are missing.
 pub(super) const LEFT_OUT: HeaderName = HeaderName::from_static("weft-left-out");
 
-/// Nobody in between may keep an answer.
-const NEVER_KEPT: &str = "no-cache";
+/// Responses must not be served from a cache.
+const NO_CACHE: &str = "no-cache";
 
 /// 200.
 pub(super) fn ok(content_type: &'static str, body: Body) -> HttpResponse {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static(NEVER_KEPT));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static(NO_CACHE));
     response
 }
 
@@ -101,7 +101,7 @@ pub(super) fn nothing() -> HttpResponse {
     response
 }
 
-/// 302 or 307: the same under another name.
+/// 302 or 307: a redirect.
 pub(super) fn located(status: StatusCode, to: &str) -> HttpResponse {
     let mut response = Response::new(Body::default());
     match HeaderValue::from_str(to) {
@@ -114,7 +114,7 @@ pub(super) fn located(status: StatusCode, to: &str) -> HttpResponse {
     response
 }
 
-/// What a browser may ask, and what it may read of the answers.
+/// Adds the CORS preflight headers.
 pub(super) fn preflight(headers: &mut HeaderMap) {
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
     headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("Authorization, Content-Type, If-Match"));
@@ -158,7 +158,7 @@ impl From<HttpError> for HttpResponse {
     }
 }
 
-/// Adds what every response says, and what scripts of other origins may read of it.
+/// Adds the common response headers, including the ones that CORS exposes.
 pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option<&HeaderValue>) {
     if web::finish(headers, allowed, origin) {
         let exposed = HeaderValue::from_static("Accept-Patch, ETag, ID, Link, Location, Retry-After, Weft-Left-Out");
@@ -166,10 +166,10 @@ pub(super) fn finish(headers: &mut HeaderMap, allowed: &[String], origin: Option
     }
 }
 
-/// How long a password lasts that is made of a shared secret.
-const LASTS: Duration = Duration::from_secs(24 * 3600);
+/// Lifetime of credentials derived from a shared secret.
+const CREDENTIAL_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// Adds the servers that help to connect (RFC 9725 section 4.6).
+/// Adds a `Link` header for each ICE server (RFC 9725 section 4.6).
 pub(super) fn link_ice_servers(headers: &mut HeaderMap, servers: &[IceServer]) {
     for server in servers {
         let mut link = format!("<{}>; rel=\"ice-server\"", server.url);
@@ -184,14 +184,14 @@ pub(super) fn link_ice_servers(headers: &mut HeaderMap, servers: &[IceServer]) {
     }
 }
 
-/// Where the same is to be had when this node does not answer any more.
+/// Adds a link to the same resource on another node, for failover.
 pub(super) fn link_alternate(headers: &mut HeaderMap, url: &str) {
     if let Ok(link) = HeaderValue::from_str(&format!("<{url}>; rel=\"alternate\"")) {
         headers.append(LINK, link);
     }
 }
 
-/// The user and the password that a server is shown.
+/// The username and password for an ICE server.
 pub(super) fn credentials(server: &IceServer) -> (String, String) {
     let IceServer { username, password, .. } = server;
     if username == "AUTH_SECRET" { timed_credentials(password) } else { (username.clone(), password.clone()) }
@@ -201,9 +201,9 @@ fn quoted(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"")
 }
 
-/// A name with the end of its time in it, and its proof (draft-uberti-behave-turn-rest-00).
+/// A username that contains its expiry time, and its HMAC (draft-uberti-behave-turn-rest-00).
 fn timed_credentials(secret: &str) -> (String, String) {
-    let until = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() + LASTS;
+    let until = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() + CREDENTIAL_LIFETIME;
     let username = format!("{}:{}", until.as_secs(), uuid::Uuid::new_v4().simple());
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
     let password = STANDARD.encode(hmac::sign(&key, username.as_bytes()));

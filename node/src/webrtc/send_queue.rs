@@ -1,8 +1,7 @@
-//! What goes to one reader, as the link has room for it: pictures leave in as many parts as that takes, and sound goes
-//! between them.
+//! One reader's paced send queue. Video frames are split to fit the available bandwidth, and audio is sent in between.
 //!
-//! A picture that opens a group may have as many bytes as the link carries in a second. Sent at once they would queue
-//! before its narrowest place, where sound waits behind them or some of them are lost.
+//! A keyframe can be as large as one second of bandwidth. Sent in one burst, it would queue at the bottleneck, delaying
+//! audio or causing loss.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -18,18 +17,18 @@ use super::pacer::Pacer;
 use super::transmit::Transmitter;
 use crate::egress::rtp::PackedUnit;
 
-/// Bytes that may be sent again before anything new is sent, and at most: half of what is sent goes to it.
+/// Initial and maximum retransmission budget. Sending new media refills it by half of the bytes sent.
 const RTX_BYTES_MAX: usize = 256 << 10;
 
-/// See the module.
+/// Sends units to one reader at the pacer's rate.
 pub(super) struct SendQueue {
-    /// By joined track.
+    /// Indexed by subscribed track.
     outputs: Vec<Option<OutboundTrack>>,
-    /// Numbers of packets over all tracks.
+    /// The next transport-wide sequence number.
     transport_sequence: u16,
-    /// What the link carries.
+    /// Tracks the available bandwidth.
     pub(super) pacer: Pacer,
-    /// Pictures that have left in part or not yet, in their order.
+    /// Video frames that are unsent or partly sent, in order, each with its next packet.
     held: VecDeque<(QueuedUnit, u16)>,
     rtx_bytes: usize,
 }
@@ -38,32 +37,32 @@ pub(super) struct SendQueue {
 pub(super) struct QueuedUnit {
     pub(super) track: TrackId,
     pub(super) packed: Arc<PackedUnit>,
-    /// What is added to its timestamps.
+    /// Offset added to its timestamps.
     pub(super) shift: u32,
-    /// Decoding can begin with it.
+    /// It is a random access point.
     pub(super) random_access: bool,
-    /// It depends on earlier ones, and may wait.
-    pub(super) is_picture: bool,
-    /// Nobody else keeps its packets.
+    /// It belongs to a video track, and may be held back.
+    pub(super) is_video: bool,
+    /// Only this reader keeps its packets.
     pub(super) only_here: bool,
 }
 
-/// What has left.
+/// A summary of the packets sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SendOutcome {
     pub(super) bytes: usize,
     pub(super) packets: usize,
-    /// The beginning, and some of the rest, of a picture that decoding can begin with.
-    pub(super) group_begins: bool,
-    pub(super) group_goes_on: bool,
+    /// Whether they include the start of a keyframe, and a later part of one.
+    pub(super) keyframe_starts: bool,
+    pub(super) keyframe_continues: bool,
 }
 
 impl SendOutcome {
     const fn add(&mut self, more: Self) {
         self.bytes += more.bytes;
         self.packets += more.packets;
-        self.group_begins |= more.group_begins;
-        self.group_goes_on |= more.group_goes_on;
+        self.keyframe_starts |= more.keyframe_starts;
+        self.keyframe_continues |= more.keyframe_continues;
     }
 }
 
@@ -72,7 +71,7 @@ impl SendQueue {
         Self { outputs, transport_sequence: 0, pacer, held: VecDeque::new(), rtx_bytes: RTX_BYTES_MAX }
     }
 
-    /// Sends a unit, or as much of it as there is room for; what comes before it goes first.
+    /// Sends as much of a unit as the budget allows. Video that is already queued goes first.
     pub(super) fn send(
         &mut self,
         unit: QueuedUnit,
@@ -80,19 +79,19 @@ impl SendQueue {
         now: Now,
     ) -> SendOutcome {
         let is_short = |room| unit.packed.framed().len() > room;
-        if unit.is_picture && (self.is_holding() || self.pacer.room(now).is_some_and(is_short)) {
+        if unit.is_video && (self.is_holding() || self.pacer.room(now).is_some_and(is_short)) {
             self.held.push_back((unit, 0));
             return self.send_held(transport, now);
         }
         self.send_part(&unit, 0..unit.packed.count(), transport, now)
     }
 
-    /// Whether pictures wait for room.
+    /// Whether video is waiting for budget.
     pub(super) fn is_holding(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// Sends of the pictures that wait what there is room for.
+    /// Sends as much queued video as the budget allows.
     pub(super) fn send_held(&mut self, (dtls, out): (&mut DtlsTransport, &mut Transmitter), now: Now) -> SendOutcome {
         let mut left = SendOutcome::default();
         while let Some((unit, from)) = self.held.pop_front() {
@@ -118,7 +117,7 @@ impl SendQueue {
         let Some(output) = self.outputs.get_mut(usize::from(unit.track.0)).and_then(Option::as_mut) else {
             return SendOutcome::default();
         };
-        let (transport_sequence, is_told) = (self.transport_sequence, output.is_told());
+        let (transport_sequence, has_twcc) = (self.transport_sequence, output.has_twcc());
         let rewrite = HeaderRewrite { shift: unit.shift, transport_sequence, random_access: unit.random_access };
         let (mut bytes, pacer, packets, is_begin) = (0, &mut self.pacer, part.len(), part.start == 0);
         if is_begin {
@@ -126,20 +125,20 @@ impl SendQueue {
         }
         output.send((&unit.packed, part), rewrite, (dtls, out), |at, size| {
             bytes += size;
-            if is_told {
+            if has_twcc {
                 pacer.sent_packet(transport_sequence.wrapping_add(at), size, now);
             }
         });
-        self.pacer.sent(bytes, unit.is_picture, now);
-        if is_told {
+        self.pacer.sent(bytes, unit.is_video, now);
+        if has_twcc {
             self.transport_sequence = transport_sequence.wrapping_add(packets as u16);
         }
         self.rtx_bytes = (self.rtx_bytes + bytes / 2).min(RTX_BYTES_MAX);
-        let is_group = unit.is_picture && unit.random_access;
-        SendOutcome { bytes, packets, group_begins: is_group && is_begin, group_goes_on: is_group && !is_begin }
+        let is_group = unit.is_video && unit.random_access;
+        SendOutcome { bytes, packets, keyframe_starts: is_group && is_begin, keyframe_continues: is_group && !is_begin }
     }
 
-    /// Sends a packet again, if it is still known.
+    /// Retransmits a packet, if it is still available.
     pub(super) fn retransmit(
         &mut self,
         media: u32,
@@ -152,8 +151,8 @@ impl SendQueue {
         let take = |bytes| room.checked_sub(bytes).map(|left| *room = left).is_some();
         let Retransmission { bytes, known_as } = output.retransmit(sequence, number, take, transport)?;
         match known_as {
-            Some(number) if output.is_told() => self.pacer.sent_again(number),
-            None if output.is_told() => {
+            Some(number) if output.has_twcc() => self.pacer.sent_again(number),
+            None if output.has_twcc() => {
                 self.pacer.sent_packet(number, bytes, now);
                 self.transport_sequence = number.wrapping_add(1);
             }
@@ -163,17 +162,17 @@ impl SendQueue {
         Some(())
     }
 
-    /// A joined track, where it goes as packets.
+    /// The output of a subscribed track, if it is sent over RTP.
     pub(super) fn output(&self, track: TrackId) -> Option<&OutboundTrack> {
         self.outputs.get(usize::from(track.0)).and_then(Option::as_ref)
     }
 
-    /// Whether the source is of a track whose packets are not asked for again.
-    pub(super) fn is_never_asked(&self, ssrc: u32) -> bool {
-        self.outputs.iter().flatten().any(|output| output.ssrc() == ssrc && !output.can_be_asked())
+    /// Whether this SSRC belongs to a track without NACK support.
+    pub(super) fn lacks_nack(&self, ssrc: u32) -> bool {
+        self.outputs.iter().flatten().any(|output| output.ssrc() == ssrc && !output.supports_nack())
     }
 
-    /// Says that the stream is over.
+    /// Sends an RTCP BYE for each track.
     pub(super) fn send_byes(&self, dtls: &mut DtlsTransport, out: &mut Transmitter) {
         for output in self.outputs.iter().flatten() {
             let mut packet = Vec::new();
@@ -185,7 +184,7 @@ impl SendQueue {
     }
 }
 
-/// The packet of a unit up to which there is room, from one on: where there is any room, for one at least.
+/// The end of the packet range starting at `from` that fits the budget. Any nonzero budget fits at least one packet.
 fn part_end(packed: &PackedUnit, from: u16, room: Option<usize>) -> u16 {
     let mut left = room.unwrap_or(usize::MAX);
     let fits = |packet: &&[u8]| {
@@ -207,10 +206,10 @@ mod tests {
     use super::*;
     use crate::egress::rtp::RtpStream;
 
-    const SOUND: u32 = 4;
-    const PICTURES: u32 = 8;
+    const AUDIO: u32 = 4;
+    const VIDEO: u32 = 8;
 
-    /// A reader of sound, track 0, and pictures, track 1, whose link carries so many bits per second.
+    /// A queue with audio on track 0 and video on track 1, for a link of `rate` bits per second.
     fn send_queue(rate: Option<u64>) -> SendQueue {
         let output = |ssrc| {
             let format = RtpParams { payload_type: 96, nack: true, ..RtpParams::default() };
@@ -218,10 +217,10 @@ mod tests {
         };
         let mut pacer = Pacer::new(true);
         rate.into_iter().for_each(|rate| pacer.limit(rate));
-        SendQueue::new(vec![output(SOUND), output(PICTURES)], pacer)
+        SendQueue::new(vec![output(AUDIO), output(VIDEO)], pacer)
     }
 
-    /// A unit of so many packets of a thousand bytes, each of which tells its place.
+    /// A unit of 1000-byte packets, each of which contains its own index.
     fn unit(track: u8, packets: u16) -> QueuedUnit {
         let packet = |n: u16| {
             let mut head = [0; HEADER_BYTES];
@@ -229,8 +228,8 @@ mod tests {
             [&head[..], &n.to_be_bytes(), &[0; 1000 - HEADER_BYTES - 2]].concat()
         };
         let packed = PackedUnit::of(&(0..packets).map(packet).collect::<Vec<_>>());
-        let is_picture = track == 1;
-        QueuedUnit { track: TrackId(track), packed, shift: 0, random_access: is_picture, is_picture, only_here: false }
+        let is_video = track == 1;
+        QueuedUnit { track: TrackId(track), packed, shift: 0, random_access: is_video, is_video, only_here: false }
     }
 
     fn at(millis: u64) -> Now {
@@ -238,17 +237,17 @@ mod tests {
     }
 
     #[test]
-    fn a_large_picture_leaves_as_there_is_room_and_sound_goes_between() {
+    fn large_frame_is_paced_around_audio() {
         let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let mut send_queue = send_queue(Some(800_000));
         let mut left = send_queue.send(unit(1, 60), (&mut here, &mut out), at(0));
-        assert!((14..17).contains(&left.packets) && left.group_begins, "150 ms of 100 bytes each: {left:?}");
-        let (mut millis, mut came) = (0, Vec::new());
+        assert!((14..17).contains(&left.packets) && left.keyframe_starts, "150 ms at 100 bytes per ms: {left:?}");
+        let (mut millis, mut received) = (0, Vec::new());
         let mut places = |out: &mut Transmitter, millis: u64| {
             for packet in out.take() {
                 let packet = Packet::parse(there.open_rtp(&packet).unwrap()).unwrap();
                 let place = u16::from_be_bytes([packet.payload[0], packet.payload[1]]);
-                came.push((packet.ssrc, packet.sequence, place, millis));
+                received.push((packet.ssrc, packet.sequence, place, millis));
             }
         };
         places(&mut out, 0);
@@ -262,30 +261,26 @@ mod tests {
             places(&mut out, millis);
         }
         assert_eq!(left.packets, 60);
-        // 45 packets of 10 ms each after the first 15, and half of the link for sound.
+        // 45 packets of 10 ms each after the first 15, and half of the link for audio.
         assert!((800..1_000).contains(&millis), "{millis}");
-        let (sound, pictures): (Vec<_>, Vec<_>) = came.into_iter().partition(|(ssrc, ..)| *ssrc == SOUND);
-        assert_eq!(sound.len() as u64, millis / 20);
-        let numbers: Vec<(u16, u16)> = pictures.iter().map(|(_, sequence, place, _)| (*sequence, *place)).collect();
+        let (audio, video): (Vec<_>, Vec<_>) = received.into_iter().partition(|(ssrc, ..)| *ssrc == AUDIO);
+        assert_eq!(audio.len() as u64, millis / 20);
+        let numbers: Vec<(u16, u16)> = video.iter().map(|(_, sequence, place, _)| (*sequence, *place)).collect();
         assert_eq!(numbers, (0..60).map(|n| (n, n)).collect::<Vec<_>>());
     }
 
     #[test]
-    fn packets_of_all_parts_are_sent_again() {
+    fn all_parts_can_be_retransmitted() {
         let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let mut send_queue = send_queue(Some(800_000));
-        let picture = unit(1, 40);
-        let _kept = picture.packed.clone();
-        let left = send_queue.send(picture, (&mut here, &mut out), at(0)).packets as u16;
+        let frame = unit(1, 40);
+        let _kept = frame.packed.clone();
+        let left = send_queue.send(frame, (&mut here, &mut out), at(0)).packets as u16;
         let taken = out.take();
-        send_queue.retransmit(PICTURES, left - 1, (&mut here, &mut out), at(0)).unwrap();
+        send_queue.retransmit(VIDEO, left - 1, (&mut here, &mut out), at(0)).unwrap();
         assert_eq!(out.take().last(), taken.last());
         for early in left..40 {
-            assert_eq!(
-                send_queue.retransmit(PICTURES, early, (&mut here, &mut out), at(0)),
-                None,
-                "it was not sent yet"
-            );
+            assert_eq!(send_queue.retransmit(VIDEO, early, (&mut here, &mut out), at(0)), None, "it was not sent yet");
         }
         for n in 0..100 {
             send_queue.send_held((&mut here, &mut out), at(10 * n));
@@ -294,14 +289,14 @@ mod tests {
         assert_eq!(first.len(), 40);
         first.iter().for_each(|packet| drop(there.open_rtp(packet).unwrap()));
         for (number, packet) in (0..).zip(&first) {
-            send_queue.retransmit(PICTURES, number, (&mut here, &mut out), at(2000)).unwrap();
+            send_queue.retransmit(VIDEO, number, (&mut here, &mut out), at(2000)).unwrap();
             assert_eq!(out.take(), std::slice::from_ref(packet));
         }
-        assert_eq!(send_queue.retransmit(PICTURES, 40, (&mut here, &mut out), at(2000)), None);
+        assert_eq!(send_queue.retransmit(VIDEO, 40, (&mut here, &mut out), at(2000)), None);
     }
 
     #[test]
-    fn where_nothing_is_known_nothing_is_held() {
+    fn nothing_is_held_without_an_estimate() {
         let ((mut here, _there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let mut send_queue = send_queue(None);
         let left = send_queue.send(unit(1, 500), (&mut here, &mut out), at(0));
@@ -309,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn pictures_keep_their_order() {
+    fn video_frames_stay_in_order() {
         let ((mut here, mut there), mut out) = (agreed(), Transmitter::new(None, Arc::default()));
         let mut send_queue = send_queue(Some(800_000));
         for packets in [40, 1, 2] {

@@ -1,4 +1,4 @@
-//! What all WebRTC sessions of a node share, and what those of one worker do.
+//! The WebRTC server's state, node-wide and per worker.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -37,13 +37,13 @@ const GATHER_INTERVAL: Duration = Duration::from_secs(15);
 pub struct WebrtcServer {
     pub(super) services: Arc<Services>,
     pub(super) settings: ArcSwap<Settings>,
-    /// By the secrets in their URLs.
+    /// Sessions, keyed by the secret in their URL.
     pub(super) sessions: Arc<SessionTable<Details>>,
-    /// What this node shows in DTLS.
+    /// The DTLS certificate.
     pub(super) certificate: Arc<DtlsCertificate>,
     /// Finds a datagram's session.
     pub(super) mux: Arc<Mux>,
-    /// What STUN and TURN servers say of this node.
+    /// Candidates gathered from STUN and TURN servers.
     pub(super) ice_servers: IceServers,
     /// The packets of the streams that are read.
     pub(super) egresses: RtpEgresses,
@@ -112,7 +112,7 @@ impl ProtocolServer for WebrtcServer {
 
     fn spawn_tasks(self: Arc<Self>, _: &Cluster, pool: &WorkerPool) {
         actix_rt::spawn(self.clone().follow_addresses());
-        // Not where STUN servers are asked and the first sessions live.
+        // Avoid the first worker, which runs the STUN queries and the first sessions.
         if let Some(worker) = pool.handles().last() {
             worker.spawn_fn(move || drop(actix_rt::spawn(turn::serve(self))));
         }
@@ -130,13 +130,12 @@ impl ProtocolClient for WebrtcServer {
 }
 
 impl WebrtcServer {
-    /// All candidates that clients are told of now.
+    /// All candidates currently advertised to clients.
     pub(super) fn candidates(&self) -> Vec<Candidate> {
         self.ice_servers.candidates(&self.settings.load().candidates)
     }
 
-    /// This end of a candidate pair as operators know it: kind, transport, address and port. `port` is the one of
-    /// media.
+    /// Formats the local candidate of a pair for the API: type, transport, address and port. `port` is the media port.
     pub(super) fn local_candidate(&self, pair: CandidatePair, port: u16) -> String {
         match pair.from {
             LocalEndpoint::Relay(number) => {
@@ -150,14 +149,14 @@ impl WebrtcServer {
         }
     }
 
-    /// Asks those servers that are not for clients only.
+    /// Starts using the ICE servers that are not client-only.
     fn use_ice_servers(&self) {
         let settings = self.settings.load();
         let servers: Vec<_> = settings.ice_servers.iter().filter(|server| !server.client_only).cloned().collect();
         self.ice_servers.set(&servers, settings.hosts.udp.is_some(), settings.gather_timeout);
     }
 
-    /// Addresses come and go with networks, and names may not be known yet when a node starts: what clients are told follows.
+    /// Refreshes the host candidates periodically, because interfaces change and names may not resolve at startup.
     async fn follow_addresses(self: Arc<Self>) {
         loop {
             tokio::time::sleep(GATHER_INTERVAL).await;

@@ -42,26 +42,26 @@ const ICE_FAILED: &str =
 const DTLS_TIMED_OUT: &str = "ICE connected, but the DTLS handshake timed out";
 const HAS_B_FRAMES: &str = "the stream has B-frames, which browsers cannot play over WebRTC";
 
-/// How often sender and receiver reports go out. Browsers send theirs so often.
+/// Interval of sender and receiver reports. Browsers use the same.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When the first reports follow the burst of a join, which takes 100 ms or a little more.
+/// Delay of the first periodic reports, which follow the initial burst of about 100 ms.
 const FIRST_REPORT: Duration = Duration::from_millis(250);
 
-/// A client's request to begin ICE anew.
+/// A client's request for an ICE restart.
 #[derive(Debug)]
 pub(super) struct IceRestart {
     /// The client's new credentials.
     pub(super) remote: IceCredentials,
-    /// Takes this end's.
+    /// Receives the new local credentials.
     pub(super) answer: oneshot::Sender<IceCredentials>,
 }
 
-/// What a session begins with.
+/// The initial state of a session.
 pub(super) enum InitialActivity {
-    /// It reads; which of the tracks go over data channels, under which names.
+    /// A reader, with its data channel tracks and their labels.
     Reading(Box<Player>, Vec<(TrackId, String)>),
-    /// It is to publish.
+    /// A publisher.
     Publishing(Box<PendingPublish>),
 }
 
@@ -74,17 +74,17 @@ pub(super) struct Session {
     activity: Activity,
     flow: Flow<Self>,
     restarts: mpsc::UnboundedReceiver<IceRestart>,
-    /// Data channels, where there is something for them.
+    /// Data channels, if the stream has data tracks.
     channels: Option<Box<DataChannels>>,
     out: Transmitter,
     report_at: Now,
     opened_at: Now,
 }
 
-/// What a session is made of.
+/// The arguments of [`Session::new`].
 pub(super) struct SessionParts {
     pub(super) local_server: Rc<LocalServer>,
-    /// None where media goes over TCP only.
+    /// `None` if media uses TCP only.
     pub(super) port: Option<Rc<UdpPort>>,
     pub(super) record: Registration<Details>,
     pub(super) ice: LiteAgent,
@@ -93,7 +93,7 @@ pub(super) struct SessionParts {
 }
 
 impl Session {
-    /// A session that the mux finds from now on.
+    /// Creates a session and registers it with the mux.
     pub(super) fn new(parts: SessionParts) -> Self {
         let SessionParts { local_server, port, record, ice, dtls, begin } = parts;
         let target = IceTarget { inbox: Arc::default(), is_established: record.details.established.clone() };
@@ -124,17 +124,17 @@ impl Session {
 
     fn on_restart(&mut self, IceRestart { remote, answer }: IceRestart) {
         let local = new_credentials();
-        // Here, for requests that came at once are answered in any order.
+        // Update it here, because concurrent requests are answered in any order.
         self.record.details.ice.lock().restart(&local, remote.clone());
         self.pairs.restart(local.clone(), remote);
         let _ = answer.send(local);
     }
 
-    /// A connectivity check.
+    /// Handles a STUN message.
     fn on_check(&mut self, bytes: &Bytes, pair: CandidatePair, now: Now) -> Result<(), SessionEnd> {
-        // Nobody signs a keep-alive (RFC 8445 section 11), so anybody could have a stream sent on to a reader who is
-        // gone: a reader's reports count instead. A publisher is sent no more than reports, and may have nothing to say
-        // for longer than a candidate pair lasts.
+        // Keep-alives are unauthenticated (RFC 8445 section 11), so anyone could keep a stream flowing to a reader that
+        // has left. A reader's RTCP counts instead. A publisher only receives reports, and may be silent for longer
+        // than a candidate pair lasts.
         if stun::is_indication(bytes) && self.record.role() == Some(Role::Publisher) {
             self.pairs.keep(pair, now);
         }
@@ -170,7 +170,7 @@ impl Session {
         Ok(())
     }
 
-    /// Does something with the data channels, and sends what they say. What goes wrong there ends them only.
+    /// Runs `work` on the data channels and sends their output. An error closes only the channels.
     fn with_channels(
         &mut self,
         now: Now,
@@ -201,7 +201,7 @@ impl Session {
         }
     }
 
-    /// Keys are agreed: media goes.
+    /// Starts media once the handshake is complete.
     fn on_established(&mut self, now: Now) {
         debug!(peer = %self.record.peer, "WebRTC session established");
         self.record.details.established.store(true, Ordering::Relaxed);
@@ -220,7 +220,7 @@ impl Session {
         }
     }
 
-    /// Claims the path once media has come on every track, or the wait for the silent ones is over.
+    /// Claims the path once every track has sent media, or the wait for the silent ones has timed out.
     fn claim_when_gathered(&mut self, now: Now) {
         let Activity::Waiting(pending, gatherer) = &mut self.activity else { return };
         let Some(gatherer) = gatherer.take_if(|gatherer| gatherer.is_over(now)) else { return };

@@ -1,67 +1,65 @@
-//! The sending half of SRTP for the profiles with AES-GCM (RFC 7714): keys from what was agreed, and packets protected
-//! where they lie.
+//! The sending side of SRTP for the AES-GCM profiles (RFC 7714): key derivation and in-place encryption.
 //!
-//! `rtc` has both halves of all profiles, for a packet at a time that it parses, looks up and copies. This is what is
-//! done for each packet of each reader, so it does none of that: the numbers of a source are held where the source is
-//! ([`PacketIndex`]). What comes in, reports (SRTCP has keys and numbers of its own), and the profile without AES-GCM
-//! stay with `rtc`. Pure.
+//! `rtc` implements both directions of all profiles, but parses, looks up and copies each packet. This code runs for
+//! every packet of every reader, so it avoids that: each track holds its own [`PacketIndex`]. Incoming packets, SRTCP
+//! (which has separate keys and indices) and the non-GCM profile still use `rtc`. This module does no I/O.
 
 use aws_lc_rs::aead::{AES_128_GCM, AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::cipher::{self, AES_128, AES_256, EncryptingKey, EncryptionContext, UnboundCipherKey};
 use aws_lc_rs::error::Unspecified;
 use weft_proto::rtp::header::payload_start;
 
-/// Bytes of a salt of AES-GCM (RFC 7714 section 12).
+/// Length of an AES-GCM salt (RFC 7714 section 12).
 const SALT_BYTES: usize = 12;
 
-/// Bytes that a protected packet is longer by (RFC 7714 section 13.1).
+/// Length of the authentication tag (RFC 7714 section 13.1).
 #[cfg(test)]
 const TAG_BYTES: usize = 16;
 
-/// What the keys of RTP packets are derived for (RFC 3711 section 4.3.1).
+/// Key derivation labels for RTP (RFC 3711 section 4.3.1).
 const LABEL_ENCRYPTION: u8 = 0;
 const LABEL_SALT: u8 = 2;
 
-/// The number of a packet among all of its source: `2^16 * ROC + SEQ` (RFC 3711 section 3.3.1).
+/// A packet's index within its SSRC: `2^16 * ROC + SEQ` (RFC 3711 section 3.3.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PacketIndex(u64);
 
 impl PacketIndex {
-    /// Of a source's first packet. In the lower half, whatever `sequence` is: a receiver that misses the first packets must not miss
-    /// that the sequence numbers have begun anew meanwhile, for then it opens nothing ever (RFC 3711 section 3.3.1).
+    /// The index of an SSRC's first packet. It is always in the lower half of the sequence space: a receiver that loses
+    /// the first packets must not miss a rollover, or it can never decrypt (RFC 3711 section 3.3.1).
     pub(super) const fn first(sequence: u16) -> Self {
         Self((sequence & 0x7fff) as u64)
     }
 
-    /// Of the packet so many behind this one.
+    /// The index `count` packets later.
     pub(super) const fn after(self, count: u16) -> Self {
         Self(self.0 + count as u64)
     }
 
-    /// How many packets a later one is behind this one.
+    /// The distance to a later index.
     pub(super) const fn count_to(self, later: Self) -> u64 {
         later.0.saturating_sub(self.0)
     }
 
-    /// What the packet's header has of it.
+    /// The sequence number in the RTP header.
     pub(super) const fn sequence(self) -> u16 {
         self.0 as u16
     }
 
-    /// How often the sequence numbers have begun anew; `None` where the keys are used up (RFC 3711 section 9.2).
+    /// The rollover counter; `None` once the keys are exhausted (RFC 3711 section 9.2).
     fn rollovers(self) -> Option<u32> {
         u32::try_from(self.0 >> 16).ok()
     }
 }
 
-/// What protects the packets of all sources of a session.
+/// Encrypts the RTP packets of all SSRCs in a session.
 pub(super) struct SrtpEncryptor {
     key: LessSafeKey,
     salt: [u8; SALT_BYTES],
 }
 
 impl SrtpEncryptor {
-    /// From a master key of 16 or 32 bytes and its salt of 12, as DTLS gives them. Fails where they have other lengths.
+    /// Derives the keys from a 16- or 32-byte master key and a 12-byte salt from DTLS. Fails for other lengths.
     pub(super) fn new(master_key: &[u8], master_salt: &[u8]) -> Result<Self, Unspecified> {
         let (mut key, mut salt) = ([0; 32], [0; SALT_BYTES]);
         let key = key.get_mut(..master_key.len()).ok_or(Unspecified)?;
@@ -75,22 +73,22 @@ impl SrtpEncryptor {
         Ok(Self { key: LessSafeKey::new(UnboundKey::new(algorithm, key)?), salt })
     }
 
-    /// Protects the packet that ends `buffer` and begins at `start` (RFC 7714 section 8): its payload is encrypted, its
-    /// head vouched for, its tag added. `None`, and nothing is changed, where it is no packet or the keys are used up.
+    /// Protects the packet in `buffer[start..]` (RFC 7714 section 8): encrypts the payload, authenticates the header
+    /// and appends the tag. Returns `None` and changes nothing if the packet is malformed or the keys are exhausted.
     ///
-    /// `index` is the packet's own, and what a source has protected under an index once it may protect under it again,
-    /// but nothing else: whoever sees both can open and forge all that is protected with these keys.
+    /// `index` must be the packet's own. An SSRC may reuse an index only for identical bytes: otherwise the nonce reuse
+    /// lets an observer decrypt and forge packets.
     pub(super) fn protect(&self, index: PacketIndex, buffer: &mut Vec<u8>, start: usize) -> Option<()> {
         let packet = buffer.get_mut(start..)?;
         let (head, payload) = packet.split_at_mut(payload_start(packet)?);
         let nonce = self.nonce(head.get(8..12)?.try_into().ok()?, index)?;
-        debug_assert_eq!(head[2..4], index.sequence().to_be_bytes(), "the packet has another number than its index");
+        debug_assert_eq!(head[2..4], index.sequence().to_be_bytes(), "the sequence number does not match the index");
         let tag = self.key.seal_in_place_separate_tag(nonce, Aad::from(&*head), payload).ok()?;
         buffer.extend_from_slice(tag.as_ref());
         Some(())
     }
 
-    /// RFC 7714 section 8.1: the source behind two zeros, the rollovers, the sequence number, all over the salt.
+    /// RFC 7714 section 8.1: two zero bytes, SSRC, ROC and sequence number, XORed with the salt.
     fn nonce(&self, source: [u8; 4], index: PacketIndex) -> Option<Nonce> {
         let mut nonce = [0; SALT_BYTES];
         nonce[2..6].copy_from_slice(&source);
@@ -101,8 +99,8 @@ impl SrtpEncryptor {
     }
 }
 
-/// A key for one purpose (RFC 3711 section 4.3.1, with a key derivation rate of zero): the key stream of AES in counter mode (section
-/// 4.3.3; RFC 6188 section 3 for 256 bits). A salt of 12 bytes counts as one of 14 that ends in zeros (RFC 7714 section 11).
+/// Derives a session key (RFC 3711 section 4.3.1, with a key derivation rate of zero) from the AES-CTR key stream
+/// (section 4.3.3; RFC 6188 section 3 for 256 bits). A 12-byte salt is zero-padded to 14 bytes (RFC 7714 section 11).
 fn derive(master_key: &[u8], master_salt: &[u8], label: u8, out: &mut [u8]) -> Result<(), Unspecified> {
     let mut counter = [0; 16];
     counter[..14].get_mut(..master_salt.len()).ok_or(Unspecified)?.copy_from_slice(master_salt);
@@ -146,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_of_the_standard_are_protected_as_it_says() {
+    fn encryption_matches_rfc_vectors() {
         // RFC 7714 sections 16.1.1 and 16.2.1.
         let protected = "8040f17b 8041f8d3 5501a0b2 f24de3a3 fb34de6c acba861c 9d7e4bca be633bd5 0d294e6f 42a5f47a 51c7d19b 36de3adf
             8833899d 7f27beb1 6a9152cf 765ee439 0cce";
@@ -157,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_of_the_standard_are_derived_as_it_says() {
+    fn derivation_matches_rfc_vectors() {
         // RFC 3711 appendix B.3.
         let (key, salt) = (hex("e1f97a0d3e018be0d64fa32c06de4139"), hex("0ec675ad498afeebb6960b3aabe6"));
         let derived = |label, length| {
@@ -174,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_packet_and_what_has_no_number_left_stays_as_it_is() {
+    fn failed_protect_leaves_buffer_unchanged() {
         let encryptor = SrtpEncryptor::new(&[1; 16], &[2; 12]).unwrap();
         let mut buffer = hex(PLAIN);
         assert_eq!(encryptor.protect(PacketIndex(1 << 48 | 0xf17b), &mut buffer, 0), None, "2^48 packets were sealed");
@@ -184,20 +182,20 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_other_lengths_are_refused() {
+    fn invalid_key_lengths_are_rejected() {
         for (key, salt) in [(15, 12), (17, 12), (24, 12), (33, 12), (0, 12), (16, 15)] {
             assert!(SrtpEncryptor::new(&vec![1; key], &vec![2; salt]).is_err(), "{key} and {salt}");
         }
     }
 
     #[test]
-    fn a_source_begins_in_the_lower_half() {
+    fn first_index_is_in_lower_half() {
         assert_eq!((PacketIndex::first(0xfffe).sequence(), PacketIndex::first(7).sequence()), (0x7ffe, 7));
         let index = PacketIndex::first(0x7fff).after(0x8001);
         assert_eq!((index.sequence(), index.rollovers()), (0, Some(1)));
     }
 
-    /// A packet of SSRC 7, with an extension where `extended`.
+    /// A packet with SSRC 7, and a header extension if `extended`.
     fn packet(index: PacketIndex, payload: &[u8], extended: bool) -> Vec<u8> {
         let mut head = [0; HEADER_BYTES];
         Header { marker: true, payload_type: 96, sequence: index.sequence(), timestamp: 5, ssrc: 7 }.write(&mut head);
@@ -220,7 +218,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_protected_here_others_open(
+        fn rtc_decrypts_our_packets(
             is_long: bool,
             key: [u8; 32],
             salt: [u8; SALT_BYTES],
@@ -244,7 +242,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_protected_again_after_a_rollover_others_open_too(
+        fn retransmissions_decrypt_after_rollover(
             before in 1u16..500, behind in prop::collection::btree_set(0u16..500, 1..20),
         ) {
             let (encryptor, mut receiver) =
@@ -254,7 +252,7 @@ mod tests {
                 encryptor.protect(index, &mut buffer, 0).unwrap();
                 buffer
             };
-            // Twice around, up to shortly before the numbers begin anew.
+            // Roll over twice, and stop just before the third rollover.
             let last = PacketIndex(3 << 16).0 - u64::from(before);
             (0x7000..last).step_by(0x3000).for_each(|index| drop(opened(&mut receiver, &protect(PacketIndex(index)))));
             opened(&mut receiver, &protect(PacketIndex(last)));

@@ -1,8 +1,8 @@
-//! Media over TCP, where a network lets no UDP through (RFC 6544): the client connects, and each packet is behind its length
-//! (RFC 4571).
+//! ICE over TCP, for networks that block UDP (RFC 6544). The client connects, and each packet has a length prefix (RFC
+//! 4571).
 //!
-//! A connection is one more candidate pair of a session, and is found as the others are: by the name in its first
-//! connectivity check.
+//! A connection is another candidate pair of a session. The username in its first connectivity check identifies the
+//! session.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -26,30 +26,30 @@ use super::server::LocalServer;
 use crate::worker::accept;
 use crate::worker::admission::AdmissionGuard;
 
-/// Packets that wait to be written; beyond that they are lost, as on any network.
+/// Capacity of the write queue. Further packets are dropped, as on any network.
 const QUEUE_MAX: usize = 512;
 
-/// How long a connection may say nothing: checks come every few seconds.
-const SILENT_MAX: Duration = Duration::from_secs(30);
+/// Idle timeout. Connectivity checks arrive every few seconds.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bytes read at once.
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Bytes of the length in front of a packet.
+/// Size of the length prefix.
 const LENGTH_BYTES: usize = 2;
 
-/// Bytes of a packet: what no network carries is no packet of media.
+/// Maximum packet size, well above that of any real media packet.
 const PACKET_BYTES_MAX: usize = 4096;
 
-/// What waits for a connection's socket.
+/// An entry in a connection's write queue.
 #[derive(Debug)]
 pub(super) enum IceTcpWrite {
     Packet(Bytes),
-    /// Times the packets before it.
+    /// Measures the latency of the preceding packets.
     Sample(LatencySample),
 }
 
-/// Accepts for ever.
+/// Accepts connections forever.
 pub(crate) async fn accept(local_server: Rc<LocalServer>, listener: StdListener) -> io::Result<()> {
     let admission = local_server.server.services.admission.clone();
     let serve = |stream, peer, admitted| serve(local_server.clone(), stream, peer, admitted);
@@ -67,7 +67,7 @@ async fn serve(local_server: Rc<LocalServer>, stream: TcpStream, peer: SocketAdd
         admitted,
     };
     let (reading, writing) = stream.into_split();
-    // Reading goes on while nothing can be written: checks are to be heard.
+    // Keep reading while writes are blocked, so that checks are still handled.
     let ended = tokio::select! {
         ended = incoming.read(reading) => ended,
         ended = write(writing, queued, write_timeout) => ended,
@@ -110,14 +110,14 @@ impl IceTcpConnection {
         let mut buffer = BytesMut::new();
         loop {
             buffer.reserve(CHUNK_BYTES);
-            if timeout(SILENT_MAX, stream.read_buf(&mut buffer)).await?? == 0 {
+            if timeout(IDLE_TIMEOUT, stream.read_buf(&mut buffer)).await?? == 0 {
                 return Ok(());
             }
             self.take(&mut buffer)?;
         }
     }
 
-    /// Gives whole packets to their session. What is nobody's ends the connection.
+    /// Delivers complete packets to their session. A packet without a session closes the connection.
     fn take(&mut self, buffer: &mut BytesMut) -> io::Result<()> {
         while let Some(length) = buffer.first_chunk().map(|length| usize::from(u16::from_be_bytes(*length))) {
             if length > PACKET_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! What a session sends, whichever candidate pair it takes.
+//! Sends a session's packets over any kind of candidate pair.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -18,17 +18,17 @@ use super::tcp::IceTcpWrite;
 use crate::session::record::SessionCounters;
 use crate::worker::udp::{UdpPort, gso_runs};
 
-/// What a session sends: the packets of a turn one behind the other, so that those of one size leave together.
+/// Buffers a session's outgoing packets contiguously, so that those of equal size can be sent in one batch.
 pub(super) struct Transmitter {
-    /// None where media goes over TCP only.
+    /// `None` if media uses TCP only.
     pub(super) port: Option<Rc<UdpPort>>,
-    /// Knows connections by TCP.
+    /// Provides the TCP connections and TURN relays.
     mux: Arc<Mux>,
     buffer: Vec<u8>,
     sizes: Vec<usize>,
-    /// What the socket did not take yet.
+    /// Data that the socket has not accepted yet.
     pending: VecDeque<PendingTransmit>,
-    /// Ends when all that was pushed has left.
+    /// Finished once everything pushed has been sent.
     pub(super) latency_sample: Option<LatencySample>,
 }
 
@@ -38,26 +38,26 @@ struct PendingTransmit {
     segment: Option<usize>,
 }
 
-/// A packet behind the other, and their sizes.
+/// Concatenated packets and their sizes.
 type PacketBuffer = (Vec<u8>, Vec<usize>);
 
-/// Bytes of a room that is kept: a burst's is not.
-const ROOM_BYTES_MAX: usize = 256 << 10;
+/// Largest buffer that is kept for reuse.
+const SPARE_BYTES_MAX: usize = 256 << 10;
 
 thread_local! {
-    /// What the sessions of a worker write into, one after the other: thousands of readers must not have a room each.
-    static ROOM: Cell<Option<PacketBuffer>> = const { Cell::new(None) };
+    /// A buffer that the sessions of a worker share, so that thousands of readers do not need one each.
+    static SPARE_BUFFER: Cell<Option<PacketBuffer>> = const { Cell::new(None) };
 }
 
-fn take_room() -> PacketBuffer {
-    ROOM.take().unwrap_or_default()
+fn take_buffer() -> PacketBuffer {
+    SPARE_BUFFER.take().unwrap_or_default()
 }
 
-fn give_back(mut buffer: Vec<u8>, mut sizes: Vec<usize>) {
-    if buffer.capacity() <= ROOM_BYTES_MAX {
+fn recycle_buffer(mut buffer: Vec<u8>, mut sizes: Vec<usize>) {
+    if buffer.capacity() <= SPARE_BYTES_MAX {
         buffer.clear();
         sizes.clear();
-        ROOM.set(Some((buffer, sizes)));
+        SPARE_BUFFER.set(Some((buffer, sizes)));
     }
 }
 
@@ -66,17 +66,17 @@ impl Transmitter {
         Self { port, mux, buffer: Vec::new(), sizes: Vec::new(), pending: VecDeque::new(), latency_sample: None }
     }
 
-    /// A packet for the candidate pair that media takes.
+    /// Queues a packet for the selected candidate pair.
     pub(super) fn push(&mut self, packet: &[u8]) {
         if self.sizes.is_empty() {
-            (self.buffer, self.sizes) = take_room();
+            (self.buffer, self.sizes) = take_buffer();
         }
         self.buffer.extend_from_slice(packet);
         self.sizes.push(packet.len());
     }
 
-    /// The same for a packet of media that `write` appends to what it is given. Its bytes as it is sent; `None`, and nothing is sent,
-    /// where it cannot be protected.
+    /// Encrypts and queues the RTP packet that `write` appends to the buffer. Returns its size on the wire; `None`,
+    /// with nothing queued, if encryption fails.
     pub(super) fn protect(
         &mut self,
         dtls: &mut DtlsTransport,
@@ -84,7 +84,7 @@ impl Transmitter {
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Option<usize> {
         if self.sizes.is_empty() {
-            (self.buffer, self.sizes) = take_room();
+            (self.buffer, self.sizes) = take_buffer();
         }
         let start = self.buffer.len();
         write(&mut self.buffer);
@@ -97,7 +97,7 @@ impl Transmitter {
         Some(size)
     }
 
-    /// The same for plain RTCP.
+    /// Encrypts and queues an RTCP packet.
     pub(super) fn push_rtcp(&mut self, plain: &[u8], dtls: &mut DtlsTransport, counters: &SessionCounters) {
         if let Some(protected) = dtls.protect_rtcp(plain) {
             SessionCounters::add(&counters.outbound_rtcp, 1);
@@ -105,7 +105,7 @@ impl Transmitter {
         }
     }
 
-    /// What was pushed, for tests.
+    /// Takes the queued packets, for tests.
     #[cfg(test)]
     pub(super) fn take(&mut self) -> Vec<Vec<u8>> {
         let mut rest = core::mem::take(&mut self.buffer);
@@ -118,12 +118,12 @@ impl Transmitter {
             .collect()
     }
 
-    /// Sends one datagram at once. What does not leave now is lost, as on any network: its protocol says it again.
+    /// Sends one datagram immediately, or drops it if the socket is full. STUN and DTLS retransmit by themselves.
     pub(super) fn send(&self, pair: CandidatePair, datagram: &[u8]) {
         self.try_send(pair, datagram, None);
     }
 
-    /// Sends what was pushed; says how many bytes that were.
+    /// Sends the queued packets and returns their total size.
     pub(super) fn flush(&mut self, pair: CandidatePair) -> usize {
         if self.sizes.is_empty() {
             return 0;
@@ -143,11 +143,11 @@ impl Transmitter {
             self.mux.write(id, IceTcpWrite::Sample(sample));
         }
         let sent = self.buffer.len();
-        give_back(core::mem::take(&mut self.buffer), core::mem::take(&mut self.sizes));
+        recycle_buffer(core::mem::take(&mut self.buffer), core::mem::take(&mut self.sizes));
         sent
     }
 
-    /// How many of the bytes are done with; the socket takes the rest later.
+    /// Returns the number of bytes consumed. The rest must be retried when the socket is writable.
     fn try_send(&self, pair: CandidatePair, bytes: &[u8], segment: Option<usize>) -> usize {
         let from = match pair.from {
             LocalEndpoint::Udp(from) => from,

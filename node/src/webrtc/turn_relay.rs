@@ -1,8 +1,7 @@
-//! Media through a TURN server: the data of one allocation, from and to the sessions whose candidate pairs it is an end
-//! of.
+//! Relays media between one TURN allocation and the sessions that use it.
 //!
-//! It is shared by all workers, as the sockets of the port of media are. [`super::ice_servers::turn`] has got the allocation and
-//! keeps it.
+//! All workers share a relay, as they share the media port. [`super::ice_servers::turn`] creates and refreshes the
+//! allocation.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -22,18 +21,18 @@ use weft_proto::webrtc::turn::{self, TurnMessage};
 use super::mux::{Mux, SessionInbox};
 use crate::worker::udp::UdpRouter;
 
-/// What carries bytes to the server.
+/// The transport to the TURN server.
 #[derive(Clone, Debug)]
 pub(super) enum TurnTransport {
-    /// A socket that is connected to it.
+    /// A connected UDP socket.
     Udp(Arc<UdpSocket>),
-    /// What waits to be written to a connection.
+    /// The write queue of a TCP or TLS connection.
     Stream(Sender<Bytes>),
 }
 
 impl TurnTransport {
-    /// Sends a message. What does not leave now is lost, as on any network. False where nobody listens at the server's port any more:
-    /// whoever uses the socket next is told, once.
+    /// Sends a message, or drops it if the buffer is full. Returns false if the server's port is closed; the OS reports
+    /// that once, to the next user of the socket.
     pub(super) fn send(&self, bytes: &[u8]) -> bool {
         match self {
             Self::Udp(socket) => {
@@ -51,14 +50,14 @@ impl TurnTransport {
     }
 }
 
-/// What sessions want of an allocation.
+/// A request from a session to the allocation's task.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TurnCommand {
-    /// Media goes to this peer: a channel costs less.
+    /// Binds a channel to this peer, which has less overhead than indications.
     Bind(SocketAddr),
-    /// It does no more.
+    /// Releases the peer's channel.
     Unbind(SocketAddr),
-    /// Nobody listens at the server's port any more.
+    /// The server's port is closed.
     Ended,
 }
 
@@ -69,23 +68,23 @@ struct ChannelBindings {
     peers: HashMap<u16, SocketAddr>,
 }
 
-/// One allocation's data.
+/// The data path of one allocation.
 #[derive(Debug)]
 pub(super) struct TurnRelay {
     number: u32,
-    /// Where peers send to.
+    /// The relayed address that peers send to.
     pub(super) relayed: SocketAddr,
     transport: TurnTransport,
     channels: RwLock<ChannelBindings>,
-    /// By addresses of peers that are proven.
+    /// Sessions by validated peer address.
     pub(super) router: UdpRouter<CandidatePair>,
     commands: UnboundedSender<TurnCommand>,
-    /// Names of indications, which nobody answers: they need not be random.
+    /// Counter for the transaction ids of indications. These get no response, so the ids need not be random.
     names: AtomicU64,
 }
 
 thread_local! {
-    /// What packets are wrapped in, one after the other.
+    /// Scratch buffer for framing packets.
     static FRAME: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -100,7 +99,7 @@ impl TurnRelay {
         Self { number, relayed, transport, channels, router, commands, names }
     }
 
-    /// Which of the node's it is.
+    /// Identifies the allocation within this node.
     pub(super) const fn number(&self) -> u32 {
         self.number
     }
@@ -133,13 +132,13 @@ impl TurnRelay {
         }
     }
 
-    /// Tells the keeper of the allocation.
+    /// Sends a command to the allocation's task.
     pub(super) fn command(&self, command: TurnCommand) {
-        // Where it has gone nothing is left to be asked for.
+        // If the task has ended, the command no longer matters.
         let _ = self.commands.send(command);
     }
 
-    /// The peer has this channel.
+    /// Records a channel binding.
     pub(super) fn bound(&self, peer: SocketAddr, channel: u16) {
         let mut channels = self.channels.write();
         channels.numbers.insert(peer, channel);
@@ -148,12 +147,12 @@ impl TurnRelay {
         }
     }
 
-    /// Nothing is sent over the peer's channel any more. What the server still sends over it is the peer's.
+    /// Stops sending on the peer's channel. Incoming data on it is still attributed to the peer.
     pub(super) fn unbound(&self, peer: SocketAddr) {
         self.channels.write().numbers.remove(&peer);
     }
 
-    /// Gives what the server has sent to its session; gives back what is not a session's but the allocation's own.
+    /// Delivers relayed data to its session. Returns control messages, which are for the allocation.
     pub(super) fn take(&self, mux: &Mux, bytes: Bytes) -> Option<Bytes> {
         let (peer, data) = match turn::read(&bytes)? {
             TurnMessage::Message(_) => return Some(bytes),

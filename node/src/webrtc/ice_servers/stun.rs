@@ -1,4 +1,5 @@
-//! Asks STUN servers from the port of media itself, so that what they see is where clients reach it. One worker of a node does.
+//! Queries STUN servers from the media port itself, so that the mapped address is valid for clients. Runs on one
+//! worker.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -23,19 +24,19 @@ use crate::webrtc::mux::{StunResponse, StunSubscription};
 use crate::webrtc::server::WebrtcServer;
 use crate::worker::udp::UdpPort;
 
-/// When a server that does not answer is looked up and asked again.
-const AGAIN: Duration = Duration::from_secs(15);
+/// Delay before an unresponsive server is resolved and queried again.
+const RETRY_DELAY: Duration = Duration::from_secs(15);
 
-/// Answers that wait: a server has one question at a time to answer.
+/// Capacity of the response queue. Each server has one request outstanding at a time.
 const ANSWERS_MAX: usize = 16;
 
-/// Asks all STUN servers that are configured, for ever.
+/// Queries all configured STUN servers, forever.
 pub(crate) async fn ask(webrtc: Arc<WebrtcServer>, port: Rc<UdpPort>) {
     let mut target = webrtc.ice_servers.subscribe();
     loop {
         let servers: Vec<IceServerTarget> = target.borrow_and_update().iter().filter(is_stun).cloned().collect();
         let gatherer = async {
-            join_all(servers.iter().map(|server| ask_one(&webrtc, &port, server))).await;
+            join_all(servers.iter().map(|server| query_server(&webrtc, &port, server))).await;
             pending::<()>().await;
         };
         tokio::select! {
@@ -51,7 +52,7 @@ fn is_stun(target: &&IceServerTarget) -> bool {
     target.url.kind == ServerKind::Stun
 }
 
-/// What operators have been told of a server.
+/// The last status logged for a server.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LoggedStatus {
     Nothing,
@@ -59,7 +60,7 @@ enum LoggedStatus {
     Fails,
 }
 
-async fn ask_one(webrtc: &WebrtcServer, port: &UdpPort, target: &IceServerTarget) {
+async fn query_server(webrtc: &WebrtcServer, port: &UdpPort, target: &IceServerTarget) {
     let (url, mut logged) = (&target.server.url, LoggedStatus::Nothing);
     loop {
         let failed = match addresses(&target.url, port).await {
@@ -72,11 +73,11 @@ async fn ask_one(webrtc: &WebrtcServer, port: &UdpPort, target: &IceServerTarget
             _ => warn!("STUN server {url}: {failed}; will retry"),
         }
         logged = LoggedStatus::Fails;
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// An address of each family that the port can ask.
+/// Resolves one address for each family that the port supports.
 async fn addresses(url: &ServerUrl, port: &UdpPort) -> io::Result<Vec<SocketAddr>> {
     let is_ipv6 = port.local_addr()?.is_ipv6();
     let found: Vec<SocketAddr> = lookup_host((url.host.as_str(), url.port)).await?.collect();
@@ -89,7 +90,7 @@ async fn addresses(url: &ServerUrl, port: &UdpPort) -> io::Result<Vec<SocketAddr
     Ok(found)
 }
 
-/// One server being asked.
+/// Queries one server.
 struct StunGatherer<'a> {
     webrtc: &'a WebrtcServer,
     port: &'a UdpPort,
@@ -103,9 +104,9 @@ struct StunGatherer<'a> {
 struct StunBinding<'a> {
     address: SocketAddr,
     binding: BindingClient,
-    /// To which of this machine's addresses it has answered.
+    /// The local address that received its response.
     base: Option<IpAddr>,
-    _asked: StunSubscription<'a>,
+    _subscription: StunSubscription<'a>,
 }
 
 impl<'a> StunGatherer<'a> {
@@ -116,20 +117,20 @@ impl<'a> StunGatherer<'a> {
             address: *address,
             binding: BindingClient::new(clock.now()),
             base: None,
-            _asked: webrtc.mux.ask(*address, sender.clone()),
+            _subscription: webrtc.mux.ask(*address, sender.clone()),
         };
         let clients = addresses.iter().map(client).collect();
         Self { webrtc, port, target, clock, clients, answers }
     }
 
-    /// Asks until nobody answers; says why not.
+    /// Queries the server until it stops responding, and returns the reason.
     async fn run(mut self, logged: &mut LoggedStatus) -> String {
         loop {
             let now = self.clock.now();
             for client in &mut self.clients {
-                if let Some(question) = client.binding.handle_timeout(now, new_transaction()) {
-                    // What does not leave now is said again.
-                    let _ = self.port.try_send(client.address, &question, None);
+                if let Some(request) = client.binding.handle_timeout(now, new_transaction()) {
+                    // A request that cannot be sent now is retransmitted later.
+                    let _ = self.port.try_send(client.address, &request, None);
                 }
             }
             self.report(logged);
@@ -154,11 +155,11 @@ impl<'a> StunGatherer<'a> {
         }
     }
 
-    /// Says what is known now.
+    /// Publishes the current candidates.
     fn report(&self, logged: &mut LoggedStatus) {
         let Ok(local) = self.port.local_addr() else { return };
         let candidate = |client: &StunBinding<'_>| {
-            let seen = client.binding.mapped().filter(|seen| is_reached(*seen))?;
+            let seen = client.binding.mapped().filter(|seen| is_usable(*seen))?;
             Some(Candidate::reflexive(seen, SocketAddr::new(client.base.unwrap_or(local.ip()), local.port())))
         };
         let candidates: Vec<Candidate> = self.clients.iter().filter_map(candidate).collect();
@@ -173,8 +174,8 @@ impl<'a> StunGatherer<'a> {
     }
 }
 
-/// Whether anybody can be at this address.
-const fn is_reached(address: SocketAddr) -> bool {
+/// Whether this is a usable unicast address.
+const fn is_usable(address: SocketAddr) -> bool {
     let ip = address.ip();
     address.port() != 0 && !ip.is_unspecified() && !ip.is_multicast()
 }

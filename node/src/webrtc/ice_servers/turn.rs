@@ -1,5 +1,5 @@
-//! Gets an allocation at each TURN server, and keeps it: one a server and node, for all sessions. What it relays is
-//! [`TurnRelay`]'s; all tasks of this kind run on one worker.
+//! Maintains one allocation per TURN server, shared by all of the node's sessions. [`TurnRelay`] handles the relayed
+//! data. All of these tasks run on one worker.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,29 +26,29 @@ use crate::webrtc::respond::credentials;
 use crate::webrtc::server::WebrtcServer;
 use crate::webrtc::turn_relay::{TurnCommand, TurnRelay, TurnTransport};
 
-/// When a server is asked again that did not answer, or has lost what it had.
-const AGAIN: Duration = Duration::from_secs(5);
+/// Retry delay after a server did not respond or lost the allocation.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The same of one that has refused: somebody must change something first.
-const AGAIN_REFUSED: Duration = Duration::from_secs(30);
+/// Retry delay after a refusal, which usually needs an operator to fix something.
+const REFUSED_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// How long a connection may take to be made, with TLS.
-const CONNECT: Duration = Duration::from_secs(10);
+/// Connect timeout, including the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of the socket's buffers: a keyframe for some tens of readers at once.
+/// Socket buffer size: enough for a keyframe to a few dozen readers at once.
 const SOCKET_BYTES: usize = 2 << 20;
 
-/// Messages that wait to be written to a connection; beyond that they are lost, as on any network.
+/// Capacity of a connection's write queue. Further messages are dropped, as on any network.
 const QUEUE_MAX: usize = 2048;
 
-/// Bytes read into at once, and of the largest datagram.
+/// Size of the read buffer, and of the largest datagram.
 const CHUNK_BYTES: usize = 64 << 10;
 const DATAGRAM_BYTES_MAX: usize = 4 << 10;
 
 /// Datagrams read before other tasks of the worker get their turn.
 const READS_PER_TURN: usize = 64;
 
-/// Keeps an allocation at each TURN server that is configured, for ever.
+/// Maintains an allocation on each configured TURN server, forever.
 pub(crate) async fn serve(webrtc: Arc<WebrtcServer>) {
     let mut target = webrtc.ice_servers.subscribe();
     let mut running: Vec<(IceServerTarget, AbortOnDrop)> = Vec::new();
@@ -57,7 +57,7 @@ pub(crate) async fn serve(webrtc: Arc<WebrtcServer>) {
         running.retain(|(server, _)| now.contains(server));
         for server in now.iter().filter(|server| server.url.kind == ServerKind::Turn) {
             if !running.iter().any(|(known, _)| known == server) {
-                let task = actix_rt::spawn(keep(webrtc.clone(), server.clone()));
+                let task = actix_rt::spawn(maintain(webrtc.clone(), server.clone()));
                 running.push((server.clone(), AbortOnDrop(task)));
             }
         }
@@ -76,79 +76,82 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// Why an allocation is no more.
+/// Why an allocation ended.
 struct AllocationEnd {
     why: String,
-    again: Duration,
+    retry_delay: Duration,
 }
 
 impl From<io::Error> for AllocationEnd {
     fn from(error: io::Error) -> Self {
-        Self { why: error.to_string(), again: AGAIN }
+        Self { why: error.to_string(), retry_delay: RETRY_DELAY }
     }
 }
 
 impl From<AllocationError> for AllocationEnd {
     fn from(failed: AllocationError) -> Self {
-        let again =
-            if matches!(failed, AllocationError::Silent | AllocationError::Code(437)) { AGAIN } else { AGAIN_REFUSED };
-        Self { why: failed.to_string(), again }
+        let retry_delay = if matches!(failed, AllocationError::Silent | AllocationError::Code(437)) {
+            RETRY_DELAY
+        } else {
+            REFUSED_RETRY_DELAY
+        };
+        Self { why: failed.to_string(), retry_delay }
     }
 }
 
-async fn keep(webrtc: Arc<WebrtcServer>, target: IceServerTarget) {
-    let mut is_told = false;
+async fn maintain(webrtc: Arc<WebrtcServer>, target: IceServerTarget) {
+    let mut has_warned = false;
     loop {
-        let mut had = false;
-        let AllocationEnd { why, again } = match connect(&webrtc, &target, &mut had).await {
+        let mut was_allocated = false;
+        let AllocationEnd { why, retry_delay } = match connect(&webrtc, &target, &mut was_allocated).await {
             Ok(never) => match never {},
             Err(ended) => ended,
         };
         webrtc.ice_servers.settle(&target.server, Vec::new());
         let url = &target.server.url;
-        // Each new failure is said once, and not each time that it is tried again.
-        if had || !is_told {
+        // Warn once per failure, not on every retry.
+        if was_allocated || !has_warned {
             warn!("TURN server {url}: {why}; will retry");
         } else {
             debug!("TURN server {url}: {why}");
         }
-        is_told = true;
-        sleep(again).await;
+        has_warned = true;
+        sleep(retry_delay).await;
     }
 }
 
 async fn connect(
     webrtc: &WebrtcServer,
     target: &IceServerTarget,
-    had: &mut bool,
+    was_allocated: &mut bool,
 ) -> Result<std::convert::Infallible, AllocationEnd> {
     let place = (target.url.host.as_str(), target.url.port);
     let address = lookup_host(place).await?.next().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
     match target.url.transport {
         ServerTransport::Udp => {
             let socket = Arc::new(udp(address)?);
-            let allocation = Allocation::new(webrtc, target, TurnTransport::Udp(socket.clone()), had);
+            let allocation = Allocation::new(webrtc, target, TurnTransport::Udp(socket.clone()), was_allocated);
             allocation.run(TurnReadHalf::Datagrams(socket)).await
         }
         ServerTransport::Tcp => {
-            let stream = timeout(CONNECT, tcp(address)).await.map_err(io::Error::from)??;
-            over(webrtc, target, stream, had).await
+            let stream = timeout(CONNECT_TIMEOUT, tcp(address)).await.map_err(io::Error::from)??;
+            run_over_stream(webrtc, target, stream, was_allocated).await
         }
         ServerTransport::Tls => {
             let (connector, name) = tls::connector(&target.url.host, &Trust::System).await.map_err(io::Error::other)?;
             let connected = async { connector.connect(name, tcp(address).await?).await };
-            let stream = timeout(CONNECT, connected).await.map_err(io::Error::from)??;
-            over(webrtc, target, stream, had).await
+            let stream = timeout(CONNECT_TIMEOUT, connected).await.map_err(io::Error::from)??;
+            run_over_stream(webrtc, target, stream, was_allocated).await
         }
     }
 }
 
 fn udp(server: SocketAddr) -> io::Result<UdpSocket> {
     let socket = socket2::Socket::new(socket2::Domain::for_address(server), socket2::Type::DGRAM, None)?;
-    // What the system does not give is done without.
+    // Best effort: smaller buffers still work.
     let _ = (socket.set_send_buffer_size(SOCKET_BYTES), socket.set_recv_buffer_size(SOCKET_BYTES));
     socket.set_nonblocking(true)?;
-    // From here on nobody but the server is heard.
+    // Connecting filters out datagrams from anyone but the server.
     socket.connect(&server.into())?;
     UdpSocket::from_std(socket.into())
 }
@@ -159,12 +162,12 @@ async fn tcp(server: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// An allocation over a connection.
-async fn over<S>(
+/// Runs an allocation over a TCP or TLS connection.
+async fn run_over_stream<S>(
     webrtc: &WebrtcServer,
     target: &IceServerTarget,
     stream: S,
-    had: &mut bool,
+    was_allocated: &mut bool,
 ) -> Result<std::convert::Infallible, AllocationEnd>
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
@@ -172,8 +175,8 @@ where
     let (reading, writing) = tokio::io::split(stream);
     let (queue, queued) = mpsc::channel(QUEUE_MAX);
     let limit = webrtc.services.config.load().write_timeout;
-    let allocation = Allocation::new(webrtc, target, TurnTransport::Stream(queue), had);
-    // Both go on while the other one waits.
+    let allocation = Allocation::new(webrtc, target, TurnTransport::Stream(queue), was_allocated);
+    // Read and write concurrently, so that neither blocks the other.
     tokio::select! {
         ended = allocation.run(TurnReadHalf::Stream(Box::new(reading))) => ended,
         failed = write(writing, queued, limit) => Err(failed.into()),
@@ -193,13 +196,13 @@ async fn write(mut stream: impl AsyncWrite + Unpin, mut queued: mpsc::Receiver<B
     io::ErrorKind::BrokenPipe.into()
 }
 
-/// Where the server's words come from.
+/// The receiving side of the transport.
 enum TurnReadHalf {
     Datagrams(Arc<UdpSocket>),
     Stream(Box<dyn AsyncRead + Unpin>),
 }
 
-/// One allocation, from asking for it to its end.
+/// One allocation, from its request to its end.
 struct Allocation<'a> {
     webrtc: &'a WebrtcServer,
     target: &'a IceServerTarget,
@@ -209,11 +212,16 @@ struct Allocation<'a> {
     commands: mpsc::UnboundedSender<TurnCommand>,
     command_rx: mpsc::UnboundedReceiver<TurnCommand>,
     relay: Option<Arc<TurnRelay>>,
-    had: &'a mut bool,
+    was_allocated: &'a mut bool,
 }
 
 impl<'a> Allocation<'a> {
-    fn new(webrtc: &'a WebrtcServer, target: &'a IceServerTarget, transport: TurnTransport, had: &'a mut bool) -> Self {
+    fn new(
+        webrtc: &'a WebrtcServer,
+        target: &'a IceServerTarget,
+        transport: TurnTransport,
+        was_allocated: &'a mut bool,
+    ) -> Self {
         let (user, password) = credentials(&target.server);
         let client = TurnClient::new(user, password, matches!(transport, TurnTransport::Stream(_)));
         let (commands, command_rx) = mpsc::unbounded_channel();
@@ -226,7 +234,7 @@ impl<'a> Allocation<'a> {
             commands,
             command_rx,
             relay: None,
-            had,
+            was_allocated,
         }
     }
 
@@ -282,7 +290,7 @@ impl<'a> Allocation<'a> {
                 info!("TURN server {}: media is relayed at {relayed}", self.target.server.url);
                 let make = |number| TurnRelay::new(number, relayed, self.transport.clone(), self.commands.clone());
                 self.relay = Some(self.webrtc.mux.add_relay(make));
-                *self.had = true;
+                *self.was_allocated = true;
                 self.webrtc.ice_servers.settle(&self.target.server, vec![Candidate::relayed(relayed, mapped)]);
             }
             Event::Bound(peer, channel) => self.relay.iter().for_each(|relay| relay.bound(peer, channel)),
@@ -299,21 +307,21 @@ impl<'a> Allocation<'a> {
 impl Drop for Allocation<'_> {
     fn drop(&mut self) {
         self.relay.iter().for_each(|relay| self.webrtc.mux.remove_relay(relay.number()));
-        // If the server still hears it, its port is free at once.
+        // Best effort: lets the server free the port immediately.
         if let Some(message) = self.client.release(&new_transaction()) {
             self.transport.send(&message);
         }
     }
 }
 
-/// What comes from the server.
+/// Reads messages from the server.
 struct TurnReader {
     source: TurnReadHalf,
     buffer: BytesMut,
 }
 
 impl TurnReader {
-    /// Gives data to its sessions until something comes for the allocation itself.
+    /// Delivers relayed data to sessions, and returns the next control message.
     async fn next(&mut self, webrtc: &WebrtcServer, relay: Option<&TurnRelay>) -> io::Result<Bytes> {
         loop {
             let mut is_empty = false;
@@ -337,7 +345,7 @@ impl TurnReader {
         }
     }
 
-    /// What can be had without waiting.
+    /// The next message, if one is available without waiting.
     fn ready(&mut self) -> io::Result<Option<Bytes>> {
         match &self.source {
             TurnReadHalf::Datagrams(socket) => {
@@ -347,7 +355,7 @@ impl TurnReader {
                 match socket.try_recv_buf(&mut self.buffer) {
                     Ok(length) => Ok(Some(self.buffer.split_to(length).freeze())),
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
-                    // Nobody listens there: whatever it had is gone.
+                    // The server's port is closed, so the allocation is gone.
                     Err(error) => Err(error),
                 }
             }
@@ -358,7 +366,7 @@ impl TurnReader {
         }
     }
 
-    /// Waits for more. Nothing is lost where this is given up.
+    /// Waits for more input. Cancel safe.
     async fn more(&mut self) -> io::Result<()> {
         match &mut self.source {
             TurnReadHalf::Datagrams(socket) => socket.readable().await,

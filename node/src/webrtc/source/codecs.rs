@@ -1,4 +1,4 @@
-//! What a source offers to take: the codecs that `proto` reads, with what is said about their packets.
+//! The codecs that a source offers (those that `proto` parses), with their feedback types and header extensions.
 
 use rtc::rtp_transceiver::rtp_sender::{
     RTCPFeedback, RTCRtpCodec, RTCRtpCodecParameters, RTCRtpHeaderExtensionCapability, RtpCodecKind,
@@ -7,7 +7,8 @@ use webrtc::error::Error;
 use webrtc::peer_connection::MediaEngine;
 use weft_proto::rtp::extension::{MID, TRANSPORT_SEQUENCE};
 
-/// Name, parameters. Servers that compare H.264's profiles find theirs; repetitions of each are offered as well.
+/// Name and parameters. Several H.264 profiles are listed for servers that match on them. Each is also offered with
+/// RTX.
 const VIDEO: [(&str, &str); 12] = [
     ("H264", "level-asymmetry-allowed=1;packetization-mode=1;profile-level-id=42e01f"),
     ("H264", "level-asymmetry-allowed=1;packetization-mode=1;profile-level-id=42001f"),
@@ -23,7 +24,8 @@ const VIDEO: [(&str, &str); 12] = [
     ("VP8", ""),
 ];
 
-/// Payload type, name, clock rate, channels, parameters. Without `stereo` servers mix two channels into one (RFC 7587 section 6.1).
+/// Payload type, name, clock rate, channels, parameters. Without `stereo`, servers downmix to mono (RFC 7587 section
+/// 6.1).
 const AUDIO: [(u8, &str, u32, u16, &str); 22] = [
     (120, "opus", 48_000, 2, "minptime=10;useinbandfec=1;stereo=1;sprop-stereo=1"),
     (9, "G722", 8_000, 1, ""),
@@ -31,7 +33,7 @@ const AUDIO: [(u8, &str, u32, u16, &str); 22] = [
     (8, "PCMA", 8_000, 1, ""),
     (121, "PCMU", 8_000, 2, ""),
     (122, "PCMA", 8_000, 2, ""),
-    // RFC 7845 section 5.1.1.2 has their channels in order.
+    // Channel order as in RFC 7845 section 5.1.1.2.
     (35, "multiopus", 48_000, 3, "channel_mapping=0,2,1;num_streams=2;coupled_streams=1"),
     (36, "multiopus", 48_000, 4, "channel_mapping=0,1,2,3;num_streams=2;coupled_streams=2"),
     (37, "multiopus", 48_000, 5, "channel_mapping=0,4,1,2,3;num_streams=3;coupled_streams=2"),
@@ -50,10 +52,10 @@ const AUDIO: [(u8, &str, u32, u16, &str); 22] = [
     (50, "L16", 8_000, 1, ""),
 ];
 
-/// The first payload type of pictures. A codec has one, and the next one for its repetitions.
+/// The first video payload type. Each codec takes two: one for media and the next for RTX.
 const VIDEO_TYPES: u8 = 96;
 
-/// All that is offered.
+/// A media engine with all offered codecs.
 pub(super) fn offered() -> Result<MediaEngine, Error> {
     let mut engine = MediaEngine::default();
     let feedback = |words: &[(&str, &str)]| -> Vec<RTCPFeedback> {

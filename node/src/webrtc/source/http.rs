@@ -1,4 +1,5 @@
-//! What a source says to its server over HTTP (WHEP, draft-ietf-wish-whep): asks for its ICE servers, offers, ends the session.
+//! WHEP signaling for a source (draft-ietf-wish-whep): fetches the ICE servers, posts the offer and deletes the
+//! session.
 
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -18,30 +19,30 @@ use crate::source::{PullContext, SourceEnd};
 use crate::webrtc::TAKES_REORDERED;
 use weft_proto::webrtc::link::{self, IceServer};
 
-/// Redirects that are followed, as Go's client of MediaMTX does it.
+/// Maximum number of redirects, the same as in MediaMTX's Go client.
 const REDIRECTS_MAX: usize = 10;
 
-/// ICE servers that are used: each is asked from each address of this node.
+/// Maximum number of ICE servers to use. Each is queried from every local address.
 const ICE_SERVERS_MAX: usize = 8;
 
-/// The server of one source.
+/// The HTTP client of one source.
 pub(super) struct SignalingClient<'a> {
     pull: &'a PullContext,
-    /// For whom the credentials are, and how they are said.
+    /// The origin that the credentials are for, and the `Authorization` value.
     login: Option<(Origin, HeaderValue)>,
     connection: Option<HttpClientConnection>,
 }
 
-/// What the server has made of an offer.
+/// The server's response to an offer.
 pub(super) struct OfferResponse {
-    /// Its description.
+    /// The SDP answer.
     pub(super) sdp: Bytes,
-    /// Where the session is ended.
+    /// The session URL, used to delete it.
     pub(super) resource: Option<Url>,
 }
 
 impl<'a> SignalingClient<'a> {
-    /// The server of a source with this URL.
+    /// Creates a client for this source URL.
     pub(super) fn of(pull: &'a PullContext, url: &Url) -> Self {
         let token = &pull.config.protocol_keys.text("whepBearerToken");
         let login = if token.is_empty() { basic(url) } else { secret(&format!("Bearer {token}")) };
@@ -53,7 +54,7 @@ impl<'a> SignalingClient<'a> {
         self.connection.as_ref().map(|connection| connection.local)
     }
 
-    /// The ICE servers that the server wants to be used (RFC 9725 section 4.6). One that does not answer has none.
+    /// Fetches the ICE servers that the server advertises, if any (RFC 9725 section 4.6).
     pub(super) async fn ice_servers(&mut self, url: &Url) -> Result<Vec<IceServer>, SourceEnd> {
         let asked = self.follow(&Method::OPTIONS, url, "").await?.0;
         let links = asked.headers().get_all(LINK).iter().filter_map(|value| value.to_str().ok());
@@ -81,7 +82,7 @@ impl<'a> SignalingClient<'a> {
         }
     }
 
-    /// What the server answers, and where it was found in the end.
+    /// Sends a request and follows redirects. Returns the response and the final URL.
     async fn follow(&mut self, method: &Method, url: &Url, body: &str) -> Result<(Response<Incoming>, Url), SourceEnd> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
@@ -93,20 +94,20 @@ impl<'a> SignalingClient<'a> {
             };
             let next = location.to_str().ok().and_then(|location| url.join(location).ok()).filter(is_http);
             url = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
-            // An answer with a body that nobody reads is in the way.
+            // The unread response body blocks the connection.
             self.connection = None;
         }
         Err(SourceEnd::Server("too many redirects".into()))
     }
 
-    /// Asks over the connection that is there, or another one.
+    /// Sends a request, reusing the connection if possible.
     async fn ask(&mut self, method: &Method, url: &Url, body: &str) -> Result<Response<Incoming>, SourceEnd> {
         let kept = self
             .connection
             .take()
             .filter(|connection| connection.origin == url.origin() && !connection.sender.is_closed());
         if let Some(mut connection) = kept {
-            // It may have been closed meanwhile, and nobody knows before asking.
+            // The server may have closed it meanwhile, which only shows when sending.
             let asked = match connection.sender.ready().await {
                 Ok(()) => connection.sender.send_request(self.request(method, url, body)?).await,
                 Err(error) => Err(error),
@@ -135,12 +136,12 @@ impl<'a> SignalingClient<'a> {
         request.map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))
     }
 
-    /// All of a body, so that the connection can be used again.
+    /// Reads a whole body, so that the connection can be reused.
     async fn read(&mut self, mut body: Incoming) -> Result<Bytes, SourceEnd> {
         let read = async {
             let mut all = BytesMut::new();
             while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-                // Trailers say nothing that we want to know.
+                // Ignore trailers.
                 let Ok(data) = frame.map_err(broken)?.into_data() else { continue };
                 if all.len() + data.len() > DESCRIPTION_BYTES_MAX {
                     return Err(SourceEnd::Server("the server's answer is too long".into()));
@@ -157,8 +158,8 @@ impl<'a> SignalingClient<'a> {
         let hint = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => ": wrong user, password or token".to_owned(),
             StatusCode::NOT_FOUND => ": no such stream".to_owned(),
-            // What the matter is servers say in words.
-            _ => self.read(response.into_body()).await.ok().and_then(|body| words(&body)).unwrap_or_default(),
+            // Servers usually explain the error in the body.
+            _ => self.read(response.into_body()).await.ok().and_then(|body| error_summary(&body)).unwrap_or_default(),
         };
         SourceEnd::Server(format!("the server answered the offer with {status}{hint}"))
     }
@@ -168,8 +169,8 @@ fn is_http(url: &Url) -> bool {
     matches!(url.scheme(), "http" | "https")
 }
 
-/// The first line of what a server says of its refusal, as far as it can be shown.
-fn words(body: &[u8]) -> Option<String> {
+/// The first line of an error body, sanitized for the log.
+fn error_summary(body: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(body).ok()?.lines().next()?.trim();
     let shown: String = text.chars().filter(|letter| !letter.is_control()).take(200).collect();
     (!shown.is_empty()).then(|| format!(": {shown}"))

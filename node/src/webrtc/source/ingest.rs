@@ -1,5 +1,4 @@
-//! What comes from the server to units in the fabric: first it is waited for all tracks, then their packets are taken as those of
-//! a publisher.
+//! Publishes a WHEP source's media: waits for all tracks, then handles their packets like a publisher's.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -22,19 +21,19 @@ use super::peer::WhepPeer;
 use crate::session::record::SessionCounters;
 use crate::source::{PullContext, SourceEnd, labels};
 
-/// Packets that are held while tracks are waited for: two seconds of 8 Mbit/s. Then it is not waited any longer.
+/// Packets buffered while waiting for tracks: two seconds at 8 Mbit/s. The wait ends when the buffer is full.
 const HELD_MAX: usize = 2048;
 
-/// How often it is looked how long the server has been silent.
+/// How often the read timeout is checked.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Tracks of which something has come, and what that was.
+/// The tracks that have sent media, and the packets buffered so far.
 pub(super) struct GatheredTracks {
     negotiated: Vec<PublishTrack>,
     held: Vec<Bytes>,
 }
 
-/// Waits until something of each track has come that the answer names. Those that send nothing are left out.
+/// Waits for media on every track in the answer. Tracks that stay silent are left out.
 pub(super) async fn gather(
     pull: &PullContext,
     peer: &mut WhepPeer,
@@ -46,22 +45,22 @@ pub(super) async fn gather(
     }
     let until = Instant::now() + pull.config.protocol_keys.duration("whepTrackGatherTimeout");
     let (mut held, mut types): (Vec<Bytes>, Vec<u8>) = (Vec::new(), Vec::new());
-    let (mut negotiated, mut looked) = (Vec::new(), 0);
+    let (mut negotiated, mut scanned) = (Vec::new(), 0);
     while negotiated.len() < wanted && held.len() < HELD_MAX {
         tokio::select! {
             biased;
             () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
-            comes = peer.receive(&mut held) => if !comes { return Err(SourceEnd::Closed) },
+            is_open = peer.receive(&mut held) => if !is_open { return Err(SourceEnd::Closed) },
             () = tokio::time::sleep_until(until) => break,
         }
-        let heard = held[looked..].iter().filter_map(|packet| payload_type(packet));
+        let received = held[scanned..].iter().filter_map(|packet| payload_type(packet));
         let before = types.len();
-        for payload_type in heard {
+        for payload_type in received {
             if !types.contains(&payload_type) {
                 types.push(payload_type);
             }
         }
-        looked = held.len();
+        scanned = held.len();
         if types.len() > before {
             negotiated = receiving(answer, &types);
         }
@@ -77,7 +76,7 @@ fn payload_type(packet: &[u8]) -> Option<u8> {
     packet.first_chunk::<HEADER_BYTES>().filter(|_| is_media).map(|head| Header::read(head).payload_type)
 }
 
-/// Publishes what comes until it ends; says why it did.
+/// Publishes the media until the source ends, and returns the reason.
 pub(super) async fn publish(
     pull: &PullContext,
     peer: &mut WhepPeer,
@@ -109,7 +108,7 @@ impl WhepIngest {
         &mut self,
         pull: &PullContext,
         peer: &mut WhepPeer,
-        mut heard: Vec<Bytes>,
+        mut received: Vec<Bytes>,
     ) -> Result<Infallible, SourceEnd> {
         let clock = pull.fabric.clock();
         let mut report_at = clock.now().after(REPORT_INTERVAL);
@@ -131,11 +130,11 @@ impl WhepIngest {
                         return Err(SourceEnd::Fabric(reason));
                     }
                 }
-                comes = peer.receive(&mut heard) => {
-                    if !comes {
+                is_open = peer.receive(&mut received) => {
+                    if !is_open {
                         return Err(SourceEnd::Closed);
                     }
-                    self.take(&mut heard, clock.now())?;
+                    self.take(&mut received, clock.now())?;
                 }
                 () = &mut timer => {
                     let now = clock.now();
@@ -158,10 +157,10 @@ impl WhepIngest {
         }
     }
 
-    /// Takes packets that have come.
-    fn take(&mut self, heard: &mut Vec<Bytes>, now: Now) -> Result<(), SourceEnd> {
+    /// Handles received packets.
+    fn take(&mut self, received: &mut Vec<Bytes>, now: Now) -> Result<(), SourceEnd> {
         let mut left = false;
-        for packet in heard.drain(..) {
+        for packet in received.drain(..) {
             if is_rtcp(&packet) {
                 left |= self.publishing.rtcp(&packet, now);
             } else {

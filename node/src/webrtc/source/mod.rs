@@ -1,8 +1,8 @@
-//! WHEP sources: streams that this node plays from another server by WebRTC.
+//! WHEP sources: streams that this node pulls from another server over WebRTC.
 //!
-//! [`http`] offers a session and ends it; [`peer`] is the connection, of the crate `webrtc`; [`codecs`] is what is
-//! offered; [`ingest`] publishes what comes, as a publisher's. All of it runs on one worker; the connection has a task
-//! of its own there, and its packets come over a bounded channel.
+//! [`http`] does the signaling, [`peer`] wraps the `webrtc` crate's peer connection, [`codecs`] lists the offered
+//! codecs, and [`ingest`] publishes the media. Everything runs on one worker. The connection has its own task there,
+//! and passes its packets over a bounded channel.
 
 mod codecs;
 mod http;
@@ -20,10 +20,10 @@ use self::http::{OfferResponse, SignalingClient};
 use self::peer::WhepPeer;
 use crate::source::{PullContext, SourceEnd};
 
-/// Time for the last request.
-const LAST_WORDS: Duration = Duration::from_millis(300);
+/// Timeout for each teardown step.
+const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Pulls until it ends; says why it did.
+/// Pulls the stream until it ends, and returns the reason.
 pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     match run(pull).await {
         Err(end) => end,
@@ -44,15 +44,15 @@ async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
     };
     let OfferResponse { sdp, resource } = server.offer(&url, &offer).await?;
     let ended = session(pull, &mut peer, &sdp).await;
-    // First by HTTP, as RFC 9725 section 4.2 has it: once keys are given up the server does not know whether it was meant so.
+    // Send DELETE first (RFC 9725 section 4.2): from a DTLS close alone, the server cannot tell that it was intended.
     if let Some(resource) = &resource {
-        let _ = tokio::time::timeout(LAST_WORDS, server.end(resource)).await;
+        let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, server.end(resource)).await;
     }
-    let _ = tokio::time::timeout(LAST_WORDS, peer.close()).await;
+    let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, peer.close()).await;
     ended
 }
 
-/// From the answer on.
+/// Runs the session once the answer has arrived.
 async fn session(pull: &PullContext, peer: &mut WhepPeer, sdp: &[u8]) -> Result<Infallible, SourceEnd> {
     let answer = description::parse(sdp).map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
     let text = String::from_utf8_lossy(sdp).into_owned();
@@ -72,14 +72,14 @@ async fn session(pull: &PullContext, peer: &mut WhepPeer, sdp: &[u8]) -> Result<
     ingest::publish(pull, peer, gathered).await
 }
 
-/// `whep://` and `wheps://` are names for what is asked for by `http://` and `https://`.
+/// Maps `whep://` to `http://` and `wheps://` to `https://`.
 fn over_http(url: &str) -> Result<Url, SourceEnd> {
     let plain = url.strip_prefix("whep://").map(|rest| format!("http://{rest}"));
     let url = plain.or_else(|| url.strip_prefix("wheps://").map(|rest| format!("https://{rest}"))).unwrap_or_default();
     Url::parse(&url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "as `map_err` gives it")]
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes it by value")]
 fn failed(error: webrtc::error::Error) -> SourceEnd {
     SourceEnd::Server(format!("cannot create the SDP offer: {error}"))
 }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whep_is_asked_for_over_http() {
+    fn whep_schemes_map_to_http() {
         let of = |url: &str| over_http(url).map(|url| url.to_string()).unwrap_or_default();
         assert_eq!(of("whep://me:x@host:8889/cam/whep?a=b"), "http://me:x@host:8889/cam/whep?a=b");
         assert_eq!(of("wheps://host/cam/whep"), "https://host/cam/whep");

@@ -1,9 +1,7 @@
-//! One peer connection of the crate `webrtc`, as far as a source needs it: a candidate pair to the server, keys, and
-//! packets both ways.
+//! A minimal wrapper around the `webrtc` crate's peer connection: ICE, DTLS, and packets in both directions.
 //!
-//! The crate's own interceptors are not used. What comes is taken as it comes, RTP and RTCP, by a [`PacketTap`] in
-//! their place, so that losses, repetitions, clocks and reports are dealt with as those of a publisher, by
-//! [`Publishing`](super::super::publish).
+//! The crate's interceptors are not used. A [`PacketTap`] captures raw RTP and RTCP instead, so that
+//! [`publish`](super::super::publish) handles loss, retransmission, clocks and reports as it does for a publisher.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -29,39 +27,39 @@ use webrtc::peer_connection::{
 use super::codecs;
 use weft_proto::webrtc::link::IceServer;
 
-/// Packets that wait for the task of the source: a second of 20 Mbit/s. What comes beyond is lost, as in a full socket.
+/// Packets queued for the source's task: one second at 20 Mbit/s. Further ones are dropped, as by a full socket.
 const WAITING_MAX: usize = 2048;
 
-/// Packets that are taken at once at most, so that timers are looked at in between.
-const TAKEN_MAX: usize = 256;
+/// Maximum packets per batch, so that timers can run in between.
+const BATCH_MAX: usize = 256;
 
-/// Addresses of this node that are offered: a machine with more has them for something else.
+/// Maximum number of local addresses to offer. A host with more uses them for other purposes.
 const ADDRESSES_MAX: usize = 16;
 
-/// A server that answers no checks for so long is doubted, and for so long again is gone (RFC 7675 has 30 s; who waits for a
-/// picture has not).
-const SILENT: Duration = Duration::from_secs(5);
+/// A server that ignores checks for this long is disconnected, and fails after the same time again. RFC 7675 allows 30
+/// s, which is too long for viewers.
+const ICE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between two checks of a candidate pair that is found.
-const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// Keep-alive interval on the selected candidate pair.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// One connection. Dropped, it ends without a word.
+/// One peer connection. Dropping it does not notify the server.
 pub(super) struct WhepPeer {
     connection: Arc<dyn PeerConnection>,
-    /// A track that has begun to come: reports on all of them are sent as its.
+    /// Any track that has started. RTCP for all tracks is sent through it.
     track: watch::Receiver<Option<Arc<dyn TrackRemote>>>,
     state: watch::Receiver<RTCPeerConnectionState>,
     is_gathered: watch::Receiver<bool>,
-    came: mpsc::Receiver<Bytes>,
+    incoming: mpsc::Receiver<Bytes>,
 }
 
 impl WhepPeer {
-    /// A connection that is to receive a track of pictures and one of sound. `local`: the address that the server was asked from.
+    /// Creates a connection that receives one video and one audio track. `local` is the address used for signaling.
     pub(super) async fn new(local: Option<IpAddr>, servers: Vec<IceServer>) -> Result<Self, Error> {
-        let (state_told, state) = watch::channel(RTCPeerConnectionState::New);
+        let (state_sender, state) = watch::channel(RTCPeerConnectionState::New);
         let (gathered, is_gathered) = watch::channel(false);
-        let (begun, track) = watch::channel(None);
-        let (tap, came) = mpsc::channel(WAITING_MAX);
+        let (track_sender, track) = watch::channel(None);
+        let (tap, incoming) = mpsc::channel(WAITING_MAX);
         let servers = servers.into_iter().map(|IceServer { url, username, credential }| RTCIceServer {
             urls: vec![url],
             username,
@@ -69,14 +67,14 @@ impl WhepPeer {
         });
         let settings = SettingEngineBuilder::new()
             .with_multicast_dns_mode(MulticastDnsMode::Disabled)
-            .with_ice_timeouts(Some(SILENT), Some(SILENT), Some(CHECK_EVERY))
+            .with_ice_timeouts(Some(ICE_TIMEOUT), Some(ICE_TIMEOUT), Some(KEEP_ALIVE_INTERVAL))
             .build();
         let connection = PeerConnectionBuilder::new()
             .with_configuration(RTCConfigurationBuilder::new().with_ice_servers(servers.collect()).build())
             .with_media_engine(codecs::offered()?)
             .with_setting_engine(settings)
             .with_interceptor_registry(Registry::new().with(Slot::SenderReport, PacketTap::new(tap)))
-            .with_handler(Arc::new(PeerEventHandler { state: state_told, gathered, begun }))
+            .with_handler(Arc::new(PeerEventHandler { state: state_sender, gathered, track_sender }))
             .with_udp_addrs(addresses(local))
             .build()
             .await?;
@@ -88,25 +86,25 @@ impl WhepPeer {
             };
             connection.add_transceiver_from_kind(kind, Some(init)).await?;
         }
-        Ok(Self { connection, track, state, is_gathered, came })
+        Ok(Self { connection, track, state, is_gathered, incoming })
     }
 
-    /// The offer, with all addresses that are known within this time.
+    /// Creates the offer, with the candidates gathered before the timeout.
     pub(super) async fn offer(&mut self, within: Duration) -> Result<String, Error> {
         let offer = self.connection.create_offer(None).await?;
         self.connection.set_local_description(offer).await?;
-        // Whose STUN server does not answer is found by its other addresses.
+        // If a STUN server does not respond, the other candidates may still work.
         let _ = tokio::time::timeout(within, self.is_gathered.wait_for(|is| *is)).await;
         let description = self.connection.local_description().await;
         Ok(description.ok_or_else(|| Error::Other("there is no offer".to_owned()))?.sdp)
     }
 
-    /// Takes the server's answer.
+    /// Applies the server's answer.
     pub(super) async fn answer(&self, sdp: String) -> Result<(), Error> {
         self.connection.set_remote_description(RTCSessionDescription::answer(sdp)?).await
     }
 
-    /// Waits until keys are agreed; false when they will not be.
+    /// Waits for the handshake; false if it fails.
     pub(super) async fn connected(&mut self) -> bool {
         use RTCPeerConnectionState::{Closed, Connected, Failed};
         let decided = self.state.wait_for(|state| matches!(state, Connected | Failed | Closed)).await;
@@ -116,15 +114,15 @@ impl WhepPeer {
     /// Waits until the connection is over.
     async fn over(state: &mut watch::Receiver<RTCPeerConnectionState>) {
         use RTCPeerConnectionState::{Closed, Failed};
-        // Whoever could have said so is gone: that says it too.
+        // A dropped sender also means that the connection has ended.
         let _ = state.wait_for(|state| matches!(state, Failed | Closed)).await;
     }
 
-    /// Waits for packets, RTP and RTCP, and adds all that are there; false when none will come. May be given up at any point.
-    pub(super) async fn receive(&mut self, heard: &mut Vec<Bytes>) -> bool {
+    /// Waits for RTP and RTCP packets and appends them; false once the connection has ended. Cancel safe.
+    pub(super) async fn receive(&mut self, received: &mut Vec<Bytes>) -> bool {
         tokio::select! {
             biased;
-            taken = self.came.recv_many(heard, TAKEN_MAX) => taken > 0,
+            taken = self.incoming.recv_many(received, BATCH_MAX) => taken > 0,
             () = Self::over(&mut self.state) => false,
         }
     }
@@ -133,27 +131,26 @@ impl WhepPeer {
     pub(super) async fn send(&self, packets: Vec<Bytes>) {
         let Some(track) = self.track.borrow().clone() else { return };
         for packet in packets {
-            // Who is gone is noticed elsewhere.
+            // A closed connection is detected elsewhere.
             let _ = track.write_rtcp(vec![Box::new(RawPacket(packet))]).await;
         }
     }
 
-    /// Tells the server that it is over.
+    /// Closes the connection and notifies the server.
     pub(super) async fn close(&self) {
-        // It is over in any case.
+        // The connection ends even if this fails.
         let _ = self.connection.close().await;
     }
 }
 
-/// The addresses that media may come to: those of all interfaces, and the one that the server was asked from. Ports are the
-/// system's choice.
+/// Local addresses for media: the one used for signaling and those of all interfaces. The OS picks the ports.
 fn addresses(local: Option<IpAddr>) -> Vec<SocketAddr> {
     let mut found: Vec<IpAddr> = local.into_iter().collect();
     let usable = |ip: &IpAddr| match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
     };
-    // Where interfaces cannot be listed there is the one address.
+    // If the interfaces cannot be listed, only the signaling address is used.
     for interface in if_addrs::get_if_addrs().unwrap_or_default() {
         let ip = interface.ip();
         if usable(&ip) && !found.contains(&ip) && found.len() < ADDRESSES_MAX {
@@ -163,11 +160,11 @@ fn addresses(local: Option<IpAddr>) -> Vec<SocketAddr> {
     found.into_iter().map(|ip| SocketAddr::new(ip, 0)).collect()
 }
 
-/// Passes on what the connection's own task notices.
+/// Forwards events from the connection's task.
 struct PeerEventHandler {
     state: watch::Sender<RTCPeerConnectionState>,
     gathered: watch::Sender<bool>,
-    begun: watch::Sender<Option<Arc<dyn TrackRemote>>>,
+    track_sender: watch::Sender<Option<Arc<dyn TrackRemote>>>,
 }
 
 #[async_trait::async_trait]
@@ -183,27 +180,27 @@ impl PeerConnectionEventHandler for PeerEventHandler {
     }
 
     async fn on_track(&self, track: Arc<dyn TrackRemote>) {
-        self.begun.send_replace(Some(track));
+        self.track_sender.send_replace(Some(track));
     }
 }
 
-/// Takes all packets that come out of the connection; lets through what goes in.
+/// Captures all incoming packets, and passes outgoing ones through.
 struct PacketTap {
-    came: mpsc::Sender<Bytes>,
-    going: VecDeque<TaggedPacket>,
+    incoming: mpsc::Sender<Bytes>,
+    outgoing: VecDeque<TaggedPacket>,
 }
 
 impl PacketTap {
-    const fn new(came: mpsc::Sender<Bytes>) -> Self {
-        Self { came, going: VecDeque::new() }
+    const fn new(incoming: mpsc::Sender<Bytes>) -> Self {
+        Self { incoming, outgoing: VecDeque::new() }
     }
 }
 
-/// The packets as they were, for our own readers.
-fn written(packet: Packet) -> Option<Bytes> {
+/// Serializes a packet again for our own parsers.
+fn serialize(packet: Packet) -> Option<Bytes> {
     match packet {
         Packet::Rtp(mut packet) => {
-            // It is gone already.
+            // The padding has already been stripped.
             packet.header.padding = false;
             packet.marshal().ok().map(BytesMut::freeze)
         }
@@ -220,9 +217,9 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for PacketTap {
     type Time = Instant;
 
     fn handle_read(&mut self, packet: TaggedPacket) -> Result<(), Error> {
-        if let Some(bytes) = written(packet.message.packet) {
-            // What there is no room for is lost, and asked for again.
-            let _ = self.came.try_send(bytes);
+        if let Some(bytes) = serialize(packet.message.packet) {
+            // A packet dropped here is recovered by NACK.
+            let _ = self.incoming.try_send(bytes);
         }
         Ok(())
     }
@@ -232,12 +229,12 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for PacketTap {
     }
 
     fn handle_write(&mut self, packet: TaggedPacket) -> Result<(), Error> {
-        self.going.push_back(packet);
+        self.outgoing.push_back(packet);
         Ok(())
     }
 
     fn poll_write(&mut self) -> Option<TaggedPacket> {
-        self.going.pop_front()
+        self.outgoing.pop_front()
     }
 }
 
