@@ -12,6 +12,9 @@ use weft_proto::time::{ClockRate, Now};
 /// off send what they have kept at once: their timestamps go on by little, however much time has passed.
 const LEAP_MICROS: i64 = 10_000_000;
 
+/// A track that steps back by more than this has jumped too. Reordered frames of an unparsed codec step back by less.
+const STEP_BACK_MICROS: i64 = 1_000_000;
+
 /// A track that leaps to within so much of where another one has leapt belongs there: the publisher has one clock.
 const TOGETHER_MICROS: i64 = 2_000_000;
 
@@ -37,6 +40,8 @@ struct TrackOffset {
     leapt: Option<TimeSample>,
     /// The last decoding time given, in ticks of path time.
     last_dts: Option<i64>,
+    /// The size of the last step forward that was too small to be a jump, until the track returns from it.
+    ahead_micros: i64,
 }
 
 /// A unit's time as its publisher has it, as we do, and when it came.
@@ -102,7 +107,8 @@ impl TimestampMapper {
             track.set(offset, rate);
         }
         let shift = unit.pts.saturating_sub(unit.dts);
-        let before = track.last.or(last).filter(|before| before.leaps_to(micros, now));
+        let steps_back = track.steps_back(micros, now);
+        let before = track.last.or(last).filter(|before| steps_back || before.leaps_to(micros, now));
         let dts = match before {
             None => {
                 self.strays += u32::from(track.leapt.take().is_some());
@@ -137,6 +143,21 @@ impl TimestampMapper {
 impl TrackOffset {
     const fn set(&mut self, offset_micros: i64, rate: ClockRate) {
         (self.offset_micros, self.offset_ticks) = (offset_micros, rate.from_micros(offset_micros));
+    }
+
+    /// Whether the track's clock was set back. Returning from a step forward does not count, because remapping the track
+    /// would leave it ahead of the others permanently.
+    fn steps_back(&mut self, micros: i64, now: Now) -> bool {
+        let Some(last) = self.last else { return false };
+        let step = micros.saturating_sub(last.micros);
+        let ahead = step.saturating_sub(last.passed_micros(now));
+        if ahead > STEP_BACK_MICROS / 2 && !last.leaps_to(micros, now) {
+            self.ahead_micros = ahead;
+        }
+        if step >= -STEP_BACK_MICROS {
+            return false;
+        }
+        step.saturating_add(core::mem::take(&mut self.ahead_micros)).saturating_abs() > STEP_BACK_MICROS
     }
 
     /// Decoding times of a track never go back.
@@ -207,6 +228,28 @@ mod tests {
             assert!(n < 106 || sound == at, "sound {n} stands beside its picture again: {sound}");
         }
         assert_eq!(timestamps.take_strays(), 0);
+    }
+
+    #[test]
+    fn small_step_back_keeps_frames_apart() {
+        let mut timestamps = TimestampMapper::new(2);
+        for n in 0..400 {
+            let at = n * 40_000;
+            let timestamp = if n < 200 { at } else { at - 5 * SECOND };
+            assert_eq!([0, 1].map(|track| place(&mut timestamps, track, timestamp, at)), [at; 2], "frame {n}");
+        }
+    }
+
+    #[test]
+    fn small_outlier_keeps_tracks_in_sync() {
+        for outlier in [-5 * SECOND, 5 * SECOND] {
+            let mut timestamps = TimestampMapper::new(1);
+            for n in 0..400 {
+                let at = n * 40_000;
+                let placed = place(&mut timestamps, 0, if n == 200 { at + outlier } else { at }, at);
+                assert!((200..325).contains(&n) || placed == at, "frame {n} at {placed}");
+            }
+        }
     }
 
     #[test]
