@@ -56,7 +56,7 @@ pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
     weft_proto::wire::hello::ClusterId(rand::random())
 }
 
-pub use storage::{DiskFault, DiskFaultLease, DiskFaults, NodeState, Storage};
+pub use storage::{DiskFault, DiskFaultLease, DiskFaults, DiskReserve, NodeState, Storage};
 pub use subscription::{ReaderHandle, Subscription, map_tracks};
 
 /// The released name of [`ReaderHandle`].

@@ -7,6 +7,7 @@ use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 
 use super::DiskFaults;
+use super::reserve::{DiskReserve, ReserveBackend};
 use crate::failpoints::NO_FSYNC;
 use crate::raft::{DiskImage, Write};
 use crate::sys;
@@ -31,8 +32,10 @@ pub(super) struct LogFile {
 
 impl LogFile {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let file = sys::private_file_options().read(true).write(true).create(true).truncate(false).open(path)?;
-        let backend = FileBackend::new(file).map_err(|error| opening(path, error))?;
+        let reserve = DiskReserve::in_folder(path.parent().unwrap_or(path));
+        let open = || sys::private_file_options().read(true).write(true).create(true).truncate(false).open(path);
+        let file = FileBackend::new(reserve.retry(open)?).map_err(|error| opening(path, error))?;
+        let backend = ReserveBackend { file, reserve };
         let builder = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(backend);
         let database = builder.map_err(|error| opening(path, error))?;
         Ok(Self { database, deferred: None })

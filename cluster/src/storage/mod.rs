@@ -3,6 +3,7 @@
 mod durable_log;
 mod faults;
 mod log_file;
+mod reserve;
 
 use std::fs;
 use std::io;
@@ -10,6 +11,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
@@ -21,6 +23,7 @@ use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
 use crate::sys;
 
 pub use self::faults::{DiskFault, DiskFaultLease, DiskFaults};
+pub use self::reserve::DiskReserve;
 
 /// What a node knows of itself across starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +67,7 @@ impl Storage {
         sys::create_private_folder(folder)?;
         let health = Arc::<DiskHealth>::default();
         let log = DurableLog::open(&folder.join(LOG_FILE), health.clone())?;
+        DiskReserve::in_folder(folder).refill();
         let (jobs, queue) = mpsc::channel::<Job>();
         let folder: Arc<Path> = folder.into();
         let (place, faults) = (folder.clone(), health.faults.clone());
@@ -146,25 +150,31 @@ const EPOCHS_PER_START: u64 = 4_000_000_000_000;
 /// Log writes that are made durable together at most, so that nobody waits behind an endless queue.
 const COMMIT_WRITES_MAX: usize = 1024;
 
-/// The next job; in between the log is mended, where that is due.
-fn wait(log: &mut DurableLog, queue: &mpsc::Receiver<Job>) -> Option<Job> {
-    while let Some(rest) = log.rest() {
-        match queue.recv_timeout(rest) {
-            Ok(job) => return Some(job),
-            Err(mpsc::RecvTimeoutError::Timeout) => log.mend(),
-            Err(mpsc::RecvTimeoutError::Disconnected) => return None,
-        }
-    }
-    queue.recv().ok()
-}
+/// How often the disk reserve is topped up.
+const REFILL_INTERVAL: Duration = Duration::from_secs(5);
 
 fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Receiver<Job>) {
-    let mut next = None;
-    while let Some(job) = next.take().or_else(|| wait(&mut log, queue)) {
+    let (reserve, mut refill_at, mut next) = (DiskReserve::in_folder(folder), Instant::now() + REFILL_INTERVAL, None);
+    loop {
+        // While the log is being rewritten, it needs the space itself.
+        if log.rest().is_none() && Instant::now() >= refill_at {
+            reserve.refill();
+            refill_at = Instant::now() + REFILL_INTERVAL;
+        }
+        let job = match next.take().map_or_else(|| queue.recv_timeout(log.rest().unwrap_or(REFILL_INTERVAL)), Ok) {
+            Ok(job) => job,
+            Err(mpsc::RecvTimeoutError::Disconnected) => return,
+            Err(mpsc::RecvTimeoutError::Timeout) => {
+                if log.rest().is_some() {
+                    log.mend();
+                }
+                continue;
+            }
+        };
         match job {
             Job::Replace { file, bytes, done } => {
                 // Whoever asked may have gone; the write stands all the same.
-                let _ = done.send(faults.around(|| write_durably(folder, &file, &bytes)));
+                let _ = done.send(faults.around(|| reserve.retry(|| write_durably(folder, &file, &bytes))));
             }
             Job::Load(reply) => {
                 let _ = reply.send(log.load());

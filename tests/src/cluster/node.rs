@@ -246,9 +246,17 @@ impl Node {
         command
     }
 
-    /// Fills its small disk until nothing more fits.
+    /// Fills its small disk until nothing more fits, and uses up the space that the node has reserved.
     pub fn fill_disk(&self) {
-        let mut file = std::fs::File::create(self.filler()).expect("make a file on the small disk");
+        self.fill_free_space();
+        std::fs::write(self.filler().with_file_name("reserve"), "").expect("empty the reserve");
+        self.fill_free_space();
+    }
+
+    /// Fills its small disk as another program would.
+    pub fn fill_free_space(&self) {
+        let file = std::fs::File::options().append(true).create(true).open(self.filler());
+        let mut file = file.expect("make a file on the small disk");
         // Smaller and smaller pieces, for the last one does not fit as a whole.
         for bytes in [1 << 20, 1 << 12, 1] {
             let piece = vec![0; bytes];

@@ -49,9 +49,11 @@ impl LocalEditStore {
     /// Stores the edits atomically.
     fn save(&self, edits: &KeyValues) -> io::Result<()> {
         let (file, new) = (self.folder.join(FILE), self.folder.join(format!("{FILE}.new")));
-        let mut out = sys::fs::private_file().create(true).truncate(true).open(&new)?;
-        out.write_all(serde_json::to_string_pretty(edits)?.as_bytes())?;
-        out.sync_all()?;
+        weft_cluster::DiskReserve::in_folder(&self.folder).retry(|| {
+            let mut out = sys::fs::private_file().create(true).truncate(true).open(&new)?;
+            out.write_all(serde_json::to_string_pretty(edits)?.as_bytes())?;
+            out.sync_all()
+        })?;
         std::fs::rename(new, file)?;
         sys::fs::sync_folder(&self.folder)
     }

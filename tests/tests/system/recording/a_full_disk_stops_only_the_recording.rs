@@ -19,7 +19,7 @@ fn recording_goes_on_when_there_is_room_again() {
     wait_spans(playback, "cam", 1, 0.5);
     let mut player = Player::start(node.rtsp_address(), &format!("rtsp://{}/cam", node.rtsp_address()));
 
-    node.fill_disk();
+    node.fill_free_space();
     let errors = || {
         let page = http::get(metrics, "/metrics").unwrap().body;
         page.lines().find_map(|line| line.strip_prefix("weft_record_errors_total ")?.parse::<u32>().ok()).unwrap()
