@@ -173,6 +173,11 @@ impl Stream {
         WallClock::from_unix_micros(self.zero_micros.load(Ordering::Relaxed))
     }
 
+    /// The wall clock minus the monotonic clock at the last push, in microseconds. Converts [`Entry::arrived`] to a date.
+    pub fn clock_skew_micros(&self) -> i64 {
+        self.skew_micros.load(Ordering::Relaxed)
+    }
+
     /// Both clocks, as whoever publishes reads them: dates follow the wall clock.
     pub(crate) fn see_clocks(&self, now: Now, wall: WallClock) {
         let skew = TimeOrigin::new(now, wall).skew_micros();

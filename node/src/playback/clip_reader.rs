@@ -39,14 +39,17 @@ impl ClipReader {
         end_micros: i64,
         format: DownloadFormat,
     ) -> Result<Self, ArchiveError> {
-        let segments = span.segments.to_vec();
+        let segments = [span.lead_in, span.segments].concat();
         let cursor = SegmentCursor::open(&archive, &segments, 0).await?;
         let duration_micros = end_micros.saturating_sub(span.start_micros);
         let clip = match format {
             DownloadFormat::Fmp4 => Clip::fragmented(&cursor.movie.tracks, duration_micros),
             DownloadFormat::Mp4 => Clip::plain(&cursor.movie.tracks, duration_micros),
         };
-        let shift_micros = segments[0].summary.start_micros - span.start_micros;
+        // Dates drift, so the clip is positioned by the date of the segment that contains its start.
+        let anchor = &span.segments[0].summary;
+        let shift_micros =
+            (anchor.start_micros - span.start_micros).saturating_sub(anchor.micros_after(&segments[0].summary));
         Ok(Self { archive, segments, shift_micros, clip, cursor })
     }
 

@@ -119,7 +119,7 @@ impl Archive {
         self.gather(scope, RecordingRequest::Delete((path.clone(), start_micros)), merge).await
     }
 
-    /// The MP4 segments of a path that may have something of an interval, oldest first.
+    /// The MP4 segments of a path that may have something of an interval, in the order that `spans` expects.
     pub async fn segments(
         &self,
         path: &PathName,
@@ -133,7 +133,7 @@ impl Archive {
         let mut all =
             self.gather(ArchiveScope::Cluster, RecordingRequest::Summaries((path.clone(), interval)), merge).await?;
         // The sort is stable, and this node's segments come first.
-        all.found.sort_by_key(|segment| segment.summary.start_micros);
+        all.found.sort_by_key(|segment| segment.summary.sort_key());
         all.found.dedup_by_key(|segment| (segment.summary.start_micros, segment.summary.link));
         Ok(all)
     }

@@ -2,6 +2,7 @@
 //!
 //! An interval seldom begins at a keyframe. The pictures from the keyframe before it are its *pre-roll*: they are decoded, not shown.
 
+use super::TRACK_LAG_MICROS_MAX;
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
 use crate::mp4::{Sample, TrackEntry};
 use crate::time::ClockRate;
@@ -47,9 +48,6 @@ struct ClipTrack {
     has_ended: bool,
 }
 
-/// No track lags behind another by more than this in a file.
-const INTERLEAVE_MICROS_MAX: i64 = 5_000_000;
-
 /// Times further from the clip's start are damaged: a year. Within it, no sum of ticks overflows.
 const DISTANCE_MICROS_MAX: i64 = 366 * 86_400_000_000;
 
@@ -82,7 +80,7 @@ impl Clip {
             (sample.dts, sample.pts) = (sample.dts.saturating_add(shift), sample.pts.saturating_add(shift));
             if sample.dts >= track.rate.from_micros(self.duration_micros) {
                 track.has_ended = true;
-                self.is_past_end |= sample.dts >= track.rate.from_micros(self.duration_micros + INTERLEAVE_MICROS_MAX);
+                self.is_past_end |= sample.dts >= track.rate.from_micros(self.duration_micros + TRACK_LAG_MICROS_MAX);
             } else if !track.has_ended && sample.dts >= track.rate.from_micros(-DISTANCE_MICROS_MAX) {
                 self.take(ClipSample { segment, sample }, &mut selected);
             }

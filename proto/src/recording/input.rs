@@ -16,6 +16,8 @@ pub(super) struct TrackInput {
     pub(super) described: Option<Track>,
     /// The time of its last frame that was taken; `None` while it waits for a random access point.
     pub(super) last_micros: Option<i64>,
+    /// The time of the last frame, even if that frame was dropped.
+    pub(super) seen_micros: Option<i64>,
     /// The time of its first frame in the open part.
     pub(super) part_micros: Option<i64>,
     format: RecordingFormat,
@@ -27,14 +29,22 @@ impl TrackInput {
         // The muxer of transport streams puts payloads together by itself.
         let assembler = OpaqueAssembler::new(track).filter(|_| format == RecordingFormat::Fmp4);
         let described = describe(format, track.clone());
-        Self { track: track.clone(), described, last_micros: None, part_micros: None, format, assembler }
+        Self {
+            track: track.clone(),
+            described,
+            last_micros: None,
+            seen_micros: None,
+            part_micros: None,
+            format,
+            assembler,
+        }
     }
 
     /// The track goes on with other parameters.
     pub(super) fn update(&mut self, track: &Track) {
         if *track != self.track {
-            let Self { last_micros, part_micros, .. } = *self;
-            *self = Self { last_micros, part_micros, ..Self::new(self.format, track) };
+            let Self { last_micros, seen_micros, part_micros, .. } = *self;
+            *self = Self { last_micros, seen_micros, part_micros, ..Self::new(self.format, track) };
         }
     }
 
@@ -66,6 +76,11 @@ impl TrackInput {
             }
             _ => frame.random_access,
         }
+    }
+
+    /// Whether segments wait for this track. Data tracks are too sparse for that.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.described.is_some() && self.track.kind() != Kind::Data
     }
 
     /// The decoding time of one of its frames.

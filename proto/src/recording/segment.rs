@@ -44,7 +44,7 @@ pub(super) struct SegmentMuxer {
     format: RecordingFormat,
     link: SegmentLink,
     /// The wall clock at zero of path time.
-    zero: WallClock,
+    pub(super) zero: WallClock,
     parts: u32,
     end_micros: i64,
     ts_muxer: Option<TsMuxer>,

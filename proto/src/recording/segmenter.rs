@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::TRACK_LAG_MICROS_MAX;
 use super::input::TrackInput;
 use super::segment::{RecordingFormat, SegmentMuxer};
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
@@ -64,10 +65,26 @@ pub struct RecordingSegmenter {
     /// Frames that are in no part yet.
     pending: Vec<Unit>,
     pending_bytes: usize,
+    /// The time of the first frame of this run.
+    first_micros: Option<i64>,
+    is_cut_requested: bool,
+    dropped: u64,
 }
 
-/// How long a track may lag behind the leading one before parts and segments end without it.
-const LAG_MICROS_MAX: i64 = 1_000_000;
+/// How long a full part waits for a frame of the leading track.
+const PART_GRACE_MICROS: i64 = 1_000_000;
+
+/// How long the first part waits for tracks that have not started, because their first frames may predate it.
+const START_GRACE_MICROS: i64 = 3_000_000;
+
+/// The most that is held while a cut waits for a late track: 10 s at 50 Mbit/s.
+const CUT_BYTES_MAX: usize = 64 << 20;
+
+/// A segment whose date is off by more than this ends at the next random access point.
+const DATE_DRIFT_MICROS: u64 = 1_000_000;
+
+/// If it is off by more than this, the date has jumped, and the next segment starts a new span.
+const DATE_JUMP_MICROS: u64 = 2_000_000;
 
 /// A segment that has twice its duration and this much ends without a random access point.
 const OVERDUE_MICROS: i64 = 30_000_000;
@@ -85,6 +102,9 @@ impl RecordingSegmenter {
             next: None,
             pending: Vec::new(),
             pending_bytes: 0,
+            first_micros: None,
+            is_cut_requested: false,
+            dropped: 0,
         }
     }
 
@@ -99,15 +119,33 @@ impl RecordingSegmenter {
         }
     }
 
-    /// Writes all that is held, because nothing has come for a while.
+    /// Writes the pending frames because the publisher is silent, unless a cut is waiting for a late track.
     pub fn flush(&mut self, out: &mut Vec<RecordingEvent>) {
-        self.switch_segments(out);
-        self.end_part(None, out);
+        if self.next.is_none() {
+            self.end_part(None, out);
+        }
+    }
+
+    /// Ends the open segment at the next random access point.
+    pub const fn request_cut(&mut self) {
+        self.is_cut_requested = self.next.is_none();
+    }
+
+    /// Whether the open segment should end early and is waiting for a random access point.
+    pub fn needs_keyframe(&self, zero: WallClock) -> bool {
+        self.next.is_none() && (self.is_cut_requested || self.date_error(zero) > DATE_DRIFT_MICROS)
+    }
+
+    /// Returns the number of frames since the last call that arrived too late for their segment.
+    pub const fn take_dropped(&mut self) -> u64 {
+        core::mem::replace(&mut self.dropped, 0)
     }
 
     /// Ends the open segment: nothing follows.
     pub fn finish(&mut self, out: &mut Vec<RecordingEvent>) {
-        self.flush(out);
+        self.switch_segments(out);
+        self.end_part(None, out);
+        self.first_micros = None;
         if let Some(open) = self.open.take() {
             open.end(None, out);
         }
@@ -134,23 +172,33 @@ impl RecordingSegmenter {
         let (micros, can_begin, is_first) =
             (input.micros(&frame), input.can_begin_with(&frame), input.last_micros.is_none());
         if is_first && !can_begin {
+            // It depends on a dropped frame, unless the track has not started yet.
+            self.dropped += u64::from(input.seen_micros.is_some());
             return;
         }
+        self.inputs[index].seen_micros = Some(micros);
+        self.first_micros.get_or_insert(micros);
         if self.open.is_none() {
             self.open = Some(self.new_segment(micros, zero));
         }
         if !self.admit(index, micros) {
             self.inputs[index].last_micros = None;
+            self.dropped += 1;
             return;
         }
         self.inputs[index].last_micros = Some(micros);
-        if self.is_part_full(&frame) {
-            self.flush(out);
+        if self.pending_bytes > CUT_BYTES_MAX || self.pending.len() >= MP4_SAMPLES_MAX {
+            self.switch_segments(out);
         }
         if self.next.is_none() {
+            if self.is_part_full(&frame) {
+                self.end_part(None, out);
+            }
             let is_leading = self.leading() == Some(index);
-            if self.is_segment_over(micros, is_leading && can_begin) {
+            if self.is_segment_over(micros, zero, is_leading && can_begin) {
                 self.end_part(Some(&frame), out);
+                // A gap in the numbers ends the span, also for MediaMTX and for older nodes.
+                self.next_number += u64::from(self.date_error(zero) > DATE_JUMP_MICROS);
                 self.next = Some(self.new_segment(micros, zero));
             } else if self.is_part_over(index, micros, is_leading) {
                 self.end_part(Some(&frame), out);
@@ -175,7 +223,8 @@ impl RecordingSegmenter {
                 open.start_micros = open.start_micros.min(micros);
             }
         }
-        micros >= open.start_micros
+        // MP4 has no times before the start of the file. MPEG-TS has absolute timestamps.
+        micros >= open.start_micros || self.options.format == RecordingFormat::Mpegts
     }
 
     fn leading(&self) -> Option<usize> {
@@ -184,18 +233,25 @@ impl RecordingSegmenter {
         picture.or_else(|| self.inputs.iter().position(flows))
     }
 
-    fn is_segment_over(&self, micros: i64, is_entry_point: bool) -> bool {
+    fn date_error(&self, zero: WallClock) -> u64 {
+        self.open.as_ref().map_or(0, |open| open.zero.unix_micros().abs_diff(zero.unix_micros()))
+    }
+
+    fn is_segment_over(&self, micros: i64, zero: WallClock, is_entry_point: bool) -> bool {
         let Some(open) = &self.open else { return false };
         let (elapsed, wanted) = (micros - open.start_micros, as_micros(self.options.segment_duration));
         let is_outdated = || !open.tracks.iter().eq(self.inputs.iter().map(|input| &input.described));
-        let is_due = is_entry_point && elapsed > 0 && (elapsed >= wanted || is_outdated());
+        let is_due = is_entry_point && elapsed > 0 && (elapsed >= wanted || self.needs_keyframe(zero) || is_outdated());
         is_due || elapsed >= wanted.saturating_mul(2).saturating_add(OVERDUE_MICROS)
     }
 
     /// Parts end at frames of the leading track, so that the duration of its last one is known.
     fn is_part_over(&self, index: usize, micros: i64, is_leading: bool) -> bool {
-        let wanted = as_micros(self.options.part_duration).saturating_add(if is_leading { 0 } else { LAG_MICROS_MAX });
-        self.inputs[index].part_micros.is_some_and(|first| micros - first >= wanted)
+        let wanted =
+            as_micros(self.options.part_duration).saturating_add(if is_leading { 0 } else { PART_GRACE_MICROS });
+        let is_starting = self.first_micros.is_some_and(|first| micros - first < START_GRACE_MICROS)
+            && self.inputs.iter().any(|input| input.is_awaited() && input.seen_micros.is_none());
+        !is_starting && self.inputs[index].part_micros.is_some_and(|first| micros - first >= wanted)
     }
 
     fn is_part_full(&self, frame: &Unit) -> bool {
@@ -203,16 +259,17 @@ impl RecordingSegmenter {
         self.pending_bytes + frame.payload.len() > bytes_max || self.pending.len() >= MP4_SAMPLES_MAX
     }
 
+    /// Whether every track has reached the cut, or lags too far to be waited for.
     fn have_all_passed(&self, cut_micros: i64, now_micros: i64) -> bool {
-        let is_behind = |input: &TrackInput| {
-            input.track.kind() != Kind::Data && input.last_micros.is_some_and(|last| last < cut_micros)
-        };
-        now_micros - cut_micros >= LAG_MICROS_MAX || !self.inputs.iter().any(is_behind)
+        let is_behind = |last: i64| last < cut_micros && now_micros - last < TRACK_LAG_MICROS_MAX;
+        let mut awaited = self.inputs.iter().filter(|input| input.is_awaited());
+        !awaited.any(|input| input.seen_micros.or(self.first_micros).is_some_and(is_behind))
     }
 
     fn new_segment(&mut self, start_micros: i64, zero: WallClock) -> SegmentMuxer {
         let tracks = self.inputs.iter().map(|input| input.described.clone()).collect();
         self.next_number += 1;
+        self.is_cut_requested = false;
         SegmentMuxer::new(self.options.format, (self.stream, self.next_number - 1), tracks, start_micros, zero)
     }
 
@@ -242,11 +299,21 @@ impl RecordingSegmenter {
         let (cut_micros, frames) = (next.start_micros, self.take_pending());
         let is_late = |frame: &Unit| self.inputs[usize::from(frame.track.0)].micros(frame) < cut_micros;
         let (late, rest): (Vec<Unit>, Vec<Unit>) = frames.into_iter().partition(is_late);
-        if let Some(mut ended) = self.open.replace(next) {
-            ended.write_part(&late, None, out);
+        self.hold_in_parts(late, out);
+        self.end_part(None, out);
+        if let Some(ended) = self.open.replace(next) {
             ended.end(Some(cut_micros), out);
         }
-        rest.into_iter().for_each(|frame| self.hold(frame));
+        self.hold_in_parts(rest, out);
+    }
+
+    fn hold_in_parts(&mut self, frames: Vec<Unit>, out: &mut Vec<RecordingEvent>) {
+        for frame in frames {
+            if self.is_part_full(&frame) {
+                self.end_part(None, out);
+            }
+            self.hold(frame);
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use core::cmp::Reverse;
 
 use bincode::{Decode, Encode};
 
+use super::TRACK_LAG_MICROS_MAX;
 use crate::mp4::SegmentLink;
 
 /// What playback knows of a segment before it reads its samples.
@@ -24,6 +25,8 @@ pub struct SegmentSummary {
 /// Segments without a gap between them, and the part of their time that is wanted.
 #[derive(Debug)]
 pub struct Span<'a, T> {
+    /// The segments just before `segments`. If the video lagged, they hold the first audio of the span.
+    pub lead_in: &'a [T],
     /// In order; at least one.
     pub segments: &'a [T],
     /// Since 1970.
@@ -35,7 +38,15 @@ pub struct Span<'a, T> {
 /// Segments that have no links continue each other if their times meet within this.
 const MEET_MICROS: u64 = 1_000_000;
 
+/// Linked segments continue each other unless the date jumps by more than this between them. Drift stays below it.
+const LINKED_MEET_MICROS: u64 = 5_000_000;
+
 impl SegmentSummary {
+    /// The order that [`spans`] expects. It keeps the segments of a run together even if the dates of two runs overlap.
+    pub fn sort_key(&self) -> impl Ord + use<> {
+        (self.link.map(|link| (link.stream, link.number)), self.start_micros)
+    }
+
     /// When it ends, since 1970.
     pub const fn end_micros(&self) -> i64 {
         self.start_micros.saturating_add(self.duration_micros)
@@ -50,16 +61,17 @@ impl SegmentSummary {
     }
 
     fn continues(&self, previous: &Self) -> bool {
+        let gap_micros = self.start_micros.abs_diff(previous.end_micros());
         self.tracks_checksum == previous.tracks_checksum
             && match (&self.link, &previous.link) {
-                (Some(link), Some(previous)) => link.follows(previous),
-                (None, None) => self.start_micros.abs_diff(previous.end_micros()) <= MEET_MICROS,
+                (Some(link), Some(previous)) => link.follows(previous) && gap_micros <= LINKED_MEET_MICROS,
+                (None, None) => gap_micros <= MEET_MICROS,
                 _ => false,
             }
     }
 }
 
-/// The spans of `segments`, which are sorted by their start, as far as they lie between two times.
+/// Returns the spans between two times, oldest first. `segments` must be sorted by [`SegmentSummary::sort_key`].
 pub fn spans<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micros: i64) -> Vec<Span<'_, T>> {
     let span = |run| {
         let run: &[T] = run;
@@ -68,9 +80,14 @@ pub fn spans<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micr
         let segments = run.get(first..=last)?;
         let start_micros = segments.first()?.as_ref().start_micros.max(from_micros);
         let end_micros = segments.last()?.as_ref().end_micros().min(to_micros);
-        (start_micros < end_micros).then_some(Span { segments, start_micros, end_micros })
+        let lead_in_from = start_micros.saturating_sub(TRACK_LAG_MICROS_MAX);
+        let lead_in = &run[run[..first].partition_point(|it| it.as_ref().end_micros() <= lead_in_from)..first];
+        (start_micros < end_micros).then_some(Span { lead_in, segments, start_micros, end_micros })
     };
-    segments.chunk_by(|previous, next| next.as_ref().continues(previous.as_ref())).filter_map(span).collect()
+    let runs = segments.chunk_by(|previous, next| next.as_ref().continues(previous.as_ref()));
+    let mut spans: Vec<_> = runs.filter_map(span).collect();
+    spans.sort_by_key(|span| span.start_micros);
+    spans
 }
 
 /// The span with which an interval begins. Those of two publishers may overlap; then it is the one that goes on for longer.

@@ -148,6 +148,12 @@ impl FileTemplate {
         SearchRoot { depth: path.map(|_| slashes - folder.matches('/').count()), folder }
     }
 
+    /// Whether names show local time without a zone, so that their meaning depends on the reader's time zone.
+    pub fn is_local_time(&self) -> bool {
+        let is_unix_time = |token: &NameToken| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == 's');
+        !self.tokens.iter().any(|token| *token == NameToken::Zone || is_unix_time(token))
+    }
+
     /// The least difference between two times that names show, in microseconds.
     pub fn resolution_micros(&self) -> i64 {
         let is_fraction = |token: &NameToken| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == 'f');

@@ -13,6 +13,8 @@ use crate::mp4::{self, BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
 use crate::time::{ClockRate, WallClock};
 use crate::ts::TsDemuxer;
 
+mod timing;
+
 const ZERO: WallClock = WallClock::from_unix_micros(1_800_000_000_000_000);
 
 const OPTIONS: RecordingOptions = RecordingOptions {
@@ -67,6 +69,10 @@ fn record(options: RecordingOptions, units: &[Unit], tracks_of: impl Fn(&Unit) -
     let (mut segmenter, mut events) = (RecordingSegmenter::new(options, [1; 16]), Vec::new());
     units.iter().for_each(|unit| segmenter.push(unit, &tracks_of(unit), ZERO, &mut events));
     segmenter.finish(&mut events);
+    files_of(events)
+}
+
+fn files_of(events: Vec<RecordingEvent>) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {
         match (event, files.last_mut().filter(|file| file.duration_micros.is_none())) {

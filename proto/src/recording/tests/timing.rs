@@ -1,0 +1,116 @@
+//! Late tracks and date jumps.
+
+use super::*;
+
+const SECOND: i64 = 1_000_000;
+
+fn summaries(files: &[File]) -> Vec<SegmentSummary> {
+    let summary = |file: &File| SegmentSummary {
+        file: String::new(),
+        start_micros: file.start_micros,
+        duration_micros: file.duration_micros.unwrap(),
+        link: index(&file.bytes).unwrap().0.link,
+        tracks_checksum: 0,
+    };
+    files.iter().map(summary).collect()
+}
+
+fn span_times(segments: &[SegmentSummary]) -> Vec<(i64, i64)> {
+    spans(segments, i64::MIN, i64::MAX).iter().map(|span| (span.start_micros, span.end_micros)).collect()
+}
+
+/// Records 8 s. From 2.5 s on, the date is off by `step_micros`.
+fn record_with_step(options: RecordingOptions, step_micros: i64) -> Vec<File> {
+    let (mut segmenter, mut events, tracks) = (RecordingSegmenter::new(options, [1; 16]), Vec::new(), tracks());
+    for unit in units(8, 0) {
+        let is_later = tracks.get(unit.track).unwrap().clock_rate.to_micros(unit.dts) >= 2_500_000;
+        let zero = WallClock::from_unix_micros(ZERO.unix_micros() + if is_later { step_micros } else { 0 });
+        segmenter.push(&unit, &tracks, zero, &mut events);
+    }
+    segmenter.finish(&mut events);
+    files_of(events)
+}
+
+#[test]
+fn late_track_loses_no_frames() {
+    for lag_micros in [-9 * SECOND, -2 * SECOND, 1_500_000, 2 * SECOND, 9 * SECOND] {
+        for part_bytes_max in [30, 1 << 20] {
+            let files = record(RecordingOptions { part_bytes_max, ..OPTIONS }, &units(30, lag_micros), |_| tracks());
+            assert_eq!(counts(&files), [750, 1380], "{lag_micros}");
+            assert!(files.len() >= 3, "{lag_micros}");
+        }
+    }
+}
+
+#[test]
+fn silence_at_a_cut_loses_no_frames() {
+    let (mut segmenter, mut events) = (RecordingSegmenter::new(OPTIONS, [1; 16]), Vec::new());
+    for unit in units(10, 2 * SECOND) {
+        segmenter.push(&unit, &tracks(), ZERO, &mut events);
+        segmenter.flush(&mut events);
+    }
+    segmenter.finish(&mut events);
+    assert_eq!(counts(&files_of(events)), [250, 460]);
+}
+
+#[test]
+fn late_first_keyframe_is_kept() {
+    let mut units = units(5, -2 * SECOND);
+    units.retain(|unit| unit.track == TrackId(0) || unit.dts > 0);
+    assert_eq!(counts(&record(OPTIONS, &units, |_| tracks())), [125, 229]);
+}
+
+#[test]
+fn dropped_frames_are_counted() {
+    let (mut segmenter, mut events) = (RecordingSegmenter::new(OPTIONS, [1; 16]), Vec::new());
+    units(30, 15 * SECOND).iter().for_each(|unit| segmenter.push(unit, &tracks(), ZERO, &mut events));
+    segmenter.finish(&mut events);
+    let ([video, audio], dropped) = (counts(&files_of(events)), segmenter.take_dropped() as usize);
+    assert!(dropped > 0);
+    assert_eq!((video, audio + dropped), (750, 1380));
+}
+
+#[test]
+fn lead_in_holds_early_audio() {
+    let files = record(OPTIONS, &units(20, -2 * SECOND), |_| tracks());
+    let (summaries, entries) = (summaries(&files), index(&files[0].bytes).unwrap().0.tracks);
+    let start = files[7].start_micros;
+    let span = first_span(&summaries, start, start + 3 * SECOND).unwrap();
+    let read = &files[7 - span.lead_in.len()..7 + span.segments.len()];
+    let samples = select(Clip::plain(&entries, 3 * SECOND), read, start).concat();
+    let counts = [0, 1].map(|track| samples.iter().filter(|it| it.sample.track == track).count());
+    assert!(counts[0] == 75 && (140..=141).contains(&counts[1]), "{counts:?}");
+}
+
+#[test]
+fn date_jump_starts_a_span() {
+    for segment_duration in [2, 3600].map(Duration::from_secs) {
+        for step in [3 * SECOND, 172_800 * SECOND, -3 * SECOND + 1] {
+            let files = record_with_step(RecordingOptions { segment_duration, ..OPTIONS }, step);
+            assert_eq!(counts(&files), [200, 368]);
+            assert_eq!(span_times(&summaries(&files)), [(0, 3 * SECOND), (3 * SECOND + step, 8 * SECOND + step)]);
+        }
+    }
+}
+
+#[test]
+fn drift_keeps_the_span() {
+    let files =
+        record_with_step(RecordingOptions { segment_duration: Duration::from_secs(3600), ..OPTIONS }, 1_100_000);
+    assert_eq!((files.len(), span_times(&summaries(&files))), (2, vec![(0, 9_100_000)]));
+}
+
+#[test]
+fn linked_segments_split_at_a_date_jump() {
+    let mut segments = summaries(&record(OPTIONS, &units(4, 0), |_| tracks()));
+    segments[1].start_micros += 100 * SECOND;
+    assert_eq!(span_times(&segments), [(0, 2 * SECOND), (102 * SECOND, 104 * SECOND)]);
+}
+
+#[test]
+fn overlapping_runs_stay_whole() {
+    let mut segments = summaries(&record_with_step(OPTIONS, -2_900_000));
+    segments.sort_by_key(|segment| segment.start_micros);
+    segments.sort_by_key(SegmentSummary::sort_key);
+    assert_eq!(span_times(&segments), [(0, 3 * SECOND), (100_000, 5_100_000)]);
+}
