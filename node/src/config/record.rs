@@ -12,6 +12,7 @@ use super::layers::Layers;
 use super::model::Config;
 use super::rules::report;
 use super::section::Violation;
+use super::value::Budget;
 
 /// How a path is recorded, and where its recordings are. The latter matters also while `record` is off.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +25,25 @@ pub struct RecordConfig {
     pub options: RecordingOptions,
     /// `recordDeleteAfter`; `None` is never.
     pub delete_after: Option<Duration>,
+    /// The `recordDeleteAfter` that has no effect until `recordDeleteWhenOff` is set.
+    pub ignored_delete_after: Option<Duration>,
+    /// `recordDeleteThroughLinks`.
+    pub deletes_through_links: bool,
+    /// `recordMinFree`; `None` if it is invalid, in which case the configuration is refused.
+    min_free: Option<MinFree>,
+    /// `recordWhenFull: deleteOldest`.
+    pub deletes_oldest: bool,
 }
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum MinFree {
+    Auto,
+    Fixed(Budget),
+}
+
+/// The bounds of `recordMinFree: auto`. The lower one holds several copies of the largest configuration.
+const AUTO_FREE_BYTES_MIN: u64 = 16 << 20;
+const AUTO_FREE_BYTES_MAX: u64 = 1 << 30;
 
 impl RecordConfig {
     pub(super) fn of(keys: &KeySet) -> Self {
@@ -33,7 +52,12 @@ impl RecordConfig {
         let (enabled, after) = (keys.bool("record"), keys.duration("recordDeleteAfter"));
         // A node that nobody has asked to record or to delete leaves alone what it finds in `./recordings`. Sample files spell out
         // the default, so that asks for nothing.
-        let deletes = enabled || after != KeySet::of(&PATH, &[]).duration("recordDeleteAfter");
+        let is_default = after == KeySet::of(&PATH, &[]).duration("recordDeleteAfter");
+        let deletes = enabled || !is_default || keys.bool("recordDeleteWhenOff");
+        let min_free = match keys.text("recordMinFree").as_str() {
+            "auto" => Some(MinFree::Auto),
+            text => Budget::parse(text).map(MinFree::Fixed),
+        };
         Self {
             enabled,
             template: FileTemplate::new(&keys.text("recordPath"), format.extension()),
@@ -44,6 +68,18 @@ impl RecordConfig {
                 segment_duration: keys.duration("recordSegmentDuration"),
             },
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
+            ignored_delete_after: Some(after).filter(|_| !deletes),
+            deletes_through_links: keys.bool("recordDeleteThroughLinks"),
+            min_free,
+            deletes_oldest: keys.text("recordWhenFull") == "deleteOldest",
+        }
+    }
+
+    /// The space that recording leaves free on a disk of `total_bytes`.
+    pub fn min_free_bytes(&self, total_bytes: u64) -> u64 {
+        match self.min_free {
+            Some(MinFree::Fixed(budget)) => budget.of(total_bytes),
+            _ => (total_bytes / 10).clamp(AUTO_FREE_BYTES_MIN, AUTO_FREE_BYTES_MAX).min(total_bytes / 2),
         }
     }
 
@@ -52,8 +88,8 @@ impl RecordConfig {
         self.template.as_ref().ok().filter(|_| self.enabled)
     }
 
-    /// MediaMTX refuses both. The first release accepted them, and what it started with must still start.
-    fn warnings(&self) -> impl Iterator<Item = Violation> {
+    /// MediaMTX refuses the two settings that only get a warning here. The first release accepted them.
+    fn violations(&self) -> impl Iterator<Item = Violation> {
         let unusable = self.template.as_ref().err().map(|error| {
             let message = format!("`recordPath` cannot be used, so nothing is recorded there: {error}");
             Violation::warning(&["recordPath"], message)
@@ -63,7 +99,13 @@ impl RecordConfig {
                            after it is complete: raise the first, or lower the second";
             Violation::warning(&["recordDeleteAfter", "recordSegmentDuration"], message)
         });
-        unusable.into_iter().chain(brief)
+        let invalid = self.min_free.is_none().then(|| {
+            Violation::error(
+                &["recordMinFree"],
+                "`recordMinFree` expects `auto`, a size like `5G` or a share like `10%`",
+            )
+        });
+        unusable.into_iter().chain(brief).chain(invalid)
     }
 }
 
@@ -71,6 +113,26 @@ impl RecordConfig {
 pub(super) fn check(layers: &mut Layers, config: &Config) {
     let mut seen = BTreeSet::new();
     for (name, path) in config.paths.iter().filter(|(_, path)| seen.insert(Arc::as_ptr(&path.record))) {
-        path.record.warnings().for_each(|warning| report(layers, Some(name), warning));
+        path.record.violations().for_each(|violation| report(layers, Some(name), violation));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::import;
+    use super::*;
+
+    #[test]
+    fn automatic_reserve_follows_the_disk_size() {
+        let config = RecordConfig::of(&KeySet::of(&PATH, &[]));
+        let reserves = [2, 64, 1000, 1 << 20].map(|megabytes: u64| config.min_free_bytes(megabytes << 20) >> 20);
+        assert_eq!(reserves, [1, 16, 100, 1024]);
+    }
+
+    #[test]
+    fn min_free_is_validated() {
+        let is_valid = |value| import("f", &format!("paths: {{cam: {{recordMinFree: {value}}}}}")).is_ok();
+        assert_eq!(["auto", "0", "5G", "10%"].map(is_valid), [true; 4]);
+        assert_eq!(["much", "101%", "-1"].map(is_valid), [false; 3]);
     }
 }

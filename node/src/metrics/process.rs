@@ -1,5 +1,6 @@
 //! The series of the process and its services: memory, authentication, hooks and recording.
 
+use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use super::MetricSources;
@@ -7,6 +8,7 @@ use super::page::MetricsPage;
 use crate::auth::AuthManager;
 use crate::hooks::Hooks;
 use crate::record;
+use crate::sys::resources;
 use crate::sys::usage::ProcessUsage;
 use crate::telemetry::{heap, panics};
 
@@ -28,6 +30,20 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
     write_auth(page, &sources.auth);
     write_hooks(page, &sources.services.hooks);
     page.encode(&record::metrics::gather());
+    write_disks(page, &sources.services.config.load().data_dir);
+}
+
+fn write_disks(page: &mut MetricsPage, data_dir: &Path) {
+    let free_bytes = |folder: &Path| resources::volume(folder).ok().map(|volume| volume.free_bytes);
+    if let Some(bytes) = free_bytes(data_dir) {
+        page.gauge("weft_data_free_bytes", "Free space on the disk of the data folder.").value(bytes);
+    }
+    // Recorders measure their own disks, so that a hung network mount cannot block a scrape.
+    let (least_free, stopped) = record::metrics::disk_status();
+    if let Some(bytes) = least_free.or_else(|| free_bytes(Path::new("."))) {
+        page.gauge("weft_record_free_bytes", "Free space on the fullest disk that is being recorded to.").value(bytes);
+    }
+    page.gauge("weft_record_stopped_paths", "Paths whose recording has stopped at recordMinFree.").value(stopped);
 }
 
 fn write_usage(page: &mut MetricsPage, usage: &ProcessUsage) {

@@ -1,5 +1,6 @@
 //! Deletes the segments on this node that began more than `recordDeleteAfter` ago.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -15,6 +16,7 @@ use weft_proto::recording::FileTemplate;
 use super::metrics::METRICS;
 use super::search::{self, FoundSegment};
 use super::writer::OpenFiles;
+use super::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::clock::from_unix_micros;
 use crate::config::Config;
 
@@ -25,39 +27,76 @@ const ROUND_MAX: Duration = Duration::from_secs(30 * 60);
 /// A node that was away learns first whether its cluster keeps recordings for longer now.
 const FIRST_ROUND_WITHIN: Duration = Duration::from_secs(10);
 
+/// How much earlier than the node's start a segment can be dated, by a rounded name or an initial burst.
+const BACKDATING_MAX: Duration = Duration::from_secs(10);
+
+/// The keys that allow a deletion which earlier releases did not make.
+const WHEN_OFF: &str = "recordDeleteWhenOff";
+const THROUGH_LINKS: &str = "recordDeleteThroughLinks";
+
 #[derive(Clone)]
 pub(super) struct Cleaner {
-    pub(super) config: Arc<ArcSwap<Config>>,
-    pub(super) open_files: OpenFiles,
+    config: Arc<ArcSwap<Config>>,
+    open_files: OpenFiles,
+    /// The wall clock when the node started, which may have been wrong.
+    started: SystemTime,
 }
 
+/// The expired segments that one round kept, by the key that would delete them. Each has a count and an example.
+pub(super) type KeptSegments = BTreeMap<&'static str, (u64, String)>;
+
 impl Cleaner {
-    /// Cleans for as long as the node lives. `reconfigured` has it look at the time of its next round again.
+    pub(super) const fn new(config: Arc<ArcSwap<Config>>, open_files: OpenFiles, started: SystemTime) -> Self {
+        Self { config, open_files, started }
+    }
+
+    /// Runs until the node stops. `reconfigured` reschedules the next round.
     pub(super) async fn run(self, reconfigured: Arc<Notify>) {
-        let (mut last, mut longest) = (Instant::now(), FIRST_ROUND_WITHIN);
+        let started = Instant::now();
+        let (mut last, mut longest, mut reported) = (started, FIRST_ROUND_WITHIN, KeptSegments::new());
         loop {
             let shortest = self.config.load().paths.iter().filter_map(|(_, path)| path.record.delete_after).min();
-            let Some(shortest) = shortest else {
-                reconfigured.notified().await;
+            let pause = shortest.map_or(longest, |shortest| (shortest / 2).clamp(ROUND_MIN, longest));
+            if timeout_at(last + pause, reconfigured.notified()).await.is_ok() {
                 continue;
-            };
-            if timeout_at(last + (shortest / 2).clamp(ROUND_MIN, longest), reconfigured.notified()).await.is_err() {
-                let cleaner = self.clone();
-                // A panic has been logged.
-                let _ = tokio::task::spawn_blocking(move || cleaner.clean(SystemTime::now())).await;
-                (last, longest) = (Instant::now(), ROUND_MAX);
             }
+            let cleaner = self.clone();
+            let round = tokio::task::spawn_blocking(move || cleaner.clean(SystemTime::now(), started.elapsed()));
+            // A panic has been logged.
+            let kept = round.await.unwrap_or_default();
+            for (key, (segments, example)) in kept.iter().filter(|(key, _)| !reported.contains_key(*key)) {
+                let cause = if *key == WHEN_OFF { "their path has `record: no`" } else { "their folder is a link" };
+                warn!(
+                    segments,
+                    example,
+                    "recordings older than `recordDeleteAfter` are kept because {cause}: set `{key}: yes` to delete \
+                     them, or `recordDeleteAfter: 0s` to keep them"
+                );
+            }
+            (last, longest, reported) = (Instant::now(), ROUND_MAX, kept);
         }
     }
 
-    /// One round. Blocks.
-    pub(super) fn clean(&self, now: SystemTime) {
-        let (config, mut first_failure) = (self.config.load_full(), None);
-        search::visit_all(&config, |path, FoundSegment { start, file }| {
-            let Some((_, settings)) = config.path(&path) else { return };
-            let (Some(after), Ok(template)) = (settings.record.delete_after, &settings.record.template) else { return };
-            let age = now.duration_since(from_unix_micros(start.unix_micros())).unwrap_or_default();
-            if age < after || self.open_files.lock().contains(&file) {
+    /// Runs one round, `uptime` after the node started. Blocks.
+    pub(super) fn clean(&self, now: SystemTime, uptime: Duration) -> KeptSegments {
+        let (config, mut first_failure, mut kept) = (self.config.load_full(), None, KeptSegments::new());
+        search::visit_all(&config, |path, mut segment| {
+            let Some(settings) = config.path(&path).map(|(_, path)| &path.record) else { return };
+            let Some(after) = settings.delete_after.or(settings.ignored_delete_after) else { return };
+            let Ok(template) = &settings.template else { return };
+            // No time zone can make a much younger segment expire.
+            if self.age(&segment, now, uptime) + Duration::from_micros(ZONE_ERROR_MICROS_MAX as u64) < after {
+                return;
+            }
+            zone::correct(template, &mut segment);
+            if self.age(&segment, now, uptime) < after || self.open_files.lock().contains(&segment.file) {
+                return;
+            }
+            let FoundSegment { file, is_linked, .. } = segment;
+            let is_protected_link = is_linked && !settings.deletes_through_links;
+            let missing_key = settings.ignored_delete_after.map(|_| WHEN_OFF);
+            if let Some(key) = missing_key.or(is_protected_link.then_some(THROUGH_LINKS)) {
+                kept.entry(key).or_insert((0, file)).0 += 1;
                 return;
             }
             match remove_segment(template, &file) {
@@ -76,6 +115,16 @@ impl Cleaner {
         if let Some((file, error)) = first_failure {
             warn!("cannot delete expired recordings: {file}: {error}: let this node's user write its folder");
         }
+        kept
+    }
+
+    /// A segment that this process recorded before its clock was set forward looks old, but cannot be older than the process.
+    fn age(&self, segment: &FoundSegment, now: SystemTime, uptime: Duration) -> Duration {
+        let start = from_unix_micros(segment.start.unix_micros());
+        let age = now.duration_since(start).unwrap_or_default();
+        let since_boot = (start + BACKDATING_MAX).duration_since(self.started);
+        let is_own = since_boot.is_ok_and(|since| since <= uptime + BACKDATING_MAX);
+        if is_own { age.min(uptime + BACKDATING_MAX) } else { age }
     }
 }
 

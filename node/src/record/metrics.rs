@@ -15,14 +15,22 @@ pub(super) struct RecordMetrics {
     pub(super) bytes: IntCounter,
     pub(super) errors: IntCounter,
     pub(super) skipped: IntCounter,
+    pub(super) late: IntCounter,
     pub(super) expired: IntCounter,
+    pub(super) evicted: IntCounter,
 }
 
 /// The present values.
 pub fn gather() -> Vec<MetricFamily> {
-    let RecordMetrics { open_segments, segments, bytes, errors, skipped, expired } = &*METRICS;
-    let counters = [segments, bytes, errors, skipped, expired].into_iter().flat_map(IntCounter::collect);
+    let RecordMetrics { open_segments, segments, bytes, errors, skipped, late, expired, evicted } = &*METRICS;
+    let counters = [segments, bytes, errors, skipped, late, expired, evicted].into_iter().flat_map(IntCounter::collect);
     open_segments.collect().into_iter().chain(counters).collect()
+}
+
+/// Returns the least free space of any disk that is being recorded to, and the number of recordings that have stopped
+/// for lack of space.
+pub fn disk_status() -> (Option<u64>, usize) {
+    super::space::summary()
 }
 
 impl RecordMetrics {
@@ -34,6 +42,8 @@ impl RecordMetrics {
             bytes: counter("weft_record_bytes_total", "Bytes written to recordings."),
             errors: counter("weft_record_errors_total", "Attempts to write or delete a recording that failed."),
             skipped: counter("weft_record_frames_skipped_total", "Frames not recorded because the disk was too slow."),
+            late: counter("weft_record_frames_late_total", "Frames not recorded because their track lagged too far."),
+            evicted: counter("weft_record_evicted_segments_total", "Files deleted to keep recordMinFree free."),
             expired: counter("weft_record_expired_segments_total", "Files deleted after recordDeleteAfter."),
         }
     }

@@ -9,6 +9,8 @@
 //! | `recorder` | Reads one publisher's units from the log, and cuts them |
 //! | `writer` | Creates, appends to and closes its files |
 //! | `cleaner` | `recordDeleteAfter` |
+//! | `space` | `recordMinFree` and `recordWhenFull` |
+//! | `zone` | Finds the true start of a segment whose name is in local time |
 //! | `search`, `segment_file` | Find segments by their names; read one |
 //! | `store` | Answers questions about this node's files |
 //! | `archive` | Asks any node, for the API and for playback |
@@ -20,10 +22,12 @@ mod recorder;
 mod recorders;
 mod search;
 mod segment_file;
+mod space;
 mod store;
 #[cfg(test)]
 mod tests;
 mod writer;
+mod zone;
 
 pub use self::archive::{Archive, ArchiveError, ArchiveScope, Gathered, LocatedSegment};
 pub use self::recorders::Recorders;

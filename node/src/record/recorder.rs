@@ -1,6 +1,6 @@
 //! The hidden reader that records one publisher.
 //!
-//! It has no queue: while it waits for the disk, units wait in the stream's log. What the log drops meanwhile is a gap in the
+//! It holds units only until their date is known. While it waits for the disk, units wait in the stream's log. What the log drops meanwhile is a gap in the
 //! recording, and nobody else notices.
 
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use weft_cluster::path::{Identity, SessionInfo};
 use weft_cluster::stream::{Entry, Join, Start, Times, WorkerWaker};
 use weft_cluster::{Fabric, Subscription};
 use weft_proto::id::PathName;
-use weft_proto::media::Tracks;
-use weft_proto::recording::{RecordingEvent, RecordingSegmenter};
+use weft_proto::media::{Kind, Tracks};
+use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter};
 use weft_proto::time::WallClock;
 
 use super::metrics::METRICS;
@@ -28,7 +28,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// A shorter silence is only the time between two frames, and ends no part.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
 
-/// How often a slow disk is mentioned.
+/// The shortest interval between two warnings about lost frames.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Records the units of one generation.
@@ -38,6 +38,7 @@ pub(super) struct Recorder {
     /// Closed when the recorder is to end.
     updates: watch::Receiver<Arc<RecordConfig>>,
     config: Arc<RecordConfig>,
+    dates: DateQueue<Arc<Entry>>,
     segmenter: RecordingSegmenter,
     events: Vec<RecordingEvent>,
     /// `None` while the blocking pool has it.
@@ -47,6 +48,9 @@ pub(super) struct Recorder {
     /// Set from a failure until a part is written again. Units are dropped up to this time.
     retry_at: Option<Instant>,
     warned_slow_at: Option<Instant>,
+    warned_late_at: Option<Instant>,
+    /// Whether the publisher has been asked for the keyframe that the segmenter waits for.
+    has_requested_keyframe: bool,
 }
 
 impl Recorder {
@@ -61,6 +65,7 @@ impl Recorder {
             path,
             generation,
             updates,
+            dates: DateQueue::default(),
             segmenter: segmenter(&config),
             config,
             events: Vec::new(),
@@ -68,6 +73,8 @@ impl Recorder {
             left_out: None,
             retry_at: None,
             warned_slow_at: None,
+            warned_late_at: None,
+            has_requested_keyframe: false,
         }
     }
 
@@ -99,9 +106,15 @@ impl Recorder {
                 biased;
                 () = waker.rung(&mut woken) => woken.clear(),
                 _ = updates.changed() => {}
-                () = sleep(self.config.options.part_duration.max(SILENCE_MIN)) => self.segmenter.flush(&mut self.events),
+                () = sleep(self.config.options.part_duration.max(SILENCE_MIN)) => {
+                    self.dates.flush();
+                    self.push_dated(&subscription).await;
+                    self.segmenter.flush(&mut self.events);
+                }
             }
         }
+        self.dates.release();
+        self.push_dated(&subscription).await;
         drop(subscription);
         self.end_run().await;
         info!(path = %self.path, "recording stopped");
@@ -118,20 +131,38 @@ impl Recorder {
         let state = subscription.read(&mut batch);
         if let skipped @ 1.. = subscription.take_skipped() {
             self.report_skipped(skipped);
+            self.dates.release();
+            self.push_dated(subscription).await;
             self.end_run().await;
         }
-        let (zero, generation) = (subscription.stream().born_wall(), self.generation);
-        for entry in batch.iter().map(|delivery| &*delivery.entry).filter(|entry| entry.generation == generation) {
-            // New settings wait for a keyframe, so that no picture is lost.
+        let generation = self.generation;
+        for entry in batch.iter().map(|delivery| &delivery.entry).filter(|entry| entry.generation == generation) {
+            let arrival = Arrival { dts_micros: entry.dts_micros, at_micros: entry.arrived.micros().cast_signed() };
+            self.dates.push(entry.clone(), entry.weight(), arrival, is_leading(entry));
+            self.push_dated(subscription).await;
+        }
+        self.report_late();
+        self.write().await;
+        state.more && batch.last().is_none_or(|last| last.entry.generation <= generation)
+    }
+
+    /// Passes the units whose date is known to the segmenter.
+    async fn push_dated(&mut self, subscription: &Subscription) {
+        let Some((entries, zero)) = self.dates.take(subscription.stream().clock_skew_micros()) else { return };
+        for entry in entries {
+            // New settings wait for a keyframe, so that no frame is lost.
             if entry.group_start && self.updates.has_changed().unwrap_or(false) {
                 self.end_run().await;
                 self.config = self.updates.borrow_and_update().clone();
                 (self.segmenter, self.left_out) = (segmenter(&self.config), None);
             }
-            self.push(entry, zero);
+            self.push(&entry, zero);
         }
-        self.write().await;
-        state.more && batch.last().is_none_or(|last| last.entry.generation <= generation)
+        // Browsers send keyframes only on request.
+        let needs_keyframe = self.segmenter.needs_keyframe(zero);
+        if !std::mem::replace(&mut self.has_requested_keyframe, needs_keyframe) && needs_keyframe {
+            subscription.want_keyframe();
+        }
     }
 
     fn push(&mut self, entry: &Entry, zero: WallClock) {
@@ -143,6 +174,7 @@ impl Recorder {
 
     /// Completes the open segment. What is recorded next does not continue it.
     async fn end_run(&mut self) {
+        self.report_late();
         std::mem::replace(&mut self.segmenter, segmenter(&self.config)).finish(&mut self.events);
         self.write().await;
     }
@@ -157,6 +189,9 @@ impl Recorder {
         });
         // A panic has been logged, and has closed the file.
         let Ok((writer, written)) = job.await else { return };
+        if writer.is_oversized() {
+            self.segmenter.request_cut();
+        }
         self.writer = Some(writer);
         match written {
             Ok(()) if self.retry_at.take().is_some() => info!(path = %self.path, "recording works again"),
@@ -180,10 +215,18 @@ impl Recorder {
 
     fn report_skipped(&mut self, skipped: u64) {
         METRICS.skipped.inc_by(skipped);
-        if self.warned_slow_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            self.warned_slow_at = Some(Instant::now());
+        if is_warning_due(&mut self.warned_slow_at) {
             let advice = "use a faster disk, or raise `logKeep` to bridge its pauses";
             warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
+        }
+    }
+
+    fn report_late(&mut self) {
+        let frames = self.segmenter.take_dropped();
+        METRICS.late.inc_by(frames);
+        if frames > 0 && is_warning_due(&mut self.warned_late_at) {
+            let advice = "check the synchronization of the publisher's audio and video";
+            warn!(path = %self.path, frames, "frames arrived too late for their segment and were not recorded: {advice}");
         }
     }
 
@@ -199,6 +242,20 @@ impl Recorder {
         }
         self.left_out = Some((tracks.clone(), names));
     }
+}
+
+/// Whether the unit belongs to the track that dates the recording: the video, or else any track with a steady clock.
+fn is_leading(entry: &Entry) -> bool {
+    let is_media = || entry.tracks.get(entry.unit.track).is_some_and(|track| track.kind() != Kind::Data);
+    entry.tracks.leading().map_or_else(is_media, |leading| leading == entry.unit.track)
+}
+
+fn is_warning_due(warned_at: &mut Option<Instant>) -> bool {
+    let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY);
+    if is_due {
+        *warned_at = Some(Instant::now());
+    }
+    is_due
 }
 
 fn segmenter(config: &RecordConfig) -> RecordingSegmenter {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use actix_rt::{Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
@@ -59,7 +59,7 @@ impl Recorders {
             wake_cleaner: Arc::default(),
             running: watch::Sender::default(),
         });
-        let cleaner = Cleaner { config: recorders.config.clone(), open_files: recorders.open_files.clone() };
+        let cleaner = Cleaner::new(recorders.config.clone(), recorders.open_files.clone(), SystemTime::now());
         recorders.thread.spawn(cleaner.run(recorders.wake_cleaner.clone()));
         fabric.add_publisher_observer(recorders.clone());
         recorders
@@ -98,7 +98,8 @@ impl Recorders {
             }
             (Some(wanted), None) => {
                 let (sender, settings) = watch::channel(wanted.clone());
-                let writer = SegmentWriter::new(path.clone(), self.hooks.clone(), self.open_files.clone());
+                let writer =
+                    SegmentWriter::new(path.clone(), self.config.clone(), self.hooks.clone(), self.open_files.clone());
                 let recorder = Recorder::new(path.clone(), publisher.generation, settings, writer);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
                 self.thread.spawn(async move {

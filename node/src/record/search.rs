@@ -1,10 +1,11 @@
 //! Finds this node's segments by their names. There is no index: files may be moved or deleted by anybody. Blocks.
 //!
-//! Symbolic links are followed only in the part of a name that has no unknown variable.
+//! Symbolic links to folders are followed, unless they lead back to where the search came from.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 
 use tracing::debug;
 use weft_proto::id::PathName;
@@ -18,8 +19,20 @@ use crate::sys::time_zone;
 /// A file whose name fits its path's template.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FoundSegment {
+    /// According to its name, until [`zone::correct`](super::zone::correct) is applied.
     pub(super) start: WallClock,
     pub(super) file: String,
+    /// Whether the search reached it through a symbolic link below the root.
+    pub(super) is_linked: bool,
+}
+
+/// A folder that remains to be searched.
+struct PendingFolder {
+    /// Empty, or with a trailing slash.
+    name: String,
+    depth: usize,
+    /// The real paths of the folders in which a link was followed on the way here.
+    link_origins: Vec<PathBuf>,
 }
 
 /// The template of a path that is configured and has a usable one.
@@ -72,8 +85,9 @@ fn walk(
     mut visit: impl FnMut(PathName, FoundSegment),
 ) -> io::Result<()> {
     let root = template.root(only);
-    let (mut folders, mut entries_left) = (vec![(root.folder, 0)], RECORDING_SEARCH_ENTRIES_MAX);
-    while let Some((folder, depth)) = folders.pop() {
+    let mut folders = VecDeque::from([PendingFolder { name: root.folder, depth: 0, link_origins: Vec::new() }]);
+    let mut entries_left = RECORDING_SEARCH_ENTRIES_MAX;
+    while let Some(PendingFolder { name: folder, depth, link_origins }) = folders.pop_back() {
         let entries = match fs::read_dir(if folder.is_empty() { "." } else { &folder }) {
             Ok(entries) => entries,
             Err(error) if depth > 0 || matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -85,14 +99,32 @@ fn walk(
             entries_left = entries_left.checked_sub(1).ok_or_else(|| io::Error::other("too many files"))?;
             let (Ok(kind), Ok(name)) = (entry.file_type(), entry.file_name().into_string()) else { continue };
             let file = format!("{folder}{name}");
-            if kind.is_dir() && root.depth.is_none_or(|deepest| depth < deepest) {
-                folders.push((file + "/", depth + 1));
+            let may_descend = root.depth.is_none_or(|deepest| depth < deepest);
+            if kind.is_dir() && may_descend {
+                folders.push_back(PendingFolder {
+                    name: file + "/",
+                    depth: depth + 1,
+                    link_origins: link_origins.clone(),
+                });
+            } else if kind.is_symlink()
+                && may_descend
+                && let Some(link_origins) = follow_link(&folder, &file, &link_origins)
+            {
+                // Searched last, so that a link to a huge tree cannot use up the limit for the real folders.
+                folders.push_front(PendingFolder { name: file + "/", depth: depth + 1, link_origins });
             } else if kind.is_file()
                 && let Some(NamedSegment { path, start }) = template.parse(&file, only, time_zone::offset_seconds)
             {
-                visit(path, FoundSegment { start, file });
+                visit(path, FoundSegment { start, file, is_linked: !link_origins.is_empty() });
             }
         }
     }
     Ok(())
+}
+
+/// Returns the link origins below `link`, or `None` if it is not a folder or would form a loop.
+fn follow_link(folder: &str, link: &str, origins: &[PathBuf]) -> Option<Vec<PathBuf>> {
+    let target = fs::canonicalize(link).ok().filter(|target| target.is_dir())?;
+    let origins = [origins, &[fs::canonicalize(format!("{folder}.")).ok()?]].concat();
+    (!origins.iter().any(|origin| origin.starts_with(&target))).then_some(origins)
 }

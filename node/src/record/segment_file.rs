@@ -35,7 +35,7 @@ impl SegmentReader {
     }
 
     /// Describes a segment. One that was not completed is measured by its fragments.
-    pub(super) fn summarize(FoundSegment { start, file }: FoundSegment) -> io::Result<SegmentSummary> {
+    pub(super) fn summarize(FoundSegment { start, file, .. }: FoundSegment) -> io::Result<SegmentSummary> {
         let mut reader = Self::open(&file)?;
         let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
         let duration_micros = match movie.duration_micros {
@@ -52,6 +52,11 @@ impl SegmentReader {
             link: movie.link,
             tracks_checksum: movie.tracks_checksum(),
         })
+    }
+
+    /// The date in the header, if this is an MP4 file that has one.
+    pub(super) fn header_start_micros(&mut self) -> Option<i64> {
+        Some(Movie::parse(&self.header().ok()?).ok()?.link?.wall_micros)
     }
 
     /// The content of `moov`.

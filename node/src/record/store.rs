@@ -20,11 +20,15 @@ use weft_proto::wire::recording::{RecordingRequest, RecordingResponse, SegmentFi
 use super::cleaner::remove_segment;
 use super::search::{self, FoundSegment};
 use super::segment_file::SegmentReader;
+use super::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::config::Config;
 use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 
 /// Bytes of a question: a path and a file's name.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
+
+/// A segment may exceed `recordSegmentDuration` by a group of frames, and its successor may need its last audio.
+const SEGMENT_MARGIN_MICROS: i64 = 30_000_000;
 
 /// The recordings on this node's disks. Cheap to clone.
 #[derive(Clone)]
@@ -80,8 +84,9 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
 
 fn starts(config: &Config, first: &PathName, last: &PathName) -> io::Result<Vec<(PathName, Vec<i64>)>> {
     let mut starts: BTreeMap<PathName, Vec<i64>> = BTreeMap::new();
-    let mut add = |path: PathName, segment: FoundSegment| {
-        if (first..=last).contains(&&path) {
+    let mut add = |path: PathName, mut segment: FoundSegment| {
+        if let Some(template) = search::template_of(config, &path).filter(|_| (first..=last).contains(&&path)) {
+            zone::correct(template, &mut segment);
             starts.entry(path).or_default().push(segment.start.unix_micros());
         }
     };
@@ -94,7 +99,8 @@ fn starts(config: &Config, first: &PathName, last: &PathName) -> io::Result<Vec<
 }
 
 fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<bool> {
-    let found = search::segments_of(config, path)?.into_iter().find(|found| found.start.unix_micros() == start_micros);
+    let near = segments_near(config, path, &(start_micros..start_micros))?;
+    let found = near.into_iter().find(|found| found.start.unix_micros() == start_micros);
     let Some((found, template)) = found.zip(search::template_of(config, path)) else { return Ok(false) };
     match remove_segment(template, &found.file) {
         // Another node that shares the folder was faster.
@@ -103,11 +109,27 @@ fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<boo
     }
 }
 
+/// Returns all segments of a path, oldest first. Those that may start within `interval` have their true start.
+fn segments_near(config: &Config, path: &PathName, interval: &Range<i64>) -> io::Result<Vec<FoundSegment>> {
+    let mut found = search::segments_of(config, path)?;
+    let Some(template) = search::template_of(config, path) else { return Ok(found) };
+    let near =
+        interval.start.saturating_sub(ZONE_ERROR_MICROS_MAX)..=interval.end.saturating_add(ZONE_ERROR_MICROS_MAX);
+    for segment in found.iter_mut().filter(|segment| near.contains(&segment.start.unix_micros())) {
+        zone::correct(template, segment);
+    }
+    found.sort_unstable();
+    Ok(found)
+}
+
 /// Files that cannot be read are left out, and become gaps.
 fn summaries(config: &Config, path: &PathName, interval: &Range<i64>) -> io::Result<Vec<SegmentSummary>> {
-    let found = search::segments_of(config, path)?;
+    // Segments overlap after a date jump, so the last one before the interval need not be the one that covers it.
+    let duration = config.path(path).map_or(0, |(_, path)| path.record.options.segment_duration.as_micros() as i64);
+    let interval = interval.start.saturating_sub(duration + SEGMENT_MARGIN_MICROS)..interval.end;
+    let found = segments_near(config, path, &interval)?;
     let before = |micros| found.partition_point(|segment| segment.start.unix_micros() <= micros);
-    // The segment that has the start, and one more on each side: names may be rounded to seconds.
+    // One more on each side, because names may be rounded to seconds.
     let (first, end) = (before(interval.start).saturating_sub(2), before(interval.end) + 1);
     let summarize = |segment: FoundSegment| {
         let file = segment.file.clone();

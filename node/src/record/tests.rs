@@ -11,11 +11,13 @@ use weft_proto::recording::{RecordingEvent, RecordingSegmenter, SegmentSummary};
 use weft_proto::time::{ClockRate, WallClock};
 use weft_proto::wire::recording::{RecordingRequest, RecordingResponse, SegmentFile};
 
-use super::cleaner::Cleaner;
+use super::cleaner::{Cleaner, KeptSegments};
 use super::writer::{OpenFiles, SegmentWriter, WriteError};
 use super::{search, store};
 use crate::clock::from_unix_micros;
 use crate::session::testing::{TestNode, cam};
+
+mod retention;
 
 const START: i64 = 1_800_000_000_000_000;
 
@@ -28,13 +30,24 @@ struct Disk {
 
 impl Disk {
     fn new(paths: &str) -> Self {
+        Self::named("%s", paths)
+    }
+
+    fn named(name: &str, paths: &str) -> Self {
         let folder = TempDir::new().unwrap();
-        let defaults = format!("pathDefaults: {{recordPath: '{}/r/%path/%s'}}", folder.path().display());
+        let defaults = format!("pathDefaults: {{recordPath: '{}/r/%path/{name}'}}", folder.path().display());
         Self { node: TestNode::start(&format!("{defaults}\n{paths}")), folder, open_files: OpenFiles::default() }
     }
 
     fn writer(&self) -> SegmentWriter {
-        SegmentWriter::new(cam(), self.node.services.hooks.clone(), self.open_files.clone())
+        let services = &self.node.services;
+        SegmentWriter::new(cam(), services.config.clone(), services.hooks.clone(), self.open_files.clone())
+    }
+
+    /// Runs the cleaner `seconds` after [`START`], on a node that has just started.
+    fn clean(&self, seconds: u64) -> KeptSegments {
+        let now = from_unix_micros(START) + Duration::from_secs(seconds);
+        Cleaner::new(self.node.services.config.clone(), self.open_files.clone(), now).clean(now, Duration::ZERO)
     }
 
     fn write(&self, writer: &mut SegmentWriter, events: &[RecordingEvent]) -> Result<(), WriteError> {
@@ -154,8 +167,7 @@ async fn the_cleaner_deletes_only_expired_segments_that_are_closed() {
     let mut writer = disk.writer();
     disk.write(&mut writer, &disk.events()[..2]).unwrap();
 
-    let cleaner = Cleaner { config: disk.node.services.config.clone(), open_files: disk.open_files.clone() };
-    cleaner.clean(from_unix_micros(START) + Duration::from_secs(100_000));
+    disk.clean(100_000);
     assert!(expired.iter().all(|name| !disk.has(name)) && !disk.has("r/yard/a"));
     assert!(others.iter().all(|name| disk.has(name)) && disk.has("r/cam/1800000000.mp4"));
 }

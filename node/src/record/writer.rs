@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tracing::debug;
 use weft_proto::id::PathName;
@@ -17,6 +18,8 @@ use weft_proto::recording::{FileTemplate, RecordingEvent};
 use weft_proto::time::WallClock;
 
 use super::metrics::METRICS;
+use super::space::SpaceGuard;
+use crate::config::Config;
 use crate::hooks::Hooks;
 use crate::sys;
 
@@ -26,11 +29,22 @@ pub(super) type OpenFiles = Arc<Mutex<BTreeSet<String>>>;
 /// If a name is taken, the time in it is moved by its least step: no file is ever overwritten. This many names are tried.
 pub(super) const NAME_ATTEMPTS: i64 = 10;
 
+const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
+const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
+                                 in a linked folder need `recordDeleteThroughLinks`)";
+
 /// Why a segment has ended early.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum WriteError {
     #[error("{file}: {error}: {}", advice(error))]
     Io { file: String, error: io::Error },
+    #[error(
+        "{folder}: No space left for recordings: {:.1} MB are free, and `recordMinFree` reserves {:.1} MB: {}",
+        *free_bytes as f64 / 1e6,
+        *reserve as f64 / 1e6,
+        if *deletes_oldest { NOTHING_TO_DELETE } else { FREE_SPACE }
+    )]
+    Full { folder: String, free_bytes: u64, reserve: u64, deletes_oldest: bool },
     #[error("{file} was deleted while it was being written: a new segment begins")]
     Deleted { file: String },
 }
@@ -40,6 +54,7 @@ pub(super) struct SegmentWriter {
     path: PathName,
     hooks: Arc<Hooks>,
     open_files: OpenFiles,
+    space: SpaceGuard,
     open: Option<OpenSegment>,
 }
 
@@ -55,8 +70,14 @@ struct OpenSegment {
 }
 
 impl SegmentWriter {
-    pub(super) const fn new(path: PathName, hooks: Arc<Hooks>, open_files: OpenFiles) -> Self {
-        Self { path, hooks, open_files, open: None }
+    pub(super) fn new(path: PathName, config: Arc<ArcSwap<Config>>, hooks: Arc<Hooks>, open_files: OpenFiles) -> Self {
+        let space = SpaceGuard::new(path.clone(), config, open_files.clone());
+        Self { path, hooks, open_files, space, open: None }
+    }
+
+    /// Whether the open segment should end early because it takes too much of the disk.
+    pub(super) fn is_oversized(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.length > self.space.segment_bytes_max())
     }
 
     /// After an error the open segment is complete as far as it was written, and the remaining events are dropped.
@@ -78,6 +99,7 @@ impl SegmentWriter {
             let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
             let name = template.format(&self.path, start, sys::time_zone::offset_seconds(start));
             attempt += 1;
+            self.space.admit(&name, 0)?;
             // The cleaner may remove a folder between its creation and the file's.
             let is_passing = |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
             match create(Path::new(&name)) {
@@ -97,6 +119,7 @@ impl SegmentWriter {
         if open.is_deleted() {
             return Err(WriteError::Deleted { file: open.name.clone() });
         }
+        self.space.admit(&open.name, bytes.len() as u64)?;
         open.append(bytes)?;
         if open.duration_micros.replace(duration_micros).is_none() {
             debug!(path = %self.path, file = open.name, "segment created");

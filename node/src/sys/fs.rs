@@ -29,6 +29,11 @@ pub fn is_same_file(a: &Metadata, b: &Metadata) -> bool {
     (a.dev(), a.ino()) == (b.dev(), b.ino())
 }
 
+/// Identifies the file system that holds a file.
+pub fn device(file: &Metadata) -> u64 {
+    file.dev()
+}
+
 /// Whether no folder holds the file any more.
 pub fn is_unlinked(file: &Metadata) -> bool {
     file.nlink() == 0

@@ -12,6 +12,8 @@ use std::path::Path;
 pub struct Volume {
     /// Bytes that an unprivileged user can still write.
     pub free_bytes: u64,
+    /// The size of the file system.
+    pub total_bytes: u64,
     /// Whether it is a tmpfs, which is lost on reboot.
     pub is_in_memory: bool,
     /// Whether it is mounted over NFS or SMB.
@@ -51,6 +53,7 @@ pub fn volume(folder: &Path) -> io::Result<Volume> {
     let stat = stat.ok_or_else(io::Error::last_os_error)?;
     Ok(Volume {
         free_bytes: (stat.f_bavail as u64).saturating_mul(stat.f_bsize as u64),
+        total_bytes: (stat.f_blocks as u64).saturating_mul(stat.f_bsize as u64),
         is_in_memory: stat.f_type as u32 == TMPFS,
         is_on_network: NFS_CIFS_SMB2.contains(&(stat.f_type as u32)),
     })

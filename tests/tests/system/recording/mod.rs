@@ -1,6 +1,8 @@
 //! Recording, its hooks and its API, and playback.
 
 mod a_full_disk_stops_only_the_recording;
+mod dates_follow_arrival;
+mod disk_reserves;
 mod files_hold_what_was_published;
 mod playback_serves_any_interval;
 mod recordings_follow_their_owner;
@@ -33,7 +35,7 @@ pub(crate) fn playback_address() -> (SocketAddr, String) {
 }
 
 /// The files in a folder, by their names.
-fn files(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(|file| file.is_file()).collect();
     files.sort();
@@ -54,12 +56,12 @@ fn wait_spans(playback: SocketAddr, path: &str, count: usize, seconds: f64) -> V
     })
 }
 
-fn download(url: &str, file: &Path) {
+pub(crate) fn download(url: &str, file: &Path) {
     tools::run(Command::new("curl").args(["-fsS", "--noproxy", "*", url, "-o"]).arg(file));
 }
 
 /// Decodes all of a file, which must have no error, and counts the pictures that are shown.
-fn decode(file: &Path) -> usize {
+pub(crate) fn decode(file: &Path) -> usize {
     let mut ffmpeg = Command::new(tools::ffmpeg());
     ffmpeg.args(["-nostdin", "-v", "error", "-i"]).arg(file);
     ffmpeg.args(["-map", "0", "-vsync", "passthrough", "-enc_time_base", "-1", "-f", "framecrc", "-"]);
