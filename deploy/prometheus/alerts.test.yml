@@ -166,7 +166,27 @@ tests:
     input_series:
       - {series: 'weft_record_errors_total{job="weft", instance="bad"}', values: '0+30x20'}
       - {series: 'weft_record_errors_total{job="weft-2", instance="good"}', values: '0x17 1x2'}
+      - {series: 'weft_record_errors_total{job="weft-3", instance="full"}', values: '0+30x20'}
+      - {series: 'weft_record_stopped_paths{job="weft-3", instance="full"}', values: '1x20'}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingFails", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftRecordingFails", job="weft"}', value: 1}]
+  - name: WeftRecordingStopped
+    interval: 1m
+    input_series:
+      - {series: 'weft_record_stopped_paths{job="weft", instance="bad"}', values: '0x15 2x4'}
+      - {series: 'weft_record_stopped_paths{job="weft-2", instance="good"}', values: '0x19 1'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingStopped", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftRecordingStopped", job="weft"}', value: 1}]
+  - name: WeftDataDiskFull
+    interval: 1m
+    input_series:
+      - {series: 'weft_data_free_bytes{job="weft", instance="bad"}', values: '4096x20'}
+      - {series: 'weft_data_free_bytes{job="weft-2", instance="good"}', values: '16000000x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftDataDiskFull", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftDataDiskFull", job="weft"}', value: 1}]

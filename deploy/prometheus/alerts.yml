@@ -131,9 +131,25 @@ groups:
           description: "/v3/webhooks/list names the endpoint and the cause."
 
       - alert: WeftRecordingFails
-        expr: rate(weft_record_errors_total[2m]) > 0
+        expr: rate(weft_record_errors_total[2m]) > 0 unless weft_record_stopped_paths > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot write or delete recordings"
           description: "The node's log names the file and the cause. Recording resumes by itself."
+
+      - alert: WeftRecordingStopped
+        expr: weft_record_stopped_paths > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped recording for lack of disk space"
+          description: "Free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`. Recording resumes by itself."
+
+      - alert: WeftDataDiskFull
+        expr: weft_data_free_bytes < 8e6
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of the data folder of {{ $labels.instance }} is full"
+          description: "Raft continues on a small reserve. Free some space before that is used up."
