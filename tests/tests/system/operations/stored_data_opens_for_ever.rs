@@ -1,59 +1,126 @@
-//! Data folders that earlier releases have written: this one opens them whole. `tests/released` has one of each format, named by the commit
-//! that wrote it.
+//! This release opens the data folders and recordings of earlier releases. `tests/released` has an archive for each,
+//! named after the commit that wrote it.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
+use weft_proto::media::Kind;
+use weft_tests::clients::packets;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
-use weft_tests::server::{Ports, certificate, launch};
+use weft_tests::server::{Ports, certificate};
 use weft_tests::{http, rust_files, tools, wait};
 
-/// What a release has stored, unpacked.
-fn stored(commit: &str) -> TempDir {
-    let folder = TempDir::new().expect("make a temporary folder");
+use crate::recording::{decode, download, files, playback_address};
+
+/// Each released commit, and whether its archive also has a user and recordings.
+const RELEASES: [(&str, bool); 2] = [("266df0e", false), ("4a50ae0", true)];
+
+fn unpack(commit: &str) -> TempDir {
+    let folder = TempDir::new().expect("create a temporary folder");
     let archive = rust_files::root().join(format!("tests/released/{commit}-data.tar.xz"));
     tools::run(Command::new("tar").arg("-xJf").arg(archive).arg("-C").arg(folder.path()));
     folder
 }
 
-#[test]
-fn a_lone_node_has_what_was_changed_by_its_api() {
-    let _limit = Deadline::seconds(60);
-    let stored = stored("266df0e");
-    let data = stored.path().join("alone");
-    certificate(&data);
-    let ports = Ports::free();
-    let node = launch(&data, &(ports.configuration("") + "  file/a: {maxReaders: 3}\n"));
-    let api = std::net::SocketAddr::from(([127, 0, 0, 1], ports.api));
-    let config = |path: &str| http::get(api, &format!("/v3/config/{path}")).ok().filter(|answer| answer.status == 200);
-    let changed = wait::until("the path that was added", 20, || config("paths/get/api/b")).json();
-    assert_eq!(changed["maxReaders"], 7, "{}", node.log());
-    assert_eq!(config("paths/get/file/a").expect("the file's").json()["maxReaders"], 3);
-    assert_eq!(config("pathdefaults/get").expect("the defaults").json()["readerHold"], "4s");
+/// Starts a node with the stored configuration. The recordings were named in UTC.
+fn start(folder: &Path, time_zone: &str) -> Process {
+    let mut command = Command::new(tools::weft());
+    command.arg("weft.yml").env("WEFT_DATADIR", folder.join("data")).env("TZ", time_zone).current_dir(folder);
+    Process::start(folder.display().to_string(), command)
 }
 
-/// A node of the cluster, with its configuration as it was.
-fn member(folder: &Path, name: &str) -> Process {
-    let folder = folder.join("trio").join(name);
-    let configuration = std::fs::read_to_string(folder.join("weft.yml")).expect("read the configuration");
-    launch(&folder, &configuration)
+fn get(server: SocketAddr, target: &str) -> Value {
+    wait::until(target, 30, || http::get(server, target).ok().filter(|response| response.status == 200)).json()
+}
+
+fn assert_configuration(api: SocketAddr, has_user: bool) {
+    assert_eq!(get(api, "/v3/config/paths/get/api/b")["maxReaders"], 7);
+    assert_eq!(get(api, "/v3/config/paths/get/file/a")["maxReaders"], 3);
+    assert_eq!(get(api, "/v3/config/pathdefaults/get")["readerHold"], "4s");
+    let global = get(api, "/v3/config/global/get");
+    let user = global["authInternalUsers"].as_array().into_iter().flatten().find(|user| user["user"] == "kept");
+    assert_eq!(user.is_some(), has_user, "{global}");
+    if let Some(user) = user {
+        let permission = &user["permissions"][0];
+        assert!(permission["action"] == "read" && permission["path"] == "api/b" && user["pass"] != "", "{user}");
+    }
+}
+
+/// Checks that the API lists all segments below `folder`, and that playback serves every frame of the MP4 ones.
+fn assert_recordings(api: SocketAddr, playback: SocketAddr, folder: &Path) {
+    let [mp4, ts] = ["mp4", "ts"].map(|format| files(&folder.join("recordings/rec").join(format)));
+    for (format, segments) in [("mp4", &mp4), ("ts", &ts)] {
+        let listed = wait::until("three segments", 30, || {
+            let listed = get(api, &format!("/v3/recordings/get/rec/{format}"));
+            (listed["segments"].as_array()?.len() == 3).then_some(listed)
+        });
+        assert_eq!(segments.iter().map(|segment| decode(segment)).sum::<usize>(), 60, "{listed}");
+    }
+    let spans = get(playback, "/list?path=rec/mp4");
+    let [span] = &spans.as_array().expect("a list")[..] else { panic!("not one span: {spans}") };
+    let named = mp4[0].file_stem().expect("a file name").to_string_lossy();
+    assert_eq!(span["start"].as_str().expect("a date").replace('T', "_").replace([':', '.'], "-"), named + "Z");
+
+    let payloads = |file: &Path, kind| packets(file, kind).into_iter().map(|packet| packet.data);
+    let recorded = [Kind::Video, Kind::Audio]
+        .map(|kind| (kind, mp4.iter().flat_map(|segment| payloads(segment, kind)).collect::<Vec<_>>()));
+    let clip = folder.join("clip.mp4");
+    for format in ["fmp4", "mp4"] {
+        download(&format!("{}&format={format}", span["url"].as_str().expect("a URL")), &clip);
+        assert_eq!(decode(&clip), 60, "{format}");
+        for (kind, recorded) in &recorded {
+            assert!(
+                !recorded.is_empty() && *recorded == payloads(&clip, *kind).collect::<Vec<_>>(),
+                "{format} {kind:?}"
+            );
+        }
+    }
 }
 
 #[test]
-fn a_cluster_of_three_finds_itself_again() {
-    let _limit = Deadline::seconds(60);
-    // The addresses that the nodes know each other by are stored as well: 127.0.0.31 to 33 are theirs alone.
-    let stored = stored("266df0e");
-    let nodes = ["n1", "n2", "n3"].map(|name| member(stored.path(), name));
-    let api = "127.0.0.32:9997".parse().expect("an address");
-    let get = |path: &str| http::get(api, path).ok().filter(|answer| answer.status == 200);
-    let path = wait::until("what the nodes had agreed", 30, || get("/v3/config/paths/get/api/b")).json();
-    assert_eq!(path["maxReaders"], 7, "{}", nodes[1].log());
-    let status = wait::until("a quorum", 30, || {
-        get("/cluster/status").map(|answer| answer.json()).filter(|status| status["quorum"] == json!(true))
-    });
-    assert_eq!(status["nodes"].as_array().map(Vec::len), Some(3), "{status}");
+fn standalone_data_opens() {
+    let _limit = Deadline::seconds(120);
+    for (commit, has_recordings) in RELEASES {
+        let stored = unpack(commit);
+        let (folder, ports, (playback, keys)) = (stored.path().join("alone"), Ports::free(), playback_address());
+        certificate(&folder);
+        // The stored file, on free ports. The log level must come from the stored API change.
+        let file = std::fs::read_to_string(folder.join("weft.yml")).expect("read the configuration");
+        let listeners =
+            ports.configuration(&keys).replace("logLevel: debug\n", "").replace("paths:\n  all_others:\n", "");
+        std::fs::write(folder.join("weft.yml"), listeners + &file.replace("playback: yes\n", "")).expect("write it");
+        let _node = start(&folder, "XYZ-9");
+        let api = SocketAddr::from(([127, 0, 0, 1], ports.api));
+        assert_configuration(api, has_recordings);
+        assert_eq!(get(api, "/v3/config/global/get")["logLevel"], "debug");
+        if has_recordings {
+            assert_recordings(api, playback, &folder);
+        }
+    }
+}
+
+#[test]
+fn cluster_data_opens() {
+    let _limit = Deadline::seconds(120);
+    // The members' addresses are stored too, so no other test may use 127.0.0.31 to 33, and the releases take turns.
+    let address = |node: u8, port: u16| SocketAddr::from(([127, 0, 0, 30 + node], port));
+    for (commit, has_recordings) in RELEASES {
+        let stored = unpack(commit);
+        let _nodes = ["n1", "n2", "n3"].map(|name| start(&stored.path().join("trio").join(name), "UTC"));
+        for api in [1, 2, 3].map(|node| address(node, 9997)) {
+            let status = wait::until("a quorum", 30, || {
+                Some(get(api, "/cluster/status")).filter(|status| status["quorum"] == json!(true))
+            });
+            assert_eq!(status["nodes"].as_array().map(Vec::len), Some(3), "{status}");
+            assert_configuration(api, has_recordings);
+        }
+        if has_recordings {
+            // The files are on the second node.
+            assert_recordings(address(1, 9997), address(1, 9996), &stored.path().join("trio/n2"));
+        }
+    }
 }
