@@ -1,4 +1,4 @@
-//! Boxes into a buffer: the length is known when the box ends.
+//! Box writers. A box's length is filled in after its content is written.
 
 use bytes::BufMut;
 
@@ -20,7 +20,7 @@ pub(super) fn put_full(out: &mut Vec<u8>, kind: &[u8; 4], version: u8, flags: u3
     });
 }
 
-/// Writes a descriptor of MPEG-4 systems (ISO/IEC 14496-1 section 8.3.3), its length in four bytes.
+/// Writes an MPEG-4 systems descriptor (ISO/IEC 14496-1 section 8.3.3) with a four-byte length.
 pub(super) fn put_descriptor(out: &mut Vec<u8>, tag: u8, content: &[u8]) {
     let length = content.len() as u32;
     out.put_u8(tag);

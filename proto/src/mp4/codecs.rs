@@ -1,12 +1,12 @@
-//! The names of codecs with their parameters, as players ask for them (RFC 6381 and each codec's own document).
+//! Codec strings for players (RFC 6381 and each codec's own specification).
 
 use crate::bitstream::aac::AudioSpecificConfig;
 use crate::bitstream::{av1, h265};
 use crate::media::{Codec, Vp9Config};
 use crate::opaque;
 
-/// The `codecs` parameter of a track: `avc1.64001f`, `mp4a.40.2`. `None` while the parameters are not known, or where
-/// there is no name.
+/// Returns the `codecs` parameter of a track, such as `avc1.64001f` or `mp4a.40.2`. Returns `None` if the codec has no
+/// such string or its parameters are not known yet.
 pub fn rfc6381(codec: &Codec) -> Option<String> {
     match codec {
         Codec::H264(config) => match config.sps.first()?.get(1..4)? {
@@ -53,7 +53,7 @@ fn hevc(general: &h265::ProfileTierLevel) -> String {
     name
 }
 
-/// The least level for the picture's size (VP9 levels, webmproject.org), with room for 60 frames a second.
+/// Returns the lowest level that allows the frame size at 60 fps (VP9 levels, webmproject.org).
 pub(super) fn vp9_level(config: Vp9Config) -> u8 {
     const SIZES: [(u64, u8); 8] = [
         (36_864, 10),
@@ -69,7 +69,7 @@ pub(super) fn vp9_level(config: Vp9Config) -> u8 {
     SIZES.iter().find(|(most, _)| size <= *most).map_or(61, |(_, level)| *level)
 }
 
-/// Profiles 2 and 3 have 10 bits, or 12, which their headers say and nobody sends.
+/// Returns the bit depth. Profiles 2 and 3 also allow 12 bits, but that is not used in practice.
 pub(super) const fn vp9_depth(config: Vp9Config) -> u8 {
     if config.profile >= 2 { 10 } else { 8 }
 }

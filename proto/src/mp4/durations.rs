@@ -1,10 +1,10 @@
-//! How long samples last. A part must not wait for what comes after it, nor remember what came before.
+//! Sample durations. A part must be written without waiting for the next one or remembering the previous one.
 
 use crate::bitstream::{aac, ac3, flac, g711, h264, h265, lpcm, mpeg_audio, opus};
 use crate::media::{Codec, Track, Unit};
 use crate::opaque;
 
-/// What a unit lasts by itself, in ticks of its track's clock: sound says so, and pictures whose rate is known.
+/// Returns a unit's intrinsic duration in track ticks. Audio has one, and so does video with a known frame rate.
 pub fn natural_duration(track: &Track, unit: &Unit) -> Option<i64> {
     let hertz = i64::from(track.clock_rate.hertz());
     let samples = |count: u32, rate: u32| (rate > 0).then(|| i64::from(count) * hertz / i64::from(rate));
@@ -50,8 +50,8 @@ pub fn natural_duration(track: &Track, unit: &Unit) -> Option<i64> {
     Some(hertz * i64::from(rate.den) / i64::from(rate.num)).filter(|ticks| *ticks > 0)
 }
 
-/// Ticks of each unit of one track: up to the next one; the last up to `next`, the decoding time of the unit that follows
-/// where it is known. Else the last lasts as long as it says itself, or as the one before it, or a thirtieth of a second.
+/// Returns the duration in ticks of each unit of one track. The last unit ends at `next`, the following decode time.
+/// Without `next`, it gets its intrinsic duration, the previous unit's duration, or 1/30 s, in that order.
 pub fn durations(track: &Track, units: &[&Unit], next: Option<i64>) -> Vec<u32> {
     let mut ticks: Vec<i64> = units.windows(2).map(|pair| pair[1].dts - pair[0].dts).collect();
     if let Some(last) = units.last() {

@@ -1,4 +1,4 @@
-//! Sample entries: what a track is, codec by codec.
+//! Writes the sample entry of each codec.
 
 use bytes::BufMut;
 
@@ -18,7 +18,7 @@ pub fn carries(codec: &Codec) -> bool {
     }
 }
 
-/// Width and height in pixels of a picture.
+/// Returns the frame width and height in pixels.
 pub(super) fn size(codec: &Codec) -> Option<(u16, u16)> {
     let (width, height) = match codec {
         Codec::H264(config) => {
@@ -78,7 +78,7 @@ pub(super) fn put(out: &mut Vec<u8>, codec: &Codec) -> Option<()> {
                 out.put_slice(&config.stream_info);
             });
         }),
-        // What a sample of either law means is a sample of 16 bits.
+        // G.711 is stored as 16-bit linear PCM.
         Codec::G711(G711Law::A | G711Law::Mu, layout) => pcm(out, layout.channels, layout.sample_rate, 16),
         Codec::Lpcm(config) => pcm(out, config.channels, config.sample_rate, config.bit_depth),
         Codec::Opaque(config) => match opaque::picture(config) {
@@ -126,7 +126,7 @@ fn audio(
         out.put_u16(u16::from(channels));
         out.put_u16(bits);
         out.put_u32(0);
-        // 16.16; a rate that does not fit is said by the codec's own box.
+        // 16.16 fixed point. A rate that does not fit appears only in the codec's own box.
         out.put_u32(u16::try_from(rate).map_or(0, |rate| u32::from(rate) << 16));
         fill(out);
     });
@@ -141,11 +141,11 @@ fn pcm(out: &mut Vec<u8>, channels: u8, rate: u32, bits: u8) -> Option<()> {
     })
 }
 
-/// Kinds of streams with the bits behind them (ISO/IEC 14496-1 section 8.3.4): visual, audio.
+/// The visual and audio stream types, with their trailing flag bits (ISO/IEC 14496-1 section 8.3.4).
 const VISUAL: u8 = 4 << 2 | 1;
 const AUDIO: u8 = 5 << 2 | 1;
 
-/// The content of `esds` (ISO/IEC 14496-14 section 5.6), its version in front. The bit rates are not known.
+/// Builds the content of `esds` (ISO/IEC 14496-14 section 5.6), including its version. The bit rates are left at zero.
 fn esds(object_type: u8, stream_type: u8, specific: &[u8]) -> Vec<u8> {
     let mut config = vec![object_type, stream_type];
     config.put_bytes(0, 3 + 4 + 4);
@@ -166,7 +166,7 @@ fn vpcc(config: Vp9Config) -> Vec<u8> {
     vec![1, 0, 0, 0, config.profile, vp9_level(config), vp9_depth(config) << 4 | chroma << 1, 2, 2, 2, 0, 0]
 }
 
-/// ETSI TS 102 366 Annex F.4. Only the rate and the channels are known here; the bit rate is left at its least.
+/// ETSI TS 102 366 Annex F.4. Only the sample rate and channels are known, so the bit rate code is zero.
 fn dac3(config: Ac3Config) -> [u8; 3] {
     let rate_code: u32 = match config.sample_rate {
         44_100 => 1,

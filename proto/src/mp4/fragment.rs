@@ -15,11 +15,11 @@ pub struct TrackRun<'a> {
     pub track: &'a Track,
     /// Its units in decoding order.
     pub units: &'a [&'a Unit],
-    /// What each lasts, in ticks, see [`super::durations()`].
+    /// The duration of each unit in ticks; see [`super::durations()`].
     pub durations: &'a [u32],
 }
 
-/// What `traf` says of one track.
+/// The fields of one `traf`.
 pub(super) struct RunTable {
     pub(super) number: u32,
     pub(super) is_video: bool,
@@ -28,7 +28,7 @@ pub(super) struct RunTable {
     pub(super) rows: Vec<RunRow>,
 }
 
-/// What `trun` says of one sample.
+/// One sample's row in `trun`.
 pub(super) struct RunRow {
     pub(super) duration: u32,
     pub(super) size: u32,
@@ -36,26 +36,26 @@ pub(super) struct RunRow {
     pub(super) composition: i32,
 }
 
-/// Added to all times of a live stream: its first ones may lie a little before zero, and boxes have no sign.
+/// Added to all timestamps of a live stream, because the first may be slightly negative and `tfdt` is unsigned.
 const HEAD_START_MICROS: i64 = 10_000_000;
 
-/// Sample flags (ISO/IEC 14496-12 section 8.8.3.1): depends on no other; depends on others and is no sync sample.
+/// Sample flags (ISO/IEC 14496-12 section 8.8.3.1) for independent samples and for dependent, non-sync ones.
 const SYNC: u32 = 0x0200_0000;
 const NOT_SYNC: u32 = 0x0101_0000;
 
 /// `tfhd`: offsets count from the beginning of `moof`.
 const DEFAULT_BASE_IS_MOOF: u32 = 0x02_0000;
 
-/// `trun`: offset of the data; of each sample duration and size, for pictures flags and composition time, too.
-const RUN_SOUND: u32 = 0x001 | 0x100 | 0x200;
-const RUN_VIDEO: u32 = RUN_SOUND | 0x400 | 0x800;
+/// `trun` flags: data offset, sample duration and size. Video adds sample flags and composition offsets.
+const RUN_AUDIO: u32 = 0x001 | 0x100 | 0x200;
+const RUN_VIDEO: u32 = RUN_AUDIO | 0x400 | 0x800;
 
-/// Writes a fragment of a live stream. Runs without units are left out; without any there is no fragment.
+/// Writes a fragment of a live stream. Skips empty runs, and returns `None` if all are empty.
 pub fn fragment(sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
     fragment_from(-HEAD_START_MICROS, sequence, runs)
 }
 
-/// The same for a file whose time zero is at `origin_micros` of the units' times.
+/// Like [`fragment`], for a file whose time zero is at `origin_micros` on the units' timeline.
 pub fn fragment_from(origin_micros: i64, sequence: u32, runs: &[TrackRun<'_>]) -> Option<Bytes> {
     let tables: Vec<RunTable> = runs.iter().filter_map(|run| RunTable::of(run, origin_micros)).collect();
     if tables.is_empty() {
@@ -70,7 +70,7 @@ pub fn fragment_from(origin_micros: i64, sequence: u32, runs: &[TrackRun<'_>]) -
     Some(out.into())
 }
 
-/// Writes `moof` and the head of `mdat` into an empty buffer. The samples are to follow, track by track.
+/// Writes `moof` and the `mdat` header into an empty buffer. The caller appends the samples, track by track.
 pub(super) fn put_head(out: &mut Vec<u8>, sequence: u32, tables: &[RunTable]) {
     const MDAT_HEAD_BYTES: u32 = 8;
     let mut offsets = Vec::with_capacity(tables.len());
@@ -109,13 +109,13 @@ impl RunTable {
     }
 }
 
-/// Writes a track's run; says where the offset of its data stands.
+/// Writes a track's run and returns the position of its data offset field.
 fn put_traf(out: &mut Vec<u8>, table: &RunTable) -> usize {
     let mut offset_at = 0;
     put_box(out, b"traf", |out| {
         put_full(out, b"tfhd", 0, DEFAULT_BASE_IS_MOOF, |out| out.put_u32(table.number));
         put_full(out, b"tfdt", 1, 0, |out| out.put_u64(table.base_time));
-        put_full(out, b"trun", 1, if table.is_video { RUN_VIDEO } else { RUN_SOUND }, |out| {
+        put_full(out, b"trun", 1, if table.is_video { RUN_VIDEO } else { RUN_AUDIO }, |out| {
             out.put_u32(table.rows.len() as u32);
             offset_at = out.len();
             out.put_u32(0);

@@ -1,4 +1,4 @@
-//! The initialisation segment: `ftyp` and `moov` without samples. A file with sample tables has the same boxes around them.
+//! The initialisation segment: `ftyp` and `moov` without samples. Plain MP4 files share these boxes.
 
 use bytes::{BufMut, Bytes};
 
@@ -7,20 +7,20 @@ use super::entry;
 use crate::media::{Kind, Track};
 use crate::time::ClockRate;
 
-/// What `moov` says of a track, whatever its codec.
+/// A track's description in `moov`, independent of its codec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrackEntry {
     /// The clock of its samples.
     pub rate: ClockRate,
-    /// Pictures, else sound.
+    /// Whether the track is video rather than audio.
     pub is_video: bool,
-    /// Width and height in pixels; zero for sound.
+    /// Width and height in pixels; zero for audio.
     pub(super) size: (u16, u16),
     /// The whole box in `stsd`.
     pub(super) sample_entry: Vec<u8>,
 }
 
-/// What differs between the tracks of a fragmented file, which have none of this, and those of a plain one.
+/// The parts of `trak` that a plain file fills in and a fragmented file leaves empty.
 #[derive(Default)]
 pub(super) struct TrackTables {
     /// In ticks of [`MOVIE_RATE`].
@@ -29,11 +29,11 @@ pub(super) struct TrackTables {
     pub(super) media_duration: u64,
     /// `edts`.
     pub(super) edits: Vec<u8>,
-    /// The boxes of `stbl` behind `stsd`.
+    /// The boxes of `stbl` after `stsd`.
     pub(super) samples: Vec<u8>,
 }
 
-/// The clock of the movie as a whole: milliseconds.
+/// The movie timescale: milliseconds.
 pub(super) const MOVIE_RATE: ClockRate = ClockRate::new(1000).unwrap();
 
 /// The content of a fragmented file's `ftyp`.
@@ -52,19 +52,19 @@ impl TrackEntry {
     }
 }
 
-/// Writes the initialisation segment of these tracks, numbered from 1 in their order; `None` when there is none, or when
-/// the parameters of one are not known yet or cannot be written.
+/// Writes the initialisation segment, numbering the tracks from 1. Returns `None` if there are no tracks, or if a
+/// track's parameters are unknown or unsupported.
 pub fn init<'a>(tracks: impl IntoIterator<Item = &'a Track>) -> Option<Bytes> {
     let tracks: Vec<TrackEntry> = tracks.into_iter().map(TrackEntry::of).collect::<Option<_>>()?;
     (!tracks.is_empty()).then(|| init_of(&tracks))
 }
 
-/// The same for tracks that are described already.
+/// Like [`init`], for existing track entries.
 pub fn init_of(tracks: &[TrackEntry]) -> Bytes {
     init_with(tracks, |_| {})
 }
 
-/// The same, with more boxes at the end of `moov`.
+/// Like [`init_of`], with extra boxes at the end of `moov`.
 pub(super) fn init_with(tracks: &[TrackEntry], more: impl FnOnce(&mut Vec<u8>)) -> Bytes {
     let mut tables = TrackTables::default();
     put_full(&mut tables.samples, b"stts", 0, 0, |out| out.put_u32(0));
@@ -107,7 +107,7 @@ pub(super) fn put_movie_header(out: &mut Vec<u8>, duration: u32) {
     });
 }
 
-/// Microseconds as ticks of [`MOVIE_RATE`].
+/// Converts microseconds to ticks of [`MOVIE_RATE`].
 pub(super) fn movie_ticks(micros: i64) -> u32 {
     u32::try_from(MOVIE_RATE.from_micros(micros).max(0)).unwrap_or(u32::MAX)
 }

@@ -1,12 +1,11 @@
 //! Fragmented MP4 (ISO/IEC 14496-12 and CMAF, 23000-19): an initialisation segment and fragments of one or more tracks.
 //!
-//! Written by hand, box by box into one buffer: a fragment is made for each part of each stream, and its boxes are few.
-//! Everything here is a pure function of tracks and units: no history, no clock. Units of opaque tracks are put
-//! together before they come here, see [`crate::opaque::OpaqueAssembler`]. [`Mp4Demuxer`] is the way back, of whatever
-//! others write.
+//! The boxes are written directly into one buffer, because every part of every stream needs a fragment and the boxes
+//! are few. Writing is a pure function of tracks and units, without state or a clock. Units of opaque tracks must be
+//! assembled first; see [`crate::opaque::OpaqueAssembler`]. [`Mp4Demuxer`] reads MP4 from any writer.
 //!
-//! Recordings are played without looking into their samples: [`Movie`] finds them, and [`fragment_head`] and [`file_head`] describe
-//! them anew.
+//! Playback does not parse samples. [`Movie`] locates them, and [`fragment_head`] and [`file_head`] write new boxes
+//! for them.
 
 mod boxes;
 mod codecs;

@@ -1,4 +1,4 @@
-//! What the header of a recorded segment has beyond an initialisation segment: its duration, and its place among its neighbours.
+//! The extra header fields of a recorded segment: its duration and the link to its neighbours.
 
 use bincode::{Decode, Encode};
 use bytes::{BufMut, Bytes};
@@ -6,27 +6,27 @@ use bytes::{BufMut, Bytes};
 use super::boxes::{put_box, put_full};
 use super::init::{BRANDS, TrackEntry, init_with, movie_ticks};
 
-/// Ties a segment to those before and after it. It is MediaMTX's box `mtxi`, so each server plays what the other has recorded.
+/// Links consecutive segments. This is MediaMTX's `mtxi` box, so each server can play the other's recordings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentLink {
-    /// The same in all segments that were recorded in one go.
+    /// Identifies one uninterrupted recording.
     pub stream: [u8; 16],
-    /// Counts them.
+    /// The segment's sequence number in that recording.
     pub number: u64,
     /// The segment's time zero on the stream's timeline.
     pub dts_micros: i64,
-    /// The same on the wall clock, since 1970.
+    /// The segment's time zero as Unix time.
     pub wall_micros: i64,
 }
 
 impl SegmentLink {
-    /// Whether nothing lies between `previous` and this segment.
+    /// Whether this segment directly follows `previous`.
     pub fn follows(&self, previous: &Self) -> bool {
         self.stream == previous.stream && previous.number.checked_add(1) == Some(self.number)
     }
 }
 
-/// Writes what a recorded file begins with. Its duration is zero until [`duration_field`] is written over it.
+/// Writes the header of a recorded file. The duration is zero until [`duration_field`] overwrites it.
 pub fn segment_header(tracks: &[TrackEntry], link: &SegmentLink) -> Bytes {
     init_with(tracks, |out| {
         put_box(out, b"udta", |out| {
@@ -40,9 +40,9 @@ pub fn segment_header(tracks: &[TrackEntry], link: &SegmentLink) -> Bytes {
     })
 }
 
-/// Where the duration stands in a [`segment_header`], and its bytes.
+/// Returns the offset of the duration in a [`segment_header`], and the bytes to write there.
 pub fn duration_field(micros: i64) -> (u64, [u8; 4]) {
-    // `ftyp`; the heads of `moov` and `mvhd`; version, two dates and the timescale.
+    // Skips `ftyp`, the headers of `moov` and `mvhd`, the version, two dates and the timescale.
     const OFFSET: usize = 8 + BRANDS.len() + 2 * 8 + 4 * 4;
     (OFFSET as u64, movie_ticks(micros).to_be_bytes())
 }

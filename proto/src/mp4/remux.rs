@@ -1,4 +1,4 @@
-//! New boxes for samples that are stored elsewhere. The caller sends the samples' bytes behind them, in the order of the slice.
+//! Writes new boxes for samples that are stored elsewhere. The caller appends the sample data in slice order.
 
 use bytes::{BufMut, Bytes};
 
@@ -7,7 +7,8 @@ use super::boxes::{put_box, put_full};
 use super::fragment::{RunRow, RunTable, put_head};
 use super::init::{TrackEntry, TrackTables, movie_ticks, put_movie_header, put_track};
 
-/// Writes a fragment up to its media. `samples` are sorted by track, have no negative times, and have less than 2 GB together.
+/// Writes a fragment without its media. `samples` must be sorted by track, non-negative in time and under 2 GB in
+/// total.
 pub fn fragment_head(sequence: u32, tracks: &[TrackEntry], samples: &[impl AsRef<Sample>]) -> Bytes {
     let table = |(index, track): (usize, &TrackEntry)| {
         let own = of_track(samples, index);
@@ -19,9 +20,9 @@ pub fn fragment_head(sequence: u32, tracks: &[TrackEntry], samples: &[impl AsRef
     out.into()
 }
 
-/// Writes a plain MP4 file up to its media, with `moov` first. An edit list hides what lies before time zero.
+/// Writes a plain MP4 file without its media, with `moov` first. An edit list hides samples before time zero.
 pub fn file_head(tracks: &[TrackEntry], samples: &[impl AsRef<Sample>]) -> Bytes {
-    // The offsets of the media depend on the length of what describes them, which does not depend on them.
+    // Chunk offsets depend on the header's length, which is independent of their values, so two passes suffice.
     let length = file_head_of(0, tracks, samples).len();
     file_head_of(length as u64, tracks, samples).into()
 }
@@ -45,14 +46,14 @@ fn file_head_of(media_offset: u64, tracks: &[TrackEntry], samples: &[impl AsRef<
             put_track(out, number, track, tables);
         }
     });
-    // A length of 1 says that the real one follows, in 64 bits.
+    // A length of 1 means that a 64-bit length follows.
     out.put_u32(1);
     out.put_slice(b"mdat");
     out.put_u64(16 + offset - media_offset);
     out
 }
 
-/// Samples of one track that lie side by side.
+/// Contiguous samples of one track.
 #[derive(Clone, Copy)]
 struct Chunk {
     offset: u64,
@@ -63,7 +64,7 @@ fn of_track(samples: &[impl AsRef<Sample>], track: usize) -> Vec<&Sample> {
     samples.iter().map(AsRef::as_ref).filter(|sample| sample.track == track).collect()
 }
 
-/// Each sample lasts up to the next one, so that a gap moves nothing.
+/// Each sample lasts until the next one, so that a gap does not shift later samples.
 fn rows(samples: &[&Sample]) -> impl Iterator<Item = RunRow> {
     samples.iter().enumerate().map(|(index, sample)| {
         let to_next = |next: &&Sample| u32::try_from((next.dts - sample.dts).max(0)).unwrap_or(u32::MAX);
@@ -84,7 +85,7 @@ fn tables(track: &TrackEntry, samples: &[&Sample], chunks: &[Chunk]) -> Option<T
     let media_duration = rows(samples).map(|row| u64::from(row.duration)).sum();
     let mut tables = TrackTables { movie_duration, media_duration, ..TrackTables::default() };
 
-    // ISO/IEC 14496-12 section 8.6.6: a media time of -1 waits.
+    // ISO/IEC 14496-12 section 8.6.6: a media time of -1 is an empty edit, which delays the track.
     let hidden = i32::try_from(first.saturating_neg().max(0)).unwrap_or(i32::MAX);
     let edits = (delay > 0).then_some((delay, -1)).into_iter().chain([(movie_duration.saturating_sub(delay), hidden)]);
     put_box(&mut tables.edits, b"edts", |out| {
@@ -110,7 +111,7 @@ fn tables(track: &TrackEntry, samples: &[&Sample], chunks: &[Chunk]) -> Option<T
     Some(tables)
 }
 
-/// Writes a box that has a count and so many rows.
+/// Writes a full box with a row count followed by the rows.
 fn put_table<const N: usize>(out: &mut Vec<u8>, kind: &[u8; 4], version: u8, rows: impl IntoIterator<Item = [u32; N]>) {
     let rows: Vec<[u32; N]> = rows.into_iter().collect();
     put_full(out, kind, version, 0, |out| {
@@ -119,7 +120,7 @@ fn put_table<const N: usize>(out: &mut Vec<u8>, kind: &[u8; 4], version: u8, row
     });
 }
 
-/// How often each value comes in a row, and the value.
+/// Run-length encodes values as `[count, value]`.
 fn run_lengths(values: impl Iterator<Item = u32>) -> Vec<[u32; 2]> {
     let mut runs: Vec<[u32; 2]> = Vec::new();
     for value in values {

@@ -1,14 +1,14 @@
-//! Units as samples: their bytes, codec by codec.
+//! Serializes units as MP4 samples.
 
 use bytes::BufMut;
 
 use crate::bitstream::av1;
 use crate::media::{Codec, Frame, G711Law, Unit};
 
-/// Bytes of the length before each NAL unit.
+/// The size of the length prefix of each NAL unit.
 const LENGTH_BYTES: usize = 4;
 
-/// Bytes that [`put`] will write.
+/// Returns the number of bytes that [`put`] writes.
 pub(super) fn len(codec: &Codec, unit: &Unit) -> usize {
     match codec {
         Codec::H264(_) | Codec::H265(_) => unit.payload.frames().map(|frame| LENGTH_BYTES + frame.len()).sum(),
@@ -21,7 +21,8 @@ pub(super) fn len(codec: &Codec, unit: &Unit) -> usize {
 /// Writes a unit.
 pub(super) fn put(codec: &Codec, unit: &Unit, out: &mut Vec<u8>) {
     match codec {
-        // Parameter sets stay: ffmpeg reads no other initialisation segment than the first, and knows from them that the size changes.
+        // Parameter sets stay in band: ffmpeg reads only the first initialisation segment and needs them to see a
+        // resize.
         Codec::H264(_) | Codec::H265(_) => {
             for frame in unit.payload.frames() {
                 out.put_u32(frame.len() as u32);
@@ -42,7 +43,7 @@ fn put_frame(frame: Frame<'_>, out: &mut Vec<u8>) {
     frame.slices().iter().for_each(|slice| out.extend_from_slice(slice));
 }
 
-/// An OBU comes without size field and wants one (AV1 in ISOBMFF, section 2.4).
+/// OBUs arrive without a size field, but MP4 requires one (AV1 in ISOBMFF, section 2.4).
 fn obu_len(frame: Frame<'_>) -> usize {
     let body = frame.len().saturating_sub(av1::header_len(frame.get(0).unwrap_or_default()));
     frame.len() + av1::write_leb128(body as u32, &mut [0; 5]).len()
@@ -64,7 +65,7 @@ fn put_obu(frame: Frame<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// A sample of 16 bits (ITU-T G.711).
+/// Expands a G.711 byte to a 16-bit sample (ITU-T G.711).
 fn linear(law: G711Law, byte: u8) -> i16 {
     match law {
         G711Law::Mu => {
@@ -87,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn g711_means_what_the_tables_say() {
+    fn g711_matches_reference_values() {
         assert_eq!([0xff, 0x00, 0x80, 0xf0].map(|byte| linear(G711Law::Mu, byte)), [0, -32_124, 32_124, 120]);
         assert_eq!([0xd5, 0x55, 0x2a, 0xaa].map(|byte| linear(G711Law::A, byte)), [8, -8, -32_256, 32_256]);
     }

@@ -12,7 +12,7 @@ fn video() -> Track {
     Track { codec: Codec::H264(config), clock_rate: ClockRate::VIDEO }
 }
 
-fn sound() -> Track {
+fn audio() -> Track {
     let asc = aac::build_asc(2, 48_000, 2).unwrap();
     let codec = Codec::Aac(AacConfig { asc, sample_rate: 48_000, channels: 2 });
     Track { codec, clock_rate: ClockRate::new(48_000).unwrap() }
@@ -31,7 +31,7 @@ fn unit(track: u8, dts: i64, key: bool, bytes: &[u8]) -> Unit {
     }
 }
 
-/// The boxes at the top of `bytes`: their kinds and contents.
+/// Returns the type and content of each top-level box.
 fn boxes(mut bytes: &[u8]) -> Vec<(String, &[u8])> {
     let mut found = Vec::new();
     while !bytes.is_empty() {
@@ -42,7 +42,7 @@ fn boxes(mut bytes: &[u8]) -> Vec<(String, &[u8])> {
     found
 }
 
-/// The content of the box at the end of a way of boxes.
+/// Returns the content of a nested box.
 fn find<'a>(bytes: &'a [u8], way: &[&str]) -> &'a [u8] {
     way.iter().fold(bytes, |inside, name| {
         boxes(inside).into_iter().find(|(kind, _)| kind == name).unwrap_or_else(|| panic!("no {name}")).1
@@ -50,8 +50,8 @@ fn find<'a>(bytes: &'a [u8], way: &[&str]) -> &'a [u8] {
 }
 
 #[test]
-fn an_initialisation_segment_describes_its_tracks() {
-    let init = init([&video(), &sound()]).unwrap();
+fn init_segment_describes_tracks() {
+    let init = init([&video(), &audio()]).unwrap();
     let kinds: Vec<String> = boxes(&init).into_iter().map(|(kind, _)| kind).collect();
     assert_eq!(kinds, ["ftyp", "moov"]);
     let tracks = boxes(find(&init, &["moov"])).into_iter().filter(|(kind, _)| kind == "trak").count();
@@ -63,24 +63,24 @@ fn an_initialisation_segment_describes_its_tracks() {
 }
 
 #[test]
-fn without_parameters_there_is_no_initialisation_segment() {
+fn no_init_segment_without_parameters() {
     let unknown = Track { codec: Codec::H264(Default::default()), clock_rate: ClockRate::VIDEO };
     assert_eq!(init([&unknown]), None);
     assert_eq!(init([]), None);
 }
 
 #[test]
-fn a_fragment_has_the_samples_of_each_track_where_it_says() {
-    let (video, sound) = (video(), sound());
-    let pictures = [unit(0, 0, true, &[0x65; 50]), unit(0, 3_600, false, &[0x41; 20])];
+fn fragment_offsets_point_at_samples() {
+    let (video, audio) = (video(), audio());
+    let video_frames = [unit(0, 0, true, &[0x65; 50]), unit(0, 3_600, false, &[0x41; 20])];
     let frames = [unit(1, 0, true, &[7; 9])];
-    let (pictures, frames): (Vec<_>, Vec<_>) = (pictures.iter().collect(), frames.iter().collect());
-    let lasting = durations(&video, &pictures, Some(7_200));
-    assert_eq!(lasting, [3_600, 3_600]);
-    assert_eq!(durations(&sound, &frames, None), [1_024]);
+    let (video_frames, frames): (Vec<_>, Vec<_>) = (video_frames.iter().collect(), frames.iter().collect());
+    let ticks = durations(&video, &video_frames, Some(7_200));
+    assert_eq!(ticks, [3_600, 3_600]);
+    assert_eq!(durations(&audio, &frames, None), [1_024]);
     let runs = [
-        TrackRun { number: 1, track: &video, units: &pictures, durations: &lasting },
-        TrackRun { number: 2, track: &sound, units: &frames, durations: &[1_024] },
+        TrackRun { number: 1, track: &video, units: &video_frames, durations: &ticks },
+        TrackRun { number: 2, track: &audio, units: &frames, durations: &[1_024] },
     ];
     let fragment = fragment(77, &runs).unwrap();
     assert_eq!(find(&fragment, &["moof", "mfhd"])[4..], 77u32.to_be_bytes());
@@ -107,7 +107,7 @@ fn parameter_sets_stay_in_their_samples() {
 }
 
 #[test]
-fn the_last_unit_lasts_what_it_says_or_what_the_one_before_did() {
+fn last_duration_is_inferred() {
     let opus = Track { codec: Codec::Opus(OpusConfig { channels: 2 }), clock_rate: ClockRate::new(48_000).unwrap() };
     // 20 ms of one frame.
     let packet = unit(0, 0, true, &[0x78, 1, 2]);
@@ -119,9 +119,9 @@ fn the_last_unit_lasts_what_it_says_or_what_the_one_before_did() {
 }
 
 #[test]
-fn codecs_have_their_names() {
+fn codec_strings() {
     assert_eq!(rfc6381(&video().codec).unwrap(), "avc1.64001e");
-    assert_eq!(rfc6381(&sound().codec).unwrap(), "mp4a.40.2");
+    assert_eq!(rfc6381(&audio().codec).unwrap(), "mp4a.40.2");
     let hevc = crate::bitstream::h265::parse_hvcc(&hex(HVCC)).unwrap().config;
     assert_eq!(rfc6381(&Codec::H265(hevc)).unwrap(), "hvc1.1.6.L63.90");
     let vp9 = crate::media::Vp9Config { width: 1280, height: 720, profile: 0 };
@@ -129,22 +129,22 @@ fn codecs_have_their_names() {
 }
 
 proptest! {
-    /// Whatever is put in, the boxes' lengths add up.
+    /// The box lengths are consistent for any input.
     #[test]
     fn lengths_add_up(sizes in prop::collection::vec(1usize..500, 1..20)) {
         let video = video();
         let units: Vec<Unit> =
             sizes.iter().enumerate().map(|(n, size)| unit(0, n as i64 * 3_600, n == 0, &vec![0x41; *size])).collect();
         let units: Vec<&Unit> = units.iter().collect();
-        let lasting = durations(&video, &units, None);
-        let whole = fragment(1, &[TrackRun { number: 1, track: &video, units: &units, durations: &lasting }]).unwrap();
+        let ticks = durations(&video, &units, None);
+        let whole = fragment(1, &[TrackRun { number: 1, track: &video, units: &units, durations: &ticks }]).unwrap();
         let data = find(&whole, &["mdat"]).len();
         prop_assert_eq!(data, sizes.iter().map(|size| size + 4).sum::<usize>());
     }
 }
 
 #[test]
-fn opaque_pictures_have_their_headers_in_the_sample_entry() {
+fn opaque_video_headers_in_sample_entry() {
     let config = "000001b304003023ffffe018000001b5148a00010000";
     let track = |fmtp: Option<String>| {
         let (kind, label) = (crate::media::Kind::Video, "MPEG-1/2 Video");
@@ -155,7 +155,7 @@ fn opaque_pictures_have_their_headers_in_the_sample_entry() {
     let init = init([&known]).unwrap();
     let entry = find(&init, &["moov", "trak", "mdia", "minf", "stbl", "stsd"]);
     assert_eq!((&entry[12..16], &entry[40..44]), (&b"mp4v"[..], &[0, 64, 0, 48][..]));
-    // MPEG-2 of the main profile, a visual stream.
+    // MPEG-2 main profile, visual stream.
     assert!(entry.windows(2).any(|two| two == [0x61, 0x11]));
     assert!(entry.windows(22).any(|window| window == hex(config)));
     assert_eq!(rfc6381(&known.codec).unwrap(), "mp4v.61");

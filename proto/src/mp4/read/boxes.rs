@@ -1,26 +1,26 @@
-//! Boxes (ISO/IEC 14496-12 section 4.2) out of bytes.
+//! Parses boxes (ISO/IEC 14496-12 section 4.2).
 
 use super::Mp4Error;
 
 /// The length of a box that ends with its file.
 pub(super) const TO_THE_END: u64 = u64::MAX;
 
-/// The beginning of a box.
+/// A box header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BoxHeader {
-    /// Its type.
+    /// The box type.
     pub kind: [u8; 4],
-    /// Bytes of the head itself.
+    /// The size of the header itself.
     pub bytes: usize,
-    /// Bytes of the whole box; `u64::MAX` of the last one where it does not say.
+    /// The size of the whole box, or `u64::MAX` if it extends to the end of the file.
     pub length: u64,
 }
 
 impl BoxHeader {
-    /// Bytes of the longest head.
+    /// The size of the longest header.
     pub const BYTES_MAX: usize = 16;
 
-    /// Reads the head; `None` while it is not all there.
+    /// Parses a header. Returns `None` if it is incomplete.
     pub fn parse(bytes: &[u8]) -> Result<Option<Self>, Mp4Error> {
         const LARGE: u32 = 1;
         let Some(&[a, b, c, d, ref kind @ ..]) = bytes.first_chunk::<8>() else { return Ok(None) };
@@ -39,7 +39,7 @@ impl BoxHeader {
     }
 }
 
-/// The boxes one behind the other: kind and content. Ends with an error where one is cut.
+/// Iterates over the type and content of consecutive boxes. A truncated box yields a final error.
 pub(super) fn children(bytes: &[u8]) -> ChildBoxes<'_> {
     ChildBoxes(bytes)
 }
@@ -50,7 +50,7 @@ impl<'a> Iterator for ChildBoxes<'a> {
     type Item = Result<([u8; 4], &'a [u8]), Mp4Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        // Some writers leave a few zeros behind the last one.
+        // Some writers pad with zeros after the last box.
         if self.0.len() < 8 || self.0[..4] == [0; 4] {
             return None;
         }
@@ -78,12 +78,12 @@ pub(super) fn find<'a>(bytes: &'a [u8], kind: &[u8; 4]) -> Result<Option<&'a [u8
     Ok(None)
 }
 
-/// The content of a box that must be there.
+/// Returns the content of a required box.
 pub(super) fn need<'a>(bytes: &'a [u8], kind: &[u8; 4]) -> Result<&'a [u8], Mp4Error> {
     find(bytes, kind)?.ok_or(Mp4Error::Cut(*kind))
 }
 
-/// Reads numbers out of a box.
+/// Reads the fields of a box.
 pub(super) struct FieldReader<'a> {
     kind: [u8; 4],
     rest: &'a [u8],

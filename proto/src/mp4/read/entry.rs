@@ -1,4 +1,4 @@
-//! Sample entries: what a track is.
+//! Parses sample entries.
 
 use bytes::Bytes;
 
@@ -11,7 +11,7 @@ use crate::media::{Ac3Config, Codec, H264Config, H265Config, MpegAudioConfig, Op
 const VISUAL: usize = 78;
 const AUDIO: usize = 28;
 
-/// The codec, and the bytes of the lengths before its NAL units; or the name of what is not taken.
+/// Returns the codec and the size of its NAL length prefix, or the name of an unsupported codec.
 pub(super) fn codec((kind, entry): ([u8; 4], &[u8])) -> Result<Result<(Codec, u8), String>, Mp4Error> {
     const BAD: Mp4Error = Mp4Error::Bad("a codec's configuration");
     const LENGTH_BYTES: u8 = 4;
@@ -50,7 +50,7 @@ pub(super) fn codec((kind, entry): ([u8; 4], &[u8])) -> Result<Result<(Codec, u8
         }
         b"ac-3" => plain(Codec::Ac3(Ac3Config { sample_rate: sample_rate(entry).unwrap_or(48_000), channels: 2 })),
         b"fLaC" => {
-            // Version and flags, then the blocks as a FLAC file has them.
+            // Version and flags, then the metadata blocks as in a FLAC file.
             let record = record(AUDIO, b"dfLa")?.filter(|record| record.len() > 4).ok_or(BAD)?;
             let header = [&b"fLaC"[..], &record[4..]].concat();
             plain(Codec::Flac(flac::parse_header(&header.into()).map_err(|_| BAD)?))
@@ -61,16 +61,16 @@ pub(super) fn codec((kind, entry): ([u8; 4], &[u8])) -> Result<Result<(Codec, u8
     }
 }
 
-/// The rate that an audio entry says, which cannot be above 65,535.
+/// Returns the sample rate of an audio entry, which is limited to 65,535.
 fn sample_rate(entry: &[u8]) -> Option<u32> {
     let rate = entry.get(24..26)?;
     Some(u32::from(u16::from_be_bytes([rate[0], rate[1]]))).filter(|rate| *rate > 0)
 }
 
-/// What MPEG-4 systems describe (ISO/IEC 14496-14 section 5.6).
+/// Parses an MPEG-4 audio entry (ISO/IEC 14496-14 section 5.6).
 fn mp4a(entry: &[u8]) -> Result<Result<(Codec, u8), String>, Mp4Error> {
     const CUT: Mp4Error = Mp4Error::Cut(*b"esds");
-    // QuickTime's entries of versions 1 and 2 say more before their boxes.
+    // QuickTime entries of versions 1 and 2 have extra fields before their boxes.
     let head = AUDIO
         + match entry.get(8..10) {
             Some([0, 1]) => 16,
@@ -89,7 +89,7 @@ fn mp4a(entry: &[u8]) -> Result<Result<(Codec, u8), String>, Mp4Error> {
             Ok(config) => Ok((Codec::Aac(config), 0)),
             Err(_) => return Err(Mp4Error::Bad("AudioSpecificConfig")),
         },
-        // The frames say the rest.
+        // The frame headers supply the remaining parameters.
         0x69 | 0x6b => Ok((Codec::MpegAudio(mpeg_audio(entry)), 0)),
         other => Err(format!("mp4a object type {other:#04x}")),
     })
@@ -100,7 +100,7 @@ fn mpeg_audio(entry: &[u8]) -> MpegAudioConfig {
     MpegAudioConfig { sample_rate: sample_rate(entry).unwrap_or(48_000), channels, layer: 3 }
 }
 
-/// The object type and the specific information of an elementary stream's descriptor (ISO/IEC 14496-1 section 7.2.6.5).
+/// Returns the object type and decoder-specific info of an ES descriptor (ISO/IEC 14496-1 section 7.2.6.5).
 fn described(bytes: &[u8]) -> Option<(u8, &[u8])> {
     const ELEMENTARY: u8 = 3;
     const CONFIG: u8 = 4;
@@ -124,7 +124,7 @@ fn described(bytes: &[u8]) -> Option<(u8, &[u8])> {
     Some((object_type, &[]))
 }
 
-/// A descriptor, its length in bytes of seven bits, and what follows it.
+/// A descriptor and the bytes after it. Its length is encoded in groups of seven bits.
 struct EsDescriptor<'a> {
     tag: u8,
     content: &'a [u8],

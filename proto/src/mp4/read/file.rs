@@ -1,4 +1,4 @@
-//! A whole MP4 file, whose samples are listed in the tables of `moov` (ISO/IEC 14496-12 sections 8.6 and 8.7), in fragments, or both.
+//! Reads a whole MP4 file, with sample tables (ISO/IEC 14496-12 sections 8.6 and 8.7), fragments, or both.
 
 use core::iter::repeat_n;
 
@@ -14,7 +14,7 @@ impl Mp4Demuxer {
     /// Reads a file. All its units can then be taken, each track's in decoding order.
     ///
     /// # Errors
-    /// When it is not a complete MP4 file.
+    /// Fails if the input is not a complete MP4 file.
     pub fn of_file(file: &[u8]) -> Result<Self, Mp4Error> {
         let (mut demuxer, moov) = (Self::new(), need(file, b"moov")?);
         demuxer.describe(moov)?;
@@ -65,7 +65,7 @@ fn sizes(tables: &[u8], count_max: usize) -> Result<Vec<u32>, Mp4Error> {
     (0..count).map(|_| if common == 0 { fields.u32() } else { Ok(common) }).collect()
 }
 
-/// Where each sample begins in the file: `stco` or `co64` places the chunks, and `stsc` counts their samples.
+/// Returns each sample's file offset. `stco` or `co64` locates the chunks, and `stsc` counts their samples.
 fn offsets(tables: &[u8], sizes: &[u32]) -> Result<Vec<u64>, Mp4Error> {
     let short = entries(tables, b"stco")?.into_iter().map(|[offset]| u64::from(offset));
     let long = entries(tables, b"co64")?.into_iter().map(|[high, low]| u64::from(high) << 32 | u64::from(low));
@@ -83,7 +83,7 @@ fn offsets(tables: &[u8], sizes: &[u32]) -> Result<Vec<u64>, Mp4Error> {
     if offsets.len() == sizes.len() { Ok(offsets) } else { Err(BAD_TABLE) }
 }
 
-/// The value for each sample, from a table of counts and values.
+/// Expands a run-length table into one value per sample.
 fn runs(tables: &[u8], kind: &[u8; 4]) -> Result<impl Iterator<Item = u32>, Mp4Error> {
     Ok(entries(tables, kind)?.into_iter().flat_map(|[count, value]| repeat_n(value, count as usize)))
 }

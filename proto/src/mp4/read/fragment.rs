@@ -1,33 +1,33 @@
-//! `moof`: where the samples of a fragment are, and when.
+//! Parses `moof`, which holds the offsets and timestamps of a fragment's samples.
 
 use super::boxes::{FieldReader, children, need};
 use super::init::is_sane;
 use super::{Mp4Error, Mp4Track};
 use crate::limits::MP4_SAMPLES_MAX;
 
-/// A sample that was announced.
+/// The location and timing of a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// Of which track: its place among those that are taken.
+    /// The index of its track among the supported tracks.
     pub track: usize,
-    /// Where it begins in the segment.
+    /// The offset in the segment.
     pub offset: u64,
-    /// Its bytes.
+    /// The size in bytes.
     pub size: u32,
-    /// When to decode it, in ticks of the track's clock.
+    /// The decode time, in track ticks.
     pub dts: i64,
-    /// When to present it.
+    /// The presentation time, in track ticks.
     pub pts: i64,
-    /// How long it lasts.
+    /// The duration, in track ticks.
     pub duration: u32,
-    /// Decoding can begin with it.
+    /// Whether decoding can start here.
     pub is_sync: bool,
 }
 
-/// In a sample's flags (ISO/IEC 14496-12 section 8.8.3.1).
+/// `sample_is_non_sync_sample` (ISO/IEC 14496-12 section 8.8.3.1).
 const IS_NON_SYNC: u32 = 0x1_0000;
 
-/// What holds for the samples of a run.
+/// Default values for the samples of a run.
 #[derive(Clone, Copy, Debug)]
 struct SampleDefaults {
     duration: u32,
@@ -37,9 +37,9 @@ struct SampleDefaults {
 
 /// Reads a `moof` that begins at `start` in its segment.
 pub(super) fn parse(moof: &[u8], start: u64, traks: &mut [Mp4Track], out: &mut Vec<Sample>) -> Result<(), Mp4Error> {
-    // Where no base is said, the data of a track follows that of the one before (section 8.8.7.1).
+    // Without a base offset, a track's data follows the previous track's (section 8.8.7.1).
     let mut follows = start;
-    // Those of tracks that are left out cost time as well.
+    // Samples of unsupported tracks count too, because parsing them takes time.
     let mut left = MP4_SAMPLES_MAX;
     for child in children(moof) {
         let (kind, traf) = child?;
@@ -50,7 +50,7 @@ pub(super) fn parse(moof: &[u8], start: u64, traks: &mut [Mp4Track], out: &mut V
     Ok(())
 }
 
-/// Reads a `traf`; says where its data ends.
+/// Parses a `traf` and returns the end offset of its data.
 fn track(
     traf: &[u8],
     (start, follows): (u64, u64),
@@ -98,7 +98,7 @@ fn track(
     Ok(end)
 }
 
-/// Reads a `trun`; says where its data ends.
+/// Parses a `trun` and returns the end offset of its data.
 fn run(
     trun: &[u8],
     (base, follows): (u64, u64),
@@ -122,7 +122,7 @@ fn run(
         let duration = if is_set(0x100) { fields.u32()? } else { defaults.duration };
         let size = if is_set(0x200) { fields.u32()? } else { defaults.size };
         let sample_flags = if is_set(0x400) { fields.u32()? } else { first_flags.take().unwrap_or(defaults.flags) };
-        // Version 0 has no sign, but there are writers who do not know that.
+        // The offset is unsigned in version 0, but some writers store negative values anyway.
         let composition = if is_set(0x800) { fields.u32()? as i32 } else { 0 };
         if let Some((at, trak)) = &mut trak {
             let dts = i64::try_from(trak.next).ok().filter(|dts| is_sane(*dts, trak.described.rate)).ok_or(BAD)?;
@@ -135,7 +135,7 @@ fn run(
         offset = offset.checked_add(size.into()).ok_or(BAD)?;
     }
     if let Some((_, trak)) = trak {
-        // Decoding comes before presentation, also where a file leaves that to its edit list.
+        // Keep decode times at or before presentation times, even if the file relies on its edit list for that.
         out[from..].iter_mut().for_each(|sample| sample.dts -= trak.lead);
     }
     Ok(offset)

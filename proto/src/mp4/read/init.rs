@@ -1,4 +1,4 @@
-//! `moov`: which tracks there are.
+//! Parses the tracks in `moov`.
 
 use super::boxes::{FieldReader, children, find, need};
 use super::{Mp4Error, entry, rate};
@@ -6,27 +6,27 @@ use crate::limits::TRACKS_MAX;
 use crate::media::Codec;
 use crate::time::ClockRate;
 
-/// What an initialisation segment says of a track, beside its codec.
+/// A track's fields in the initialisation segment, apart from its codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TrackHeader {
     /// `track_ID`.
     pub(super) number: u32,
     /// `timescale`.
     pub(super) rate: ClockRate,
-    /// Bytes of the length before each NAL unit.
+    /// The size of the length prefix of each NAL unit.
     pub(super) length_size: u8,
-    /// Ticks that an edit list takes off all times.
+    /// The ticks that the edit list subtracts from all timestamps.
     pub(super) shift: i64,
-    /// Of samples for which fragments say nothing.
+    /// Defaults for samples whose fragment omits these fields.
     pub(super) duration: u32,
     pub(super) size: u32,
     pub(super) flags: u32,
 }
 
-/// The tracks that are taken.
+/// The supported tracks.
 pub(super) type InitTracks = Vec<(TrackHeader, Codec)>;
 
-/// The tracks that are taken, and the names of those that are not.
+/// Returns the supported tracks and the codec names of the others.
 pub(super) fn parse(moov: &[u8]) -> Result<(InitTracks, Vec<String>), Mp4Error> {
     let (movie_rate, _) = movie_header(moov)?;
     let (mut tracks, mut foreign) = (Vec::new(), Vec::new());
@@ -45,7 +45,7 @@ pub(super) fn parse(moov: &[u8]) -> Result<(InitTracks, Vec<String>), Mp4Error> 
     Ok((tracks, foreign))
 }
 
-/// `mvhd`: the movie's ticks per second, and its duration in them.
+/// Returns the timescale and duration in `mvhd`.
 pub(super) fn movie_header(moov: &[u8]) -> Result<(u32, u64), Mp4Error> {
     let mut fields = FieldReader::new(b"mvhd", need(moov, b"mvhd")?);
     let (version, _) = fields.version()?;
@@ -71,7 +71,7 @@ fn track(trak: &[u8], movie_rate: u32) -> Result<TrakResult, Mp4Error> {
     Ok(entry::codec(entry)?.map(|(codec, length_size)| (TrackHeader { length_size, ..header }, codec)))
 }
 
-/// What can be read of a `trak` without knowing its codec.
+/// Parses the codec-independent fields of a `trak`.
 pub(super) fn track_header(trak: &[u8], movie_rate: u32) -> Result<(TrackHeader, SampleEntry<'_>), Mp4Error> {
     let number = track_number(trak)?;
     let mdia = need(trak, b"mdia")?;
@@ -81,7 +81,7 @@ pub(super) fn track_header(trak: &[u8], movie_rate: u32) -> Result<(TrackHeader,
     let rate = rate(fields.u32()?)?;
     let table = need(need(mdia, b"minf")?, b"stbl")?;
     let described = need(table, b"stsd")?;
-    // Version and flags, number of entries; the first is the one that is used.
+    // Skip version, flags and the entry count. Only the first entry is used.
     let entries = described.get(8..).ok_or(Mp4Error::Cut(*b"stsd"))?;
     let entry = children(entries).next().ok_or(Mp4Error::Cut(*b"stsd"))??;
     let shift = match find(trak, b"edts")? {
@@ -91,7 +91,7 @@ pub(super) fn track_header(trak: &[u8], movie_rate: u32) -> Result<(TrackHeader,
     Ok((TrackHeader { number, rate, length_size: 0, shift, duration: 0, size: 0, flags: 0 }, entry))
 }
 
-/// What an edit list takes off (section 8.6.6): the media time at which the presentation begins, less what it waits before.
+/// Returns the shift of an edit list (section 8.6.6): the first media time minus any leading empty edits.
 fn edits(list: &[u8], movie_rate: u32, rate: ClockRate) -> Result<i64, Mp4Error> {
     const BAD: Mp4Error = Mp4Error::Bad("an edit list");
     let mut fields = FieldReader::new(b"elst", list);
@@ -110,12 +110,12 @@ fn edits(list: &[u8], movie_rate: u32, rate: ClockRate) -> Result<i64, Mp4Error>
     Ok(0)
 }
 
-/// Whether a time can be reckoned with in any clock: below 272 years.
+/// Whether a timestamp is below 272 years, so that converting it to any clock rate cannot overflow.
 pub(super) fn is_sane(ticks: i64, rate: ClockRate) -> bool {
     (ticks / i64::from(rate.hertz())).abs() < 1 << 33
 }
 
-/// `trex`: what holds where fragments say nothing.
+/// Applies the sample defaults in `trex`.
 pub(super) fn defaults<T>(moov: &[u8], tracks: &mut [(TrackHeader, T)]) -> Result<(), Mp4Error> {
     for child in children(find(moov, b"mvex")?.unwrap_or_default()) {
         let (kind, body) = child?;

@@ -1,8 +1,8 @@
-//! Fragmented MP4 on its way in: bytes of any cut in, units out.
+//! Demuxes fragmented MP4 from arbitrarily split input.
 //!
-//! [`Mp4Demuxer`] takes an initialisation segment, then fragments: each `moof` says where in the `mdat` behind it the
-//! samples are. A fragment is in memory as a whole; so is what HLS and DASH servers have it for. It has no clock and no
-//! history but the tracks.
+//! [`Mp4Demuxer`] takes an initialisation segment and then fragments, in which each `moof` locates the samples in the
+//! following `mdat`. It buffers one whole fragment, which suits the sizes that HLS and DASH use. It has no clock, and
+//! its only ticks state is the tracks.
 
 mod boxes;
 mod entry;
@@ -24,35 +24,35 @@ pub use fragment::Sample;
 use init::TrackHeader;
 pub use movie::Movie;
 
-/// Why the bytes are not what they should be.
+/// An error in MP4 input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Mp4Error {
-    /// A box ends outside of the one that holds it, or before what it must have.
+    /// A box extends beyond its parent, or lacks required content.
     #[error("MP4: `{}` is truncated", .0.escape_ascii())]
     Cut([u8; 4]),
-    /// A box is larger than we take.
+    /// A box exceeds the size limit.
     #[error("MP4: `{}` is too large", .0.escape_ascii())]
     TooLarge([u8; 4]),
-    /// Fragments come before what describes them.
+    /// A fragment precedes the initialisation segment.
     #[error("MP4: there is no initialisation segment")]
     NoInit,
-    /// A value that makes no sense.
+    /// A field has an invalid value.
     #[error("MP4: {0} is invalid")]
     Bad(&'static str),
 }
 
-/// Fragments on their way in.
+/// Turns fragmented MP4 into units.
 #[derive(Debug, Default)]
 pub struct Mp4Demuxer {
     buffer: Vec<u8>,
-    /// Bytes of the buffer that are done with.
+    /// The number of consumed bytes in the buffer.
     done: usize,
-    /// Where the rest of it begins in the segment.
+    /// The segment offset of the first unconsumed byte.
     position: u64,
-    /// Bytes of a box of no interest that are still to come.
+    /// The remaining bytes of an ignored box.
     skip: u64,
-    /// The last `moov`, to know it again.
+    /// The last `moov`, to detect a repeated one.
     described: Vec<u8>,
     traks: Vec<Mp4Track>,
     /// One for each of `traks`.
@@ -65,13 +65,13 @@ pub struct Mp4Demuxer {
     foreign: Vec<String>,
 }
 
-/// A track, and how far its samples have come.
+/// A track and its timing state.
 #[derive(Debug)]
 struct Mp4Track {
     described: TrackHeader,
-    /// The decoding time behind the last sample.
+    /// The decode time at the end of the last sample.
     next: u64,
-    /// How far presentation was before decoding at most.
+    /// The largest negative composition offset so far, as a positive number.
     lead: i64,
 }
 
@@ -82,26 +82,26 @@ impl Mp4Track {
 }
 
 impl Mp4Demuxer {
-    /// Begins with an initialisation segment.
+    /// Creates a demuxer that expects an initialisation segment.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes the next bytes. Take what comes out of them before the next ones.
+    /// Consumes more input. Drain the resulting units before the next call.
     ///
     /// # Errors
-    /// When they make no sense; nothing that follows in the segment does then.
+    /// Fails on malformed input. The rest of the segment is then unusable.
     pub fn push(&mut self, mut bytes: &[u8]) -> Result<(), Mp4Error> {
         let skipped = (bytes.len() as u64).min(self.skip);
         (self.skip, self.position) = (self.skip - skipped, self.position + skipped);
         bytes = &bytes[skipped as usize..];
         self.buffer.extend_from_slice(bytes);
         let read = self.boxes();
-        // Once, and not for each box: there may be a hundred thousand in it.
+        // Drain once rather than per box, because the input may hold a hundred thousand boxes.
         self.buffer.drain(..self.done);
         self.done = 0;
         if self.buffer.is_empty() {
-            // A fragment was large; what comes next may not be.
+            // Free the capacity that a large fragment needed.
             self.buffer = Vec::new();
         }
         read
@@ -136,7 +136,7 @@ impl Mp4Demuxer {
         }
     }
 
-    /// A segment is over: what follows begins with a box.
+    /// Ends the segment. The next input starts at a box boundary.
     pub fn flush(&mut self) {
         if let Ok(Some(head)) = BoxHeader::parse(&self.buffer)
             && head.length == TO_THE_END
@@ -161,7 +161,7 @@ impl Mp4Demuxer {
         self.streams.iter().map(ElementaryStream::track)
     }
 
-    /// Counts the lists of tracks.
+    /// Increases each time the track list changes.
     pub const fn generation(&self) -> u32 {
         self.generation
     }
@@ -171,7 +171,7 @@ impl Mp4Demuxer {
         core::mem::replace(&mut self.dropped, 0)
     }
 
-    /// A track that is left out and has not been told yet.
+    /// Returns the codec name of an unsupported track that has not been reported yet.
     pub fn take_foreign(&mut self) -> Option<String> {
         self.foreign.pop()
     }
@@ -202,7 +202,7 @@ impl Mp4Demuxer {
             return Ok(());
         }
         let (tracks, foreign) = init::parse(moov)?;
-        // Samples that were announced belong to tracks that are no more.
+        // Pending samples belong to the replaced tracks.
         self.dropped += self.announced.len() as u32;
         self.announced.clear();
         let track = |(described, codec)| (Mp4Track::new(described), ElementaryStream::new(codec));
@@ -219,9 +219,9 @@ impl Mp4Demuxer {
         fragment::parse(moof, self.position, &mut self.traks, &mut self.announced)
     }
 
-    /// Makes units of the samples that are in these bytes, which begin there in the segment.
+    /// Turns the pending samples into units. `data` begins at offset `start` of the segment.
     fn samples(&mut self, data: &[u8], start: u64) {
-        // Samples do not overlap; those that claim to would be copied without end.
+        // Valid samples do not overlap. Without this bound, overlapping ones would cause unbounded copying.
         let mut left = data.len();
         for sample in core::mem::take(&mut self.announced) {
             let from = sample.offset.checked_sub(start).and_then(|from| usize::try_from(from).ok());

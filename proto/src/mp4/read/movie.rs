@@ -1,4 +1,4 @@
-//! A fragmented file as an index of its samples. Their codecs do not matter, and their bytes are not looked at.
+//! Indexes the samples of a fragmented file without reading them or knowing their codecs.
 
 use std::ops::Range;
 
@@ -10,14 +10,14 @@ use super::boxes::{FieldReader, children, find, need};
 use super::{Mp4Error, Mp4Track, Sample, fragment, init, rate};
 use crate::limits::{RECORDING_PART_BYTES_MAX, TRACKS_MAX};
 
-/// What `moov` says, and how far the fragments have come.
+/// The content of `moov`, and each track's position in the fragments.
 #[derive(Debug)]
 pub struct Movie {
     /// The tracks; [`Sample::track`] is an index into them.
     pub tracks: Vec<TrackEntry>,
-    /// Zero while the file is being written, and if its writer has died.
+    /// Zero while the file is being written, or if its writer crashed.
     pub duration_micros: i64,
-    /// Of a recorded segment.
+    /// The `mtxi` box of a recorded segment.
     pub link: Option<SegmentLink>,
     cursors: Vec<Mp4Track>,
 }
@@ -39,31 +39,31 @@ impl Movie {
         Ok(Self { tracks, duration_micros, link: link(moov)?, cursors })
     }
 
-    /// The samples of a fragment. `moof` is that box's content, `start` its offset in the file, and `data` the content of its `mdat`.
+    /// Returns a fragment's samples, given the content of `moof`, its file offset `start`, and the range of `mdat`.
     pub fn samples(&mut self, moof: &[u8], start: u64, data: &Range<u64>) -> Result<Vec<Sample>, Mp4Error> {
         let mut samples = Vec::new();
         fragment::parse(moof, start, &mut self.cursors, &mut samples)?;
         let is_inside = |sample: &Sample| {
             sample.offset >= data.start && sample.offset.saturating_add(sample.size.into()) <= data.end
         };
-        // Samples do not overlap; those that claim to would make much of a small file.
+        // Valid samples do not overlap. Overlapping ones would turn a small file into a huge download.
         let bytes: u64 = samples.iter().map(|sample| u64::from(sample.size)).sum();
         if !samples.iter().all(is_inside) || bytes > data.end.saturating_sub(data.start) {
             return Err(Mp4Error::Cut(*b"mdat"));
         }
-        // A part grows beyond its bound by one unit, and by what framing adds.
+        // A part can exceed its limit by one unit plus framing.
         if bytes > 4 * RECORDING_PART_BYTES_MAX as u64 {
             return Err(Mp4Error::TooLarge(*b"mdat"));
         }
         Ok(samples)
     }
 
-    /// When a sample of this movie is over.
+    /// Returns the end time of one of this movie's samples.
     pub fn end_micros(&self, sample: &Sample) -> i64 {
         self.tracks.get(sample.track).map_or(0, |track| track.rate.to_micros(sample.dts + i64::from(sample.duration)))
     }
 
-    /// A checksum of the tracks. Files in which it is equal can be played as one.
+    /// Returns a checksum of the track descriptions. Files with equal checksums can be concatenated.
     pub fn tracks_checksum(&self) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         for track in &self.tracks {

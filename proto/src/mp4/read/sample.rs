@@ -1,11 +1,11 @@
-//! Samples as payloads, codec by codec.
+//! Converts samples to payloads.
 
 use bytes::Bytes;
 
 use crate::limits::{UNIT_BYTES_MAX, UNIT_FRAMES_MAX};
 use crate::media::{Codec, Payload, PayloadBuilder};
 
-/// The payload of a sample; `None` when it makes no sense. It is copied, so that what a unit holds is all that it keeps.
+/// Returns a sample's payload, or `None` if it is malformed. Copies it so that the unit does not pin the fragment.
 pub(super) fn payload(codec: &Codec, length_size: u8, bytes: &[u8]) -> Option<Payload> {
     if bytes.len() > UNIT_BYTES_MAX {
         return None;
@@ -18,7 +18,7 @@ pub(super) fn payload(codec: &Codec, length_size: u8, bytes: &[u8]) -> Option<Pa
     }
 }
 
-/// NAL units behind their lengths.
+/// Splits length-prefixed NAL units.
 fn nal_units(mut bytes: Bytes, length_size: usize) -> Option<Payload> {
     let mut builder = PayloadBuilder::default();
     while !bytes.is_empty() {

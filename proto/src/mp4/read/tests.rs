@@ -16,12 +16,12 @@ fn video() -> Track {
     track(Codec::H264(h264::parse_avcc(&hex(AVCC)).unwrap().config), 90_000)
 }
 
-fn sound() -> Track {
+fn audio() -> Track {
     let asc = aac::build_asc(2, 48_000, 2).unwrap();
     track(Codec::Aac(AacConfig { asc, sample_rate: 48_000, channels: 2 }), 48_000)
 }
 
-/// A picture with its parameter sets, or a frame of sound.
+/// Builds a video frame with its parameter sets, or an audio frame.
 fn unit(of: &Track, number: u8, dts: i64, shown_after: i64, bytes: Bytes) -> Unit {
     let random_access = dts == 0 || !of.codec.has_dependent_units();
     let mut frames = Vec::new();
@@ -54,19 +54,19 @@ fn read(bytes: &[u8], portion: usize) -> (Mp4Demuxer, Vec<ElementaryUnit>) {
     (reader, taken)
 }
 
-/// Our own fragment of these tracks.
+/// Writes a fragment with our muxer.
 fn written(tracks: &[Track], units: &[Vec<Unit>]) -> Bytes {
     let refs: Vec<Vec<&Unit>> = units.iter().map(|units| units.iter().collect()).collect();
-    let lasting: Vec<Vec<u32>> = tracks.iter().zip(&refs).map(|(track, units)| durations(track, units, None)).collect();
+    let ticks: Vec<Vec<u32>> = tracks.iter().zip(&refs).map(|(track, units)| durations(track, units, None)).collect();
     let runs: Vec<TrackRun<'_>> = (1..)
-        .zip(tracks.iter().zip(refs.iter().zip(&lasting)))
+        .zip(tracks.iter().zip(refs.iter().zip(&ticks)))
         .map(|(number, (track, (units, durations)))| TrackRun { number, track, units, durations })
         .collect();
     fragment(1, &runs).unwrap()
 }
 
-/// Our own fragments of these tracks, read back.
-fn comes_back(tracks: &[Track], units: &[Vec<Unit>], portion: usize) {
+/// Asserts that units survive muxing and demuxing.
+fn assert_round_trip(tracks: &[Track], units: &[Vec<Unit>], portion: usize) {
     let bytes = [&init(tracks).unwrap()[..], &written(tracks, units)].concat();
     let (mut reader, taken) = read(&bytes, portion);
     reader.flush();
@@ -85,7 +85,7 @@ fn comes_back(tracks: &[Track], units: &[Vec<Unit>], portion: usize) {
 }
 
 #[test]
-fn our_own_fragments_come_back_equal() {
+fn own_fragments_round_trip() {
     let hevc = track(Codec::H265(h265::parse_hvcc(&hex(HVCC)).unwrap().config), 90_000);
     let opus = track(Codec::Opus(OpusConfig { channels: 2 }), 48_000);
     let mut stream_info = vec![0; 34];
@@ -104,11 +104,11 @@ fn our_own_fragments_come_back_equal() {
         of(&ac3, 3, AC3_HEAD),
     ];
     for portion in [1, 13, 100_000] {
-        comes_back(&tracks, &units, portion);
+        assert_round_trip(&tracks, &units, portion);
     }
 }
 
-/// The head of a frame of AC-3 that says 48 kHz and two channels.
+/// An AC-3 frame header for 48 kHz stereo.
 const AC3_HEAD: &[u8] = &[0x0b, 0x77, 0, 0, 0x14, 0x40, 0x43, 0xe1];
 
 macro_rules! golden {
@@ -120,7 +120,7 @@ macro_rules! golden {
     };
 }
 
-/// The packets as ffprobe lists them: stream, presentation and decoding time in microseconds, bytes, flags.
+/// Compares the demuxed units with ffprobe's packet list: stream, PTS, DTS, size and flags.
 fn holds((bytes, listed): (&[u8], &str), names: &[&str]) {
     for portion in [7, 1_000, 1_000_000] {
         let (mut reader, taken) = read(bytes, portion);
@@ -151,7 +151,7 @@ fn holds((bytes, listed): (&[u8], &str), names: &[&str]) {
 }
 
 #[test]
-fn fragments_of_encoders_are_taken_apart() {
+fn ffmpeg_fragments_are_demuxed() {
     holds(golden!("ffmpeg5_h264_aac"), &["H264", "MPEG-4 Audio"]);
     holds(golden!("ffmpeg9_hevc_opus"), &["H265", "Opus"]);
     holds(golden!("ffmpeg9_av1_flac"), &["AV1", "FLAC"]);
@@ -159,21 +159,21 @@ fn fragments_of_encoders_are_taken_apart() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn malformed_input_is_rejected() {
     let error = |bytes: &[u8]| Mp4Demuxer::new().push(bytes).unwrap_err();
     assert_eq!(error(b"\0\0\0\x08moof"), Mp4Error::NoInit);
     assert_eq!(error(b"\0\0\0\x05free"), Mp4Error::Cut(*b"free"));
     assert_eq!(error(b"\0\0\0\x01mdat\0\0\0\x01\0\0\0\0"), Mp4Error::TooLarge(*b"mdat"));
     assert_eq!(error(b"\0\0\0\x10moov\0\0\0\x10mvhd"), Mp4Error::Cut(*b"mvhd"));
-    // A large box of no interest costs no memory.
+    // A large ignored box is not buffered.
     let mut reader = Mp4Demuxer::new();
     reader.push(b"\0\0\0\x01free\0\0\x01\0\0\0\0\0junk").unwrap();
     assert!(reader.buffer.is_empty() && reader.skip > 1 << 39);
 }
 
 #[test]
-fn a_last_box_may_go_to_the_end() {
-    let own = [sound()];
+fn last_box_may_be_unsized() {
+    let own = [audio()];
     let unit = |dts| unit(&own[0], 0, dts, 0, Bytes::from_static(&[0x21; 9]));
     let mut whole = written(&own, &[vec![unit(0)]]).to_vec();
     let moof = u32::from_be_bytes(whole[..4].try_into().unwrap()) as usize;
@@ -192,8 +192,8 @@ fn a_last_box_may_go_to_the_end() {
 }
 
 #[test]
-fn another_list_of_tracks_between_samples_and_their_bytes_is_survived() {
-    let (both, one) = ([video(), sound()], [video()]);
+fn track_change_drops_pending_samples() {
+    let (both, one) = ([video(), audio()], [video()]);
     let picture = unit(&both[0], 0, 0, 0, Bytes::from_static(&[0x65, 0x88, 1]));
     let frame = unit(&both[1], 1, 0, 0, Bytes::from_static(&[0x21; 9]));
     let whole = written(&both, &[vec![picture], vec![frame]]);
@@ -206,11 +206,11 @@ fn another_list_of_tracks_between_samples_and_their_bytes_is_survived() {
 }
 
 #[test]
-fn boxes_of_no_interest_and_samples_of_foreign_tracks_cost_little() {
+fn ignored_input_is_bounded() {
     let mut reader = Mp4Demuxer::new();
     reader.push(&b"\0\0\0\x08free".repeat(1 << 17)).unwrap();
     assert!(reader.buffer.is_empty());
-    // A fragment of track 9, which is not there, with more samples in two runs than a fragment may have.
+    // A fragment of the unknown track 9, whose two runs together exceed the sample limit.
     let run = [&b"\0\0\0\x10trun\0\0\0\0"[..], &(MP4_SAMPLES_MAX as u32 / 2 + 1).to_be_bytes()].concat();
     let head = b"\0\0\0\x10tfhd\0\0\0\0\0\0\0\x09";
     let traf = [&b"\0\0\0\x38traf"[..], head, &run, &run].concat();
@@ -221,23 +221,23 @@ fn boxes_of_no_interest_and_samples_of_foreign_tracks_cost_little() {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(
+    fn random_fragments_round_trip(
         sizes in prop::collection::vec((1usize..2_000, 0i64..8_000, 1usize..900), 1..12),
         portion in 1usize..3_000,
     ) {
-        let tracks = [video(), sound()];
-        let (mut pictures, mut frames) = (Vec::new(), Vec::new());
+        let tracks = [video(), audio()];
+        let (mut video_frames, mut frames) = (Vec::new(), Vec::new());
         for (n, (picture, shown_after, frame)) in (0..).zip(&sizes) {
             let kind = if n == 0 { 0x65 } else { 0x41 };
             let nal = [&[kind, 0x88][..], &vec![0x11; *picture]].concat();
-            pictures.push(unit(&tracks[0], 0, n * 3_600, *shown_after, nal.into()));
+            video_frames.push(unit(&tracks[0], 0, n * 3_600, *shown_after, nal.into()));
             frames.push(unit(&tracks[1], 1, n * 1_024, 0, vec![0x21; *frame].into()));
         }
-        comes_back(&tracks, &[pictures, frames], portion);
+        assert_round_trip(&tracks, &[video_frames, frames], portion);
     }
 
     #[test]
-    fn damage_is_survived(flips in prop::collection::vec((0usize..6_000, 0u8..8), 1..30)) {
+    fn corruption_never_panics(flips in prop::collection::vec((0usize..6_000, 0u8..8), 1..30)) {
         let (bytes, _) = golden!("ffmpeg5_h264_aac");
         let mut damaged = bytes.to_vec();
         flips.iter().for_each(|(at, bit)| damaged[*at] ^= 1 << bit);
