@@ -1,8 +1,8 @@
-//! Keeps the log on the disk, through times in which the disk cannot be written.
+//! Keeps the log durable across periods in which the disk cannot be written.
 //!
-//! After a failed write nobody knows what of it is on the disk, nor what the system believes to be there. So from then on the log
-//! is kept in memory, nothing of it counts, and it is written anew as a whole, into a file of its own that takes the place of the old
-//! one: what was acknowledged before is in both. Where the node is alone nobody relies on it, and what comes meanwhile counts.
+//! After a failed write, the state of both the file and the page cache is unknown. The log is then kept in memory and
+//! no write is acknowledged until the whole log has been rewritten to a new file that replaces the old one. Both files
+//! contain every earlier acknowledged write. A standalone node keeps acknowledging, because no peer relies on it.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,13 +18,13 @@ use super::DiskFaults;
 use super::log_file::LogFile;
 use crate::raft::{DiskFailure, DiskImage, Write, WriteCallback};
 
-/// How often it is tried again: whoever has made room looks whether it helps.
-const AGAIN: Duration = Duration::from_secs(1);
+/// The retry interval. It is short because an operator who frees space expects a prompt recovery.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An attempt takes this part of the time at most: a log of 60 MB that finds no room is not written all the time.
-const REST: u32 = 10;
+/// Retries take at most a tenth of the time, so that a 60 MB log is not rewritten continuously on a full disk.
+const RETRY_BACKOFF: u32 = 10;
 
-/// What others may know of the disk.
+/// The disk's state, shared with other threads.
 #[derive(Debug, Default)]
 pub(super) struct DiskHealth {
     alone: AtomicBool,
@@ -46,25 +46,25 @@ impl DiskHealth {
 /// The log, in the file and in memory.
 pub(super) struct DurableLog {
     path: PathBuf,
-    /// Kept open while it cannot be written: no other process may take the folder meanwhile.
+    /// Stays open after a failure, so that its lock keeps other processes out of the folder.
     file: LogFile,
     image: Option<DiskImage>,
     health: Arc<DiskHealth>,
-    /// Those whose writes are not on the disk yet.
+    /// The callbacks of writes that are not durable yet.
     waiting: Vec<WriteCallback>,
-    /// When it is tried again; none while all is well.
-    again_at: Option<Instant>,
+    /// The time of the next retry, or `None` while the disk works.
+    retry_at: Option<Instant>,
 }
 
 impl DurableLog {
     pub(super) fn open(path: &Path, health: Arc<DiskHealth>) -> io::Result<Self> {
         let file = LogFile::open(path)?;
-        // Of an attempt that a process did not live to end.
+        // Remove the leftover of an interrupted rewrite.
         let _ = fs::remove_file(fresh(path));
-        Ok(Self { path: path.into(), file, image: None, health, waiting: Vec::new(), again_at: None })
+        Ok(Self { path: path.into(), file, image: None, health, waiting: Vec::new(), retry_at: None })
     }
 
-    /// What is there.
+    /// Returns the stored log.
     pub(super) fn load(&mut self) -> io::Result<DiskImage> {
         Ok(self.image()?.clone())
     }
@@ -76,7 +76,7 @@ impl DurableLog {
         self.image.as_mut().ok_or_else(|| io::Error::other("the Raft log is not loaded"))
     }
 
-    /// Makes writes durable, all or none, and tells those who wait; where that cannot be, later.
+    /// Commits the writes atomically and runs their callbacks. After a failure, the callbacks wait for the rewrite.
     pub(super) fn commit(&mut self, writes: Vec<Write>, waiting: Vec<WriteCallback>) {
         let image = match self.image() {
             Ok(image) => image,
@@ -84,22 +84,22 @@ impl DurableLog {
         };
         writes.iter().for_each(|write| image.apply(write.clone()));
         self.waiting.extend(waiting);
-        if self.again_at.is_none() {
+        if self.retry_at.is_none() {
             match self.file.write(writes, &self.health.faults) {
-                Ok(()) => return self.tell(),
+                Ok(()) => return self.acknowledge(),
                 Err(error) => self.fail(&error),
             }
         }
         if self.health.alone.load(Ordering::Acquire) {
-            self.tell();
+            self.acknowledge();
         }
-        if self.again_at.is_some_and(|at| Instant::now() >= at) {
-            self.mend();
+        if self.retry_at.is_some_and(|at| Instant::now() >= at) {
+            self.recover();
         }
     }
 
-    /// All that was written counts.
-    fn tell(&mut self) {
+    /// Acknowledges all pending writes.
+    fn acknowledge(&mut self) {
         self.waiting.drain(..).for_each(|done| done(Ok(())));
     }
 
@@ -114,28 +114,28 @@ impl DurableLog {
              recovers by itself. Until then {meanwhile}"
         );
         *self.health.cause.lock() = Some(format!("the data folder cannot be written: {cause}"));
-        self.again_at = Some(Instant::now() + AGAIN);
+        self.retry_at = Some(Instant::now() + RETRY_INTERVAL);
     }
 
-    /// How long until it is to be tried again; `None` while all is well.
-    pub(super) fn rest(&self) -> Option<Duration> {
-        self.again_at.map(|at| at.saturating_duration_since(Instant::now()))
+    /// The time until the next retry, or `None` while the disk works.
+    pub(super) fn retry_in(&self) -> Option<Duration> {
+        self.retry_at.map(|at| at.saturating_duration_since(Instant::now()))
     }
 
-    /// Tries to write the whole log anew.
-    pub(super) fn mend(&mut self) {
+    /// Tries to rewrite the whole log.
+    pub(super) fn recover(&mut self) {
         let begun = Instant::now();
         match self.rewrite() {
             Ok(file) => {
                 self.file = file;
-                self.again_at = None;
+                self.retry_at = None;
                 *self.health.cause.lock() = None;
                 info!("the data folder can be written again: the Raft log is complete");
-                self.tell();
+                self.acknowledge();
             }
             Err(_) => {
                 let _ = fs::remove_file(fresh(&self.path));
-                self.again_at = Some(Instant::now() + AGAIN.max(begun.elapsed() * REST));
+                self.retry_at = Some(Instant::now() + RETRY_INTERVAL.max(begun.elapsed() * RETRY_BACKOFF));
             }
         }
     }
@@ -152,7 +152,7 @@ impl DurableLog {
     }
 }
 
-/// Where the log is written anew.
+/// Returns the path of the temporary file for a rewrite.
 fn fresh(path: &Path) -> PathBuf {
     path.with_extension("new")
 }

@@ -1,4 +1,4 @@
-//! Faults of the disk, injected where the storage thread meets its files. Like those of the mesh they are leases.
+//! Disk faults, injected around the storage thread's writes. Like mesh faults, they are leases that expire.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,32 +10,32 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use crate::limits::{FAULT_LEASE_MAX, FAULTS_MAX};
 use crate::mesh::faults::FaultRefused;
 
-/// What happens to each durable write.
+/// A fault that affects every durable write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFault {
-    /// It takes this much longer.
+    /// The extra latency of each write.
     pub delay: Duration,
-    /// It is refused for lack of space.
+    /// Writes fail for lack of space.
     pub full: bool,
-    /// It reaches the file, and then its fsync reports an error.
+    /// Writes reach the file, but fsync reports an error.
     pub sync_fails: bool,
 }
 
-/// A fault that is in force for a while.
+/// A fault that is active for a limited time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DiskFaultLease {
-    /// What happens.
+    /// The injected fault.
     pub fault: DiskFault,
-    /// A number by which its author knows it again.
+    /// An identifier chosen by the caller.
     pub tag: u64,
-    /// When it ends by itself.
+    /// The expiry time.
     pub until: Instant,
-    /// Writes that met it.
+    /// The number of writes affected so far.
     pub affected: u64,
 }
 
-/// The faults of one data folder. Clones are the same table.
+/// The active faults of one data folder. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct DiskFaults(Arc<Shared>);
 
@@ -52,7 +52,7 @@ struct State {
 }
 
 impl DiskFaults {
-    /// Puts a fault in force, and gives its number.
+    /// Activates a fault and returns its number.
     pub fn add(&self, fault: DiskFault, tag: u64, lasts: Duration) -> Result<u64, FaultRefused> {
         if lasts > FAULT_LEASE_MAX {
             return Err(FaultRefused::TooLong);
@@ -75,18 +75,18 @@ impl DiskFaults {
         Ok(())
     }
 
-    /// Ends all.
+    /// Ends all faults.
     pub fn clear(&self) {
         self.current().leases.clear();
         self.0.removed.notify_all();
     }
 
-    /// Those in force, by their numbers.
+    /// Returns the active faults by number.
     pub fn list(&self) -> BTreeMap<u64, DiskFaultLease> {
         self.current().leases.clone()
     }
 
-    /// Does a write and its fsync, as far as the faults allow.
+    /// Runs a write and its fsync, subject to the active faults.
     pub(super) fn around(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let (mut state, began) = (self.current(), Instant::now());
         state.leases.values_mut().for_each(|lease| lease.affected += 1);
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_takes_nothing_and_a_failed_fsync_may_have() {
+    fn only_failed_fsync_reaches_the_file() {
         for (full, reaches_the_file) in [(true, false), (false, true)] {
             let (faults, mut file) = (DiskFaults::default(), Vec::new());
             let fault = DiskFault { full, sync_fails: !full, ..DiskFault::default() };
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_ends_with_its_lease() {
+    fn delay_ends_with_its_lease() {
         let faults = DiskFaults::default();
         faults.add(DiskFault { delay: Duration::MAX, ..DiskFault::default() }, 0, Duration::from_millis(20)).unwrap();
         faults.around(|| Ok(())).unwrap();

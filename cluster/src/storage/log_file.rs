@@ -1,4 +1,4 @@
-//! Raft's log on the disk: a redb file with a table of entries and one of all else.
+//! The Raft log on disk: a redb file with one table for entries and one for metadata.
 
 use std::io;
 use std::path::Path;
@@ -20,13 +20,13 @@ const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
 const SNAPSHOT: &str = "snapshot";
 
-/// Memory for pages. The log is read once, at the start, and written at its end: more would not be used.
+/// The page cache size. The log is read once at startup and then only appended to, so more would go unused.
 const CACHE_BYTES: usize = 4 << 20;
 
 /// The open file. Locked against other processes by redb.
 pub(super) struct LogFile {
     database: Database,
-    /// How far the log is committed, if the file does not say so yet.
+    /// A commit index that has not been written yet.
     deferred: Option<Write>,
 }
 
@@ -67,10 +67,10 @@ impl LogFile {
         Ok(image)
     }
 
-    /// Makes writes durable, all or none. After one that failed nobody knows what is on the disk, and no other may follow.
+    /// Commits the writes atomically. After a failure the file's state is unknown, and it must not be written again.
     pub(super) fn write(&mut self, mut writes: Vec<Write>, faults: &DiskFaults) -> io::Result<()> {
-        // What nobody waits for is written with the next that somebody does. A transaction of its own would not outlive the
-        // process either, and would take the processor just when a claim is being answered.
+        // The commit index is deferred until the next durable write. A non-durable transaction would not survive a
+        // crash either, and would use the CPU just when a claim is being answered.
         if writes.iter().all(|write| matches!(write, Write::Committed(_))) {
             self.deferred = writes.pop().or(self.deferred.take());
             return Ok(());
@@ -85,7 +85,7 @@ impl LogFile {
         if is_awaited { faults.around(|| commit(Durability::Immediate)) } else { commit(Durability::None) }
     }
 
-    /// Makes all of a log durable in a file that has nothing yet.
+    /// Durably writes a whole log into an empty file.
     pub(super) fn fill(&self, image: &DiskImage) -> io::Result<()> {
         self.put(image).map_err(io::Error::other)
     }
@@ -144,7 +144,7 @@ impl LogFile {
 impl Drop for LogFile {
     fn drop(&mut self) {
         if let Some(committed) = self.deferred.take() {
-            // Without it the next process learns it from the leader.
+            // If this fails, the next process learns the commit index from the leader.
             let _ = self.commit(vec![committed], Durability::Immediate);
         }
     }

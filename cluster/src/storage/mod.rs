@@ -1,4 +1,4 @@
-//! The storage thread: everything that must be on disk before it counts goes through here, in order, fsynced.
+//! The storage thread. It performs all durable writes in order, with fsync.
 
 mod durable_log;
 mod faults;
@@ -25,22 +25,22 @@ use crate::sys;
 pub use self::faults::{DiskFault, DiskFaultLease, DiskFaults};
 pub use self::reserve::DiskReserve;
 
-/// What a node knows of itself across starts.
+/// A node's identity, which persists across restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    /// Drawn once, never reused.
+    /// Randomly chosen once and never reused.
     pub id: NodeId,
     /// Counts the starts of this node.
     pub incarnation: u64,
-    /// No epoch at or below this was given to anyone else before this start.
+    /// Every epoch issued before this start is at or below this value.
     pub epoch_base: u64,
-    /// Which cluster it is in; none for a node that has always been alone.
+    /// The node's cluster, or `None` if it has always been standalone.
     pub cluster: Option<ClusterId>,
-    /// It has founded that cluster, or was about to when it ended.
+    /// Whether the node founded that cluster, or was about to when it stopped.
     pub founder: bool,
 }
 
-/// A handle to the storage thread. The thread ends with its last handle, after all that it was given.
+/// A handle to the storage thread. The thread exits after its last handle is dropped and its queue is empty.
 #[derive(Clone, Debug)]
 pub struct Storage {
     jobs: mpsc::Sender<Job>,
@@ -61,8 +61,8 @@ const STATE_FILE: &str = "node";
 const LOG_FILE: &str = "raft.redb";
 
 impl Storage {
-    /// Starts the thread on a data folder, which is made with mode 0750 when it is not there. Fails when another process
-    /// uses the folder.
+    /// Starts the thread on a data folder, creating it with mode 0750 if necessary. Fails if another process uses the
+    /// folder.
     pub fn start(folder: &Path) -> io::Result<Self> {
         sys::create_private_folder(folder)?;
         let health = Arc::<DiskHealth>::default();
@@ -80,12 +80,12 @@ impl Storage {
         &self.folder
     }
 
-    /// Where faults are injected into its writes.
+    /// The handle for injecting disk faults.
     pub fn faults(&self) -> DiskFaults {
         self.health.faults.clone()
     }
 
-    /// Replaces a file of the data folder in one step; done when it is on disk.
+    /// Atomically replaces a file in the data folder. The receiver completes once it is durable.
     pub fn replace(&self, file: impl Into<PathBuf>, bytes: Vec<u8>) -> oneshot::Receiver<io::Result<()>> {
         let (done, result) = oneshot::channel();
         // A send fails only when the thread is gone; then `done` is dropped and the caller sees that.
@@ -93,7 +93,7 @@ impl Storage {
         result
     }
 
-    /// Reads the node's state, counts this start and puts the result on disk before it returns.
+    /// Loads the node's state, increments its incarnation and stores it durably.
     pub async fn begin(&self, new_id: NodeId, wall_micros: u64) -> io::Result<NodeState> {
         let known = match self.recall() {
             Ok(state) => state,
@@ -104,7 +104,7 @@ impl Storage {
         };
         let state = NodeState {
             incarnation: known.incarnation + 1,
-            // Above everything that the last start can have given, even if the wall clock was set back since.
+            // Exceeds every epoch of the previous run, even if the wall clock has been set back.
             epoch_base: wall_micros.max(known.epoch_base + EPOCHS_PER_START),
             ..known
         };
@@ -112,23 +112,23 @@ impl Storage {
         Ok(state)
     }
 
-    /// What the node knows of itself.
+    /// Reads the node's stored state.
     pub fn recall(&self) -> io::Result<NodeState> {
         let text = fs::read_to_string(self.folder.join(STATE_FILE))?;
         parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "node file is damaged"))
     }
 
-    /// Puts the node's state on disk before it returns, outside of a runtime.
+    /// Stores the node's state durably. Blocks, so it must not be called inside a runtime.
     pub fn remember_now(&self, state: &NodeState) -> io::Result<()> {
         self.write_state(state).blocking_recv().map_err(io::Error::other)?
     }
 
-    /// Puts another incarnation on disk before it returns.
+    /// Stores a new incarnation durably.
     pub async fn count(&self, incarnation: u64) -> io::Result<()> {
         self.remember(&NodeState { incarnation, ..self.recall()? }).await
     }
 
-    /// Puts the node's state on disk before it returns.
+    /// Stores the node's state durably.
     pub async fn remember(&self, state: &NodeState) -> io::Result<()> {
         self.write_state(state).await.map_err(io::Error::other)?
     }
@@ -144,10 +144,10 @@ impl Storage {
     }
 }
 
-/// More epochs than a node can give in one start: 100,000 a second for a year are 3.2e12.
+/// More epochs than a node can issue in one run: 100,000 per second for a year is 3.2e12.
 const EPOCHS_PER_START: u64 = 4_000_000_000_000;
 
-/// Log writes that are made durable together at most, so that nobody waits behind an endless queue.
+/// The most writes in one commit, which bounds the wait of the first.
 const COMMIT_WRITES_MAX: usize = 1024;
 
 /// How often the disk reserve is topped up.
@@ -157,23 +157,23 @@ fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Re
     let (reserve, mut refill_at, mut next) = (DiskReserve::in_folder(folder), Instant::now() + REFILL_INTERVAL, None);
     loop {
         // While the log is being rewritten, it needs the space itself.
-        if log.rest().is_none() && Instant::now() >= refill_at {
+        if log.retry_in().is_none() && Instant::now() >= refill_at {
             reserve.refill();
             refill_at = Instant::now() + REFILL_INTERVAL;
         }
-        let job = match next.take().map_or_else(|| queue.recv_timeout(log.rest().unwrap_or(REFILL_INTERVAL)), Ok) {
+        let job = match next.take().map_or_else(|| queue.recv_timeout(log.retry_in().unwrap_or(REFILL_INTERVAL)), Ok) {
             Ok(job) => job,
             Err(mpsc::RecvTimeoutError::Disconnected) => return,
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                if log.rest().is_some() {
-                    log.mend();
+                if log.retry_in().is_some() {
+                    log.recover();
                 }
                 continue;
             }
         };
         match job {
             Job::Replace { file, bytes, done } => {
-                // Whoever asked may have gone; the write stands all the same.
+                // The caller may have stopped waiting. The write has happened regardless.
                 let _ = done.send(faults.around(|| reserve.retry(|| write_durably(folder, &file, &bytes))));
             }
             Job::Load(reply) => {
@@ -181,7 +181,7 @@ fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Re
             }
             Job::Write(write, done) => {
                 let (mut writes, mut waiting) = (vec![write], vec![done]);
-                // One commit for all that waits: an fsync costs the same for one write and for a thousand.
+                // Batch all queued writes, because an fsync costs the same for one as for a thousand.
                 while writes.len() < COMMIT_WRITES_MAX {
                     match queue.try_recv() {
                         Ok(Job::Write(write, done)) => {
@@ -222,7 +222,7 @@ impl Disk for Storage {
     }
 }
 
-/// The thread ended: it panicked, for its last handle is in the caller's hand.
+/// The error for a stopped thread. The caller still holds a handle, so the thread must have panicked.
 fn gone<E>(_: E) -> io::Error {
     io::Error::other("the storage thread has stopped")
 }
@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_start_is_an_incarnation_and_epochs_only_grow() {
+    async fn restart_raises_incarnation_and_epochs() {
         let folder = tempfile::tempdir().unwrap();
         let storage = Storage::start(folder.path()).unwrap();
         let first = storage.begin(NodeId(1), 1_000_000).await.unwrap();
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_file_is_an_error_not_a_new_node() {
+    async fn damaged_state_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(STATE_FILE), "id=x\n").unwrap();
         let storage = Storage::start(folder.path()).unwrap();
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_belongs_to_one_process() {
+    fn folder_is_locked() {
         let folder = tempfile::tempdir().unwrap();
         let _storage = Storage::start(folder.path()).unwrap();
         assert_eq!(Storage::start(folder.path()).unwrap_err().kind(), io::ErrorKind::ResourceBusy);

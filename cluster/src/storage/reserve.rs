@@ -97,7 +97,8 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// A redb file whose writes draw on the reserve. redb refuses all writes after one has failed, so the retry happens here.
+/// A redb file whose writes draw on the reserve. redb refuses all writes after one has failed, so the retry happens
+/// here.
 #[derive(Debug)]
 pub(super) struct ReserveBackend {
     pub(super) file: FileBackend,

@@ -1,4 +1,4 @@
-//! One budget for all media that a node holds; who holds most gives up first.
+//! One memory budget for all media on a node. The largest holders are trimmed first.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,17 +6,17 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-/// Who holds media: a stream's log, or what a protocol server has made of it to hand out.
+/// An owner of media in memory: a stream's log, or a protocol server's packaged output.
 pub trait Holder: Debug + Send + Sync {
     /// Bytes held.
     fn held(&self) -> usize;
 
-    /// Gives up so many bytes of the oldest, if there are as many to spare, and [notes](Budget::note) it. Called by
-    /// anyone on any thread, without locks.
+    /// Drops up to `bytes` of the oldest media and [reports](Budget::note) the change. May be called from any thread,
+    /// with no locks held.
     fn shed(&self, bytes: usize);
 }
 
-/// The node's budget. Holders register with it and note what they hold.
+/// The node's media budget. Holders register with it and report their usage.
 #[derive(Debug)]
 pub struct Budget {
     max: usize,
@@ -30,12 +30,12 @@ impl Budget {
         Arc::new(Self { max, held: AtomicUsize::new(0), holders: Mutex::new(Vec::new()) })
     }
 
-    /// Bytes held by all.
+    /// The bytes held by all holders.
     pub fn held(&self) -> usize {
         self.held.load(Ordering::Relaxed)
     }
 
-    /// Bytes that all may hold.
+    /// The limit for all holders together.
     pub const fn max(&self) -> usize {
         self.max
     }
@@ -47,8 +47,8 @@ impl Budget {
         holders.push(holder);
     }
 
-    /// Takes note of a holder that changed from `before` to `after` bytes; says whether the budget is overdrawn. Then
-    /// whoever noted it [enforces](Self::enforce) it, without locks.
+    /// Records that a holder changed from `before` to `after` bytes. Returns whether the budget is exceeded, in which
+    /// case the caller must release its locks and call [`Self::enforce`].
     pub fn note(&self, before: usize, after: usize) -> bool {
         if after >= before {
             self.held.fetch_add(after - before, Ordering::Relaxed) + (after - before) > self.max
@@ -58,7 +58,7 @@ impl Budget {
         }
     }
 
-    /// Lets the largest holders shed until nine tenths are held, so that the next units do not shed again.
+    /// Trims the largest holders until 90% of the budget is used, so that the next units do not trigger this again.
     pub fn enforce(&self) {
         let target = self.max / 10 * 9;
         let mut holders: Vec<(usize, Arc<dyn Holder>)> =

@@ -1,4 +1,4 @@
-//! A reader's place in a log: the start rule, the skip rule (`skip`), pacing of a burst. Pure.
+//! A reader's position in a log, with the start rule, the skip rule (`skip`) and burst pacing. Pure.
 
 mod replay;
 mod skip;
@@ -16,80 +16,80 @@ use super::start::{BURST, Join, Start, StartLimits, TimeCompression, Times};
 use crate::limits::BATCH_UNITS_MAX;
 use crate::metrics::SkipReason;
 
-/// One unit on its way to one reader.
+/// A unit as delivered to one reader.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    /// The unit in its place.
+    /// The log entry.
     pub entry: Arc<Entry>,
-    /// Times are not the true ones but compressed.
+    /// The compression to apply to its timestamps, if any.
     pub squeeze: Option<TimeCompression>,
-    /// What is added to true times, microseconds.
+    /// The offset added to its timestamps.
     pub shift_micros: i64,
 }
 
 impl Delivery {
-    /// Whether the unit's track has units that depend on earlier ones, as pictures do.
+    /// Whether the unit's track uses inter-frame prediction, as video does.
     pub fn is_dependent(&self) -> bool {
         is_dependent(&self.entry)
     }
 
-    /// When this reader is to present the unit, in ticks of the track's clock.
+    /// The presentation time for this reader, in track ticks.
     pub fn pts(&self, rate: ClockRate) -> i64 {
         self.time(self.entry.unit.pts, rate)
     }
 
-    /// When this reader is to decode the unit, in ticks of the track's clock.
+    /// The decode time for this reader, in track ticks.
     pub fn dts(&self, rate: ClockRate) -> i64 {
         self.time(self.entry.unit.dts, rate)
     }
 
     fn time(&self, ticks: i64, rate: ClockRate) -> i64 {
-        // The same for all units of a group: their distances stay exact.
+        // The shift is constant within a group, so intervals stay exact.
         self.squeeze.map_or(ticks, |squeeze| squeeze.ticks(ticks, rate)) + rate.from_micros(self.shift_micros)
     }
 }
 
-/// What a read left.
+/// The state after a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadState {
-    /// There is more to read at once.
+    /// More units are ready.
     pub more: bool,
     /// The burst is paced: read again at this time.
     pub resume_at: Option<Now>,
-    /// The reader waits for a random access point: the publisher should make one if it can.
+    /// The reader is waiting for a random access point, so the publisher should produce one if it can.
     pub keyframe_wanted: bool,
 }
 
-/// A waiting unit older than this is left out if nobody refers to it.
+/// A non-reference frame that has waited longer than this is dropped.
 const DISCARD_LAG: Duration = Duration::from_millis(500);
 
-/// Bytes of a paced burst that may go out at once. A default socket buffer of 208 KB holds about 90 packets of 1,400
-/// bytes with the kernel's bookkeeping; 32 KB are 24 packets, which leaves room for what is still unread.
+/// The token bucket size for a paced burst. A default socket buffer of 208 KB holds about 90 packets of 1,400 bytes
+/// including kernel overhead. 32 KB is 24 packets, which leaves space for unread data.
 const PACE_BURST_BYTES: u64 = 32 << 10;
 
-/// A reader's place.
+/// A reader's position in a log.
 #[derive(Debug)]
 pub struct Cursor {
     join: Join,
     limits: StartLimits,
     begun: bool,
     next: u64,
-    /// What depends on nothing was given up to this index, which is ahead of `next` where there was no room for pictures.
+    /// Independent units were delivered up to this index. It is ahead of `next` while video waits for bandwidth.
     ahead: u64,
-    /// Entries before this index belong to the burst that a join or a skip began.
+    /// Entries before this index belong to the burst after a join or skip.
     burst_end: u64,
-    /// Since when the reader goes on from where it was brought to last: what was kept before has not waited for it before that.
+    /// The time of the last join or skip. Older entries count as waiting only from then.
     joined_at: Now,
     squeeze: Option<TimeCompression>,
-    /// The newest group is shown again.
+    /// Set while the newest group is being replayed.
     replay: Option<Replay>,
-    /// Sound before this is left out, microseconds of path time.
+    /// Audio before this path time is dropped, in microseconds.
     audio_from: i64,
-    /// Up to where sound was given, as the reader has its times.
+    /// The end of the delivered audio, on the reader's timeline.
     audio_given: i64,
-    /// Sound was given ahead of what is compressed: it goes on with its true times.
+    /// Audio was delivered ahead of the compressed video, so it keeps its original timestamps.
     audio_is_true: bool,
-    /// Bit per track: units are left out until a random access point.
+    /// One bit per track that is waiting for a random access point.
     waiting: u32,
     generation: u32,
     skipped: u64,
@@ -98,7 +98,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// A cursor that begins at its first read.
+    /// Creates a cursor, which chooses its position at the first read.
     pub fn new(join: Join, limits: StartLimits) -> Self {
         let is_open = matches!(join.times, Times::Replayed(how) if how.whole != Duration::MAX);
         Self {
@@ -122,18 +122,19 @@ impl Cursor {
         }
     }
 
-    /// Units that this reader was not given although it was there, since the last call.
+    /// Returns the number of units skipped since the last call.
     pub const fn take_skipped(&mut self) -> u64 {
         core::mem::replace(&mut self.skipped, 0)
     }
 
-    /// How many entries before `head` are still to be read; `None` while `given` belongs to a burst or replay, which is old on purpose.
+    /// Counts the unread entries before `head`. Returns `None` if `given` is part of a burst or replay, and so old by
+    /// design.
     pub(crate) fn backlog(&self, given: &Entry, head: u64) -> Option<u64> {
         (self.replay.is_none() && given.arrived >= self.joined_at).then(|| head.saturating_sub(self.next))
     }
 
-    /// Takes up to a batch of what comes next. `room`: where it is known, bytes of what depends on earlier units that
-    /// the link to the reader has room for; what crosses that is given whole.
+    /// Reads the next batch. `room` is the link's capacity for dependent units in bytes, if known. The unit that
+    /// exceeds it is still delivered whole.
     pub fn read(&mut self, log: &Log, now: Now, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
         let mut state = ReadState::default();
         let mut left = room;
@@ -175,13 +176,13 @@ impl Cursor {
         state
     }
 
-    /// Takes of what comes next only what depends on nothing: sound goes on while there is no room for pictures, which wait.
+    /// Reads only independent units, so that audio continues while video waits for bandwidth.
     pub fn read_independent(&mut self, log: &Log, out: &mut Vec<Delivery>) -> ReadState {
         let more = self.begun && self.give_independent(log, log.head(), BATCH_UNITS_MAX, out);
         ReadState { more, ..ReadState::default() }
     }
 
-    /// Gives what depends on nothing up to an index, and no more than so many units. Whether there is more.
+    /// Delivers at most `units_max` independent units before index `end`. Returns whether more remain.
     fn give_independent(&mut self, log: &Log, end: u64, units_max: usize, out: &mut Vec<Delivery>) -> bool {
         self.ahead = self.ahead.max(self.next).max(log.first());
         for entry in log.from(self.ahead) {
@@ -204,12 +205,12 @@ impl Cursor {
         Delivery { entry: entry.clone(), squeeze, shift_micros: self.replayed(entry) }
     }
 
-    /// What compresses the times of an entry.
+    /// Returns the compression that applies to an entry.
     fn compression_of(&self, entry: &Entry) -> Option<TimeCompression> {
         self.squeeze.filter(|_| is_dependent(entry) || !self.audio_is_true)
     }
 
-    /// The group to begin with is on its way from another node.
+    /// Whether the starting group is still in transit from another node.
     fn awaits_group(&self, log: &Log, now: Now) -> bool {
         self.join.from == Start::NewestGroup && log.entry_point().is_none() && log.expected(now).is_some()
     }
@@ -241,7 +242,7 @@ impl Cursor {
 
     fn fits(&self, log: &Log, point: EntryPoint, now: Now) -> bool {
         let age = log.live_micros(now).unwrap_or(point.dts_micros) - point.dts_micros;
-        // What is not sent in a burst may be of any size.
+        // The limits apply only to a compressed burst.
         self.join.times != Times::Squeezed
             || (point.bytes <= self.limits.bytes_max && age <= self.limits.age_max.as_micros() as i64)
     }
@@ -251,7 +252,7 @@ impl Cursor {
         self.wait_for_group(log, now);
     }
 
-    /// Leaves out what depends on earlier units until a random access point.
+    /// Drops dependent units until the next random access point.
     fn wait_for_group(&mut self, log: &Log, now: Now) {
         self.burst_end = self.next;
         self.joined_at = now;
@@ -264,14 +265,14 @@ impl Cursor {
         self.joined_at = now;
         self.begin_burst(log, now);
         let Some(first) = log.get(self.next) else { return };
-        // Only the track that the entry point belongs to can begin right there.
+        // Only the entry point's own track can start immediately.
         self.waiting = dependent_tracks(first) & !bit(first.unit.track);
         if first.unit.random_access {
             self.generation = first.generation;
         }
     }
 
-    /// What is kept from here on is a burst: it is paced, and its times end at the live edge.
+    /// Treats the stored entries from here on as a burst, which is paced and ends at the live edge.
     fn begin_burst(&mut self, log: &Log, now: Now) {
         self.audio_is_true = self.ahead > self.next;
         self.burst_end = log.head();
@@ -294,10 +295,10 @@ impl Cursor {
         self.squeeze = TimeCompression::new(from_micros, live, paced.max(BURST));
     }
 
-    /// Whether this reader gets the entry. Leaves out what cannot be decoded yet and what a late reader can do without.
+    /// Whether to deliver the entry. Drops undecodable units, and non-reference frames if the reader is late.
     fn admits(&mut self, entry: &Entry, now: Now) -> bool {
         if entry.generation != self.generation {
-            // A publisher begins each dependent track with a random access point: nothing to wait for.
+            // A publisher starts each dependent track with a random access point, so there is no need to wait.
             self.generation = entry.generation;
             self.waiting = 0;
             self.squeeze = self.squeeze.filter(|squeeze| squeeze.covers(entry.dts_micros));
@@ -320,13 +321,13 @@ impl Cursor {
         true
     }
 
-    /// Whether sound is older than what this reader gets of it.
+    /// Whether an audio unit is too old for this reader.
     fn is_before_burst(&self, entry: &Entry) -> bool {
         entry.dts_micros < self.audio_from
             || self.compression_of(entry).is_some_and(|squeeze| entry.dts_micros < squeeze.audio_from())
     }
 
-    /// Spends the pace's tokens on a unit of the burst, or says when there will be enough.
+    /// Spends pacing tokens on a unit of the burst, or returns the time when there will be enough.
     fn hold_for_pace(&mut self, entry: &Entry, now: Now) -> Option<Now> {
         let pace = u64::from(self.join.pace?.max(1));
         if self.next >= self.burst_end && !self.squeeze.is_some_and(|squeeze| squeeze.covers(entry.dts_micros)) {
@@ -335,7 +336,7 @@ impl Cursor {
         let earned = u64::try_from(now.since(self.paced_at).as_micros()).unwrap_or(u64::MAX).saturating_mul(pace);
         self.tokens = self.tokens.saturating_add(earned / 1_000_000).min(PACE_BURST_BYTES);
         self.paced_at = now;
-        // A unit larger than the bucket goes when the bucket is full; the debt is paid before the next.
+        // A unit larger than the bucket is sent once the bucket is full, and empties it.
         let cost = (entry.unit.payload.len() as u64).min(PACE_BURST_BYTES);
         if self.tokens < cost {
             let wait = (cost - self.tokens) * 1_000_000 / pace + 1;
@@ -355,7 +356,7 @@ fn is_dependent(entry: &Entry) -> bool {
     entry.tracks.get(entry.unit.track).is_some_and(|track| track.codec.has_dependent_units())
 }
 
-/// Bit per track whose units depend on earlier ones.
+/// Returns one bit for each track with dependent units.
 fn dependent_tracks(entry: &Entry) -> u32 {
     entry.tracks.iter().filter(|(_, track)| track.codec.has_dependent_units()).fold(0, |bits, (id, _)| bits | bit(id))
 }

@@ -1,7 +1,7 @@
 //! The stream log: one bounded ring per stream, one writer, any number of cursors.
 //!
-//! The log itself knows no readers. A cursor is an index that its reader keeps; what the log trims under a slow
-//! reader is that reader's loss alone. Pure: time comes in with the entries.
+//! The log does not know its readers. Each reader keeps its own index, so trimming affects only the reader that is
+//! too slow. Pure: time comes from the entries.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use weft_proto::time::Now;
 
 use super::entry::Entry;
 
-/// How much a log keeps.
+/// Retention limits of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogLimits {
-    /// What is younger than this stays, within the budget. Older units stay only as part of the newest group and the one before it; where
-    /// this is nothing, of the newest.
+    /// Units younger than this are kept, within the budget. Older ones are kept only in the two newest groups, or in
+    /// the newest one if this is zero.
     pub keep: Duration,
-    /// A group that outgrows this many bytes ends as an entry point.
+    /// A group larger than this is no longer an entry point.
     pub group_bytes_max: usize,
-    /// A group that outgrows this age ends as an entry point.
+    /// A group older than this is no longer an entry point.
     pub group_age_max: Duration,
 }
 
@@ -31,7 +31,7 @@ impl Default for LogLimits {
     }
 }
 
-/// Where a reader can begin decoding.
+/// A position at which a reader can start decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryPoint {
     /// Index of the group's first entry.
@@ -42,7 +42,7 @@ pub struct EntryPoint {
     pub bytes: usize,
 }
 
-/// The ring.
+/// The ring buffer of one stream's entries.
 #[derive(Debug)]
 pub struct Log {
     limits: LogLimits,
@@ -51,27 +51,27 @@ pub struct Log {
     first: u64,
     bytes: usize,
     newest_group: Option<Group>,
-    /// Where the group before that begins, if it stays: HLS begins with a segment that is complete, and has none else where keyframes are
-    /// rare.
+    /// The start of the previous group, if it is retained. HLS must start with a complete segment, and would have none
+    /// when keyframes are rare.
     complete_group: Option<u64>,
     /// Largest decoding time of any entry so far.
     live_micros: i64,
     expected: Option<ExpectedLiveEdge>,
 }
 
-/// Where the live edge is, although what lies before it has not all come here.
+/// The parent's live edge, while the entries before it are still in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedLiveEdge {
     /// Decoding time of the live edge, microseconds of path time.
     pub live_micros: i64,
-    /// When it was there; it moves on with the time.
+    /// The time of this measurement. The edge advances in real time from then.
     pub at: Now,
-    /// The last entry before it: when that one is here there is nothing to expect.
+    /// The last entry before the edge. Its arrival ends the wait.
     pub newest: Position,
 }
 
-/// What is expected for longer than this does not come any more.
-const EXPECTED_FOR: Duration = Duration::from_secs(3);
+/// Expected entries that take longer than this are assumed lost.
+const EXPECTATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug)]
 struct Group {
@@ -79,7 +79,7 @@ struct Group {
     dts_micros: i64,
     arrived: Now,
     bytes: usize,
-    /// Outgrew its bounds: no longer an entry point.
+    /// The group exceeded its limits and is no longer an entry point.
     overgrown: bool,
 }
 
@@ -98,7 +98,7 @@ impl Log {
         }
     }
 
-    /// Changes how much is kept, from the next entry on.
+    /// Changes the retention limits, starting with the next entry.
     pub const fn set_limits(&mut self, limits: LogLimits) {
         self.limits = limits;
     }
@@ -139,24 +139,25 @@ impl Log {
         self.first + self.entries.len() as u64
     }
 
-    /// Weight of what is kept.
+    /// The total weight of the stored entries.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The live edge is ahead of what is here.
+    /// Records that the live edge is ahead of the stored entries.
     pub const fn expect(&mut self, expected: ExpectedLiveEdge) {
         self.expected = Some(expected);
     }
 
-    /// What is still to come of what there was elsewhere.
+    /// Returns the parent's live edge while entries before it are still expected.
     pub fn expected(&self, now: Now) -> Option<ExpectedLiveEdge> {
         self.expected.filter(|expected| {
-            now.since(expected.at) < EXPECTED_FOR && self.last_position().is_none_or(|last| last < expected.newest)
+            now.since(expected.at) < EXPECTATION_TIMEOUT
+                && self.last_position().is_none_or(|last| last < expected.newest)
         })
     }
 
-    /// Decoding time of the live edge, microseconds of path time; `None` while nothing came.
+    /// The decode time of the live edge in microseconds of path time, or `None` before the first entry.
     pub fn live_micros(&self, now: Now) -> Option<i64> {
         let expected = self.expected(now).map(|expected| {
             let since = i64::try_from(now.since(expected.at).as_micros()).unwrap_or(i64::MAX);
@@ -165,7 +166,7 @@ impl Log {
         expected.max((self.live_micros != i64::MIN).then_some(self.live_micros))
     }
 
-    /// The newest place where decoding can begin; `None` when there is none, or its group is overgrown.
+    /// The newest entry point, or `None` if there is none or its group is overgrown.
     pub fn entry_point(&self) -> Option<EntryPoint> {
         let group = self.newest_group.filter(|group| !group.overgrown && group.index >= self.first)?;
         Some(EntryPoint { index: group.index, dts_micros: group.dts_micros, bytes: group.bytes })
@@ -181,12 +182,12 @@ impl Log {
         self.entries.get(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }
 
-    /// The place of the last entry; `None` while nothing is kept.
+    /// The position of the last entry, or `None` if the log is empty.
     pub fn last_position(&self) -> Option<Position> {
         self.entries.back().map(|entry| entry.position)
     }
 
-    /// Index of the first entry after a place, while that place is kept.
+    /// The index of the first entry after `position`, or `None` if that position was trimmed.
     pub fn after(&self, position: Position) -> Option<u64> {
         let first = self.entries.front()?;
         let ahead = self.entries.partition_point(|entry| entry.position <= position);
@@ -199,7 +200,7 @@ impl Log {
         self.entries.range(skip..)
     }
 
-    /// Gives up media until at most `target` bytes are kept: old groups first, then the newest group's head.
+    /// Drops the oldest entries until at most `target` bytes remain, even from the newest group.
     pub fn shed(&mut self, target: usize) {
         while self.bytes > target && self.entries.len() > 1 {
             self.drop_first();
@@ -217,7 +218,7 @@ impl Log {
         }
     }
 
-    /// Two largest groups: the one being written and what a reader may still need of the one before.
+    /// Allows two groups of maximum size: the current one and the previous one, which a reader may still need.
     const fn bytes_max(&self) -> usize {
         self.limits.group_bytes_max * 2
     }
@@ -249,24 +250,24 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_group_stays_however_old_its_head_is() {
+    fn newest_group_is_never_trimmed() {
         let log = filled(limits(1), 240, 250, 1000);
         assert_eq!(log.first(), 0);
         assert_eq!(log.entry_point().unwrap().index, 0);
     }
 
     #[test]
-    fn what_is_older_than_the_last_two_groups_goes_after_its_time() {
+    fn older_groups_expire() {
         let log = filled(limits(1), 260, 50, 1000);
         assert_eq!(log.entry_point().unwrap().index, 250);
-        assert_eq!(log.first(), 200, "a whole group is there as well");
-        // 3 s are 75 frames: 259 - 75 is the oldest that may stay.
+        assert_eq!(log.first(), 200, "the previous group is kept too");
+        // 3 s is 75 frames, so frame 259 - 75 is the oldest that may stay.
         assert_eq!(filled(limits(3), 260, 50, 1000).first(), 184);
-        assert_eq!(filled(limits(0), 260, 50, 1000).first(), 250, "who keeps nothing has the newest group");
+        assert_eq!(filled(limits(0), 260, 50, 1000).first(), 250, "zero retention keeps the newest group");
     }
 
     #[test]
-    fn an_overgrown_group_is_no_entry_point_and_loses_its_head() {
+    fn overgrown_group_is_trimmed() {
         let log = filled(limits(4), 25 * 25, 10_000, 1000);
         assert!(log.is_overgrown());
         assert_eq!(log.entry_point(), None);
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_overgrows_by_bytes_too() {
+    fn group_overgrows_by_size() {
         let bounds = LogLimits { group_bytes_max: 100_000, ..limits(4) };
         let log = filled(bounds, 200, 10_000, 1000);
         assert!(log.is_overgrown());
@@ -282,14 +283,14 @@ mod tests {
     }
 
     #[test]
-    fn the_next_group_is_an_entry_point_again() {
+    fn next_group_restores_entry_point() {
         let bounds = LogLimits { group_bytes_max: 100_000, ..limits(4) };
         let log = filled(bounds, 301, 150, 1000);
         assert_eq!(log.entry_point().unwrap().index, 300);
     }
 
     #[test]
-    fn shedding_takes_the_oldest_and_forgets_an_entry_point_that_is_gone() {
+    fn shedding_drops_oldest_first() {
         let mut log = filled(limits(100), 60, 50, 1000);
         let half = log.bytes() / 2;
         log.shed(half);

@@ -41,18 +41,18 @@ pub use writer::Writer;
 pub(crate) use relayed::RelayedUnit;
 pub(crate) use wake::StreamWakers;
 
-/// What there was of a path before this node owned it.
+/// The history of a path before this node became its owner.
 #[derive(Clone, Debug)]
 pub(crate) enum PriorProgress {
-    /// Nothing: the path is new.
+    /// The path is new.
     Nothing,
-    /// Nobody remembers, but it is not new.
+    /// The path existed, but no node knows its progress.
     Unknown,
-    /// So far others know it.
+    /// The progress that other nodes reported.
     Reached(PathProgress),
 }
 
-/// What flowed through a stream since it was born.
+/// Totals since the stream was created.
 #[derive(Debug, Default)]
 pub struct Counters {
     /// Payload bytes pushed by publishers.
@@ -61,7 +61,7 @@ pub struct Counters {
     pub outbound_bytes: AtomicU64,
     /// Units lost or damaged on the way in.
     pub inbound_units_in_error: AtomicU64,
-    /// How often a publisher's timestamps leapt, and were corrected.
+    /// The number of timestamp jumps that were corrected.
     pub clock_leaps: AtomicU64,
     /// How often a standby has taken over here.
     pub takeovers: AtomicU64,
@@ -74,9 +74,9 @@ pub struct Stream {
     path: PathName,
     epoch: AtomicU64,
     origin: Mutex<TimeOrigin>,
-    /// The wall clock less the monotonic one, microseconds, as whoever publishes last saw them.
+    /// The wall clock minus the monotonic clock at the last push, in microseconds.
     skew_micros: AtomicI64,
-    /// The wall clock at zero of path time, microseconds since 1970, as it was last stamped.
+    /// The wall clock at path time zero as last stamped, in Unix microseconds.
     zero_micros: AtomicI64,
     log: Mutex<Log>,
     writer: Mutex<Writer>,
@@ -87,12 +87,12 @@ pub struct Stream {
     budget: Arc<Budget>,
 }
 
-/// How a stream is made.
+/// The settings of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamSettings {
-    /// What the log keeps.
+    /// The log's retention limits.
     pub log: LogLimits,
-    /// How segments and parts are marked.
+    /// The target durations of segments and parts.
     pub cadence: Cadence,
 }
 
@@ -131,7 +131,7 @@ impl Stream {
         stream
     }
 
-    /// Its name for workers.
+    /// The key that identifies this stream to workers.
     pub const fn key(&self) -> StreamKey {
         self.key
     }
@@ -141,44 +141,45 @@ impl Stream {
         &self.path
     }
 
-    /// The ownership under which it is published; zero while this node has not owned it.
+    /// The current ownership epoch, or zero if this node has not owned the path.
     pub fn epoch(&self) -> Epoch {
         Epoch(self.epoch.load(Ordering::Acquire))
     }
 
-    /// What is pushed from now on belongs to this ownership. A lower one than before is not taken.
+    /// Assigns future units to this epoch. A lower epoch than the current one is ignored.
     pub(crate) fn set_epoch(&self, epoch: Epoch) {
         if self.epoch.fetch_max(epoch.0, Ordering::AcqRel) < epoch.0 {
             self.writer.lock().set_epoch(epoch);
         }
     }
 
-    /// When the path was born: zero of path time; the clock's start where the path is older. How old it is says [`Self::age`].
+    /// Path time zero on the monotonic clock, clamped to that clock's start. Use [`Self::age`] for the path's age.
     pub fn born(&self) -> Now {
         self.origin.lock().at()
     }
 
-    /// How old the path is: where its live edge is in path time.
+    /// The path's age, which is its live edge in path time.
     pub fn age(&self, now: Now) -> Duration {
         self.origin.lock().age(now)
     }
 
-    /// When the path was born: for people, and for segments that were stamped by nodes that date by nothing else.
+    /// The path's creation time. It is shown to users, and dates the segments of nodes that stamp no wall clock.
     pub fn origin(&self) -> TimeOrigin {
         *self.origin.lock()
     }
 
-    /// The wall clock at zero of path time, as it is measured now. What was stamped with a segment is that segment's.
+    /// The current estimate of the wall clock at path time zero. Each segment keeps the value stamped on it.
     pub fn born_wall(&self) -> WallClock {
         WallClock::from_unix_micros(self.zero_micros.load(Ordering::Relaxed))
     }
 
-    /// The wall clock minus the monotonic clock at the last push, in microseconds. Converts [`Entry::arrived`] to a date.
+    /// The wall clock minus the monotonic clock at the last push, in microseconds. Converts [`Entry::arrived`] to a
+    /// date.
     pub fn clock_skew_micros(&self) -> i64 {
         self.skew_micros.load(Ordering::Relaxed)
     }
 
-    /// Both clocks, as whoever publishes reads them: dates follow the wall clock.
+    /// Records a simultaneous reading of both clocks, so that dates follow steps of the wall clock.
     pub(crate) fn see_clocks(&self, now: Now, wall: WallClock) {
         let skew = TimeOrigin::new(now, wall).skew_micros();
         let moved = skew.saturating_sub(self.skew_micros.swap(skew, Ordering::Relaxed));
@@ -187,14 +188,14 @@ impl Stream {
         }
     }
 
-    /// Notes what a segment was stamped with.
+    /// Stores the wall clock stamp of a segment's first entry.
     fn note_zero(&self, entry: &Entry) {
         if let Some(zero) = entry.marks.and_then(|marks| marks.segment?.zero.wall()) {
             self.zero_micros.store(zero.unix_micros(), Ordering::Relaxed);
         }
     }
 
-    /// The cluster remembers the path's birth. Of no effect once it has had a unit here.
+    /// Adopts the creation time that the cluster has stored. Has no effect after the first unit.
     pub(crate) fn set_origin(&self, origin: TimeOrigin) {
         if self.writer.lock().set_origin(origin) {
             *self.origin.lock() = origin;
@@ -202,12 +203,12 @@ impl Stream {
         }
     }
 
-    /// How far the path has come here; `None` before its first unit.
+    /// The path's progress on this node, or `None` before its first unit.
     pub(crate) fn reached(&self) -> Option<PathProgress> {
         self.writer.lock().reached()
     }
 
-    /// What this node publishes goes on after what there was before.
+    /// Makes this node's timestamps and numbers continue after the path's history.
     pub(crate) fn go_on_after(&self, before: &PriorProgress, now: Now) {
         match before {
             PriorProgress::Nothing => self.writer.lock().begin_new(now),
@@ -216,28 +217,28 @@ impl Stream {
         }
     }
 
-    /// The tracks in force; `None` before the first publisher.
+    /// The current tracks, or `None` before the first publisher.
     pub fn tracks(&self) -> Option<Tracks> {
         self.tracks.read().clone()
     }
 
-    /// What flowed so far.
+    /// The stream's traffic totals.
     pub const fn counters(&self) -> &Counters {
         &self.counters
     }
 
-    /// Changes what the log keeps. How segments and parts are marked stays as it was when the stream was born: players hold
-    /// a playlist to the durations that it began with.
+    /// Changes the log's retention limits. Segment and part durations never change, because players require a playlist
+    /// to keep its initial target durations.
     pub(crate) fn set_limits(&self, limits: LogLimits) {
         self.log.lock().set_limits(limits);
     }
 
-    /// The budget that it stands in, with all that the node makes of it.
+    /// The budget for the stream's log and all output derived from it.
     pub const fn budget(&self) -> &Arc<Budget> {
         &self.budget
     }
 
-    /// Bytes that the log weighs.
+    /// The memory that the log uses, in bytes.
     pub fn log_bytes(&self) -> usize {
         self.log.lock().bytes()
     }
@@ -247,7 +248,7 @@ impl Stream {
         self.log.lock().is_overgrown()
     }
 
-    /// Begins a publisher's time; says the generation that its pushes must carry.
+    /// Starts a new publisher. Returns the generation that its pushes must carry.
     pub(crate) fn begin(&self, tracks: Tracks) -> u32 {
         let generation = self.writer.lock().begin(tracks.clone());
         *self.tracks.write() = Some(tracks);
@@ -306,7 +307,7 @@ impl Stream {
         }
     }
 
-    /// Reads on for a cursor.
+    /// Reads the next batch for a cursor.
     pub(crate) fn read(
         &self,
         cursor: &mut Cursor,
@@ -321,12 +322,12 @@ impl Stream {
         state
     }
 
-    /// Reads on for a cursor what depends on nothing.
+    /// Reads only independent units for a cursor.
     pub(crate) fn read_independent(&self, cursor: &mut Cursor, out: &mut Vec<Delivery>) -> ReadState {
         cursor.read_independent(&self.log.lock(), out)
     }
 
-    /// Lets a cursor go on at the newest random access point.
+    /// Moves a cursor to the newest random access point.
     pub(crate) fn repair(&self, cursor: &mut Cursor, now: Now, again: bool, bytes_max: usize) -> bool {
         cursor.repair(&self.log.lock(), now, again, bytes_max)
     }
@@ -341,7 +342,7 @@ impl Stream {
         self.keyframe_wanted.load(Ordering::Relaxed) && self.keyframe_wanted.swap(false, Ordering::AcqRel)
     }
 
-    /// Whether somebody waits for a random access point.
+    /// Whether a reader is waiting for a random access point.
     pub(crate) fn is_keyframe_wanted(&self) -> bool {
         self.keyframe_wanted.load(Ordering::Relaxed)
     }
@@ -395,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_publisher_cannot_push() {
+    fn replaced_publisher_cannot_push() {
         let budget = Budget::new(1 << 20);
         let stream = stream("a", &budget);
         let old = stream.begin(tracks());
@@ -405,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_stream_pays_for_an_overdrawn_budget() {
+    fn largest_stream_is_trimmed_first() {
         let budget = Budget::new(1 << 20);
         let (small, large) = (stream("small", &budget), stream("large", &budget));
         let generation = small.begin(tracks());
@@ -422,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn what_servers_hold_counts_in_the_same_budget() {
+    fn other_holders_share_the_budget() {
         #[derive(Debug)]
         struct MockHolder(AtomicU64);
         impl Holder for MockHolder {
@@ -441,7 +442,7 @@ mod tests {
         let stream = stream("a", &budget);
         let generation = stream.begin(tracks());
         stream.push(generation, &mut vec![unit(0, 0, true, 100_000)], at(0)).unwrap();
-        assert!(mock.held() < 1_000_000, "the larger one pays for the smaller");
+        assert!(mock.held() < 1_000_000, "the larger holder is trimmed");
         assert!(stream.log_bytes() > 100_000);
     }
 }

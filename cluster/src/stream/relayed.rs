@@ -1,4 +1,4 @@
-//! A stream that is fed by another node: its log is a copy, with the same positions, times and marks.
+//! A stream that is fed by another node. Its log is a copy, with the same positions, timestamps and marks.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,19 +12,19 @@ use weft_proto::wire::relay::{LiveEdge, ReceivedUnit};
 use super::log::ExpectedLiveEdge;
 use super::{Entry, Replaced, Stream};
 
-/// A unit as it stands in the log of another node.
+/// A unit from another node's log.
 #[derive(Debug)]
 pub(crate) struct RelayedUnit {
     pub(crate) position: Position,
     pub(crate) publication: u32,
     pub(crate) group: u64,
-    /// What comes before it has not all come here.
+    /// Some earlier units did not reach this node.
     pub(crate) missed: bool,
     pub(crate) relayed: ReceivedUnit,
 }
 
 impl Stream {
-    /// Begins to be fed by another node; says the generation that what is fed must carry.
+    /// Starts accepting units from another node. Returns the generation that they must carry.
     pub(crate) fn begin_relay(&self, tracks: Tracks) -> u32 {
         let generation = self.writer.lock().begin_relay();
         *self.tracks.write() = Some(tracks);
@@ -32,8 +32,8 @@ impl Stream {
         generation
     }
 
-    /// Appends what another node has sent, in order, and wakes the workers. `last` is the publisher of the unit before, as the
-    /// owner counts it; another one gives another generation. What is not after all that the log has is left out.
+    /// Appends relayed units in order and wakes the workers. `last` identifies the previous unit's publisher, and a
+    /// change starts a new generation. Units at or before the end of the log are dropped.
     pub(crate) fn relay(
         &self,
         generation: &mut u32,
@@ -53,7 +53,7 @@ impl Stream {
             let mut log = self.log.lock();
             let before = log.bytes();
             for unit in units.drain(..) {
-                // A node that knows a higher epoch takes no lower one.
+                // Units of an older epoch are fenced off.
                 if unit.position.epoch < self.epoch() || log.last_position().is_some_and(|last| unit.position <= last) {
                     continue;
                 }
@@ -86,21 +86,21 @@ impl Stream {
         Ok(())
     }
 
-    /// A parent has said how far the path has come there, `before` ago: readers begin at that edge.
+    /// Records the live edge that a parent measured `before` ago. New readers start at that edge.
     pub(crate) fn expect(&self, live: LiveEdge, before: Duration, now: Now) {
         let at = Now::from_micros(now.micros().saturating_sub(u64::try_from(before.as_micros()).unwrap_or(u64::MAX)));
         self.log.lock().expect(ExpectedLiveEdge { live_micros: live.micros, at, newest: live.newest });
         self.wakers.wake();
     }
 
-    /// How far the path has come, here or as a parent has said it; `None` while nothing is known.
+    /// Returns the live edge, either local or as reported by a parent. Returns `None` if neither is known.
     pub(crate) fn live(&self, now: Now) -> Option<LiveEdge> {
         let log = self.log.lock();
         let newest = log.expected(now).map(|expected| expected.newest).or(log.last_position())?;
         Some(LiveEdge { micros: log.live_micros(now)?, newest })
     }
 
-    /// Where a relay that sends this stream begins: index of the log, and what was published before it.
+    /// Returns the log index at which an outgoing relay starts.
     pub(crate) fn find(&self, from: weft_proto::wire::relay::SubscribeFrom) -> u64 {
         use weft_proto::wire::relay::SubscribeFrom;
         let log = self.log.lock();
@@ -112,8 +112,8 @@ impl Stream {
         }
     }
 
-    /// Shows the entries from `index` on until one is not wanted. Returns the index of that one, or of the next to come; `None`
-    /// where `index` has been trimmed.
+    /// Visits the entries from `index` until `wants` rejects one. Returns the index of that entry or of the head, or
+    /// `None` if `index` has been trimmed.
     pub(crate) fn look(&self, index: u64, mut wants: impl FnMut(&Arc<Entry>) -> bool) -> Option<u64> {
         let log = self.log.lock();
         if index < log.first() {
@@ -123,12 +123,12 @@ impl Stream {
         Some(index + wanted as u64)
     }
 
-    /// The last unit's place.
+    /// The position of the last unit.
     pub(crate) fn newest(&self) -> Option<Position> {
         self.log.lock().last_position()
     }
 
-    /// The newest group that decoding can begin with: index and entry of its first unit.
+    /// The index and first entry of the newest decodable group.
     pub(crate) fn newest_group(&self) -> Option<(u64, Arc<Entry>)> {
         let log = self.log.lock();
         let index = log.entry_point()?.index;
@@ -184,9 +184,9 @@ mod tests {
         frames.map(frame).collect()
     }
 
-    /// This node was alone with an epoch for four seconds, and gets at once what the others have had meanwhile.
+    /// This node was partitioned for four seconds in an old epoch, and then receives the others' backlog at once.
     #[test]
-    fn what_is_not_after_all_that_readers_had_is_left_out_however_old_it_is() {
+    fn backlog_of_new_epoch_is_withheld() {
         let settings = StreamSettings { log: LogLimits::default(), cadence: Cadence::default() };
         let born = TimeOrigin::new(at(0), WallClock::default());
         let stream = Stream::new(PathName::new("cam").unwrap(), Epoch(1), born, &settings, &Budget::new(64 << 20));
@@ -199,7 +199,7 @@ mod tests {
         assert_eq!(relay(frames(1, 0..110), at(110)), (1, 109));
         assert_eq!(relay(frames(2, 10..125), at(110)), (1, 109));
         assert_eq!(relay(frames(2, 125..130), at(111)), (2, 129));
-        // Whoever has another idea of time is waited for, but not for long; then its next group is taken.
+        // A publisher with a different timeline is waited for briefly. Then its next group is accepted.
         assert_eq!(relay(frames(3, 0..26), at(130)), (2, 129));
         assert_eq!(relay(frames(3, 26..75), at(179)), (2, 129));
         assert_eq!(relay(frames(3, 75..76), at(180)), (3, 75));

@@ -1,4 +1,4 @@
-//! From one publisher to the next: the log of one that waits, and its newest group put behind the last unit of a path.
+//! Standby takeover: a standby's own log, and splicing its newest group onto the path.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use weft_proto::time::{Now, WallClock};
 use super::{Budget, LogLimits, Stream, StreamSettings, TimeOrigin};
 
 impl Stream {
-    /// A log of its own for a publisher that waits: no more than its newest group, with the publisher's own times.
+    /// Creates a standby's private stream, which keeps only its newest group with the original timestamps.
     pub(crate) fn of_standby(
         path: PathName,
         tracks: Tracks,
@@ -32,20 +32,20 @@ impl Stream {
         self.writer.lock().generation()
     }
 
-    /// Whether there is a group that decoding can begin with.
+    /// Whether the log has a decodable group.
     pub(crate) fn has_group(&self) -> bool {
         self.log.lock().entry_point().is_some()
     }
 
-    /// The newest group, from its random access point on, and when each unit came.
+    /// Returns the units of the newest group with their arrival times.
     pub(crate) fn group(&self) -> Vec<(Unit, Now)> {
         let log = self.log.lock();
         let Some(point) = log.entry_point() else { return Vec::new() };
         log.from(point.index).map(|entry| (entry.unit.clone(), entry.arrived)).collect()
     }
 
-    /// Begins a publisher's time with a group that it has sent before its turn: path time goes on as if its first unit had been
-    /// pushed when it came. Says the generation that its pushes must carry.
+    /// Starts a publisher with the group that it sent as a standby. Path time continues as if that group had been
+    /// pushed on arrival. Returns the generation that its pushes must carry.
     pub(crate) fn splice(&self, tracks: Tracks, group: Vec<(Unit, Now)>, now: Now) -> u32 {
         let inbound: usize = group.iter().map(|(unit, _)| unit.payload.len()).sum();
         self.counters.inbound_bytes.fetch_add(inbound as u64, Ordering::Relaxed);
@@ -59,7 +59,7 @@ impl Stream {
             for (unit, came) in group {
                 if let Some(mut entry) = writer.admit(unit, came) {
                     self.note_zero(&entry);
-                    // No reader is late because of what nobody could have read before.
+                    // Readers could not see these units earlier, so they must not count as late.
                     entry.arrived = now;
                     log.push(Arc::new(entry));
                 }
@@ -91,7 +91,7 @@ mod tests {
         PathName::new("cam").unwrap()
     }
 
-    /// A standby that has sent frames since frame 0, with a clock that stands at ten hours.
+    /// Returns a standby that has sent `frames` frames, with timestamps that start at ten hours.
     fn standby(budget: &Arc<Budget>, frames: u64, gop: u64) -> Arc<Stream> {
         let stream = Stream::of_standby(path(), tracks(), &settings(), budget);
         for n in 0..frames {
@@ -107,26 +107,26 @@ mod tests {
     }
 
     #[test]
-    fn a_standby_keeps_its_newest_group_and_nothing_else() {
+    fn standby_keeps_only_newest_group() {
         let budget = Budget::new(64 << 20);
         let stream = standby(&budget, 60, 25);
         let group = stream.group();
         assert_eq!((group.len(), group[0].1), (10, at(50)));
         assert!(group[0].0.random_access);
-        assert_eq!(group[9].0.dts - group[0].0.dts, 9 * 3600, "its times are its own");
+        assert_eq!(group[9].0.dts - group[0].0.dts, 9 * 3600, "timestamps are unchanged");
         drop((stream, group));
         assert_eq!(budget.held(), 0);
     }
 
     #[test]
-    fn a_group_that_outgrows_its_bounds_is_no_beginning() {
+    fn overgrown_group_cannot_be_spliced() {
         let budget = Budget::new(64 << 20);
         assert!(standby(&budget, 25 * 19, 10_000).has_group());
         assert!(!standby(&budget, 25 * 21, 10_000).has_group());
     }
 
     #[test]
-    fn the_group_follows_the_last_unit_and_what_comes_later_keeps_its_distance() {
+    fn splice_preserves_intervals() {
         let budget = Budget::new(64 << 20);
         let stream = Stream::new(path(), Epoch(1), TimeOrigin::new(at(0), WallClock::default()), &settings(), &budget);
         let old = stream.begin(tracks());
@@ -142,12 +142,12 @@ mod tests {
         let last = all.iter().rfind(|entry| entry.2 == old).copied().unwrap();
         let new: Vec<_> = all.iter().filter(|entry| entry.2 == generation).collect();
         assert_eq!(new.len(), 11);
-        assert_eq!(new[0].1 - last.1, 200_000, "after the last unit, with a gap that players see");
+        assert_eq!(new[0].1 - last.1, 200_000, "a gap separates the publishers");
         assert!(new.windows(2).all(|pair| pair[1].1 - pair[0].1 == 40_000 && pair[1].0 == pair[0].0 + 1));
     }
 
     #[test]
-    fn after_a_long_silence_the_group_has_the_times_at_which_it_came() {
+    fn splice_after_silence_uses_arrival() {
         let budget = Budget::new(64 << 20);
         let stream = Stream::new(path(), Epoch(1), TimeOrigin::new(at(0), WallClock::default()), &settings(), &budget);
         let old = stream.begin(tracks());

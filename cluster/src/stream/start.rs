@@ -1,77 +1,77 @@
-//! The start rule: how a joining player gets the newest group at once and still comes to stand at the live edge.
+//! The start rule: a joining player gets the newest group at once and still ends up at the live edge.
 //!
-//! True times would leave a player one group behind for ever: it would show the group's first frame now and keep the
-//! distance. There are two ways around that. What is sent in the burst can have its times compressed into the time that
-//! the burst takes, ending at the live edge, where true times go on: that suits browsers, which show what they get.
-//! Everything that looks at times measures thousands of frames a second then; it is shown the group again at its own
-//! speed, until the next one begins (`cursor/replay.rs`).
+//! With the original timestamps, a player would show the group's first frame now and stay that far behind. There are
+//! two remedies. The burst's timestamps can be compressed into the time that the burst takes, ending at the live
+//! edge. That suits browsers, which show frames as they arrive. Clients that analyze timestamps would measure
+//! thousands of frames per second, so they get the group replayed at normal speed until the next one starts
+//! (`cursor/replay.rs`).
 
 use std::time::Duration;
 
 use weft_proto::time::ClockRate;
 
-/// How a subscription begins.
+/// Options for the start of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Join {
-    /// Where.
+    /// The starting position.
     pub from: Start,
-    /// With which times.
+    /// The treatment of the initial burst's timestamps.
     pub times: Times,
-    /// Reader-side limit of a burst in bytes a second; `None` where the transport paces itself.
+    /// The rate limit of a burst in bytes per second, or `None` if the transport paces itself.
     pub pace: Option<u32>,
 }
 
-/// Where a subscription begins.
+/// The starting position of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// With what comes next; dependent tracks from their next random access point.
+    /// The next unit. Dependent tracks start at their next random access point.
     Live,
-    /// With the newest group.
+    /// The newest group.
     NewestGroup,
-    /// After this position, or with the newest group where it is unknown or gone.
+    /// The unit after this position, or the newest group if the position is not in the log.
     After(weft_proto::id::Position),
-    /// With the oldest that is kept.
+    /// The oldest stored unit.
     Everything,
 }
 
-/// Which times a burst has.
+/// The treatment of a burst's timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Times {
-    /// As published: relays, recorders, forwarders, HLS.
+    /// Unchanged, for relays, recorders, forwarders and HLS.
     True,
-    /// Compressed to the live edge: players that show what they get.
+    /// Compressed towards the live edge, for players that show frames as they arrive.
     Squeezed,
-    /// Later than they were, up to the next group: players that look at times, and whatever records.
+    /// Delayed until the next group, for clients that rely on frame intervals or record.
     Replayed(ReplayOptions),
 }
 
-/// How a group is shown again.
+/// Options for replaying a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplayOptions {
-    /// So much of it is given at once. Libraries that look at some frames before they show any have these immediately; others cannot
-    /// bear what comes ahead of its time.
+    /// This much is sent immediately, for libraries that probe some frames before they play. Other clients do not
+    /// tolerate early frames.
     pub ahead: Duration,
-    /// A group up to this age is given whole instead, with its true times: nothing of it is missing, and a player of pictures alone is
-    /// behind by no more than that.
+    /// A group up to this age is sent whole with its original timestamps instead. No frame is lost, and a video-only
+    /// player lags by at most this much.
     pub whole: Duration,
 }
 
-/// With what readers begin, where somebody has chosen.
+/// A start rule that the user can select.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StartMode {
-    /// As suits the reader.
+    /// Depends on the client.
     #[default]
     Automatic,
-    /// With the newest group, whole and with its true times.
+    /// The whole newest group, with its original timestamps.
     Whole,
-    /// With the newest group, compressed to the live edge.
+    /// The newest group, compressed towards the live edge.
     Quick,
-    /// With the next group.
+    /// The next group.
     Live,
 }
 
 impl StartMode {
-    /// By its name, as URLs and configurations have it; `None` where that is none.
+    /// Parses the name that URLs and the configuration use.
     pub fn named(name: &str) -> Option<Self> {
         let names =
             [("automatic", Self::Automatic), ("whole", Self::Whole), ("quick", Self::Quick), ("live", Self::Live)];
@@ -80,7 +80,7 @@ impl StartMode {
 }
 
 impl Join {
-    /// The same for who has chosen.
+    /// Applies a start mode that the user has selected.
     #[must_use]
     pub const fn beginning(mut self, with: StartMode) -> Self {
         match with {
@@ -95,14 +95,14 @@ impl Join {
     }
 }
 
-/// Bounds of a group that players are started with.
+/// Limits on the group that a player starts with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartLimits {
     /// `startMax` in bytes.
     pub bytes_max: usize,
     /// `startMax` in time.
     pub age_max: Duration,
-    /// With what readers begin that have not chosen themselves.
+    /// The start mode for readers that do not select one.
     pub beginning: StartMode,
 }
 
@@ -112,11 +112,11 @@ impl Default for StartLimits {
     }
 }
 
-/// Time that a burst takes over a transport that paces itself. A frame every 0.4 ms at 250 frames a group: distinct
-/// times for every player, and far below the 300 ms that a player may be behind.
+/// The duration of a burst over a self-pacing transport. A group of 250 frames gets one frame per 0.4 ms, which keeps
+/// timestamps distinct for every player. It is far below the 300 ms that a player may lag.
 pub(crate) const BURST: Duration = Duration::from_millis(100);
 
-/// A mapping of path time that compresses what lies before the live edge. Keeps order, ends at the live edge.
+/// An order-preserving mapping that compresses path time before the live edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeCompression {
     live_micros: i64,
@@ -132,7 +132,7 @@ impl TimeCompression {
         (span_micros > into_micros).then_some(Self { live_micros, span_micros, into_micros })
     }
 
-    /// Where a time of path time falls, microseconds.
+    /// Maps a path time in microseconds.
     pub fn micros(&self, time: i64) -> i64 {
         if time >= self.live_micros {
             return time;
@@ -141,7 +141,7 @@ impl TimeCompression {
         self.live_micros - before as i64
     }
 
-    /// Where a time in ticks of a track's clock falls, in the same ticks.
+    /// Maps a timestamp in track ticks.
     pub fn ticks(&self, time: i64, rate: ClockRate) -> i64 {
         let micros = rate.to_micros(time);
         if micros >= self.live_micros { time } else { rate.from_micros(self.micros(micros)) }
@@ -152,7 +152,7 @@ impl TimeCompression {
         micros < self.live_micros
     }
 
-    /// The earliest true time of audio that belongs to the compressed span: what is older is left out.
+    /// The earliest audio timestamp within the compressed span. Older audio is dropped.
     pub const fn audio_from(&self) -> i64 {
         self.live_micros - self.into_micros
     }
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ten_seconds_fall_into_a_tenth_and_end_at_the_live_edge() {
+    fn compression_ends_at_live_edge() {
         let compression = TimeCompression::new(0, 10_000_000, BURST).unwrap();
         assert_eq!(compression.micros(0), 9_900_000);
         assert_eq!(compression.micros(5_000_000), 9_950_000);
@@ -172,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn order_is_kept_for_presentation_times_too() {
+    fn compression_preserves_order() {
         let compression = TimeCompression::new(0, 1_000_000, BURST).unwrap();
         let mapped: Vec<i64> = (0..30).map(|n| compression.ticks(n * 3600, ClockRate::VIDEO)).collect();
         assert!(mapped.windows(2).all(|pair| pair[0] < pair[1]), "{mapped:?}");
     }
 
     #[test]
-    fn what_already_fits_is_left_alone() {
+    fn short_span_is_not_compressed() {
         assert_eq!(TimeCompression::new(900_000, 1_000_000, BURST), None);
     }
 }

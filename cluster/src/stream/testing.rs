@@ -1,4 +1,4 @@
-//! Entries for the tests of this room: 25 frames a second, one every 40 ms.
+//! Entries for this module's tests: 25 fps, one frame every 40 ms.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use weft_proto::time::{ClockRate, Now};
 
 use super::entry::Entry;
 
-/// When frame `n` arrives.
+/// Returns the arrival time of frame `n`.
 pub(crate) fn at(n: u64) -> Now {
     Now::from_micros(1_000_000 + n * 40_000)
 }

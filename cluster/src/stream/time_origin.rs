@@ -1,64 +1,64 @@
-//! When a path was born: zero of its path time.
+//! A path's creation time, which is zero in path time.
 //!
-//! A path may be older than the process that publishes it, and older than the machine's monotonic clock, which begins anew
-//! with each start. So its birth is a signed instant on that clock, and its age is never cut short.
+//! A path can be older than its process, and older than the monotonic clock, which resets at each start. The origin is
+//! therefore a signed instant on that clock, so that the age is never truncated.
 
 use std::time::Duration;
 
 use weft_proto::time::{Now, WallClock};
 
-/// No clock that somebody has set says that a path was born before this program was: 2026-01-01. One without a battery may.
+/// 2026-01-01, which predates this program. Only a clock that was never set gives an earlier creation time.
 pub(super) const EARLIEST: WallClock = WallClock::from_unix_micros(1_767_225_600_000_000);
 
-/// When a path was born.
+/// A path's creation time on the monotonic and wall clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeOrigin {
-    /// Microseconds of the node's monotonic clock; below zero where the path is older than that.
+    /// Microseconds on the node's monotonic clock. Negative if the path is older than that clock.
     micros: i64,
     wall: WallClock,
 }
 
 impl TimeOrigin {
-    /// The path is born at this instant.
+    /// Creates the origin of a path that starts now.
     pub fn new(now: Now, wall: WallClock) -> Self {
         Self { micros: signed(now), wall }
     }
 
-    /// The cluster remembers the birth as `wall`; `today` is the wall clock `now`.
+    /// Restores the origin `wall` that the cluster has stored. `today` is the wall clock at `now`.
     pub fn remembered(wall: WallClock, now: Now, today: WallClock) -> Self {
-        // Where nobody has set today's clock either, both have at least the same idea.
+        // If the current clock is unset too, both values at least share a timeline.
         let from = if today > EARLIEST { wall.max(EARLIEST) } else { wall };
         let age = today.unix_micros().saturating_sub(from.unix_micros()).max(0);
         Self { micros: signed(now).saturating_sub(age), wall }
     }
 
-    /// How old the path is.
+    /// The path's age.
     pub fn age(self, now: Now) -> Duration {
         Duration::from_micros(u64::try_from(signed(now).saturating_sub(self.micros)).unwrap_or(0))
     }
 
-    /// The instant on the monotonic clock, or that clock's start where the path is older.
+    /// The origin on the monotonic clock, clamped to that clock's start.
     pub fn at(self) -> Now {
         Now::from_micros(u64::try_from(self.micros).unwrap_or(0))
     }
 
-    /// The birth, for people.
+    /// The creation time on the wall clock.
     pub const fn wall(self) -> WallClock {
         self.wall
     }
 
-    /// The wall clock less the monotonic one, microseconds, as both were when this was made.
+    /// The wall clock minus the monotonic clock at creation, in microseconds.
     pub(super) const fn skew_micros(self) -> i64 {
         self.wall.unix_micros().saturating_sub(self.micros)
     }
 
-    /// The wall clock has shown something else by so much since it was set.
+    /// Shifts the creation time after a step of the wall clock.
     pub(super) fn correct(&mut self, by_micros: i64) {
         self.wall = WallClock::from_unix_micros(self.wall.unix_micros().saturating_add(by_micros));
     }
 }
 
-/// An instant of the monotonic clock beside those that may be before its start, microseconds.
+/// Converts a monotonic instant to signed microseconds.
 pub(super) fn signed(now: Now) -> i64 {
     i64::try_from(now.micros()).unwrap_or(i64::MAX)
 }
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_may_be_older_than_the_clock_of_its_node() {
+    fn path_may_predate_monotonic_clock() {
         let now = Now::from_micros(3_600_000_000);
         let origin = TimeOrigin::remembered(before(HOUR * 30), now, TODAY);
         assert_eq!((origin.age(now), origin.age(now.after(HOUR))), (HOUR * 30, HOUR * 31));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_birth_that_no_set_clock_can_have_told_makes_no_path_old() {
+    fn implausible_origin_is_clamped() {
         let now = Now::from_micros(3_600_000_000);
         let origin = TimeOrigin::remembered(WallClock::from_unix_micros(12_000_000), now, TODAY);
         let longest = Duration::from_micros((TODAY.unix_micros() - EARLIEST.unix_micros()) as u64);

@@ -1,30 +1,30 @@
 //! Maps the clock of a publisher to path time. Pure.
 //!
-//! The first unit of a publisher fixes what its clock is behind or ahead by; from then on distances stay exact, in ticks. A timestamp
-//! that goes further than time has passed is a clock that was set anew, or a stray: the next unit of its track tells. Until then the
-//! unit stands where it arrived.
+//! A publisher's first unit fixes the offset, and later intervals stay exact in ticks. A timestamp that disagrees with
+//! the elapsed time is either a clock reset or an outlier. The track's next unit decides which. Until then, the unit is
+//! placed at its arrival time.
 
 use smallvec::SmallVec;
 use weft_proto::media::Unit;
 use weft_proto::time::{ClockRate, Now};
 
-/// A timestamp that goes further than this, and by so much further or less than time has passed, has leapt. Publishers that were cut
-/// off send what they have kept at once: their timestamps go on by little, however much time has passed.
+/// A timestamp has jumped if both its step and its difference from the elapsed time exceed this. Both are needed
+/// because a publisher sends its backlog at once after an outage, with small steps however much time has passed.
 const LEAP_MICROS: i64 = 10_000_000;
 
 /// A track that steps back by more than this has jumped too. Reordered frames of an unparsed codec step back by less.
 const STEP_BACK_MICROS: i64 = 1_000_000;
 
-/// A track that leaps to within so much of where another one has leapt belongs there: the publisher has one clock.
+/// A track that jumps to within this distance of another track's jump adopts its offset, since they share a clock.
 const TOGETHER_MICROS: i64 = 2_000_000;
 
-/// One publisher's clock.
+/// Maps one publisher's timestamps to path time.
 #[derive(Clone, Debug)]
 pub(super) struct TimestampMapper {
-    /// Path time less the publisher's, microseconds, as the track that was tied last has it.
+    /// Path time minus publisher time, from the track that was mapped most recently.
     offset_micros: Option<i64>,
     tracks: SmallVec<[TrackOffset; 2]>,
-    /// The last unit of any track that was where it should be: what a track's first one is held against.
+    /// The last plausible unit of any track. A track's first unit is compared with it.
     last: Option<TimeSample>,
     strays: u32,
     leaps: u32,
@@ -33,18 +33,18 @@ pub(super) struct TimestampMapper {
 #[derive(Clone, Copy, Debug, Default)]
 struct TrackOffset {
     offset_micros: i64,
-    /// The same in ticks of the track's clock, so that tick distances stay exact.
+    /// The offset in track ticks, so that intervals stay exact.
     offset_ticks: i64,
     last: Option<TimeSample>,
-    /// It has leapt, and the next unit tells why.
+    /// A jump that the next unit has yet to confirm.
     leapt: Option<TimeSample>,
-    /// The last decoding time given, in ticks of path time.
+    /// The last assigned decode time, in ticks of path time.
     last_dts: Option<i64>,
     /// The size of the last step forward that was too small to be a jump, until the track returns from it.
     ahead_micros: i64,
 }
 
-/// A unit's time as its publisher has it, as we do, and when it came.
+/// A unit's publisher time, path time and arrival time.
 #[derive(Clone, Copy, Debug)]
 struct TimeSample {
     micros: i64,
@@ -57,21 +57,21 @@ impl TimeSample {
         i64::try_from(now.since(self.at).as_micros()).unwrap_or(i64::MAX)
     }
 
-    /// Whether a timestamp cannot follow this one at that time.
+    /// Whether `micros`, arriving at `now`, is a jump from this sample.
     fn leaps_to(self, micros: i64, now: Now) -> bool {
         let went = micros.saturating_sub(self.micros);
         let off = went.saturating_sub(self.passed_micros(now));
         went.saturating_abs() > LEAP_MICROS && off.saturating_abs() > LEAP_MICROS
     }
 
-    /// Where in path time a unit stands that comes now.
+    /// Extrapolates the path time to `now`.
     fn path_micros_at(self, now: Now) -> i64 {
         self.path_micros.saturating_add(self.passed_micros(now))
     }
 }
 
 impl TimestampMapper {
-    /// Nothing is tied yet.
+    /// Creates a mapper without an offset.
     pub(super) fn new(tracks: usize) -> Self {
         Self {
             offset_micros: None,
@@ -82,22 +82,22 @@ impl TimestampMapper {
         }
     }
 
-    /// Whether a unit has fixed it.
+    /// Whether a unit has fixed the offset.
     pub(super) const fn is_tied(&self) -> bool {
         self.offset_micros.is_some()
     }
 
-    /// Units since the last call whose timestamps were nobody's.
+    /// Returns the number of outlier timestamps since the last call.
     pub(super) const fn take_strays(&mut self) -> u32 {
         core::mem::replace(&mut self.strays, 0)
     }
 
-    /// Leaps since the last call, be they strays or a clock that was set.
+    /// Returns the number of jumps since the last call, both outliers and clock resets.
     pub(super) const fn take_leaps(&mut self) -> u32 {
         core::mem::replace(&mut self.leaps, 0)
     }
 
-    /// Gives a unit its time in path time. `first`: where the first one of the publisher stands, microseconds.
+    /// Rewrites a unit's timestamps to path time. `first` gives the path time of the publisher's first unit.
     pub(super) fn place(&mut self, unit: &mut Unit, rate: ClockRate, now: Now, first: impl FnOnce() -> i64) {
         let micros = rate.to_micros(unit.dts);
         let offset = *self.offset_micros.get_or_insert_with(|| first().saturating_sub(micros));
@@ -145,8 +145,8 @@ impl TrackOffset {
         (self.offset_micros, self.offset_ticks) = (offset_micros, rate.from_micros(offset_micros));
     }
 
-    /// Whether the track's clock was set back. Returning from a step forward does not count, because remapping the track
-    /// would leave it ahead of the others permanently.
+    /// Whether the track's clock was set back. Returning from a step forward does not count, because remapping the
+    /// track would leave it ahead of the others permanently.
     fn steps_back(&mut self, micros: i64, now: Now) -> bool {
         let Some(last) = self.last else { return false };
         let step = micros.saturating_sub(last.micros);
@@ -160,7 +160,7 @@ impl TrackOffset {
         step.saturating_add(core::mem::take(&mut self.ahead_micros)).saturating_abs() > STEP_BACK_MICROS
     }
 
-    /// Decoding times of a track never go back.
+    /// Assigns the timestamps, keeping the track's decode times monotonic.
     fn give(&mut self, unit: &mut Unit, dts: i64, shift: i64) {
         unit.dts = dts.max(self.last_dts.unwrap_or(i64::MIN));
         unit.pts = dts.saturating_add(shift).max(unit.dts);
@@ -179,7 +179,7 @@ mod tests {
         if track == 0 { ClockRate::VIDEO } else { ClockRate::new(48_000).unwrap() }
     }
 
-    /// The path time of a unit with this timestamp that comes then; the first stands at 0. All in microseconds.
+    /// Returns the path time of a unit, with the first unit at 0. All values are in microseconds.
     fn place(timestamps: &mut TimestampMapper, track: u8, timestamp: i64, arrives: i64) -> i64 {
         let mut unit = unit(track, rate(track).from_micros(timestamp), true, 1);
         timestamps.place(&mut unit, rate(track), Now::from_micros((SECOND + arrives) as u64), || 0);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stray_stands_where_it_arrived_and_moves_nothing() {
+    fn outlier_is_placed_at_arrival() {
         let mut timestamps = TimestampMapper::new(2);
         for n in 0..500 {
             let at = n * 40_000;
@@ -196,14 +196,14 @@ mod tests {
                 200 => -3_600 * SECOND,
                 _ => at,
             };
-            assert_eq!(place(&mut timestamps, 0, stray, at), at, "picture {n}");
-            assert_eq!(place(&mut timestamps, 1, at, at), at, "sound {n}");
+            assert_eq!(place(&mut timestamps, 0, stray, at), at, "video {n}");
+            assert_eq!(place(&mut timestamps, 1, at, at), at, "audio {n}");
         }
         assert_eq!((timestamps.take_strays(), timestamps.take_strays()), (2, 0));
     }
 
     #[test]
-    fn what_comes_once_a_minute_is_no_leap() {
+    fn sparse_track_is_no_jump() {
         let mut timestamps = TimestampMapper::new(2);
         for n in 0..3_000 {
             let at = n * 100_000;
@@ -216,16 +216,16 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_anew_goes_on_and_keeps_the_tracks_together() {
+    fn clock_reset_keeps_tracks_in_sync() {
         let mut timestamps = TimestampMapper::new(2);
         for n in 0..200 {
             let at = n * 40_000;
-            // The publisher's clock is set back by a day; the sound's first timestamp of then comes after the picture's third.
+            // The publisher's clock goes back a day. The audio follows three frames after the video.
             let of = |from: i64| if n < from { at + 86_400 * SECOND } else { at };
-            assert_eq!(place(&mut timestamps, 0, of(100), at), at, "picture {n}");
-            let sound = place(&mut timestamps, 1, of(103), at + 9_000);
-            assert!((sound - at).abs() <= 9_000, "sound {n}");
-            assert!(n < 106 || sound == at, "sound {n} stands beside its picture again: {sound}");
+            assert_eq!(place(&mut timestamps, 0, of(100), at), at, "video {n}");
+            let audio = place(&mut timestamps, 1, of(103), at + 9_000);
+            assert!((audio - at).abs() <= 9_000, "audio {n}");
+            assert!(n < 106 || audio == at, "audio {n} is back in sync: {audio}");
         }
         assert_eq!(timestamps.take_strays(), 0);
     }
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_timestamp_that_is_a_stray_costs_nothing_but_itself() {
+    fn initial_outlier_affects_only_itself() {
         let mut timestamps = TimestampMapper::new(2);
         place(&mut timestamps, 1, 0, 0);
         for n in 1..100 {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_kept_while_the_link_was_cut_comes_at_once_and_keeps_its_times() {
+    fn backlog_keeps_its_timestamps() {
         let mut timestamps = TimestampMapper::new(1);
         for n in 0..1_000 {
             let at = n * 40_000;

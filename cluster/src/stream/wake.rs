@@ -1,4 +1,5 @@
-//! Waking workers: a publication wakes each worker that reads it at most once per batch, whatever the number of readers.
+//! Waking workers: a publication wakes each worker that reads it at most once per batch, whatever the number of
+//! readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-/// Names a stream to a worker. Never reused within a process.
+/// Identifies a stream to a worker. Never reused within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamKey(pub u64);
 
@@ -26,7 +27,7 @@ struct WakerRegistration {
 }
 
 impl WorkerWaker {
-    /// A waker that no stream knows yet.
+    /// Creates a waker that is not registered with any stream.
     pub fn new() -> Arc<Self> {
         Arc::default()
     }
@@ -37,7 +38,7 @@ impl WorkerWaker {
             self.notify.notified().await;
             let mut dirty = self.dirty.lock();
             keys.extend(dirty.drain(..).map(|registration| {
-                // From here on a new unit wakes again; what is there already will be read by this round.
+                // From here on, a new unit wakes the worker again. This round reads the units that are already there.
                 registration.rung.store(false, Ordering::Release);
                 registration.key
             }));
@@ -60,7 +61,7 @@ impl StreamWakers {
         Self { key, registrations: RwLock::new(Vec::new()) }
     }
 
-    /// Counts one more reader on the waker's worker.
+    /// Adds a reader on the waker's worker.
     pub(crate) fn add(&self, waker: &Arc<WorkerWaker>) {
         let mut registrations = self.registrations.write();
         if let Some((_, readers)) =
@@ -73,7 +74,7 @@ impl StreamWakers {
         registrations.push((Arc::new(registration), 1));
     }
 
-    /// Counts one reader less.
+    /// Removes a reader from the waker's worker.
     pub(crate) fn remove(&self, waker: &Arc<WorkerWaker>) {
         self.registrations.write().retain_mut(|(registration, readers)| {
             *readers -= usize::from(Arc::ptr_eq(&registration.waker, waker));
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_worker_is_woken_once_however_many_readers_and_units() {
+    async fn wakeups_are_coalesced() {
         let waker = WorkerWaker::new();
         let wakers = StreamWakers::new(StreamKey(7));
         (0..100).for_each(|_| wakers.add(&waker));
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_worker_without_readers_is_not_woken() {
+    async fn no_wakeup_without_readers() {
         let (waker, other) = (WorkerWaker::new(), WorkerWaker::new());
         let wakers = StreamWakers::new(StreamKey(1));
         wakers.add(&waker);

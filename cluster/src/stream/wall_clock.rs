@@ -1,11 +1,11 @@
-//! What the dates of a stream are made of: the wall clock at zero of path time. Pure.
+//! Estimates the wall clock at path time zero, from which a stream's dates follow. Pure.
 //!
-//! Path time follows the clock of the publisher, which runs by some millionths too fast or too slow: two minutes a month are usual.
-//! And the machine's wall clock may be set while a path lives, by years where there is no battery. So the owner measures zero anew
-//! from the units that come, and stamps it on each segment: what was stamped stays, and is the same on every node.
+//! Path time follows the publisher's clock, which typically drifts by two minutes a month. The machine's wall clock may
+//! also be stepped, by years if it has no battery. The owner therefore keeps measuring zero from arriving units, and
+//! stamps it on each segment. A stamp never changes and is identical on every node.
 //!
-//! Players place pictures by dates, and want those of two segments to be as far apart as their times. So zero moves slowly, but at
-//! once where the wall clock was set.
+//! Players position frames by date, and expect the dates of two segments to be as far apart as their timestamps. The
+//! estimate therefore slews slowly, except after a step of the wall clock.
 
 use std::collections::VecDeque;
 
@@ -13,49 +13,49 @@ use weft_proto::time::{Now, WallClock};
 
 use super::time_origin::signed;
 
-/// A wall clock that moves by more than this beside the monotonic one was set; what keeps it right moves it by less.
+/// A larger change relative to the monotonic clock is a step. NTP slewing stays below this.
 pub(super) const SET_MICROS: i64 = 500_000;
 
-/// Zero moves by one part in so many of path time: 1 ms in a segment of a second, which no player sees, and ten times as much as
-/// the worst clock drifts.
-const SLOWLY: i64 = 1_000;
+/// The estimate slews by at most 1/1,000 of path time. Players do not notice 1 ms per one-second segment, and it is ten
+/// times the worst clock drift.
+const SLEW_DIVISOR: i64 = 1_000;
 
-/// Nor does it move by more in a segment, however long that is: dates have milliseconds.
+/// The largest slew per segment of any length. Dates have millisecond resolution.
 const STEP_MICROS_MAX: i64 = 900;
 
-/// So much is left as it is: while all is well the dates of segments are exactly as far apart as their times.
+/// Smaller errors are ignored, so that segment dates are normally exactly as far apart as their timestamps.
 const TOLERANCE_MICROS: i64 = 50_000;
 
-/// Where path time is off by more than this for as long as is looked back, it is not followed slowly. What comes in a burst, or
-/// waited for its turn, is ahead or behind by some seconds.
+/// An error that exceeds this throughout the look-back window is corrected at once. Bursts and standby takeovers cause
+/// errors of only a few seconds.
 const FAR_MICROS: i64 = 10_000_000;
 
-/// Segments that are looked back at: a unit may be late by what the link did to it, never early. So the earliest of
-/// some counts.
+/// The number of segments in the look-back window. The link can delay a unit but never advance it, so the earliest
+/// arrival in the window is used.
 const LOOK_BACK: usize = 8;
 
 /// Measures zero of path time on the wall clock.
 #[derive(Clone, Debug)]
 pub(super) struct WallClockEstimator {
-    /// As it was last stamped, with the path time of that.
+    /// The last stamp and its path time.
     last: Option<(i64, i64)>,
-    /// The wall clock less the monotonic one, microseconds.
+    /// The wall clock minus the monotonic clock.
     skew_micros: i64,
-    /// The same when it was last stamped.
-    skew_then: i64,
-    /// Of each of the last segments of this publisher the earliest arrival, as zero of path time on the monotonic clock.
+    /// The skew at the last stamp.
+    stamped_skew: i64,
+    /// For each recent segment of this publisher, the lowest estimate of path time zero on the monotonic clock.
     earliest: VecDeque<i64>,
-    /// The same of the segment that is open.
+    /// The lowest estimate in the open segment.
     open: Option<i64>,
 }
 
 impl WallClockEstimator {
-    /// Nothing is measured yet.
+    /// Creates an estimator without measurements.
     pub(super) const fn new(skew_micros: i64) -> Self {
-        Self { last: None, skew_micros, skew_then: skew_micros, earliest: VecDeque::new(), open: None }
+        Self { last: None, skew_micros, stamped_skew: skew_micros, earliest: VecDeque::new(), open: None }
     }
 
-    /// The wall clock less the monotonic one, as it is now.
+    /// Updates the difference between the wall clock and the monotonic clock.
     pub(super) const fn set_skew(&mut self, micros: i64) {
         self.skew_micros = micros;
     }
@@ -65,25 +65,25 @@ impl WallClockEstimator {
         WallClock::from_unix_micros(self.skew_micros.saturating_add(signed(now)))
     }
 
-    /// Another publisher begins: its units may be ahead or behind by something else.
+    /// Discards the measurements, because a new publisher has a different delay.
     pub(super) fn begin(&mut self) {
         self.earliest.clear();
         self.open = None;
     }
 
-    /// Another node has stamped this one.
+    /// Continues from another node's stamp.
     pub(super) const fn follow(&mut self, zero: WallClock, dts_micros: i64) {
         self.last = Some((zero.unix_micros(), dts_micros));
-        self.skew_then = self.skew_micros;
+        self.stamped_skew = self.skew_micros;
     }
 
-    /// A unit has come.
+    /// Records a unit's arrival.
     pub(super) fn saw(&mut self, dts_micros: i64, arrived: Now) {
         let zero = signed(arrived).saturating_sub(dts_micros);
         self.open = Some(self.open.map_or(zero, |open| open.min(zero)));
     }
 
-    /// What a segment is stamped with that begins with the unit that was seen last.
+    /// Returns the stamp for a segment that starts with the last recorded unit.
     pub(super) fn stamp(&mut self, dts_micros: i64) -> WallClock {
         self.earliest.extend(self.open.take());
         if self.earliest.len() > LOOK_BACK {
@@ -94,17 +94,17 @@ impl WallClockEstimator {
             (None, measured) => measured.unwrap_or_default(),
             (Some((zero, _)), None) => zero,
             (Some((zero, at)), Some(measured)) => {
-                let moved = self.skew_micros.saturating_sub(self.skew_then);
+                let moved = self.skew_micros.saturating_sub(self.stamped_skew);
                 let zero = if moved.saturating_abs() > SET_MICROS { zero.saturating_add(moved) } else { zero };
                 let off = measured.saturating_sub(zero);
                 let beyond = off - off.clamp(-TOLERANCE_MICROS, TOLERANCE_MICROS);
-                let slowly = (dts_micros.saturating_sub(at).max(0) / SLOWLY).min(STEP_MICROS_MAX);
+                let slowly = (dts_micros.saturating_sub(at).max(0) / SLEW_DIVISOR).min(STEP_MICROS_MAX);
                 let is_far = off.saturating_abs() > FAR_MICROS && self.earliest.len() == LOOK_BACK;
                 zero.saturating_add(if is_far { off } else { beyond.clamp(-slowly, slowly) })
             }
         };
         self.last = Some((zero, dts_micros));
-        self.skew_then = self.skew_micros;
+        self.stamped_skew = self.skew_micros;
         WallClock::from_unix_micros(zero)
     }
 }
@@ -116,8 +116,8 @@ mod tests {
     const ORIGIN: i64 = 1_800_000_000_000_000;
     const SECOND: i64 = 1_000_000;
 
-    /// The date of each segment of a second, less its time, in microseconds after the path's birth. `unit`: of segment `n` the path
-    /// time and the arrival; `skew`: what the wall clock shows beside the monotonic one.
+    /// Returns the stamp of each one-second segment, relative to the path's origin. `unit` gives the path time and
+    /// arrival of segment `n`, and `skew` gives the wall clock's offset.
     fn zeros(count: i64, unit: impl Fn(i64) -> (i64, i64), skew: impl Fn(i64) -> i64) -> Vec<i64> {
         let mut wall_estimator = WallClockEstimator::new(ORIGIN + skew(0));
         let stamp = |n| {
@@ -130,8 +130,8 @@ mod tests {
     }
 
     #[test]
-    fn dates_follow_the_wall_and_not_the_publishers_clock() {
-        // The publisher's clock is slow by 50 ppm, and the link takes up to 80 ms longer than it must.
+    fn dates_follow_the_wall_clock() {
+        // The publisher's clock is 50 ppm slow, and the link adds up to 80 ms of jitter.
         let month = 30 * 86_400;
         let unit = |n: i64| (n * SECOND - n * 50, n * SECOND + n * 7_919 % 80_000);
         let zeros = zeros(month, unit, |_| 0);
@@ -139,15 +139,15 @@ mod tests {
             let off = zero - n * 50;
             assert!(off.abs() < 75_000, "segment {n} is off by {off} µs");
         }
-        assert!(zeros[..300].iter().all(|zero| *zero == zeros[0]), "in five minutes nothing moves");
+        assert!(zeros[..300].iter().all(|zero| *zero == zeros[0]), "no slew in the first five minutes");
         assert!(
             zeros.windows(2).all(|pair| (pair[1] - pair[0]).abs() < 1_000),
-            "two segments are as far apart as their times"
+            "two segments are as far apart as their timestamps"
         );
     }
 
     #[test]
-    fn a_wall_clock_that_is_set_counts_from_the_next_segment_on() {
+    fn clock_step_applies_at_next_segment() {
         let set = 26 * 365 * 86_400 * SECOND;
         let zeros = zeros(20, |n| (n * SECOND, n * SECOND), |n| if n < 10 { 0 } else { set });
         assert_eq!(zeros[..10], [0; 10]);
@@ -155,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_stands_still_for_seconds_moves_no_date() {
-        // What was sent between 20 s and 26 s comes at once.
+    fn stalled_link_moves_no_date() {
+        // The units sent between 20 s and 26 s arrive together.
         let unit = |n: i64| (n * SECOND, if (20..26).contains(&n) { 26 * SECOND } else { n * SECOND });
         assert!(zeros(60, unit, |_| 0).iter().all(|zero| *zero == 0));
     }
 
     #[test]
-    fn a_publisher_that_paused_its_clock_is_dated_anew() {
+    fn paused_publisher_is_redated() {
         let unit = |n: i64| (n * SECOND, if n < 10 { n * SECOND } else { (n + 60) * SECOND });
         let zeros = zeros(40, unit, |_| 0);
         assert_eq!((zeros[9], zeros[39]), (0, 60 * SECOND));

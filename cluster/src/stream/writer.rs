@@ -1,4 +1,4 @@
-//! The owner's side of a log: path time, positions, groups and marks, given to each unit once. Pure.
+//! The owner's side of a log. Assigns each unit its path time, position, group and marks. Pure.
 
 use std::time::Duration;
 
@@ -16,60 +16,60 @@ use super::time_origin::{EARLIEST, TimeOrigin};
 use super::timestamps::TimestampMapper;
 use super::wall_clock::WallClockEstimator;
 
-/// A new publisher's first unit comes this long after the last of the one before, so that players see a gap, not an overlap.
+/// The gap between two publishers, so that players never see an overlap.
 const SPLICE_GAP_MICROS: i64 = 200_000;
 
-/// Where no track has dependent units, a group begins each second.
+/// The group duration for streams without dependent units.
 const PLAIN_GROUP_MICROS: i64 = 1_000_000;
 
-/// Where nothing is known yet.
+/// The numbers of a path without known history.
 const FIRST_NUMBERS: Numbers = Numbers { segment: 0, part: 0, discontinuities: 0, target_seconds: 0, settled: false };
 
-/// A publisher that has not caught up by then has another idea of time, and nobody waits for it. How far it is back says nothing:
-/// a node that was cut off gets at once what has come meanwhile.
+/// A new epoch that is still behind after this long has a different timeline, and is accepted anyway. The size of the
+/// lag is no criterion, because a node receives the whole backlog at once after a partition.
 const WITHHELD_MAX: Duration = Duration::from_secs(2);
 
-/// Where parts are not wanted shorter, none is.
+/// The shortest duration of a part, unless the configuration asks for less.
 const PART_MIN: Duration = Duration::from_millis(100);
 
 /// Turns the units of a path's publishers into entries of its log.
 #[derive(Debug)]
 pub struct Writer {
     epoch: Epoch,
-    /// The ownership that the next leading unit begins.
+    /// The epoch that starts with the next leading unit.
     next_epoch: Option<Epoch>,
-    /// Units of this ownership were left out, since then; the next group may be taken.
+    /// The epoch whose units are being withheld, and since when. It may resume at its next group.
     withheld: Option<(Epoch, Now)>,
     next_seq: u64,
-    /// The number of the present group's first unit.
+    /// The sequence number of the current group's first unit.
     group: u64,
     origin: TimeOrigin,
     generation: u32,
     stamper: Stamper,
-    /// Where the path has begun to count.
+    /// The numbers that the path started with.
     first: Numbers,
     wall_estimator: WallClockEstimator,
     cadence: Cadence,
-    /// Latest time given so far, microseconds of path time.
+    /// The latest assigned path time.
     latest_micros: Option<i64>,
     last_group_micros: Option<i64>,
     session: Option<PublisherState>,
 }
 
-/// What holds for one publisher.
+/// The state of the current publisher.
 #[derive(Debug)]
 struct PublisherState {
     tracks: Tracks,
     leading: Option<TrackId>,
     timestamps: TimestampMapper,
-    /// Of each track, whether decoding has begun.
+    /// Whether each track has had its first random access point.
     started: SmallVec<[bool; 2]>,
-    /// It waits for its turn: its times stay its own, and are tied to path time with that.
+    /// The publisher is a standby. Its timestamps are mapped to path time only when it takes over.
     waits: bool,
 }
 
 impl Writer {
-    /// A path with this birth, under `epoch`.
+    /// Creates the writer of a path.
     pub fn new(epoch: Epoch, origin: TimeOrigin, cadence: Cadence) -> Self {
         Self {
             epoch,
@@ -89,7 +89,7 @@ impl Writer {
         }
     }
 
-    /// The next publisher takes over with these tracks; says its generation.
+    /// Starts a new publisher with these tracks and returns its generation.
     pub fn begin(&mut self, tracks: Tracks) -> u32 {
         if let Some(epoch) = self.next_epoch {
             self.begin_epoch(epoch);
@@ -106,7 +106,7 @@ impl Writer {
         self.generation
     }
 
-    /// A publisher that waits begins, in a log of its own; says its generation.
+    /// Starts a standby in its private log and returns its generation.
     pub fn begin_waiting(&mut self, tracks: Tracks) -> u32 {
         let generation = self.begin(tracks);
         if let Some(session) = &mut self.session {
@@ -115,14 +115,14 @@ impl Writer {
         generation
     }
 
-    /// What another node's publisher sends comes from now on, and no publisher's of this one; says its generation.
+    /// Switches from local publishers to a relay and returns the new generation.
     pub fn begin_relay(&mut self) -> u32 {
         self.generation += 1;
         self.session = None;
         self.generation
     }
 
-    /// Goes on after an entry that came from another node.
+    /// Advances the state past a relayed entry.
     pub fn follow(&mut self, entry: &Entry) {
         self.next_epoch = None;
         self.epoch = entry.position.epoch;
@@ -137,15 +137,15 @@ impl Writer {
         }
     }
 
-    /// Whether a unit of another ownership is left out, for it would take readers back in time: this node was cut off, and went on
-    /// with a publisher that the others had lost. They go on with the next group that comes after all that they have had.
+    /// Whether to drop a unit of another epoch because it would take readers back in time. That happens if this node
+    /// kept its publisher during a partition. Readers resume at the first group after everything they have received.
     pub(super) fn withholds(&mut self, unit: &RelayedUnit, log: &Log, now: Now) -> bool {
         let (epoch, relayed) = (unit.position.epoch, &unit.relayed);
         if epoch == self.epoch {
             return false;
         }
         let track = relayed.unit.track;
-        // When it is shown, not when it is decoded: by how much these differ is another matter for each publisher.
+        // Compare presentation times, because the reordering delay differs between publishers.
         let shown =
             |tracks: &Tracks, unit: &Unit| tracks.get(track).map_or(0, |track| track.clock_rate.to_micros(unit.pts));
         let of_track = log.from(log.first()).filter(|entry| entry.unit.track == track);
@@ -162,7 +162,7 @@ impl Writer {
         false
     }
 
-    /// Goes on after what another node has reached, where that is further.
+    /// Adopts another node's progress if it is further along.
     pub fn reached_elsewhere(&mut self, reached: &PathProgress) {
         if self.latest_micros.is_none_or(|latest| reached.path_micros > latest) {
             self.latest_micros = Some(reached.path_micros);
@@ -170,8 +170,8 @@ impl Writer {
         }
     }
 
-    /// The path is new, as far as anybody remembers: there may have been one of its name, and players that still ask for what follows.
-    /// Numbers begin above all that it can have had. Of no effect once the path has begun to count.
+    /// Starts a path without known history. Players may still poll an earlier path of this name, so numbers start above
+    /// any that it could have used. Has no effect once numbering has begun.
     pub fn begin_new(&mut self, now: Now) {
         if self.latest_micros.is_none() && self.stamper.numbers() == FIRST_NUMBERS {
             self.first = self.highest(now);
@@ -179,31 +179,31 @@ impl Writer {
         }
     }
 
-    /// The path had units, and nobody remembers which: numbers go on above all that there can have been. Of no effect where some
-    /// are known here.
+    /// Resumes a path whose progress was lost, with numbers above any that it could have used. Has no effect if this
+    /// node knows the progress.
     pub fn begin_anew(&mut self, now: Now) {
         if self.latest_micros.is_none() {
             self.stamper = Stamper::new(self.cadence, self.highest(now), true);
         }
     }
 
-    /// More than any path can have counted, whenever it began.
+    /// Returns an upper bound for the numbers of any earlier path.
     fn highest(&self, now: Now) -> Numbers {
         let shortest = self.cadence.part.clamp(Duration::from_millis(1), PART_MIN);
         let longest = self.wall_estimator.wall(now).unix_micros().saturating_sub(EARLIEST.unix_micros());
-        // A clock that nobody has set says nothing.
+        // The path's age is the fallback if the wall clock is unset.
         let longest = u128::try_from(longest).unwrap_or(0).max(self.origin.age(now).as_micros());
         let highest = u64::try_from(longest / shortest.as_micros()).unwrap_or(0);
         Numbers { segment: highest, part: highest, discontinuities: highest, ..FIRST_NUMBERS }
     }
 
-    /// Where another node may go on; `None` before the first unit.
+    /// The progress from which another node can continue, or `None` before the first unit.
     pub fn reached(&self) -> Option<PathProgress> {
         let path_micros = self.latest_micros?;
         Some(PathProgress { epoch: self.epoch, path_micros, numbers: self.stamper.numbers() })
     }
 
-    /// The path is older than was thought. Of no effect once it has had a unit.
+    /// Replaces the origin and returns true, unless the path has already had a unit.
     pub const fn set_origin(&mut self, origin: TimeOrigin) -> bool {
         let is_new = self.latest_micros.is_none();
         if is_new {
@@ -212,8 +212,8 @@ impl Writer {
         is_new
     }
 
-    /// Positions from now on are of this ownership. Their numbers go on. Under a publisher that goes on as well it begins with a
-    /// leading unit, and that begins a segment: so what is cut misses nothing in between.
+    /// Assigns future positions to `epoch`; sequence numbers continue. If the publisher stays, the epoch starts with
+    /// the next leading unit and a new segment, so that no segment has a gap.
     pub fn set_epoch(&mut self, epoch: Epoch) {
         if self.session.as_ref().is_some_and(|session| !session.waits && session.timestamps.is_tied()) {
             self.next_epoch = Some(epoch);
@@ -239,32 +239,32 @@ impl Writer {
         }
     }
 
-    /// The wall clock less the monotonic one, microseconds: what units are dated by.
+    /// Sets the difference between the wall clock and the monotonic clock, which dates the units.
     pub(super) const fn set_skew(&mut self, micros: i64) {
         self.wall_estimator.set_skew(micros);
     }
 
-    /// The generation in force.
+    /// The current generation.
     pub const fn generation(&self) -> u32 {
         self.generation
     }
 
-    /// A unit was lost on the way in: it leaves a hole in the positions.
+    /// Leaves a hole in the positions for units that were lost on the way in.
     pub const fn lose(&mut self, units: u32) {
         self.next_seq += units as u64;
     }
 
-    /// Units since the last call whose timestamps were nobody's: they stand where they arrived.
+    /// Returns the number of outlier timestamps since the last call. Those units are placed at their arrival time.
     pub(super) fn take_strays(&mut self) -> u32 {
         self.session.as_mut().map_or(0, |session| session.timestamps.take_strays())
     }
 
-    /// Leaps of the publisher's clock since the last call.
+    /// Returns the number of timestamp jumps since the last call.
     pub(super) fn take_leaps(&mut self) -> u32 {
         self.session.as_mut().map_or(0, |session| session.timestamps.take_leaps())
     }
 
-    /// Gives a unit its place; `None` for what cannot be decoded because its track has not had a random access point.
+    /// Turns a unit into an entry. Returns `None` if its track has not had a random access point yet.
     pub fn admit(&mut self, mut unit: Unit, now: Now) -> Option<Entry> {
         let session = self.session.as_mut()?;
         let track = session.tracks.get(unit.track)?.clone();
@@ -358,15 +358,15 @@ mod tests {
     }
 
     #[test]
-    fn numbers_go_on_above_all_where_nobody_remembers_them() {
+    fn lost_progress_resumes_with_higher_numbers() {
         let mut lost = Writer::new(Epoch(5), origin(), Cadence::default());
         lost.begin_anew(at(180));
         lost.begin(tracks());
         let first = lost.admit(unit(0, 0, true, 10), at(181)).unwrap();
         let segment = first.marks.and_then(|marks| marks.segment).unwrap();
         assert_eq!((segment.number, segment.discontinuities, segment.discontinuity), (72, 73, true));
-        assert_eq!(first.dts_micros, 7_240_000, "times are those of the path's age");
-        // Where some are known they go on.
+        assert_eq!(first.dts_micros, 7_240_000, "timestamps follow the path's age");
+        // Known numbers simply continue.
         lost.begin_anew(at(225));
         lost.begin(tracks());
         let next = lost.admit(unit(0, 0, true, 10), at(225)).unwrap();
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_is_older_than_its_nodes_clock_goes_on_where_it_was() {
+    fn old_path_keeps_its_age() {
         let (hours, now) = (30 * 3_600_000_000_i64, at(0));
         let today = WallClock::from_unix_micros(1_800_000_000_000_000);
         let then = WallClock::from_unix_micros(today.unix_micros() - hours);
@@ -384,11 +384,11 @@ mod tests {
         let first = writer.admit(unit(0, 0, true, 10), now).unwrap();
         assert_eq!(first.dts_micros, hours);
         let segment = first.marks.and_then(|marks| marks.segment).unwrap();
-        assert!(segment.number >= 30 * 3_600 * 10, "above all parts that there can have been");
+        assert!(segment.number >= 30 * 3_600 * 10, "above any earlier part number");
     }
 
     #[test]
-    fn a_path_that_was_forgotten_counts_on_above_what_it_had() {
+    fn recreated_path_uses_higher_numbers() {
         let today = |n| WallClock::from_unix_micros(1_800_000_000_000_000 + n * 40_000);
         let begun = |frame: i64| {
             let now = at(frame as u64);
@@ -402,7 +402,7 @@ mod tests {
             frames.filter_map(admit).collect()
         };
         let before = segments(&mut begun(0), 0..3_000);
-        assert!(!before[0].discontinuity, "there is nothing that it does not continue");
+        assert!(!before[0].discontinuity, "a new path has no discontinuity");
         let after = segments(&mut begun(3_000), 3_000..3_100);
         assert!(
             after[0].number > before[before.len() - 1].number && after[0].discontinuities > before[0].discontinuities
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn another_epoch_under_the_same_publisher_begins_a_segment_with_a_leading_unit() {
+    fn new_epoch_starts_a_segment() {
         let mut writer = writer();
         let admit = |writer: &mut Writer, track: u8, n: i64| {
             let ticks = if track == 0 { n * 3600 } else { n * 1920 };
@@ -420,8 +420,8 @@ mod tests {
             admit(&mut writer, 0, n);
         }
         writer.set_epoch(Epoch(6));
-        let sound = admit(&mut writer, 1, 3);
-        assert_eq!(sound.position.epoch, Epoch(5), "it belongs to what is open");
+        let audio = admit(&mut writer, 1, 3);
+        assert_eq!(audio.position.epoch, Epoch(5), "audio stays in the open segment");
         let first = admit(&mut writer, 0, 3);
         assert_eq!((first.position.epoch, first.position.seq), (Epoch(6), 4));
         let segment = first.marks.and_then(|marks| marks.segment).unwrap();
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn times_begin_at_the_paths_age_and_keep_their_distances() {
+    fn timestamps_start_at_path_age() {
         let mut writer = writer();
         let first = writer.admit(unit(0, 77_000_000, true, 10), at(25)).unwrap();
         let second = writer.admit(unit(0, 77_003_600, false, 10), at(26)).unwrap();
@@ -442,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_goes_on_after_the_last_unit_with_a_discontinuity() {
+    fn next_publisher_starts_with_discontinuity() {
         let mut writer = writer();
         writer.admit(unit(0, 0, true, 10), at(0)).unwrap();
         let last = writer.admit(unit(0, 90_000, false, 10), at(2)).unwrap();
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dependent_track_waits_for_its_random_access_point_audio_does_not() {
+    fn only_video_waits_for_keyframe() {
         let mut writer = writer();
         assert!(writer.admit(unit(0, 0, false, 10), at(0)).is_none());
         assert!(writer.admit(unit(1, 0, true, 10), at(0)).is_some());
@@ -463,18 +463,18 @@ mod tests {
     }
 
     #[test]
-    fn a_publisher_whose_clock_leaps_back_still_goes_forward() {
+    fn backward_jump_stays_monotonic() {
         let mut writer = writer();
         writer.admit(unit(0, 900_000_000, true, 10), at(0)).unwrap();
         let before = writer.admit(unit(0, 900_003_600, false, 10), at(1)).unwrap();
         let after = writer.admit(unit(0, 0, true, 10), at(2)).unwrap();
         let later = writer.admit(unit(0, 3600, false, 10), at(3)).unwrap();
         assert_eq!((after.unit.dts - before.unit.dts, later.unit.dts - after.unit.dts), (3600, 3600));
-        assert_eq!(after.marks.and_then(|marks| marks.segment), None, "nothing is missing, so nothing begins anew");
+        assert_eq!(after.marks.and_then(|marks| marks.segment), None, "nothing is missing, so no segment starts");
     }
 
     #[test]
-    fn plain_tracks_begin_a_group_each_second() {
+    fn audio_only_groups_last_one_second() {
         let mut writer = Writer::new(Epoch(1), origin(), Cadence::default());
         let audio = tracks().get(TrackId(1)).unwrap().clone();
         writer.begin(Tracks::new(vec![audio]).unwrap());
@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn new_parameters_begin_a_segment_with_a_discontinuity() {
+    fn new_parameters_cause_discontinuity() {
         let mut writer = writer();
         writer.admit(unit(0, 0, true, 10), at(0)).unwrap();
         let changed =

@@ -5,17 +5,17 @@ use super::super::Delivery;
 use super::*;
 use weft_proto::time::ClockRate;
 
-/// As GStreamer is served: nothing ahead of its time.
+/// The options for GStreamer: nothing is sent early.
 const PACED: ReplayOptions = ReplayOptions { ahead: Duration::ZERO, whole: Duration::ZERO };
-/// As what is made with libavformat is.
+/// The options for libavformat clients.
 const AHEAD: ReplayOptions = ReplayOptions { ahead: Duration::from_millis(1_240), whole: Duration::ZERO };
 
 const fn join(how: ReplayOptions) -> Join {
     Join { from: Start::NewestGroup, times: Times::Replayed(how), pace: None }
 }
 
-/// What a reader is given that joins with picture `joins` and is looked after each 10 ms up to picture `until`: when, and what. `groups` are
-/// the pictures with which groups begin.
+/// Returns the timed deliveries of a reader that joins at frame `joins` and polls every 10 ms until frame `until`.
+/// `groups` lists the keyframes.
 fn watched(join: Join, limits: StartLimits, groups: &[u64], joins: u64, until: u64) -> Vec<(Now, Delivery)> {
     let mut log = Log::new(LogLimits::default());
     let mut cursor = Cursor::new(join, limits);
@@ -32,7 +32,7 @@ fn watched(join: Join, limits: StartLimits, groups: &[u64], joins: u64, until: u
     given
 }
 
-/// The numbers of a track's units, and their times in milliseconds.
+/// Returns the sequence numbers and timestamps in milliseconds of one track's units.
 fn track(given: &[(Now, Delivery)], id: u8) -> Vec<(u64, i64)> {
     let rate = if id == 0 { ClockRate::VIDEO } else { ClockRate::new(48_000).unwrap() };
     let of = given.iter().filter(|(_, delivery)| delivery.entry.unit.track.0 == id);
@@ -40,16 +40,16 @@ fn track(given: &[(Now, Delivery)], id: u8) -> Vec<(u64, i64)> {
 }
 
 #[test]
-fn the_group_is_shown_again_at_its_own_speed_until_the_next_one_begins() {
-    // Joins 30 pictures into a group of 50.
+fn group_replays_at_normal_speed() {
+    // The reader joins 30 frames into a group of 50.
     let given = watched(join(PACED), StartLimits::default(), &[0, 50, 100], 80, 120);
-    let pictures = track(&given, 0);
-    assert_eq!(pictures[..3], [(50, 3200), (51, 3240), (52, 3280)], "from the beginning, with the time of the join");
-    assert!(pictures.windows(2).all(|pair| pair[1].1 - pair[0].1 == 40), "{pictures:?}");
-    assert_eq!(pictures.iter().map(|(n, _)| *n).collect::<Vec<_>>(), (50..70).chain(100..120).collect::<Vec<_>>());
-    assert!(pictures[20..].iter().all(|(n, millis)| *millis == *n as i64 * 40), "then it is live");
-    let sound = track(&given, 1);
-    assert!(sound.windows(2).all(|pair| (1..=80).contains(&(pair[1].1 - pair[0].1))), "{sound:?}");
+    let video_frames = track(&given, 0);
+    assert_eq!(video_frames[..3], [(50, 3200), (51, 3240), (52, 3280)], "the group starts at the join time");
+    assert!(video_frames.windows(2).all(|pair| pair[1].1 - pair[0].1 == 40), "{video_frames:?}");
+    assert_eq!(video_frames.iter().map(|(n, _)| *n).collect::<Vec<_>>(), (50..70).chain(100..120).collect::<Vec<_>>());
+    assert!(video_frames[20..].iter().all(|(n, millis)| *millis == *n as i64 * 40), "then it is live");
+    let audio = track(&given, 1);
+    assert!(audio.windows(2).all(|pair| (1..=80).contains(&(pair[1].1 - pair[0].1))), "{audio:?}");
     assert!(given.iter().all(|(now, delivery)| {
         let early = delivery.dts(ClockRate::VIDEO) / 90 - now.since(at(0)).as_millis() as i64;
         delivery.entry.unit.track.0 == 1 || early <= 0
@@ -57,18 +57,18 @@ fn the_group_is_shown_again_at_its_own_speed_until_the_next_one_begins() {
 }
 
 #[test]
-fn libraries_that_look_first_have_something_to_look_at() {
+fn probing_clients_get_frames_early() {
     let given = watched(join(AHEAD), StartLimits::default(), &[0, 100, 220], 160, 250);
     let at_once = given.iter().filter(|(now, delivery)| *now == at(160) && delivery.entry.unit.track.0 == 0).count();
-    assert!((31..=33).contains(&at_once), "{at_once} pictures of 1.24 s");
-    let pictures = track(&given, 0);
-    assert!(pictures.windows(2).all(|pair| pair[1].1 - pair[0].1 == 40), "{pictures:?}");
-    let (last, time) = pictures[pictures.len() - 1];
-    assert_eq!(time, last as i64 * 40, "it is live with the next group: {pictures:?}");
+    assert!((31..=33).contains(&at_once), "{at_once} frames in 1.24 s");
+    let video_frames = track(&given, 0);
+    assert!(video_frames.windows(2).all(|pair| pair[1].1 - pair[0].1 == 40), "{video_frames:?}");
+    let (last, time) = video_frames[video_frames.len() - 1];
+    assert_eq!(time, last as i64 * 40, "it is live with the next group: {video_frames:?}");
 }
 
 #[test]
-fn a_group_that_begins_early_or_late_makes_no_time_go_back() {
+fn timestamps_increase_across_groups() {
     for next in [162, 170, 185, 230, 260] {
         for how in [PACED, AHEAD] {
             let given =
@@ -84,16 +84,16 @@ fn a_group_that_begins_early_or_late_makes_no_time_go_back() {
 }
 
 #[test]
-fn a_young_group_can_be_given_whole() {
+fn young_group_is_sent_whole() {
     let whole = ReplayOptions { whole: Duration::from_secs(2), ..AHEAD };
     let given = watched(join(whole), StartLimits::default(), &[0, 50, 100], 80, 120);
-    let pictures = track(&given, 0);
-    assert_eq!(pictures, (50..120).map(|n| (n, n as i64 * 40)).collect::<Vec<_>>(), "nothing is missing");
-    assert!(track(&given, 1)[0].0 >= 77, "and sound is live");
+    let video_frames = track(&given, 0);
+    assert_eq!(video_frames, (50..120).map(|n| (n, n as i64 * 40)).collect::<Vec<_>>(), "nothing is missing");
+    assert!(track(&given, 1)[0].0 >= 77, "audio is live");
 }
 
 #[test]
-fn sound_alone_is_live_at_once() {
+fn audio_only_starts_live() {
     let mut log = Log::new(LogLimits::default());
     (0..30).for_each(|n| log.push(entry_on(1, n, true, 100)));
     let mut cursor = Cursor::new(join(PACED), StartLimits::default());
@@ -103,7 +103,7 @@ fn sound_alone_is_live_at_once() {
 }
 
 #[test]
-fn a_path_can_say_how_readers_begin_that_do_not() {
+fn path_sets_default_start_mode() {
     let limits = |beginning| StartLimits { beginning, ..StartLimits::default() };
     let first = |join, beginning| {
         let given = watched(join, limits(beginning), &[0, 50, 100], 80, 120);
@@ -113,5 +113,9 @@ fn a_path_can_say_how_readers_begin_that_do_not() {
     assert_eq!(first(join(PACED), StartMode::Whole), (50, 2000));
     assert_eq!(first(join(PACED), StartMode::Quick), (50, 3100));
     assert_eq!(first(join(PACED), StartMode::Live), (100, 4000));
-    assert_eq!(first(join(PACED).beginning(StartMode::Whole), StartMode::Quick), (50, 2000), "who says it, has it");
+    assert_eq!(
+        first(join(PACED).beginning(StartMode::Whole), StartMode::Quick),
+        (50, 2000),
+        "the reader's choice wins"
+    );
 }

@@ -1,4 +1,4 @@
-//! The skip rule: where a reader goes on that has fallen behind, or that has lost what it was given.
+//! The skip rule: where a reader resumes after it has fallen behind or lost packets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +11,19 @@ use super::super::start::{BURST, TimeCompression, Times};
 use super::{Cursor, Delivery, is_dependent};
 use crate::metrics::SkipReason;
 
-/// A waiting unit older than this is skipped or its times compressed: a player must not fall behind for ever.
+/// A unit that has waited longer than this is skipped or compressed, so that a player does not stay behind.
 const LAG_MAX: Duration = Duration::from_secs(1);
 
-/// The same where the link has no room, and there is nothing newer to skip to. Streams mostly have a random access
-/// point every two seconds, and a link that was silent for a moment is to lose nothing; beyond that, nothing is better
-/// than what is long over.
+/// The limit on a congested link when there is no newer group to skip to. Most streams have a keyframe every two
+/// seconds, and a brief stall should lose nothing. Beyond this, stale video is worse than none.
 const MEASURED_LAG_MAX: Duration = Duration::from_secs(3);
 
 impl Cursor {
-    /// Looks whether the reader has fallen behind: what comes next is gone, or has waited too long. Then it goes on at
-    /// a newer entry point if there is one; else from here, with its times compressed, while that is kept; else live.
-    /// Where it `is_measured` what the link carries, what waits has no room there, and the reader does not catch up by
-    /// itself: so it is looked at what waits in a burst too, pictures that wait far too long are left out, and sound is
-    /// given up to where the reader goes on. Says whether a random access point is wanted.
+    /// Handles a reader whose next unit was evicted or has waited too long. The reader resumes at a newer entry point
+    /// if there is one, else at its position with compressed timestamps if that is still stored, else at the live edge.
+    ///
+    /// If the link's capacity `is_measured`, the reader cannot catch up by itself. Bursts are then checked too, stale
+    /// video is dropped, and audio is delivered up to the new position. Returns whether a keyframe is needed.
     pub(super) fn skip(&mut self, log: &Log, now: Now, is_measured: bool, out: &mut Vec<Delivery>) -> bool {
         let (from, waited) = (self.next, self.waited(log, now, is_measured));
         let is_gone = from < log.first();
@@ -40,11 +39,11 @@ impl Cursor {
             Some(point) => self.start_at(log, point.index, now),
             None if is_gone => self.start_live(log, now),
             None if is_measured && waited > MEASURED_LAG_MAX => {
-                let pictures = log.from(from).filter(|entry| is_dependent(entry)).count();
-                self.skipped += SkipReason::SlowReader.count(pictures as u64);
+                let video_frames = log.from(from).filter(|entry| is_dependent(entry)).count();
+                self.skipped += SkipReason::SlowReader.count(video_frames as u64);
                 self.wait_for_group(log, now);
             }
-            // Who looks at times gets what waits as it is: it comes late, and is all there.
+            // Readers that rely on timestamps get the backlog unchanged: late, but complete.
             None if from >= self.burst_end && self.join.times == Times::Squeezed => self.begin_burst(log, now),
             None => return false,
         }
@@ -53,18 +52,18 @@ impl Cursor {
         self.waiting != 0
     }
 
-    /// How long what comes next has waited for this reader.
+    /// Returns how long the next unit has waited for this reader.
     fn waited(&self, log: &Log, now: Now, is_measured: bool) -> Duration {
-        // What is shown again waits on purpose.
+        // Replayed units wait by design.
         let may_wait = self.join.times == Times::True || self.replay.is_some();
         let may_skip = !may_wait && (is_measured || self.next >= self.burst_end);
         let next = log.get(self.next).filter(|_| may_skip);
         next.map_or(Duration::ZERO, |entry| now.since(entry.arrived.max(self.joined_at)))
     }
 
-    /// The reader cannot decode what it was given: goes on at the newest random access point, if that is still to come or
-    /// `again`, if it was given already, and its group has no more bytes than `bytes_max`. Times go on after what was given, so
-    /// what is given again has to have room before the live edge. Says whether it was done.
+    /// Recovers a reader that cannot decode its stream, by resuming at the newest random access point. One that was
+    /// already delivered is used only if `again` is set and there is time before the live edge, because timestamps must
+    /// keep increasing. The group must not exceed `bytes_max`. Returns whether the cursor moved.
     pub fn repair(&mut self, log: &Log, now: Now, again: bool, bytes_max: usize) -> bool {
         let from = self.next;
         let newest = log.from(log.head().saturating_sub(1)).next().map(|entry| entry.generation);
@@ -88,16 +87,16 @@ impl Cursor {
         true
     }
 
-    /// Path time between what was given and the live edge.
+    /// Returns the path time between the last delivered frame and the live edge.
     fn room_for_burst(&self, log: &Log, now: Now) -> Duration {
         let next = log.from(self.next).find(|entry| is_dependent(entry));
-        // Within a burst what was given has compressed times.
+        // Within a burst, the delivered timestamps are compressed.
         let given = |micros| self.squeeze.map_or(micros, |squeeze| squeeze.micros(micros));
         let room = next.zip(log.live_micros(now)).map_or(0, |(next, live)| live - given(next.dts_micros));
         Duration::from_micros(u64::try_from(room).unwrap_or(0))
     }
 
-    /// Units from `from` to where the reader goes on that it was not given before.
+    /// Counts the undelivered units between `from` and the new position.
     fn count_skipped(&self, log: &Log, from: u64) -> u64 {
         let kept = from.max(log.first());
         let gone = kept.min(self.next) - from;

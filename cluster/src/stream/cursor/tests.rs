@@ -21,7 +21,7 @@ fn read(cursor: &mut Cursor, log: &Log, now: Now) -> Vec<u64> {
 }
 
 #[test]
-fn a_player_gets_the_newest_group_compressed_to_the_live_edge() {
+fn player_gets_compressed_newest_group() {
     let log = log(240, 100);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     let mut out = Vec::new();
@@ -30,12 +30,12 @@ fn a_player_gets_the_newest_group_compressed_to_the_live_edge() {
     assert_eq!(out.len(), 40);
     let pts: Vec<i64> = out.iter().map(|delivery| delivery.pts(ClockRate::VIDEO)).collect();
     assert!(pts.windows(2).all(|pair| pair[0] < pair[1]));
-    assert_eq!(pts[39], 239 * 3600, "the live edge keeps its true time");
+    assert_eq!(pts[39], 239 * 3600, "the live edge keeps its timestamp");
     assert!(pts[39] - pts[0] <= 9000, "the burst spans 100 ms at most");
 }
 
 #[test]
-fn a_relay_gets_true_times() {
+fn relay_gets_original_timestamps() {
     let log = log(120, 100);
     let mut cursor = Cursor::new(Join { times: Times::True, ..PLAYER }, StartLimits::default());
     let mut out = Vec::new();
@@ -44,7 +44,7 @@ fn a_relay_gets_true_times() {
 }
 
 #[test]
-fn a_group_above_start_max_is_waited_out_with_a_keyframe_asked_for() {
+fn oversized_group_requests_keyframe() {
     let mut log = log(260, 1000);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     let mut out = Vec::new();
@@ -56,7 +56,7 @@ fn a_group_above_start_max_is_waited_out_with_a_keyframe_asked_for() {
 }
 
 #[test]
-fn audio_begins_at_the_live_edge_and_video_at_the_group() {
+fn audio_starts_at_live_edge() {
     let mut log = Log::new(LogLimits::default());
     for n in 0..100 {
         log.push(entry_on(0, n, n == 0, 1000));
@@ -71,7 +71,7 @@ fn audio_begins_at_the_live_edge_and_video_at_the_group() {
 }
 
 #[test]
-fn a_slow_reader_skips_to_the_newest_group_and_is_told_how_much() {
+fn slow_reader_skips_to_newest_group() {
     let mut log = log(10, 50);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     read(&mut cursor, &log, at(9));
@@ -83,7 +83,7 @@ fn a_slow_reader_skips_to_the_newest_group_and_is_told_how_much() {
 }
 
 #[test]
-fn a_slow_reader_inside_the_newest_group_loses_nothing_but_the_distance() {
+fn backlog_within_group_is_compressed() {
     let mut log = log(10, 1000);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     read(&mut cursor, &log, at(9));
@@ -97,7 +97,7 @@ fn a_slow_reader_inside_the_newest_group_loses_nothing_but_the_distance() {
 }
 
 #[test]
-fn a_reader_whose_units_are_gone_goes_on_at_a_random_access_point() {
+fn evicted_reader_resumes_at_keyframe() {
     let limits = LogLimits { group_bytes_max: 20_000, keep: Duration::from_millis(200), ..LogLimits::default() };
     let mut log = Log::new(limits);
     (0..10).for_each(|n| log.push(entry(n, n == 0, 1000)));
@@ -112,7 +112,7 @@ fn a_reader_whose_units_are_gone_goes_on_at_a_random_access_point() {
     assert_eq!((cursor.take_skipped(), skipped_on_this_thread("evicted")), (190, 190));
 }
 
-/// Pictures and sound, a unit of each every 40 ms.
+/// Pushes one video and one audio unit every 40 ms.
 fn both(log: &mut Log, units: std::ops::Range<u64>, gop: u64) {
     for n in units {
         log.push(entry_on(0, n, n % gop == 0, 1000));
@@ -120,7 +120,7 @@ fn both(log: &mut Log, units: std::ops::Range<u64>, gop: u64) {
     }
 }
 
-/// A log of so many pictures and sounds, and a player that was given all of them.
+/// Returns a log with `units` units per track, and a player that has read all of them.
 fn followed(units: u64, gop: u64) -> (Log, Cursor) {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..units, gop);
@@ -129,7 +129,7 @@ fn followed(units: u64, gop: u64) -> (Log, Cursor) {
     (log, cursor)
 }
 
-/// Numbers of pictures and of sounds.
+/// Returns the sequence numbers of the video units and of the audio units.
 fn apart(out: &[Delivery]) -> (Vec<u64>, Vec<u64>) {
     let of = |track| {
         let units = out.iter().filter(|delivery| delivery.entry.unit.track.0 == track);
@@ -139,7 +139,7 @@ fn apart(out: &[Delivery]) -> (Vec<u64>, Vec<u64>) {
 }
 
 #[test]
-fn sound_goes_on_while_pictures_wait_and_is_given_once() {
+fn audio_continues_while_video_waits() {
     let (mut log, mut cursor) = followed(10, 1000);
     both(&mut log, 10..20, 1000);
     let mut out = Vec::new();
@@ -152,12 +152,12 @@ fn sound_goes_on_while_pictures_wait_and_is_given_once() {
     out.clear();
     both(&mut log, 22..23, 1000);
     cursor.read(&log, at(22), None, &mut out);
-    assert_eq!(apart(&out), ((10..23).collect(), vec![22]), "pictures in their place, sound not again");
+    assert_eq!(apart(&out), ((10..23).collect(), vec![22]), "video is complete and audio is not repeated");
     assert_eq!(cursor.take_skipped(), 0);
 }
 
 #[test]
-fn pictures_that_waited_too_long_are_skipped_and_sound_is_not_counted() {
+fn skip_count_excludes_delivered_audio() {
     let (mut log, mut cursor) = followed(10, 50);
     both(&mut log, 10..60, 50);
     let mut out = Vec::new();
@@ -170,13 +170,13 @@ fn pictures_that_waited_too_long_are_skipped_and_sound_is_not_counted() {
 }
 
 #[test]
-fn a_picture_that_is_lost_is_repaired_by_the_group_given_again() {
+fn repair_resends_the_group() {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..30, 1000);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     let mut out = Vec::new();
     cursor.read(&log, at(29), None, &mut out);
-    assert!(!cursor.repair(&log, at(29), true, 1 << 20), "no room before the live edge");
+    assert!(!cursor.repair(&log, at(29), true, 1 << 20), "no time before the live edge");
     let last = out.last().unwrap().entry.dts_micros;
     both(&mut log, 30..36, 1000);
     out.clear();
@@ -186,7 +186,7 @@ fn a_picture_that_is_lost_is_repaired_by_the_group_given_again() {
     assert!(cursor.repair(&log, at(35), true, 1 << 20));
     out.clear();
     cursor.read(&log, at(35), None, &mut out);
-    assert_eq!(apart(&out), ((0..36).collect(), vec![]), "sound is not given again");
+    assert_eq!(apart(&out), ((0..36).collect(), vec![]), "audio is not repeated");
     let times: Vec<i64> = out.iter().map(|delivery| delivery.dts(ClockRate::VIDEO)).collect();
     assert!(times.windows(2).all(|pair| pair[0] < pair[1]), "{times:?}");
     assert!(ClockRate::VIDEO.to_micros(times[0]) > last, "no reader goes back in time");
@@ -194,7 +194,7 @@ fn a_picture_that_is_lost_is_repaired_by_the_group_given_again() {
 }
 
 #[test]
-fn a_repair_within_a_burst_goes_on_after_the_compressed_times() {
+fn repair_follows_compressed_timestamps() {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..200, 1000);
     let mut cursor = Cursor::new(Join { pace: Some(50_000), ..PLAYER }, StartLimits::default());
@@ -207,31 +207,31 @@ fn a_repair_within_a_burst_goes_on_after_the_compressed_times() {
     assert!(cursor.repair(&log, at(206), true, 1 << 20));
     out.clear();
     cursor.read(&log, at(206), None, &mut out);
-    let (pictures, _) = apart(&out);
-    assert_eq!(pictures[0], 0);
+    let (video_frames, _) = apart(&out);
+    assert_eq!(video_frames[0], 0);
     assert!(out[0].dts(ClockRate::VIDEO) > last, "no reader goes back in time");
 }
 
 #[test]
-fn sound_given_ahead_keeps_its_true_times() {
+fn early_audio_keeps_its_timestamps() {
     let (mut log, mut cursor) = followed(200, 1000);
     both(&mut log, 200..206, 1000);
     let mut out = Vec::new();
     cursor.read_independent(&log, &mut out);
-    // The newest sound is a little behind the newest picture.
+    // The newest audio is slightly behind the newest video.
     log.push(entry_on(0, 206, false, 1000));
     log.push(entry_on(0, 207, false, 1000));
     assert!(cursor.repair(&log, at(207), true, 1 << 20));
     log.push(entry_on(1, 206, true, 100));
     out.clear();
     cursor.read(&log, at(207), None, &mut out);
-    let sound: Vec<_> = out.iter().filter(|delivery| delivery.entry.unit.track.0 == 1).collect();
-    assert_eq!(sound.len(), 1);
-    assert_eq!(sound[0].squeeze, None);
+    let audio: Vec<_> = out.iter().filter(|delivery| delivery.entry.unit.track.0 == 1).collect();
+    assert_eq!(audio.len(), 1);
+    assert_eq!(audio[0].squeeze, None);
 }
 
 #[test]
-fn a_picture_that_is_lost_is_repaired_by_a_new_group() {
+fn repair_jumps_to_new_group() {
     let (mut log, mut cursor) = followed(30, 1000);
     both(&mut log, 30..33, 1000);
     log.push(entry_on(0, 33, true, 1000));
@@ -243,7 +243,7 @@ fn a_picture_that_is_lost_is_repaired_by_a_new_group() {
 }
 
 #[test]
-fn a_late_reader_first_loses_what_nobody_refers_to() {
+fn late_reader_drops_discardable_frames() {
     let mut log = log(1, 1000);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     read(&mut cursor, &log, at(0));
@@ -252,13 +252,13 @@ fn a_late_reader_first_loses_what_nobody_refers_to() {
         Arc::get_mut(&mut unit).unwrap().unit.discardable = n % 2 == 0;
         log.push(unit);
     }
-    // 800 ms after the first of them: the discardable ones that waited more than 500 ms go.
+    // 800 ms after the first frame, discardable frames older than 500 ms are dropped.
     assert_eq!(read(&mut cursor, &log, at(20)), [1, 3, 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19]);
     assert_eq!((cursor.take_skipped(), skipped_on_this_thread("discardable")), (3, 3));
 }
 
 #[test]
-fn a_paced_burst_waits_for_its_tokens() {
+fn paced_burst_waits_for_tokens() {
     let log = log(100, 100);
     let join = Join { pace: Some(1_000_000), ..PLAYER };
     let mut cursor = Cursor::new(join, StartLimits::default());
@@ -273,7 +273,7 @@ fn a_paced_burst_waits_for_its_tokens() {
 }
 
 #[test]
-fn a_position_that_is_known_is_where_a_relay_goes_on() {
+fn relay_resumes_at_known_position() {
     let log = log(100, 50);
     let known = log.get(60).unwrap().position;
     let mut cursor =
@@ -281,7 +281,7 @@ fn a_position_that_is_known_is_where_a_relay_goes_on() {
     assert_eq!(read(&mut cursor, &log, at(99)).first(), Some(&61));
 }
 
-/// A log of a path whose parent had come to frame `newest` 40 ms ago, and of which so many frames of its group are here.
+/// Returns a relayed log that has received `frames` frames, while its parent has reached frame `newest`.
 fn arriving(frames: u64, newest: u64) -> Log {
     let mut log = log(frames, 250);
     let position = Position { epoch: Epoch(1), seq: newest };
@@ -290,7 +290,7 @@ fn arriving(frames: u64, newest: u64) -> Log {
 }
 
 #[test]
-fn a_player_is_brought_to_the_live_edge_although_its_group_is_still_on_its_way() {
+fn partial_group_compresses_to_live_edge() {
     let mut log = arriving(3, 100);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     let mut out = Vec::new();
@@ -302,56 +302,56 @@ fn a_player_is_brought_to_the_live_edge_although_its_group_is_still_on_its_way()
     }
     cursor.read(&log, at(121), None, &mut out);
     let times: Vec<i64> = out.iter().map(|delivery| delivery.pts(ClockRate::VIDEO)).collect();
-    // At frame 101, that is 4,040 ms, it is live; what comes before it falls into the 100 ms before that.
+    // The live edge is frame 101, at 4,040 ms. Earlier frames are compressed into the preceding 100 ms.
     assert_eq!(times[0], 3_940 * 90);
     assert!(times.windows(2).all(|pair| pair[0] < pair[1]), "{times:?}");
-    assert_eq!(times[110], 4_400 * 90, "true times go on behind the edge");
+    assert_eq!(times[110], 4_400 * 90, "timestamps after the edge are unchanged");
 }
 
 #[test]
-fn a_player_waits_for_the_group_that_is_on_its_way() {
+fn player_waits_for_relayed_group() {
     let mut log = arriving(0, 100);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     assert_eq!(read(&mut cursor, &log, at(101)), [0; 0]);
     log.push(entry_on(1, 1, true, 10));
-    assert_eq!(read(&mut cursor, &log, at(102)), [0; 0], "sound alone is no beginning");
+    assert_eq!(read(&mut cursor, &log, at(102)), [0; 0], "audio alone does not start a reader");
     log.push(entry(2, true, 10));
     log.push(entry(3, false, 10));
     assert_eq!(read(&mut cursor, &log, at(103)), [2, 3]);
 }
 
 #[test]
-fn what_is_expected_in_vain_is_forgotten() {
+fn expected_live_edge_expires() {
     let log = arriving(3, 100);
     assert_eq!(log.live_micros(at(101)), Some(4_040_000));
     assert_eq!(log.live_micros(at(100 + 75)), Some(80_000), "three seconds later");
     let log = arriving(101, 100);
-    assert_eq!(log.live_micros(at(110)), Some(4_000_000), "all of it is here");
+    assert_eq!(log.live_micros(at(110)), Some(4_000_000), "all entries have arrived");
 }
 
-/// What a reader gets whose way has room for a picture each time that so many come, and whether it wished for a keyframe.
+/// Reads over a link that carries one video frame in `every`. Returns the frames and whether a keyframe was requested.
 fn narrow(cursor: &mut Cursor, log: &mut Log, units: std::ops::Range<u64>, gop: u64, every: u64) -> (Vec<u64>, bool) {
-    let (mut out, mut wished) = (Vec::new(), false);
+    let (mut out, mut requested) = (Vec::new(), false);
     for n in units {
         both(log, n..n + 1, gop);
         if n % every == 0 {
-            wished |= cursor.read(log, at(n), Some(1), &mut out).keyframe_wanted;
+            requested |= cursor.read(log, at(n), Some(1), &mut out).keyframe_wanted;
         }
         cursor.read_independent(log, &mut out);
     }
-    let (pictures, sound) = apart(&out);
-    assert!(sound.windows(2).all(|pair| pair[0] + 1 == pair[1]), "all sound, once: {sound:?}");
-    (pictures, wished)
+    let (video_frames, audio) = apart(&out);
+    assert!(audio.windows(2).all(|pair| pair[0] + 1 == pair[1]), "all audio, once: {audio:?}");
+    (video_frames, requested)
 }
 
 #[test]
-fn a_reader_on_a_narrow_link_gets_pictures_as_there_is_room() {
+fn narrow_link_limits_video() {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..10, 1000);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
     let mut out = Vec::new();
     assert!(cursor.read(&log, at(9), Some(2500), &mut out).more);
-    assert_eq!(apart(&out).0, [0, 1, 2], "the third crosses what there is room for");
+    assert_eq!(apart(&out).0, [0, 1, 2], "the third frame exceeds the capacity");
     out.clear();
     assert!(cursor.read(&log, at(9), Some(0), &mut out).more);
     assert_eq!(apart(&out).0, [0; 0]);
@@ -360,33 +360,33 @@ fn a_reader_on_a_narrow_link_gets_pictures_as_there_is_room() {
 }
 
 #[test]
-fn pictures_that_find_no_room_are_skipped_up_to_the_next_random_access_point() {
+fn congested_video_skips_to_keyframe() {
     let (mut log, mut cursor) = followed(1, 60);
-    let (given, wished) = narrow(&mut cursor, &mut log, 1..120, 60, 2);
-    // After 54 pictures it is more than a second behind, and an entry point has not come yet.
+    let (given, requested) = narrow(&mut cursor, &mut log, 1..120, 60, 2);
+    // After 54 frames the reader is over a second behind, and there is no newer entry point yet.
     assert_eq!(
         given[..35],
         [&(1..30).collect::<Vec<_>>()[..], &(60..66).collect::<Vec<_>>()[..]].concat(),
         "{given:?}"
     );
-    assert!(!wished, "others are not to pay for it");
+    assert!(!requested, "a keyframe would burden other readers");
     assert_eq!(cursor.take_skipped(), 30);
 }
 
 #[test]
-fn a_burst_that_finds_no_room_is_given_up_for_a_newer_group() {
+fn congested_burst_skips_to_newer_group() {
     let mut log = Log::new(LogLimits::default());
     both(&mut log, 0..90, 100);
     let mut cursor = Cursor::new(PLAYER, StartLimits::default());
-    let (before, wished) = narrow(&mut cursor, &mut log, 90..100, 100, 1);
-    assert_eq!((before, wished), ((0..10).collect(), false));
-    let (after, wished) = narrow(&mut cursor, &mut log, 100..130, 100, 1);
+    let (before, requested) = narrow(&mut cursor, &mut log, 90..100, 100, 1);
+    assert_eq!((before, requested), ((0..10).collect(), false));
+    let (after, requested) = narrow(&mut cursor, &mut log, 100..130, 100, 1);
     assert_eq!(after[..17], [&(10..26).collect::<Vec<_>>()[..], &[100]].concat());
-    assert!(!wished, "there is one");
+    assert!(!requested, "a keyframe is available");
 }
 
 #[test]
-fn a_reader_far_behind_gets_no_pictures_until_there_is_a_random_access_point() {
+fn stale_video_waits_for_keyframe() {
     let (mut log, mut cursor) = followed(1, 1000);
     let mut out = Vec::new();
     both(&mut log, 1..21, 1000);
@@ -406,12 +406,12 @@ fn a_reader_far_behind_gets_no_pictures_until_there_is_a_random_access_point() {
 }
 
 #[test]
-fn sound_in_front_of_what_is_skipped_to_is_given() {
+fn skip_delivers_earlier_audio() {
     let (mut log, mut cursor) = followed(1, 1000);
     both(&mut log, 1..40, 1000);
     let mut out = Vec::new();
     cursor.read_independent(&log, &mut out);
-    // These come at once, and there is room when they are looked at.
+    // These arrive together, and the link has capacity at the next read.
     log.push(entry_on(1, 40, true, 100));
     log.push(entry_on(0, 40, true, 1000));
     cursor.read(&log, at(40), Some(1), &mut out);
