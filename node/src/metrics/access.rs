@@ -1,6 +1,7 @@
-//! Who may scrape.
+//! Access control for scrapes.
 //!
-//! As in the API, an address is weak evidence. A proxy on this machine asks for everybody, and a browser for whatever page is open in it.
+//! As in the API, an address is weak evidence: a local proxy forwards anybody's requests, and a browser sends those of
+//! any open page.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -16,14 +17,14 @@ use crate::config::network::IpRange;
 use crate::telemetry::refusals::RefusedClient;
 use crate::web;
 
-/// What requests are judged by.
+/// The settings that access checks use.
 pub(super) struct ScrapeRules {
     pub(super) allow_origins: Vec<String>,
     pub(super) trusted_proxies: Vec<IpRange>,
     pub(super) client_address_header: Option<HeaderName>,
 }
 
-/// Why a request gets no page.
+/// The reason why a scrape is refused.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ScrapeRefusal {
     #[error("{0}; metrics need the permission `metrics`, which by default only this machine has")]
@@ -33,7 +34,7 @@ pub(super) enum ScrapeRefusal {
 }
 
 impl ScrapeRules {
-    /// Lets a request pass, and says whether it has proved a user with a token, which no browser adds by itself.
+    /// Authorizes a request. Returns whether a user authenticated with a token, which browsers never add on their own.
     pub(super) async fn check(
         &self,
         authenticator: &dyn Authenticator,
@@ -76,7 +77,7 @@ impl ScrapeRules {
     }
 }
 
-/// A page can point its own name at this node (DNS rebinding), but cannot take an address or `localhost`.
+/// Whether the host could be a DNS rebinding attack. A page can point its own name here, but not an IP or `localhost`.
 fn may_be_rebound(request: &Parts) -> bool {
     let is_fixed = |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     request.headers.contains_key(HOST) && !text(request, HOST).parse::<Authority>().is_ok_and(|at| is_fixed(at.host()))

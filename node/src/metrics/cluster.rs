@@ -10,13 +10,13 @@ use weft_cluster::relay::{RelayLink, Relays};
 use super::MetricSources;
 use super::page::{LabelSet, MetricsPage};
 
-/// If the cluster thread takes longer, the page says that there is no quorum and leaves the rest out.
-const STATUS_WITHIN: Duration = Duration::from_secs(2);
+/// If the cluster thread takes longer, the page reports no quorum and omits the other cluster series.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources) {
     let MetricSources { cluster, relays, .. } = sources;
     page.encode(&weft_cluster::metrics::gather());
-    let status = tokio::time::timeout(STATUS_WITHIN, cluster.status()).await.ok().flatten();
+    let status = tokio::time::timeout(STATUS_TIMEOUT, cluster.status()).await.ok().flatten();
     let has_quorum = status.as_ref().is_some_and(|status| status.quorum);
     page.gauge("weft_cluster_quorum", "1 while this node reaches a leader and a majority.").value(u8::from(has_quorum));
     let Some(status) = status else { return };
@@ -77,7 +77,7 @@ fn write_relays(page: &mut MetricsPage, nodes: &[NodeStatus], links: &[RelayLink
     });
 }
 
-/// Labels what `find` has for each node. Names need not be unique, so the id is a label too.
+/// Pairs each node's value with its labels. Names need not be unique, so the id is a label too.
 fn by_peer<T>(nodes: &[NodeStatus], find: impl Fn(&NodeStatus) -> Option<T>) -> Vec<(LabelSet, T)> {
     let labels = |node: &NodeStatus| LabelSet::new([("peer", &*node.facts.name), ("peer_id", &node.id.to_string())]);
     nodes.iter().filter_map(|node| find(node).map(|found| (labels(node), found))).collect()

@@ -2,7 +2,7 @@
 
 use super::groups::GROUPS;
 
-/// What a scrape asks for.
+/// The selection that a scrape requests.
 #[derive(Default)]
 pub(super) struct ScrapeFilter {
     group: Option<String>,
@@ -10,7 +10,7 @@ pub(super) struct ScrapeFilter {
     items: Vec<(String, String)>,
 }
 
-/// Which items of a group are asked for.
+/// The requested items of a group.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ItemFilter<'a> {
     All,
@@ -32,7 +32,7 @@ impl ScrapeFilter {
         filter
     }
 
-    /// What is wanted of a group, if anything.
+    /// Returns the filter for a group, or `None` if the group is excluded.
     pub(super) fn of(&self, group: &str) -> Option<ItemFilter<'_>> {
         if self.group.as_ref().is_some_and(|wanted| wanted != group) {
             return None;
@@ -41,7 +41,7 @@ impl ScrapeFilter {
         item.map(|(_, value)| ItemFilter::Only(value)).or(self.items.is_empty().then_some(ItemFilter::All))
     }
 
-    /// Whether the series that MediaMTX lacks are wanted.
+    /// Whether Weft's own series are requested.
     pub(super) fn wants_own(&self) -> bool {
         self.of("weft").is_some()
     }

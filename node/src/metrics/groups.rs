@@ -5,21 +5,22 @@ use crate::session::record::SessionCounters;
 
 /// The series of one kind of item.
 pub(super) struct SeriesGroup {
-    /// The gauge that is 1 for each item, and the prefix of the others. Without its underscore it names the API's list.
+    /// The name of the per-item gauge, and the prefix of the other series. Without its underscore, it names the API
+    /// list.
     pub(super) name: &'static str,
     pub(super) labels: &'static [&'static str],
     pub(super) figures: &'static [&'static [Figure]],
 }
 
-/// One figure of an item.
+/// One metric of an item.
 pub(super) struct Figure {
-    /// Separated by spaces: today's name, and then an older one.
+    /// The current suffix and any deprecated one, separated by spaces.
     pub(super) suffixes: &'static str,
     pub(super) help: &'static str,
     pub(super) value: FigureValue,
 }
 
-/// A figure's type, and how it is read.
+/// A metric's type and accessor.
 pub(super) enum FigureValue {
     Counter(fn(&SessionCounters<u64>) -> u64),
     Gauge(fn(&SessionCounters<u64>) -> f64),
@@ -35,7 +36,7 @@ pub(super) const GROUPS: &[SeriesGroup] = &[
     group("rtmp_conns", SESSION, &[BYTES, &[DISCARDED]]),
     group("rtmps_conns", SESSION, &[BYTES, &[DISCARDED]]),
     group("webrtc_sessions", SESSION, &[BYTES, PACKETS, &[DISCARDED]]),
-    // This version has no such items. Their series are those of an idle MediaMTX, so that sums over all protocols have a result.
+    // Weft lacks these features. The series match an idle MediaMTX, so that sums over all protocols have a result.
     group("srt_conns", SESSION, &[SRT]),
     group("moq_sessions", SESSION, &[&[figure("inbound_bytes outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
     group("forward_dests", &[], &[&[figure("outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),

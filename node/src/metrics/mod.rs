@@ -1,10 +1,10 @@
 //! This node's metrics for Prometheus: MediaMTX's series, and Weft's own.
 //!
-//! Events are counted where they happen, by the `prometheus` crate. Paths, sessions and links have no registered metrics: a scrape reads
-//! their counters, so they cost nothing between scrapes and their series end with them.
+//! Events are counted where they happen, by the `prometheus` crate. Paths, sessions and links have no registered
+//! metrics: a scrape reads their counters, so they cost nothing between scrapes and their series end with them.
 //!
-//! `request` and `access` answer HTTP. `paths`, `sessions` (with the names in `groups`), `cluster` and `process` each write their part of
-//! the `page`, as far as the `filter` asks for it.
+//! `request` and `access` handle HTTP. `paths`, `sessions` (with the names in `groups`), `cluster` and `process` each
+//! write their part of the `page`, as selected by the `filter`.
 
 mod access;
 mod cluster;
@@ -34,13 +34,13 @@ use crate::session::record::Collection;
 /// Serves `/metrics`.
 pub type MetricsServer = ThreadedServer<ScrapeHandler>;
 
-/// Knows the paths that have series even while nobody uses them.
+/// Lists the paths that have series even while they are idle.
 pub trait ConfiguredPaths: Send + Sync {
     /// Their names.
     fn names(&self) -> Arc<[PathName]>;
 }
 
-/// What a scrape reads.
+/// The data sources of a scrape.
 pub struct MetricSources {
     services: Arc<Services>,
     collections: Vec<Collection>,
@@ -52,7 +52,7 @@ pub struct MetricSources {
 }
 
 impl MetricSources {
-    /// Of a node that starts now.
+    /// Collects the sources, and records the present as the node's start time.
     pub fn new(
         services: &Arc<Services>,
         servers: &[RunningServer],

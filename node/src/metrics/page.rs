@@ -1,9 +1,10 @@
-//! Prometheus's text format, written in pieces as the scraper takes them.
+//! Writes Prometheus's text format in chunks, as fast as the scraper reads them.
 //!
-//! A whole page is 40 MB at 10,000 publishers. The allocator would return those to the system on whichever thread comes next, and hold
-//! up a join for milliseconds.
+//! A whole page is 40 MB at 10,000 publishers. The allocator would release that much memory on whichever thread runs
+//! next, which could delay a joining reader by milliseconds.
 //!
-//! An item's labels are escaped once and shared by all its series; `prometheus::TextEncoder` needs a copy of them for each series.
+//! An item's labels are escaped once and shared by all its series; `prometheus::TextEncoder` needs a copy of them for
+//! each series.
 
 use std::fmt::Write as _;
 use std::future::ready;
@@ -18,16 +19,16 @@ use tokio::sync::mpsc;
 /// A page is sent in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Room for a line's value. A longer one only makes its piece grow.
+/// The space allowed for a line's value. A longer value just makes its chunk grow.
 const VALUE_BYTES: usize = 32;
 
-/// The answer to a scrape.
+/// The response to a scrape.
 pub(super) struct MetricsPage {
-    /// Full, and not sent yet.
+    /// Full chunks that have not been sent.
     pieces: Vec<Bytes>,
     text: String,
     scraper: mpsc::Sender<Bytes>,
-    /// When it was begun, plus all the time that it has waited for the scraper.
+    /// The start time, advanced by all time spent waiting for the scraper.
     begun: Instant,
 }
 
@@ -37,11 +38,11 @@ pub(super) struct FamilyWriter<'a> {
     name: &'a str,
 }
 
-/// Labels as they stand on the page, with their braces.
+/// Formatted labels, including the braces.
 #[derive(Default)]
 pub(super) struct LabelSet(String);
 
-/// A number. `Display` would take longer for it than for the rest of its line.
+/// A sample value. Formatting it with `Display` would take longer than the rest of its line.
 pub(super) trait SeriesValue {
     fn write(self, text: &mut String);
 }
@@ -60,7 +61,7 @@ integer_values!(u8, i32, u32, u64, usize);
 
 impl SeriesValue for f64 {
     fn write(self, text: &mut String) {
-        // The jitter of every reader.
+        // Fast path: the jitter of every reader is zero.
         if self == 0.0 {
             return text.push('0');
         }
@@ -70,7 +71,7 @@ impl SeriesValue for f64 {
 }
 
 impl MetricsPage {
-    /// The page that `write` writes. It gets on only while the stream is read.
+    /// Streams the page that `write` produces. Writing advances only while the stream is polled.
     pub(super) fn stream<F>(write: impl FnOnce(Self) -> F) -> impl Stream<Item = Bytes>
     where
         F: Future<Output = Self>,
@@ -81,7 +82,7 @@ impl MetricsPage {
         stream::select(stream::poll_fn(move |cx| sent.poll_recv(cx)), writing)
     }
 
-    /// How long it has been written, without the waits for the scraper.
+    /// The time spent writing, excluding waits for the scraper.
     pub(super) fn time_spent(&self) -> Duration {
         self.begun.elapsed()
     }
@@ -99,7 +100,7 @@ impl MetricsPage {
         FamilyWriter { page: self, name }
     }
 
-    /// Adds what the `prometheus` crate has counted.
+    /// Appends metrics that the `prometheus` crate collected.
     pub(super) fn encode(&mut self, families: &[MetricFamily]) {
         // It fails only for a family without a name or without series.
         let _ = TextEncoder::new().encode_utf8(families, &mut self.text);
@@ -153,8 +154,8 @@ impl FamilyWriter<'_> {
         }
     }
 
-    /// The same for paths and sessions, which may be many: it sends what is written. Without items a zero without labels, as
-    /// MediaMTX writes it.
+    /// Like [`Self::each`], but sends full chunks as it goes, because there may be many items. Without items it writes
+    /// an unlabelled zero, as MediaMTX does.
     pub(super) async fn each_or_zero<T, V: SeriesValue>(mut self, items: &[(LabelSet, T)], value: impl Fn(&T) -> V) {
         if items.is_empty() {
             return self.value(0);
@@ -169,7 +170,7 @@ impl FamilyWriter<'_> {
 }
 
 impl LabelSet {
-    /// From names and values.
+    /// Formats pairs of names and values.
     pub(super) fn new<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let mut text = String::with_capacity(128);
         for (name, value) in labels {
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn labels_are_escaped_as_the_prometheus_crate_does() {
+    async fn labels_are_escaped() {
         let label = "a\"} 1\nforged{b=\"\\é";
         let theirs = IntGauge::with_opts(Opts::new("name", "Help.").const_label("label", label)).unwrap().collect();
         let ours = text_of(|page| page.gauge("name", "Help.").by("label", [(label, 0)])).await;
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_page_is_written_no_faster_than_it_is_read() {
+    async fn long_page_applies_backpressure() {
         const LINE_BYTES: usize = r#"name{id="000000"} 1"#.len() + 1;
         let items: Vec<_> = (0..100_000).map(|id| (LabelSet::new([("id", &*format!("{id:06}"))]), ())).collect();
         let written_bytes = Cell::new(0);

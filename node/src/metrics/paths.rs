@@ -11,7 +11,7 @@ use super::page::{LabelSet, MetricsPage};
 pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &ScrapeFilter) {
     let live = sources.services.fabric.samples();
     if let Some(wanted) = filter.of("paths") {
-        // A path that another node owns is that node's to report: `notReady` from here would raise alerts.
+        // Only its owner reports a path. A `notReady` from here would raise false alerts.
         let is_idle = |name: &&PathName| {
             live.binary_search_by(|(other, _)| other.cmp(name)).is_err()
                 && sources.cluster.standing(name).owner != OwnedBy::Other

@@ -1,4 +1,4 @@
-//! One request for `/metrics`: its permission, its turn, and its answer.
+//! Handles a request for `/metrics`: authorization, queueing and the response.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -25,14 +25,14 @@ use crate::server::ThreadedHandler;
 use crate::web::HttpHandler;
 use crate::worker::admission::Admission;
 
-/// How long a scrape waits for one of the [`METRICS_PAGES_MAX`] places: half of Prometheus's default timeout.
-const TURN_WITHIN: Duration = Duration::from_secs(5);
+/// How long a scrape waits for one of the [`METRICS_PAGES_MAX`] slots: half of Prometheus's default timeout.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Answers the requests of all connections.
 #[derive(Clone)]
 pub struct ScrapeHandler {
     sources: Arc<MetricSources>,
-    /// Its own, so that a flood of media clients does not blind the operator.
+    /// Separate from the media servers', so that a flood of clients cannot block monitoring.
     admission: Arc<Admission>,
 }
 
@@ -54,7 +54,7 @@ impl HttpHandler for ScrapeHandler {
     type Body = Body;
 
     async fn answer(self: Rc<Self>, request: Request<Incoming>, peer: SocketAddr, _: bool) -> Response<Body> {
-        // Prometheus keeps its connection for ever, so each request looks at the configuration in force.
+        // Prometheus keeps its connection open, so each request reads the current configuration.
         let (request, config) = (request.into_parts().0, self.sources.services.config.load().metrics.clone());
         if !config.enabled {
             return text(StatusCode::NOT_FOUND, "metrics are off: set `metrics: yes`\n");
@@ -81,7 +81,7 @@ impl HttpHandler for ScrapeHandler {
 }
 
 impl ScrapeHandler {
-    /// Serves pages of these.
+    /// Creates a handler that reads from `sources`.
     pub fn new(sources: MetricSources) -> Self {
         Self { sources: Arc::new(sources), admission: Arc::default() }
     }
@@ -91,7 +91,7 @@ impl ScrapeHandler {
         if request.uri.path() != "/metrics" || !matches!(request.method, Method::GET | Method::HEAD) {
             return text(StatusCode::NOT_FOUND, "not found: this port serves only GET /metrics\n");
         }
-        let Ok(Ok(place)) = tokio::time::timeout(TURN_WITHIN, PAGES.acquire()).await else {
+        let Ok(Ok(place)) = tokio::time::timeout(QUEUE_TIMEOUT, PAGES.acquire()).await else {
             return text(StatusCode::SERVICE_UNAVAILABLE, "too many scrapes at a time: try again\n");
         };
         let filter = ScrapeFilter::parse(request.uri.query().unwrap_or_default());

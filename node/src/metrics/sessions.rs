@@ -66,7 +66,7 @@ fn counters(row: &CollectionRow) -> SessionCounters<u64> {
     if let Some(record) = &row.record {
         return record.counters.snapshot();
     }
-    // A muxer is no session.
+    // A muxer has no session record.
     let item = (row.render)();
     let count = |field: &str| item[field].as_u64().unwrap_or(0);
     SessionCounters {
