@@ -1,25 +1,25 @@
-//! What a client recorded: packets with their times, track by track.
+//! The packets that a client recorded, by track.
 
 use std::path::Path;
 
 use bytes::{Buf, Bytes};
 use weft_proto::media::Kind;
 
-/// A packet as the client handed it on.
+/// A packet as the client output it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
-    /// When to present it, in microseconds of the client's own time; not every client knows at first.
+    /// The presentation time on the client's timeline. Some clients omit it for the first packets.
     pub micros: Option<i64>,
-    /// Its bytes.
+    /// The payload.
     pub data: Bytes,
 }
 
 /// One video and one audio track.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
-    /// Packets of video, in the order of decoding.
+    /// The video packets, in decode order.
     pub video: Vec<Packet>,
-    /// Packets of audio.
+    /// The audio packets.
     pub audio: Vec<Packet>,
 }
 
@@ -29,7 +29,7 @@ impl Recording {
         if kind == Kind::Video { &self.video } else { &self.audio }
     }
 
-    /// How long the shorter track is.
+    /// The duration of the shorter track.
     pub fn seconds(&self) -> f64 {
         let span = |packets: &[Packet]| {
             let times = packets.iter().filter_map(|packet| packet.micros);
@@ -39,12 +39,12 @@ impl Recording {
     }
 }
 
-/// Reads what ffmpeg wrote of both tracks: `v` and `a` with the packets, `v.times` and `a.times` with their times.
+/// Reads ffmpeg's output for both tracks: packets in `v` and `a`, timestamps in `v.times` and `a.times`.
 pub fn from_ffmpeg(folder: &Path) -> Recording {
     Recording { video: track(folder, "v"), audio: track(folder, "a") }
 }
 
-/// Reads what ffmpeg wrote of one track, by its name for it: `v`, `a:1`.
+/// Reads ffmpeg's output for one track, given its stream specifier such as `v` or `a:1`.
 pub fn track(folder: &Path, track: &str) -> Vec<Packet> {
     let name = track.replace(':', "_");
     let packets = std::fs::read(folder.join(&name)).unwrap_or_default();
@@ -52,8 +52,8 @@ pub fn track(folder: &Path, track: &str) -> Vec<Packet> {
     framecrc(&times, packets.into())
 }
 
-/// Lines of `track, dts, pts, duration, size, checksum`, after some that begin with `#`. A packet of which not all is
-/// there yet ends the track.
+/// Parses lines of `track, dts, pts, duration, size, checksum` after the `#` header. Stops at the first packet that has
+/// not been written completely.
 fn framecrc(times: &str, mut bytes: Bytes) -> Vec<Packet> {
     let mut packets = Vec::new();
     let mut rate: i128 = 1;

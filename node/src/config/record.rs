@@ -1,4 +1,4 @@
-//! The `record…` keys as types, and their rules.
+//! Parses and validates the `record…` keys.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use super::rules::report;
 use super::section::Violation;
 use super::value::Budget;
 
-/// How a path is recorded, and where its recordings are. The latter matters also while `record` is off.
+/// A path's recording settings. They also locate existing recordings while `record` is off.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordConfig {
     /// `record`.
     pub enabled: bool,
     /// `recordPath`, with the extension of `recordFormat`.
     pub template: Result<FileTemplate, TemplateError>,
-    /// How the stream is cut.
+    /// The format and the sizes of segments and parts.
     pub options: RecordingOptions,
     /// `recordDeleteAfter`; `None` is never.
     pub delete_after: Option<Duration>,
@@ -50,8 +50,8 @@ impl RecordConfig {
         let format =
             if keys.text("recordFormat") == "mpegts" { RecordingFormat::Mpegts } else { RecordingFormat::Fmp4 };
         let (enabled, after) = (keys.bool("record"), keys.duration("recordDeleteAfter"));
-        // A node that nobody has asked to record or to delete leaves alone what it finds in `./recordings`. Sample files spell out
-        // the default, so that asks for nothing.
+        // A node that was asked neither to record nor to delete leaves `./recordings` alone. Sample files spell out the
+        // default, so that value is not a request.
         let is_default = after == KeySet::of(&PATH, &[]).duration("recordDeleteAfter");
         let deletes = enabled || !is_default || keys.bool("recordDeleteWhenOff");
         let min_free = match keys.text("recordMinFree").as_str() {
@@ -83,7 +83,7 @@ impl RecordConfig {
         }
     }
 
-    /// The names of new files; `None` if the path is not recorded.
+    /// The template for new files, or `None` if the path is not recorded.
     pub fn active_template(&self) -> Option<&FileTemplate> {
         self.template.as_ref().ok().filter(|_| self.enabled)
     }

@@ -16,23 +16,23 @@ use crate::record::{Archive, ArchiveError, LocatedSegment};
 pub(super) struct ClipReader {
     archive: Archive,
     segments: Vec<LocatedSegment>,
-    /// How long after the clip's start the first segment begins: zero or less.
+    /// The start of the first segment relative to the clip's start: zero or negative.
     shift_micros: i64,
     clip: Clip,
     cursor: SegmentCursor,
 }
 
-/// How far one segment has been read.
+/// The read position in one segment.
 struct SegmentCursor {
     index: usize,
     movie: Movie,
     fragments: VecDeque<StoredFragment>,
-    /// Where to look for more; `None` at the end.
+    /// The offset of the next fragments, or `None` at the end.
     offset: Option<u64>,
 }
 
 impl ClipReader {
-    /// Reads `span` from its start. `end_micros` may lie behind its end: a segment that is being written grows meanwhile.
+    /// Reads `span` from its start. `end_micros` may be after its end, because an open segment keeps growing.
     pub(super) async fn open(
         archive: Archive,
         span: &Span<'_, LocatedSegment>,
@@ -53,7 +53,7 @@ impl ClipReader {
         Ok(Self { archive, segments, shift_micros, clip, cursor })
     }
 
-    /// The same in all segments of a span.
+    /// The tracks, which are the same in all segments of a span.
     pub(super) fn tracks(&self) -> &[TrackEntry] {
         &self.cursor.movie.tracks
     }

@@ -1,6 +1,7 @@
-//! The answer of `GET /get`: one MP4 file, made while the client takes it.
+//! The response to `GET /get`: one MP4 file, generated while the client downloads it.
 //!
-//! A task reads ahead by one piece. If it fails, the body ends with an error, so that no client takes a part of the file for all of it.
+//! A task reads one chunk ahead. If it fails, the body ends with an error, so that no client mistakes a truncated file
+//! for a complete one.
 
 use std::io;
 
@@ -37,7 +38,7 @@ struct Download {
     body: mpsc::Sender<io::Result<Bytes>>,
 }
 
-/// Finds the first samples, and answers with a body that goes on until the file is whole or `permit` is revoked.
+/// Finds the first samples and returns a response that streams until the file is complete or `permit` is revoked.
 pub(super) async fn start(
     mut reader: ClipReader,
     format: DownloadFormat,
@@ -80,7 +81,7 @@ impl Section {
         Self { head: mp4::fragment_head(sequence, reader.tracks(), samples), media: file_ranges(samples) }
     }
 
-    /// The tables stand before the media, so all samples are looked up first.
+    /// The sample tables precede the media, so all samples are looked up first.
     async fn plain_file(reader: &mut ClipReader, mut samples: Vec<ClipSample>) -> Result<Self, PlaybackError> {
         let _turn = MP4_HEADERS.acquire().await;
         while let Some(more) = reader.next().await? {

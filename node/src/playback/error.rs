@@ -1,4 +1,4 @@
-//! Why a request gets no recording, and how that is said.
+//! Playback errors and their HTTP responses.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::auth::AuthError;
 use crate::limits::PLAYBACK_MP4_SAMPLES_MAX;
 use crate::record::ArchiveError;
 
-/// Its text is for the client.
+/// A failed request. The message is sent to the client.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PlaybackError {
     #[error("{0}")]
@@ -39,7 +39,7 @@ pub(super) enum PlaybackError {
 }
 
 impl PlaybackError {
-    /// Nothing was found. That is certain only if all nodes have answered.
+    /// The error for an empty result, which is conclusive only if all nodes responded.
     pub(super) fn not_found(missing: &BTreeSet<String>) -> Self {
         if missing.is_empty() {
             Self::NoSegments

@@ -1,4 +1,4 @@
-//! The answer of `GET /list`: what can be downloaded in one piece.
+//! The response to `GET /list`: the spans that can each be downloaded as one file.
 
 use serde::Serialize;
 use url::form_urlencoded;
@@ -17,7 +17,7 @@ pub(super) struct ListEntry {
     url: String,
 }
 
-/// `base_url` is what stands before `/get`.
+/// Builds the list. `base_url` is the URL up to `/get`.
 pub(super) fn entries(spans: &[Span<'_, LocatedSegment>], base_url: &str, path: &PathName) -> Vec<ListEntry> {
     let entry = |span: &Span<'_, _>| {
         let (start, duration) =

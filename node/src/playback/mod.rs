@@ -1,11 +1,12 @@
 //! The playback server: lists and serves recordings over HTTP, from any node for the whole cluster.
 //!
-//! It reads through the [`Archive`](crate::record::Archive) and never learns where a segment is. Samples are copied, never parsed.
+//! It reads through the [`Archive`](crate::record::Archive) and never learns where a segment is. Samples are copied,
+//! never parsed.
 //!
 //! | File | Job |
 //! |---|---|
 //! | `request` | Routes a request and checks its permission |
-//! | `query`, `error` | What a request asks for; why it gets nothing |
+//! | `query`, `error` | Parse the parameters; report errors |
 //! | `list` | `GET /list` |
 //! | `download`, `clip_reader` | `GET /get`: writes the file; finds its samples |
 

@@ -12,9 +12,9 @@ use crate::config::value::parse_duration;
 /// The kind of file that is downloaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DownloadFormat {
-    /// In fragments: it begins at once, and may be of any length.
+    /// Fragmented MP4, which starts at once and can have any length.
     Fmp4,
-    /// With sample tables, in which every player can seek.
+    /// Plain MP4 with sample tables.
     Mp4,
 }
 
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn intervals_are_read_as_mediamtx_reads_them() {
+    fn intervals_parse_as_in_mediamtx() {
         let of =
             |duration: &str| download_interval(&format!("start=1970-01-01T01:00:01%2B01:00&duration={duration}")).ok();
         assert_eq!(of("0.3"), Some(1_000_000..1_300_000));

@@ -1,4 +1,4 @@
-//! One request: its route, its permission, and what every answer has.
+//! Routes a request, checks its permission, and adds the common response headers.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -42,7 +42,7 @@ pub struct PlaybackHandler {
     archive: Archive,
 }
 
-/// A request, and the configuration that was in force when it came.
+/// A request and the configuration at its arrival.
 struct PlaybackRequest {
     head: Parts,
     peer: SocketAddr,
@@ -86,7 +86,7 @@ impl HttpHandler for PlaybackHandler {
 }
 
 impl PlaybackHandler {
-    /// Serves what `archive` finds.
+    /// Creates a handler that serves the recordings in `archive`.
     pub const fn new(services: Arc<Services>, archive: Archive) -> Self {
         Self { services, archive }
     }
@@ -138,7 +138,7 @@ impl PlaybackHandler {
             role: Role::Reader,
             path: &path,
             query: request.query(),
-            // MediaMTX names none to an endpoint.
+            // MediaMTX sends no protocol to the authentication endpoint for playback.
             protocol: "",
             peer,
             credentials: shown.as_ref().map(Credentials::from),
@@ -199,7 +199,7 @@ impl PlaybackRequest {
     }
 }
 
-/// Names the nodes whose recordings may be missing from an answer, as the API does.
+/// Adds a header that names the nodes whose recordings may be missing, as the API does.
 fn naming(missing: &BTreeSet<String>, mut response: Response) -> Response {
     let labels = HeaderValue::from_str(&Vec::from_iter(missing.clone()).join(","));
     if let Some(labels) = labels.ok().filter(|labels| !labels.is_empty()) {

@@ -1,6 +1,7 @@
-//! The recordings of the whole cluster. A segment stays on the node that wrote it, and the others read it over relay connections.
+//! The recordings of the whole cluster. A segment stays on the node that wrote it, and others read it over relay
+//! connections.
 //!
-//! Nodes may share a folder: a segment that several have counts once, and is read here if this node is among them.
+//! Nodes may share a folder. A segment that several nodes report counts once, and is read locally if possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -21,8 +22,8 @@ use super::store::Store;
 use crate::config::Config;
 use crate::limits::RECORDING_ANSWER_BYTES_MAX;
 
-/// How long another node has for a question. It must search its disk, so this is longer than for the API's other lists.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// The timeout for a request to another node. It is longer than for other API lists because the node searches its disk.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
 #[derive(Clone)]
@@ -32,7 +33,7 @@ pub struct Archive {
     cluster: Cluster,
 }
 
-/// Whom to ask.
+/// The nodes to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ArchiveScope {
     /// This node.
@@ -41,44 +42,44 @@ pub enum ArchiveScope {
     Cluster,
 }
 
-/// What the nodes that answered have together.
+/// The merged result of the nodes that responded.
 #[derive(Debug, Default)]
 pub struct Gathered<T> {
-    /// Their answers as one.
+    /// The merged responses.
     pub found: T,
-    /// The labels of those that are down, are of an older release, or cannot read their disk.
+    /// The labels of the nodes that are down, run an older release, or cannot read their disk.
     pub missing: BTreeSet<String>,
 }
 
-/// A segment, and where it is.
+/// A segment and the node that holds it.
 #[derive(Clone, Debug)]
 pub struct LocatedSegment {
-    /// What its header says.
+    /// The metadata from its header.
     pub summary: SegmentSummary,
     path: PathName,
     node: NodeId,
 }
 
-/// Why a node gives no answer.
+/// A failed request to a node.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
-    /// It cannot do what it was asked.
+    /// The node reported an error.
     #[error("cannot access the recordings: {0}")]
     Failed(String),
-    /// It says nothing, or nothing that makes sense.
+    /// The node sent no response, or an invalid one.
     #[error("the node that has the recording does not answer")]
     NoAnswer,
 }
 
 impl Archive {
-    /// Answers the other nodes from now on. Call it once the fabric has its relays.
+    /// Starts serving requests from other nodes. Call it after the fabric's relays have started.
     pub fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Cluster) -> Self {
         let store = Store::new(config);
         fabric.set_answers(Arc::new(store.clone()));
         Self { store, fabric: fabric.clone(), cluster: cluster.clone() }
     }
 
-    /// Whether the configuration has a place for this path's recordings.
+    /// Whether the path is configured, so that its recordings can be located.
     pub fn is_configured(&self, path: &PathName) -> bool {
         self.store.config.load().path(path).is_some()
     }
@@ -93,7 +94,7 @@ impl Archive {
         self.gather(scope, RecordingRequest::Paths(()), merge).await
     }
 
-    /// When the segments of the paths from `first` up to and including `last` begin, in microseconds since 1970.
+    /// Returns the segment starts in Unix microseconds of the paths from `first` to `last` inclusive.
     pub async fn starts(
         &self,
         scope: ArchiveScope,
@@ -108,7 +109,7 @@ impl Archive {
         self.gather(scope, RecordingRequest::Starts((first.clone(), last.clone())), merge).await
     }
 
-    /// Deletes a segment wherever it is, and says whether there was one.
+    /// Deletes a segment on every node that has it. Returns whether it existed.
     pub async fn delete(
         &self,
         scope: ArchiveScope,
@@ -119,7 +120,7 @@ impl Archive {
         self.gather(scope, RecordingRequest::Delete((path.clone(), start_micros)), merge).await
     }
 
-    /// The MP4 segments of a path that may have something of an interval, in the order that `spans` expects.
+    /// Returns the MP4 segments of a path that may overlap an interval, in the order that `spans` expects.
     pub async fn segments(
         &self,
         path: &PathName,
@@ -146,7 +147,7 @@ impl Archive {
         }
     }
 
-    /// A segment's next fragments from `offset` on; none at its end.
+    /// Returns a segment's next fragments from `offset`, or none at its end.
     pub async fn fragments(&self, segment: &LocatedSegment, offset: u64) -> Result<Vec<StoredFragment>, ArchiveError> {
         match self.ask(segment.node, RecordingRequest::Fragments((segment.file(), offset))).await? {
             RecordingResponse::Fragments(fragments) => Ok(fragments),
@@ -163,7 +164,7 @@ impl Archive {
         }
     }
 
-    /// Fails only if no node answers, and then with this node's error.
+    /// Fails only if every node fails, and then returns this node's error.
     async fn gather<T: Default>(
         &self,
         scope: ArchiveScope,
@@ -186,14 +187,14 @@ impl Archive {
         Ok(gathered)
     }
 
-    /// The other nodes that carry media: those to ask, and the labels of those that are down.
+    /// Returns the other media nodes that are up, and the labels of those that are down.
     fn others(&self) -> (Vec<(NodeId, String)>, BTreeSet<String>) {
         let state = self.cluster.state().read();
         let is_other = |(node, member): &(NodeId, &MemberRecord)| *node != self.cluster.id() && !member.facts.witness;
         let (down, up): (Vec<_>, Vec<_>) =
             state.members().iter().filter(is_other).partition(|(_, member)| member.state == MemberState::Down);
         let up: Vec<_> = up.into_iter().map(|(node, member)| (node, member.facts.name.clone())).collect();
-        // A machine that was set up anew is another node with the same label.
+        // A reinstalled machine is a new node with the same label.
         let is_back = |label: &String| label == self.fabric.node() || up.iter().any(|(_, up)| up == label);
         let down =
             down.into_iter().map(|(_, member)| member.facts.name.clone()).filter(|label| !is_back(label)).collect();
@@ -204,7 +205,7 @@ impl Archive {
         let response = if node == self.cluster.id() {
             Some(self.store.ask(request).await)
         } else {
-            let answer = self.fabric.ask(node, request.encode(), ANSWER_WITHIN, RECORDING_ANSWER_BYTES_MAX).await;
+            let answer = self.fabric.ask(node, request.encode(), RESPONSE_TIMEOUT, RECORDING_ANSWER_BYTES_MAX).await;
             let frame = answer.and_then(|answer| WireFrame::read(answer, RECORDING_ANSWER_BYTES_MAX).ok());
             frame.and_then(|frame| RecordingResponse::decode(&frame).ok()?)
         };

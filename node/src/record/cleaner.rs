@@ -24,7 +24,7 @@ use crate::config::Config;
 const ROUND_MIN: Duration = Duration::from_secs(1);
 const ROUND_MAX: Duration = Duration::from_secs(30 * 60);
 
-/// A node that was away learns first whether its cluster keeps recordings for longer now.
+/// The first round waits, so that a returning node first learns whether the cluster's retention has been raised.
 const FIRST_ROUND_WITHIN: Duration = Duration::from_secs(10);
 
 /// How much earlier than the node's start a segment can be dated, by a rounded name or an initial burst.
@@ -118,7 +118,8 @@ impl Cleaner {
         kept
     }
 
-    /// A segment that this process recorded before its clock was set forward looks old, but cannot be older than the process.
+    /// A segment that this process recorded before its clock was set forward looks old, but cannot be older than the
+    /// process.
     fn age(&self, segment: &FoundSegment, now: SystemTime, uptime: Duration) -> Duration {
         let start = from_unix_micros(segment.start.unix_micros());
         let age = now.duration_since(start).unwrap_or_default();
@@ -128,12 +129,12 @@ impl Cleaner {
     }
 }
 
-/// Deletes a segment, and the folders below the template's root that are empty then.
+/// Deletes a segment and any folders below the template's root that become empty.
 pub(super) fn remove_segment(template: &FileTemplate, file: &str) -> io::Result<()> {
     fs::remove_file(file)?;
     let root = template.root(None).folder;
     let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| folder.as_os_str().len() > root.len());
-    // The first that is not empty ends it.
+    // Stops at the first folder that is not empty.
     let _ = folders.try_for_each(fs::remove_dir);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What the recorders of this process have done.
+//! The recording metrics of this process.
 
 use std::sync::LazyLock;
 
@@ -20,7 +20,7 @@ pub(super) struct RecordMetrics {
     pub(super) evicted: IntCounter,
 }
 
-/// The present values.
+/// Returns the current values.
 pub fn gather() -> Vec<MetricFamily> {
     let RecordMetrics { open_segments, segments, bytes, errors, skipped, late, expired, evicted } = &*METRICS;
     let counters = [segments, bytes, errors, skipped, late, expired, evicted].into_iter().flat_map(IntCounter::collect);

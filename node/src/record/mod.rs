@@ -1,7 +1,7 @@
 //! Recording: writes what this node's publishers send into files, and finds those files on all nodes.
 //!
-//! What goes into a file is decided in [`weft_proto::recording`]. Here are the tasks and the disk. Recorders share one thread, and all
-//! file access happens on the blocking pool.
+//! [`weft_proto::recording`] decides the file contents. This module has the tasks and the disk access. Recorders share
+//! one thread, and all file access happens on the blocking pool.
 //!
 //! | File | Job |
 //! |---|---|
@@ -12,8 +12,8 @@
 //! | `space` | `recordMinFree` and `recordWhenFull` |
 //! | `zone` | Finds the true start of a segment whose name is in local time |
 //! | `search`, `segment_file` | Find segments by their names; read one |
-//! | `store` | Answers questions about this node's files |
-//! | `archive` | Asks any node, for the API and for playback |
+//! | `store` | Serves requests for this node's files |
+//! | `archive` | Queries any node, for the API and for playback |
 
 mod archive;
 mod cleaner;

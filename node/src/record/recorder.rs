@@ -1,7 +1,7 @@
 //! The hidden reader that records one publisher.
 //!
-//! It holds units only until their date is known. While it waits for the disk, units wait in the stream's log. What the log drops meanwhile is a gap in the
-//! recording, and nobody else notices.
+//! It holds units only until their date is known. While it waits for the disk, units stay in the stream's log. If the
+//! log drops them meanwhile, the recording has a gap, and no other reader is affected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use crate::config::record::RecordConfig;
 /// The pause after a failure, as in MediaMTX.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// A shorter silence is only the time between two frames, and ends no part.
+/// A shorter silence is just the interval between two frames, and does not end a part.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
 
 /// The shortest interval between two warnings about lost frames.
@@ -35,7 +35,7 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 pub(super) struct Recorder {
     path: PathName,
     generation: u32,
-    /// Closed when the recorder is to end.
+    /// Closing this channel stops the recorder.
     updates: watch::Receiver<Arc<RecordConfig>>,
     config: Arc<RecordConfig>,
     dates: DateQueue<Arc<Entry>>,
@@ -43,7 +43,7 @@ pub(super) struct Recorder {
     events: Vec<RecordingEvent>,
     /// `None` while the blocking pool has it.
     writer: Option<SegmentWriter>,
-    /// The tracks that were last checked for what the format cannot carry, and its names.
+    /// The last checked track list, and the names of its codecs that the format cannot carry.
     left_out: Option<(Tracks, Vec<&'static str>)>,
     /// Set from a failure until a part is written again. Units are dropped up to this time.
     retry_at: Option<Instant>,
@@ -86,13 +86,13 @@ impl Recorder {
         let join = Join { from, times: Times::True, pace: None };
         let mut subscription = match fabric.subscribe_internal(self.path.clone(), info, join, &waker).await {
             Ok(subscription) => subscription,
-            // The publisher has left already, or the node stops.
+            // The publisher has already left, or the node is stopping.
             Err(error) => return debug!(path = %self.path, "nothing to record: {error}"),
         };
         info!(path = %self.path, "recording started");
         let mut updates = self.updates.clone();
         loop {
-            // Looked at first, so that all that came before the end is read.
+            // Check this before reading, so that every unit from before the end is read.
             let is_over = updates.has_changed().is_err() || subscription.ended().is_some();
             let has_more = self.read(&mut subscription).await;
             if is_over && !(has_more && self.is_publisher_gone(fabric)) {
@@ -120,12 +120,12 @@ impl Recorder {
         info!(path = %self.path, "recording stopped");
     }
 
-    /// Then its units in the log have an end, however slow the disk is.
+    /// Once the publisher is gone its backlog is finite, however slow the disk is.
     fn is_publisher_gone(&self, fabric: &Fabric) -> bool {
         fabric.publisher_generation(&self.path) != Some(self.generation)
     }
 
-    /// Records one batch. Says whether the log has more of this publisher.
+    /// Records one batch. Returns whether the log has more units of this publisher.
     async fn read(&mut self, subscription: &mut Subscription) -> bool {
         let mut batch = Vec::new();
         let state = subscription.read(&mut batch);
@@ -172,7 +172,7 @@ impl Recorder {
         }
     }
 
-    /// Completes the open segment. What is recorded next does not continue it.
+    /// Completes the open segment. The next segment starts a new span.
     async fn end_run(&mut self) {
         self.report_late();
         std::mem::replace(&mut self.segmenter, segmenter(&self.config)).finish(&mut self.events);

@@ -1,6 +1,7 @@
 //! Keeps one recorder for each publisher of this node whose path has `record: yes`.
 //!
-//! The fabric reports only active publishers, and those are on the path's owner. Relays, waiting standbys and fillers are not recorded.
+//! The fabric reports only active publishers, which are on the path's owner. Relays, standbys and fillers are not
+//! recorded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,8 +24,8 @@ use crate::config::Config;
 use crate::config::record::RecordConfig;
 use crate::hooks::Hooks;
 
-/// How long a stopping node waits for its disk. Recorders have been completing their segments since the sessions were ended.
-const FINISH_WITHIN: Duration = Duration::from_secs(1);
+/// How long shutdown waits for the disk. Recorders already started to finish when the sessions were closed.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The recorders and the cleaner of one node.
 pub struct Recorders {
@@ -40,14 +41,14 @@ pub struct Recorders {
 }
 
 struct Publisher {
-    /// Marks its units in the log.
+    /// Identifies the publisher's units in the log.
     generation: u32,
-    /// Gives its recorder new settings. Dropping it ends the recorder.
+    /// Sends new settings to the recorder. Dropping it stops the recorder.
     recorder: Option<watch::Sender<Arc<RecordConfig>>>,
 }
 
 impl Recorders {
-    /// Records the publishers that come from now on. Call it on the control thread.
+    /// Starts recording future publishers. Call it on the control thread.
     pub fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, hooks: Arc<Hooks>) -> Arc<Self> {
         let recorders = Arc::new(Self {
             config,
@@ -65,7 +66,7 @@ impl Recorders {
         recorders
     }
 
-    /// Applies the configuration that is now in force.
+    /// Applies the current configuration.
     pub fn reconfigure(&self) {
         for (path, publisher) in self.publishers.lock().iter_mut() {
             self.apply(path, publisher, Start::NewestGroup);
@@ -73,10 +74,10 @@ impl Recorders {
         self.wake_cleaner.notify_one();
     }
 
-    /// Completes all segments, because the node stops.
+    /// Completes all open segments at shutdown.
     pub async fn finish(&self) {
         self.publishers.lock().clear();
-        if tokio::time::timeout(FINISH_WITHIN, self.running.closed()).await.is_err() {
+        if tokio::time::timeout(FINISH_TIMEOUT, self.running.closed()).await.is_err() {
             warn!("the disk is too slow: some recordings end with their last written part");
         }
     }
@@ -118,7 +119,7 @@ impl PublisherObserver for Recorders {
         publishers.remove(path);
         if let Some(generation) = publisher.and_then(|_| self.fabric.publisher_generation(path)) {
             let mut publisher = Publisher { generation, recorder: None };
-            // Its first units may be in the log before the recorder is.
+            // Its first units may reach the log before the recorder subscribes.
             self.apply(path, &mut publisher, Start::Everything);
             publishers.insert(path.clone(), publisher);
         }

@@ -1,4 +1,4 @@
-//! Finds this node's segments by their names. There is no index: files may be moved or deleted by anybody. Blocks.
+//! Finds this node's segments by name. There is no index, so other programs may move or delete files. Blocks.
 //!
 //! Symbolic links to folders are followed, unless they lead back to where the search came from.
 
@@ -35,7 +35,7 @@ struct PendingFolder {
     link_origins: Vec<PathBuf>,
 }
 
-/// The template of a path that is configured and has a usable one.
+/// Returns the path's template, if the path is configured and the template is valid.
 pub(super) fn template_of<'a>(config: &'a Config, path: &PathName) -> Option<&'a FileTemplate> {
     config.path(path)?.1.record.template.as_ref().ok()
 }
@@ -50,9 +50,9 @@ pub(super) fn segments_of(config: &Config, path: &PathName) -> io::Result<Vec<Fo
     Ok(found)
 }
 
-/// Visits the segments of all configured paths, in no order. A root that cannot be read hides no other.
+/// Visits the segments of all configured paths, in any order. An unreadable root does not affect the others.
 pub(super) fn visit_all(config: &Config, mut visit: impl FnMut(PathName, FoundSegment)) {
-    // One walk finds all paths of a template. It is spared only where a template is that of a single name.
+    // One walk finds all paths of a template. It is narrowed if only one named path uses the template.
     let mut searches: BTreeMap<&FileTemplate, Option<PathName>> = BTreeMap::new();
     for (name, path) in config.paths.iter() {
         let Ok(template) = &path.record.template else { continue };
@@ -78,7 +78,7 @@ pub(super) fn paths(config: &Config) -> BTreeSet<PathName> {
     paths
 }
 
-/// Fails if the root is there and cannot be read. Folders below it that cannot be read, such as `lost+found`, are passed over.
+/// Fails if the root exists but is unreadable. Skips unreadable folders below it, such as `lost+found`.
 fn walk(
     template: &FileTemplate,
     only: Option<&PathName>,

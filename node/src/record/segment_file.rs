@@ -1,4 +1,4 @@
-//! Reads one recorded MP4 file, which may be growing, cut off or damaged. It ends with its last whole fragment. Blocks.
+//! Reads a recorded MP4 file up to its last complete fragment. The file may be growing, truncated or damaged. Blocks.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
@@ -13,16 +13,16 @@ use super::search::FoundSegment;
 use super::writer::NAME_ATTEMPTS;
 use crate::limits::RECORDING_READ_BYTES_MAX;
 
-/// Boxes that are passed over in search of one. Writers put at most a few between those that matter.
+/// The most boxes that one search skips. Writers put only a few between the relevant ones.
 const OTHER_BOXES_MAX: usize = 16;
 
-/// An open segment, as long as it was when it was opened.
+/// An open segment file, limited to the length that it had when it was opened.
 pub(super) struct SegmentReader {
     file: File,
     length: u64,
 }
 
-/// A box that is all there.
+/// A box that is completely in the file.
 struct StoredBox {
     offset: u64,
     content: Range<u64>,
@@ -42,7 +42,7 @@ impl SegmentReader {
             0 => reader.measure(&mut movie)?,
             known => known,
         };
-        // A name may lack the fraction of its second, and may have been moved to be free.
+        // A name may lack the fraction of a second, and may have been shifted to avoid a collision.
         let is_near = |micros: &i64| micros.abs_diff(start.unix_micros()) <= NAME_ATTEMPTS as u64 * 1_000_000;
         let start_micros = movie.link.map(|link| link.wall_micros).filter(is_near).unwrap_or(start.unix_micros());
         Ok(SegmentSummary {
@@ -65,7 +65,7 @@ impl SegmentReader {
         self.read(&moov.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it has no MP4 header"))?.content)
     }
 
-    /// The next fragments from `offset` on; none at the end.
+    /// Returns the next fragments from `offset`, or none at the end.
     pub(super) fn fragments(&mut self, mut offset: u64) -> io::Result<Vec<StoredFragment>> {
         let (mut fragments, mut bytes) = (Vec::new(), 0);
         while bytes < RECORDING_READ_BYTES_MAX
@@ -79,7 +79,7 @@ impl SegmentReader {
         Ok(fragments)
     }
 
-    /// Exactly these bytes. The caller bounds their number.
+    /// Reads exactly this range. The caller limits its size.
     pub(super) fn read(&mut self, range: &Range<u64>) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
         self.file.seek(SeekFrom::Start(range.start))?;

@@ -23,12 +23,13 @@ use crate::config::Config;
 use crate::sys;
 use crate::sys::resources::Volume;
 
-/// Resuming needs some headroom above the reserve, and deleting frees as much, to avoid a new file or a search for every
-/// part. The headroom is this fraction of the usable space, up to a maximum.
+/// Resuming needs some headroom above the reserve, and deleting frees as much, to avoid a new file or a search for
+/// every part. The headroom is this fraction of the usable space, up to a maximum.
 const HEADROOM_SHARE: u64 = 16;
 const HEADROOM_BYTES_MAX: u64 = 64 << 20;
 
-/// With `deleteOldest`, open segments end early once they take this fraction of the disk, since only closed ones can go.
+/// With `deleteOldest`, open segments end early once they take this fraction of the disk, since only closed ones can
+/// go.
 const OPEN_SHARE: u64 = 4;
 
 /// After a search found too little to delete, other recorders skip theirs for this long.

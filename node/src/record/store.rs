@@ -1,4 +1,4 @@
-//! Answers questions about this node's recordings, its own as well as those of other nodes.
+//! Serves local and remote requests for this node's recordings.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -24,8 +24,8 @@ use super::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::config::Config;
 use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 
-/// Bytes of a question: a path and a file's name.
-const QUESTION_BYTES_MAX: usize = 16 << 10;
+/// The size limit of a request, which holds a path and a file name.
+const REQUEST_BYTES_MAX: usize = 16 << 10;
 
 /// A segment may exceed `recordSegmentDuration` by a group of frames, and its successor may need its last audio.
 const SEGMENT_MARGIN_MICROS: i64 = 30_000_000;
@@ -42,7 +42,7 @@ impl Store {
         Self { config, readers: Arc::new(Semaphore::new(RECORDING_READS_MAX)) }
     }
 
-    /// Answers from the blocking pool.
+    /// Handles a request on the blocking pool.
     pub(super) async fn ask(&self, request: RecordingRequest) -> RecordingResponse {
         let (slot, config) = (self.readers.clone().acquire_owned().await, self.config.load_full());
         let job = tokio::task::spawn_blocking(move || {
@@ -58,7 +58,7 @@ impl RequestHandler for Store {
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
         let store = self.clone();
         async move {
-            let request = RecordingRequest::decode(&WireFrame::read(question, QUESTION_BYTES_MAX).ok()?).ok()??;
+            let request = RecordingRequest::decode(&WireFrame::read(question, REQUEST_BYTES_MAX).ok()?).ok()??;
             Some(vec![store.ask(request).await.encode().into()])
         }
         .boxed_local()

@@ -54,7 +54,7 @@ impl Disk {
         writer.write(search::template_of(&self.node.services.config.load(), &cam()).unwrap(), events.to_vec())
     }
 
-    /// A header, three parts of a second, and the end.
+    /// Returns the events of a segment with three one-second parts.
     fn events(&self) -> Vec<RecordingEvent> {
         let track =
             Track { codec: Codec::Opus(OpusConfig { channels: 2 }), clock_rate: ClockRate::new(48_000).unwrap() };
@@ -94,7 +94,7 @@ impl Disk {
 }
 
 #[actix::test]
-async fn a_file_that_is_cut_anywhere_ends_with_its_last_whole_part() {
+async fn truncated_file_ends_at_last_part() {
     let disk = Disk::new("");
     let (mut writer, events) = (disk.writer(), disk.events());
     disk.write(&mut writer, &events[..4]).unwrap();
@@ -122,7 +122,7 @@ async fn no_file_is_overwritten() {
 }
 
 #[actix::test]
-async fn a_writer_notices_that_its_file_was_deleted() {
+async fn writer_notices_deleted_file() {
     let disk = Disk::new("");
     let (mut writer, events) = (disk.writer(), disk.events());
     disk.write(&mut writer, &events[..2]).unwrap();
@@ -132,7 +132,7 @@ async fn a_writer_notices_that_its_file_was_deleted() {
 }
 
 #[actix::test]
-async fn only_a_paths_own_segments_are_read() {
+async fn reads_are_limited_to_own_segments() {
     let disk = Disk::new("");
     let read = |name: &str| {
         let name = format!("{}/{name}", disk.folder.path().display());
@@ -148,7 +148,7 @@ async fn only_a_paths_own_segments_are_read() {
 }
 
 #[actix::test]
-async fn the_cleaner_deletes_only_expired_segments_that_are_closed() {
+async fn cleaner_deletes_only_closed_expired_segments() {
     let disk = Disk::new(
         "paths: {cam: {record: yes}, kept: {record: yes, recordDeleteAfter: 0s}, unasked: {recordDeleteAfter: 1d}, \
          '~^yard/': {recordDeleteAfter: 2d}}",

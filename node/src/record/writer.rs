@@ -1,6 +1,6 @@
-//! Carries out what a segmenter says: creates, appends to and closes the files of one recorder. Blocks.
+//! Executes a segmenter's events: creates, appends to and closes the files of one recorder. Blocks.
 //!
-//! A part is handed to the kernel as soon as it is made, so it survives the process. Nothing is synced.
+//! Each part is written to the kernel immediately, so it survives a crash of the process. Nothing is synced.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -26,14 +26,14 @@ use crate::sys;
 /// The names of the files that this node is writing. The cleaner leaves them alone.
 pub(super) type OpenFiles = Arc<Mutex<BTreeSet<String>>>;
 
-/// If a name is taken, the time in it is moved by its least step: no file is ever overwritten. This many names are tried.
+/// The number of names to try. If a name is taken, its time is advanced by one step, so no file is ever overwritten.
 pub(super) const NAME_ATTEMPTS: i64 = 10;
 
 const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
 const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
                                  in a linked folder need `recordDeleteThroughLinks`)";
 
-/// Why a segment has ended early.
+/// The reason why a segment ended early.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum WriteError {
     #[error("{file}: {error}: {}", advice(error))]
@@ -63,9 +63,9 @@ struct OpenSegment {
     file: File,
     /// A transport stream has no header, and so no duration to fill in.
     has_header: bool,
-    /// Up to the end of the last whole part.
+    /// The length up to the end of the last complete part.
     length: u64,
-    /// Likewise; `None` before the first part.
+    /// The duration of the complete parts, or `None` before the first.
     duration_micros: Option<i64>,
 }
 
@@ -101,10 +101,11 @@ impl SegmentWriter {
             attempt += 1;
             self.space.admit(&name, 0)?;
             // The cleaner may remove a folder between its creation and the file's.
-            let is_passing = |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
+            let is_transient =
+                |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
             match create(Path::new(&name)) {
                 Ok(file) => break (name, file),
-                Err(error) if is_passing(&error) && attempt < NAME_ATTEMPTS => {}
+                Err(error) if is_transient(&error) && attempt < NAME_ATTEMPTS => {}
                 Err(error) => return Err(WriteError::Io { file: name, error }),
             }
         };
@@ -128,7 +129,7 @@ impl SegmentWriter {
         Ok(())
     }
 
-    /// A file without a part is removed. `None` takes the duration of the parts that were written.
+    /// Closes the open segment, or removes it if it has no part. `None` uses the duration of the written parts.
     fn close(&mut self, duration_micros: Option<i64>) {
         let Some(mut open) = self.open.take() else { return };
         let duration_micros = duration_micros.or(open.duration_micros);
@@ -137,7 +138,7 @@ impl SegmentWriter {
             Some(micros) => open.complete(micros),
             None => fs::remove_file(&open.name),
         };
-        // Readers find the end of such a file by its parts.
+        // Readers then measure the file by its parts.
         if let Err(error) = closed {
             debug!(path = %self.path, file = open.name, "cannot complete a segment: {error}");
         }
@@ -171,7 +172,7 @@ impl OpenSegment {
         self.file.metadata().is_ok_and(|metadata| sys::fs::is_unlinked(&metadata))
     }
 
-    /// Cuts off what a failed write has left, and fills in the duration.
+    /// Truncates the remains of a failed write, and fills in the duration.
     fn complete(&mut self, duration_micros: i64) -> io::Result<()> {
         if self.file.stream_position()? > self.length {
             self.file.set_len(self.length)?;

@@ -14,7 +14,7 @@ pub fn private_file() -> OpenOptions {
     options
 }
 
-/// Creates a folder and those above it, closed to all but owner and group.
+/// Creates a folder and its parents, accessible only to owner and group.
 pub fn create_private_folders(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o750).create(folder)
 }
@@ -24,7 +24,7 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Whether both describe one file, under whatever names.
+/// Whether both describe the same file, regardless of its names.
 pub fn is_same_file(a: &Metadata, b: &Metadata) -> bool {
     (a.dev(), a.ino()) == (b.dev(), b.ino())
 }
@@ -34,12 +34,12 @@ pub fn device(file: &Metadata) -> u64 {
     file.dev()
 }
 
-/// Whether no folder holds the file any more.
+/// Whether the file has been deleted.
 pub fn is_unlinked(file: &Metadata) -> bool {
     file.nlink() == 0
 }
 
-/// Where a configuration file is looked for, first to last.
+/// The locations that are searched for a configuration file, in order.
 pub const CONFIG_SEARCH: [&str; 9] = [
     "weft.yml",
     "mediamtx.yml",
@@ -49,7 +49,7 @@ pub const CONFIG_SEARCH: [&str; 9] = [
     "/usr/local/etc/mediamtx.yml",
     "/usr/etc/mediamtx.yml",
     "/weft.yml",
-    // Where MediaMTX's image has it: Compose files mount it there.
+    // The location in MediaMTX's image, where existing Compose files mount it.
     "/mediamtx.yml",
 ];
 

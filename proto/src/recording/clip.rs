@@ -1,6 +1,7 @@
-//! A clip: the samples of a span that make an interval, with times that count from its start.
+//! Selects the samples of a span that cover an interval, with timestamps relative to its start.
 //!
-//! An interval seldom begins at a keyframe. The pictures from the keyframe before it are its *pre-roll*: they are decoded, not shown.
+//! An interval rarely starts at a keyframe. The frames since the previous keyframe are its *pre-roll*, which is decoded
+//! but not shown.
 
 use super::TRACK_LAG_MICROS_MAX;
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
@@ -13,7 +14,7 @@ pub struct Clip {
     tracks: Vec<ClipTrack>,
     duration_micros: i64,
     squeezes_preroll: bool,
-    /// A track is so far behind the end that no other will bring more.
+    /// One track is so far past the end that no other track can have more samples.
     is_past_end: bool,
     preroll_bytes: usize,
 }
@@ -21,20 +22,20 @@ pub struct Clip {
 /// A sample of a clip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClipSample {
-    /// Which segment has it, as the caller counts them.
+    /// The caller's index of the segment that holds it.
     pub segment: usize,
-    /// Its place in that file, and its times in the clip.
+    /// Its location in that file, and its timestamps in the clip.
     pub sample: Sample,
 }
 
 /// Bytes to copy out of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileRange {
-    /// As in [`ClipSample`].
+    /// The caller's index of the segment.
     pub segment: usize,
-    /// Where they begin.
+    /// The offset in the file.
     pub offset: u64,
-    /// How many.
+    /// The number of bytes.
     pub length: u64,
 }
 
@@ -43,16 +44,16 @@ struct ClipTrack {
     rate: ClockRate,
     is_video: bool,
     preroll: Vec<ClipSample>,
-    /// Of the last sample that was given out.
+    /// The decode time of the last selected sample.
     last_dts: Option<i64>,
     has_ended: bool,
 }
 
-/// Times further from the clip's start are damaged: a year. Within it, no sum of ticks overflows.
+/// Timestamps more than a year from the clip's start are corrupt. Within that range, tick arithmetic cannot overflow.
 const DISTANCE_MICROS_MAX: i64 = 366 * 86_400_000_000;
 
 impl Clip {
-    /// A clip for a plain MP4 file: the pre-roll keeps its negative times, for an edit list to hide.
+    /// Creates a clip for a plain MP4 file. The pre-roll keeps its negative timestamps, and an edit list hides it.
     pub fn plain(tracks: &[TrackEntry], duration_micros: i64) -> Self {
         let track = |entry: &TrackEntry| ClipTrack {
             rate: entry.rate,
@@ -65,12 +66,12 @@ impl Clip {
         Self { tracks, duration_micros, squeezes_preroll: false, is_past_end: false, preroll_bytes: 0 }
     }
 
-    /// A clip for fragments, whose players may ignore edit lists: each picture of the pre-roll lasts one tick from time zero on.
+    /// Creates a clip for fragmented MP4, whose players may ignore edit lists. Each pre-roll frame lasts one tick.
     pub fn fragmented(tracks: &[TrackEntry], duration_micros: i64) -> Self {
         Self { squeezes_preroll: true, ..Self::plain(tracks, duration_micros) }
     }
 
-    /// Takes the next fragment, of a segment that begins `shift_micros` after the clip. Returns what is sent now, sorted by track.
+    /// Returns the samples to send from the next fragment, by track. Its segment starts `shift_micros` after the clip.
     pub fn select(&mut self, segment: usize, shift_micros: i64, samples: Vec<Sample>) -> Vec<ClipSample> {
         let mut selected = Vec::new();
         let shift_micros = shift_micros.clamp(-DISTANCE_MICROS_MAX, DISTANCE_MICROS_MAX);
@@ -89,7 +90,7 @@ impl Clip {
         selected
     }
 
-    /// Whether later fragments have nothing for it.
+    /// Whether no later fragment can contribute samples.
     pub fn is_complete(&self) -> bool {
         self.is_past_end || self.tracks.iter().all(|track| track.has_ended)
     }
@@ -132,7 +133,7 @@ impl AsRef<Sample> for ClipSample {
     }
 }
 
-/// The bytes of these samples in their order, with neighbours joined.
+/// Returns the byte ranges of these samples in order, merging adjacent ones.
 pub fn file_ranges(samples: &[ClipSample]) -> Vec<FileRange> {
     let mut ranges: Vec<FileRange> = Vec::new();
     for &ClipSample { segment, sample: Sample { offset, size, .. } } in samples {
@@ -146,7 +147,7 @@ pub fn file_ranges(samples: &[ClipSample]) -> Vec<FileRange> {
     ranges
 }
 
-/// Keeps the orders of decoding and of presentation. Pictures that are presented after the start keep that time.
+/// Compresses the pre-roll, preserving decode and presentation order. Frames shown after the start keep their time.
 fn squeeze(preroll: &mut [ClipSample]) {
     let mut presented: Vec<i64> = preroll.iter().map(|hidden| hidden.sample.pts).collect();
     presented.sort_unstable();

@@ -1,8 +1,8 @@
 //! Dates recorded units by their arrival, because a publisher's clock may pause, drift or start with a burst.
 //!
 //! The result is the *origin*: the time at which the publisher's timestamps were zero. A unit can be delayed but cannot
-//! arrive early, so the lowest `arrival - timestamp` of a window is the best estimate. A paused clock and a stalled link
-//! look alike at first, but only the link catches up. Units are therefore held back until the difference shows.
+//! arrive early, so the lowest `arrival - timestamp` of a window is the best estimate. A paused clock and a stalled
+//! link look alike at first, but only the link catches up. Units are therefore held back until the difference shows.
 //!
 //! HLS dates have their own estimator, which must move slowly and give the same result on every node.
 

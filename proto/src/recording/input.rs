@@ -1,4 +1,4 @@
-//! One track on its way into a recording.
+//! Prepares one track's units for recording.
 
 use smallvec::SmallVec;
 
@@ -7,14 +7,14 @@ use crate::media::{Codec, Kind, Track, Unit};
 use crate::mp4::TrackEntry;
 use crate::opaque::{self, OpaqueAssembler};
 
-/// What the segmenter knows of a track.
+/// The segmenter's state for one track.
 #[derive(Debug)]
 pub(super) struct TrackInput {
-    /// As the stream has it.
+    /// The track as the stream describes it.
     pub(super) track: Track,
-    /// As a file's header has it; `None` if the format cannot carry it, and while its parameters are not known.
+    /// The track for the file header. `None` if the format cannot carry it or its parameters are not known yet.
     pub(super) described: Option<Track>,
-    /// The time of its last frame that was taken; `None` while it waits for a random access point.
+    /// The time of the last accepted frame, or `None` while waiting for a random access point.
     pub(super) last_micros: Option<i64>,
     /// The time of the last frame, even if that frame was dropped.
     pub(super) seen_micros: Option<i64>,
@@ -26,7 +26,7 @@ pub(super) struct TrackInput {
 
 impl TrackInput {
     pub(super) fn new(format: RecordingFormat, track: &Track) -> Self {
-        // The muxer of transport streams puts payloads together by itself.
+        // The MPEG-TS muxer assembles payloads itself.
         let assembler = OpaqueAssembler::new(track).filter(|_| format == RecordingFormat::Fmp4);
         let described = describe(format, track.clone());
         Self {
@@ -40,7 +40,7 @@ impl TrackInput {
         }
     }
 
-    /// The track goes on with other parameters.
+    /// Applies new codec parameters.
     pub(super) fn update(&mut self, track: &Track) {
         if *track != self.track {
             let Self { last_micros, seen_micros, part_micros, .. } = *self;
@@ -48,14 +48,14 @@ impl TrackInput {
         }
     }
 
-    /// The frames that are complete with this unit; none of a track that cannot be written.
+    /// Returns the frames that this unit completes. Returns none if the track cannot be written.
     pub(super) fn frames(&mut self, unit: &Unit) -> SmallVec<[Unit; 1]> {
         let mut frames: SmallVec<[Unit; 1]> = SmallVec::new();
         match &mut self.assembler {
             None => frames.push(unit.clone()),
             Some(assembler) => {
                 assembler.push(unit, |frame| frames.push(frame));
-                // Pictures bring the headers that an SDP has left out.
+                // Keyframes supply the headers that the SDP omitted.
                 if self.track.kind() == Kind::Video && frames.iter().any(|frame| frame.random_access) {
                     self.described = describe(self.format, assembler.track(&self.track));
                 }
@@ -67,7 +67,7 @@ impl TrackInput {
         frames
     }
 
-    /// Whether a file can begin with this frame, or with this payload of a frame that is not put together here.
+    /// Whether a file can start with this frame, or with this payload if frames are assembled later.
     pub(super) fn can_begin_with(&self, frame: &Unit) -> bool {
         match &self.track.codec {
             Codec::Opaque(config) if self.assembler.is_none() => {

@@ -1,13 +1,13 @@
-//! Recordings without their disk: what files are called, what is written into them, and what of them is played.
+//! The sans-IO part of recording: file names, file contents, and the selection of samples for playback.
 //!
 //! | File | Job |
 //! |---|---|
-//! | `template` | `recordPath`: from a path and a time to a file's name, and back |
+//! | `template` | Formats and parses file names according to `recordPath` |
 //! | `dates` | Dates units by their arrival |
 //! | `segmenter` | Cuts units into segments and parts |
-//! | `input`, `segment` | One track on its way into the segmenter; the bytes of one file |
-//! | `span` | Which segments continue each other |
-//! | `clip` | Which of their samples make an interval |
+//! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
+//! | `span` | Groups segments that continue each other |
+//! | `clip` | Selects the samples of an interval |
 
 mod clip;
 mod dates;

@@ -1,4 +1,4 @@
-//! The bytes of one recorded file, in either format.
+//! Muxes one recorded file, in either format.
 
 use bytes::Bytes;
 
@@ -19,7 +19,7 @@ pub enum RecordingFormat {
 }
 
 impl RecordingFormat {
-    /// Of its files, without the dot.
+    /// The file extension, without the dot.
     pub const fn extension(self) -> &'static str {
         match self {
             Self::Fmp4 => "mp4",
@@ -27,19 +27,19 @@ impl RecordingFormat {
         }
     }
 
-    /// Whether it has a place for the codec, once that one's parameters are known.
+    /// Whether the format supports the codec. Writing may still need the codec's parameters.
     pub fn carries(self, codec: &Codec) -> bool {
         let is_latm = matches!(codec, Codec::Opaque(config) if latm::is_configured_in_band(config));
         is_latm || if self == Self::Fmp4 { mp4::carries(codec) } else { ts::carries(codec) }
     }
 }
 
-/// A segment under construction. Its header is written with its first part; until then its start and tracks may change.
+/// A segment being muxed. Its start and tracks may change until the header is written with the first part.
 #[derive(Debug)]
 pub(super) struct SegmentMuxer {
     /// Its time zero, in path time.
     pub(super) start_micros: i64,
-    /// By the stream's ids; `None` for those that it does not have.
+    /// Indexed by the stream's track ids. `None` for tracks that the segment omits.
     pub(super) tracks: Vec<Option<Track>>,
     format: RecordingFormat,
     link: SegmentLink,
@@ -51,7 +51,7 @@ pub(super) struct SegmentMuxer {
 }
 
 impl SegmentMuxer {
-    /// The segment with this number among those of `stream`.
+    /// Creates segment `number` of the recording `stream`.
     pub(super) const fn new(
         format: RecordingFormat,
         (stream, number): ([u8; 16], u64),
@@ -63,12 +63,12 @@ impl SegmentMuxer {
         Self { start_micros, tracks, format, link, zero, parts: 0, end_micros: i64::MIN, ts_muxer: None }
     }
 
-    /// Whether its header is written.
+    /// Whether the header has been written.
     pub(super) const fn is_begun(&self) -> bool {
         self.parts > 0
     }
 
-    /// Makes a part of these frames. `next` is the frame that ends it, if one does.
+    /// Writes these frames as one part. `next` is the following frame, if known.
     pub(super) fn write_part(&mut self, frames: &[Unit], next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
         let tracks = || (0..).map(TrackId).zip(&self.tracks).filter_map(|(id, track)| Some((id, track.as_ref()?)));
         let timed = |(id, track): (TrackId, &Track)| {
@@ -106,7 +106,7 @@ impl SegmentMuxer {
         out.push(RecordingEvent::Part { bytes, duration_micros: self.end_micros - self.start_micros });
     }
 
-    /// Ends it where the next one begins, or else with its last frame.
+    /// Ends the segment at the start of the next one, or else after its last frame.
     pub(super) fn end(self, next_micros: Option<i64>, out: &mut Vec<RecordingEvent>) {
         if self.is_begun() {
             out.push(RecordingEvent::End {

@@ -1,7 +1,8 @@
 //! Cuts the units of one publisher into segments, and those into parts.
 //!
-//! A segment begins at a random access point of the leading track: the first picture that has come, else the first other track. Tracks
-//! arrive with different delays, so the segment before it stays open until all have passed that time. No frame is lost between files.
+//! A segment starts at a random access point of the leading track, which is the first active video track or else the
+//! first active track. Tracks arrive with different delays, so the previous segment stays open until all have passed
+//! the cut. No frame is lost between files.
 
 use core::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
 use crate::media::{Kind, Track, Tracks, Unit};
 use crate::time::WallClock;
 
-/// How to cut.
+/// The format and the sizes of segments and parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordingOptions {
     /// `recordFormat`.
@@ -27,31 +28,31 @@ pub struct RecordingOptions {
     pub segment_duration: Duration,
 }
 
-/// What to do with files. Each segment has one `Begin`, at least one `Part`, and one `End`.
+/// A file operation. Each segment has one `Begin`, at least one `Part`, and one `End`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordingEvent {
     /// Create a file.
     Begin {
-        /// When its first frame is due.
+        /// The date of the first frame.
         start: WallClock,
-        /// Its first bytes.
+        /// The file header.
         header: Bytes,
     },
     /// Append to it. It is playable after each part.
     Part {
         /// The part.
         bytes: Bytes,
-        /// How long the segment is with it.
+        /// The segment's duration including this part.
         duration_micros: i64,
     },
     /// Close it.
     End {
-        /// How long it is.
+        /// The segment's final duration.
         duration_micros: i64,
     },
 }
 
-/// Cuts one unbroken run of units. After a hole, [`finish`](Self::finish) it and make another.
+/// Cuts one unbroken run of units. After a gap, [`finish`](Self::finish) it and create another.
 #[derive(Debug)]
 pub struct RecordingSegmenter {
     options: RecordingOptions,
@@ -60,9 +61,9 @@ pub struct RecordingSegmenter {
     tracks: Option<Tracks>,
     inputs: Vec<TrackInput>,
     open: Option<SegmentMuxer>,
-    /// The segment that follows `open`, while late tracks are waited for.
+    /// The segment after `open`, while the cut waits for late tracks.
     next: Option<SegmentMuxer>,
-    /// Frames that are in no part yet.
+    /// Frames that have not been written to a part.
     pending: Vec<Unit>,
     pending_bytes: usize,
     /// The time of the first frame of this run.
@@ -86,11 +87,11 @@ const DATE_DRIFT_MICROS: u64 = 1_000_000;
 /// If it is off by more than this, the date has jumped, and the next segment starts a new span.
 const DATE_JUMP_MICROS: u64 = 2_000_000;
 
-/// A segment that has twice its duration and this much ends without a random access point.
+/// A segment that exceeds twice its duration by this much ends without a random access point.
 const OVERDUE_MICROS: i64 = 30_000_000;
 
 impl RecordingSegmenter {
-    /// `stream` is a random id, which ties its segments together.
+    /// Creates a segmenter. `stream` is a random id that links its segments.
     pub const fn new(options: RecordingOptions, stream: [u8; 16]) -> Self {
         Self {
             options,
@@ -108,7 +109,7 @@ impl RecordingSegmenter {
         }
     }
 
-    /// Takes the next unit, with the tracks in force. `zero` is the wall clock at zero of its times.
+    /// Consumes the next unit with its current tracks. `zero` is the wall clock at timestamp zero.
     pub fn push(&mut self, unit: &Unit, tracks: &Tracks, zero: WallClock, out: &mut Vec<RecordingEvent>) {
         if !self.tracks.as_ref().is_some_and(|known| known.is_same_list(tracks)) {
             self.set_tracks(tracks, out);
@@ -141,7 +142,7 @@ impl RecordingSegmenter {
         core::mem::replace(&mut self.dropped, 0)
     }
 
-    /// Ends the open segment: nothing follows.
+    /// Writes all pending frames and ends the open segment.
     pub fn finish(&mut self, out: &mut Vec<RecordingEvent>) {
         self.switch_segments(out);
         self.end_part(None, out);
@@ -151,7 +152,7 @@ impl RecordingSegmenter {
         }
     }
 
-    /// New parameters begin a segment at the next random access point, other tracks at once.
+    /// New parameters start a segment at the next random access point. A different track list starts one immediately.
     fn set_tracks(&mut self, tracks: &Tracks, out: &mut Vec<RecordingEvent>) {
         let new = || tracks.iter().map(|(_, track)| track);
         let is_alike = |(track, input): (&Track, &TrackInput)| {
@@ -210,7 +211,7 @@ impl RecordingSegmenter {
         }
     }
 
-    /// Whether the open segment can take a frame of this time. One that has no header yet adapts to it.
+    /// Whether the open segment can take a frame at this time. A segment without a header yet adapts to the frame.
     fn admit(&mut self, index: usize, micros: i64) -> bool {
         let Some(open) = &mut self.open else { return false };
         let input = &self.inputs[index];
@@ -293,7 +294,7 @@ impl RecordingSegmenter {
         }
     }
 
-    /// Gives the open segment what has come late for it, and goes on with the next one.
+    /// Writes the late frames to the open segment, ends it, and continues with the next one.
     fn switch_segments(&mut self, out: &mut Vec<RecordingEvent>) {
         let Some(next) = self.next.take() else { return };
         let (cut_micros, frames) = (next.start_micros, self.take_pending());

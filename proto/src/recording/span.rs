@@ -7,35 +7,35 @@ use bincode::{Decode, Encode};
 use super::TRACK_LAG_MICROS_MAX;
 use crate::mp4::SegmentLink;
 
-/// What playback knows of a segment before it reads its samples.
+/// The metadata that playback needs before it reads a segment's samples.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentSummary {
-    /// Its file, as the template names it.
+    /// The file name, as the template produces it.
     pub file: String,
-    /// When it begins, since 1970.
+    /// The start, in Unix time.
     pub start_micros: i64,
-    /// How long it is so far.
+    /// The duration so far.
     pub duration_micros: i64,
-    /// Files of older versions of MediaMTX have none.
+    /// The link to its neighbours. Files from older MediaMTX versions have none.
     pub link: Option<SegmentLink>,
     /// See [`Movie::tracks_checksum`](crate::mp4::Movie::tracks_checksum).
     pub tracks_checksum: u32,
 }
 
-/// Segments without a gap between them, and the part of their time that is wanted.
+/// Consecutive segments, limited to a requested interval.
 #[derive(Debug)]
 pub struct Span<'a, T> {
     /// The segments just before `segments`. If the video lagged, they hold the first audio of the span.
     pub lead_in: &'a [T],
-    /// In order; at least one.
+    /// At least one segment, in order.
     pub segments: &'a [T],
-    /// Since 1970.
+    /// The start, in Unix time.
     pub start_micros: i64,
-    /// Likewise.
+    /// The end, in Unix time.
     pub end_micros: i64,
 }
 
-/// Segments that have no links continue each other if their times meet within this.
+/// Unlinked segments continue each other if the gap or overlap is at most this.
 const MEET_MICROS: u64 = 1_000_000;
 
 /// Linked segments continue each other unless the date jumps by more than this between them. Drift stays below it.
@@ -47,12 +47,12 @@ impl SegmentSummary {
         (self.link.map(|link| (link.stream, link.number)), self.start_micros)
     }
 
-    /// When it ends, since 1970.
+    /// The end, in Unix time.
     pub const fn end_micros(&self) -> i64 {
         self.start_micros.saturating_add(self.duration_micros)
     }
 
-    /// How long after `first` of its span it begins. The stream's own clock is used where it is known: the wall clock drifts from it.
+    /// The offset from `first` in the same span. Prefers the stream's timeline, because the wall clock drifts from it.
     pub fn micros_after(&self, first: &Self) -> i64 {
         match self.link.zip(first.link) {
             Some((own, first)) => own.dts_micros.saturating_sub(first.dts_micros),
@@ -90,7 +90,8 @@ pub fn spans<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micr
     spans
 }
 
-/// The span with which an interval begins. Those of two publishers may overlap; then it is the one that goes on for longer.
+/// Returns the first span of an interval. If the spans of two publishers overlap there, returns the one that ends
+/// later.
 pub fn first_span<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micros: i64) -> Option<Span<'_, T>> {
     spans(segments, from_micros, to_micros).into_iter().min_by_key(|span| (span.start_micros, Reverse(span.end_micros)))
 }

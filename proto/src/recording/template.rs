@@ -1,7 +1,7 @@
 //! The names of recorded files, as in `./recordings/%path/%Y-%m-%d_%H-%M-%S-%f.mp4`.
 //!
-//! No name leaves the folder that the template begins with: a [`PathName`] has no empty, `.` or `..` segment, so it forms none together
-//! with the template's text either, and the template has no `..` behind its first variable.
+//! No name can escape the template's leading folder. A [`PathName`] has no empty, `.` or `..` segment and cannot form
+//! one with the surrounding text, and the template has no `..` after its first variable.
 
 use core::fmt::Write as _;
 
@@ -14,38 +14,38 @@ pub struct FileTemplate {
     tokens: Vec<NameToken>,
 }
 
-/// Why a text is no template.
+/// The reason why a template is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// Paths would share their files.
     #[error("it must contain %path")]
     NoPath,
-    /// A file's name would not tell when it begins.
+    /// File names would not include the start time.
     #[error("it must contain %s, or all of %Y %m %d %H %M %S")]
     NoTime,
-    /// Files would not lie below one folder.
+    /// Files could end up outside the leading folder.
     #[error("it must not contain `..` after a variable")]
     LeavesRoot,
-    /// No file system takes such a name.
+    /// No file system accepts such a name.
     #[error("it must not be longer than {TEMPLATE_BYTES_MAX} bytes")]
     TooLong,
 }
 
-/// What a file's name says.
+/// The information in a file name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedSegment {
     /// The path that was recorded.
     pub path: PathName,
-    /// When the segment begins.
+    /// The segment's start.
     pub start: WallClock,
 }
 
-/// Where to look for files.
+/// The starting point of a search for files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchRoot {
-    /// What all their names begin with: nothing, or a folder and its slash.
+    /// The common prefix of their names: empty, or a folder with a trailing slash.
     pub folder: String,
-    /// How many folders lie between it and a file; `None` if that depends on the path.
+    /// The number of folders between the root and a file, or `None` if that depends on the path.
     pub depth: Option<usize>,
 }
 
@@ -64,7 +64,7 @@ const NUMBERS: [(char, usize); 8] = [('Y', 4), ('m', 2), ('d', 2), ('H', 2), ('M
 /// Linux's `PATH_MAX`. It also bounds the recursion of matching.
 const TEMPLATE_BYTES_MAX: usize = 4096;
 
-/// What has been matched of a name.
+/// The variables matched so far.
 #[derive(Clone, Copy, Default)]
 struct Captures<'a> {
     path: Option<&'a str>,
@@ -78,7 +78,7 @@ impl FileTemplate {
         if text.len() > TEMPLATE_BYTES_MAX {
             return Err(TemplateError::TooLong);
         }
-        // Names are compared as text with what a walk through the folders finds.
+        // Normalize, because names are compared as text with those that a directory walk produces.
         let text = format!("{text}.{extension}");
         let parts = text.split('/').enumerate().filter(|(index, part)| *index == 0 || !matches!(*part, "" | "."));
         let tokens = tokens(&parts.map(|(_, part)| part).collect::<Vec<_>>().join("/"));
@@ -95,7 +95,7 @@ impl FileTemplate {
         }
     }
 
-    /// The name of a segment. Its time is shown in a zone that is `offset_seconds` east of Greenwich.
+    /// Formats a segment's name, in the time zone `offset_seconds` east of UTC.
     pub fn format(&self, path: &PathName, start: WallClock, offset_seconds: i64) -> String {
         let local = WallClock::from_unix_micros(start.unix_micros() + offset_seconds * 1_000_000);
         let CivilTime { year, month, day, hour, minute, second, micros } = CivilTime::in_utc(local);
@@ -115,8 +115,8 @@ impl FileTemplate {
         name
     }
 
-    /// Reads a file's name; `None` if the template cannot have made it, or not for `path`. `offset_at` gives the local zone's offset in
-    /// seconds, for names that say no zone.
+    /// Parses a file name. Returns `None` if it does not match the template or `path`. `offset_at` gives the local UTC
+    /// offset in seconds, for names without a zone.
     pub fn parse(
         &self,
         name: &str,
@@ -132,14 +132,14 @@ impl FileTemplate {
                 let (year, month, day, hour, minute, second) = (year?, month?, day?, hour?, minute?, second?);
                 let shown = CivilTime { year, month, day, hour, minute, second, micros }.as_utc()?;
                 let less = |seconds: i64| WallClock::from_unix_micros(shown.unix_micros() - seconds * 1_000_000);
-                // The offset depends on the instant that is looked for: the first guess is off only near a change of it.
+                // The offset depends on the unknown instant. The first guess is wrong only near a change of offset.
                 less(found.zone_minutes.map_or_else(|| offset_at(less(offset_at(shown))), |minutes| minutes * 60))
             }
         };
         Some(NamedSegment { path: PathName::new(found.path?).ok()?, start })
     }
 
-    /// Where the files of one path are, or those of all.
+    /// Returns the search root for one path, or for all paths.
     pub fn root(&self, path: Option<&PathName>) -> SearchRoot {
         let known = |token| known_text(token, path);
         let mut folder: String = self.tokens.iter().map_while(known).collect();
@@ -154,7 +154,7 @@ impl FileTemplate {
         !self.tokens.iter().any(|token| *token == NameToken::Zone || is_unix_time(token))
     }
 
-    /// The least difference between two times that names show, in microseconds.
+    /// The resolution of the time in names, in microseconds.
     pub fn resolution_micros(&self) -> i64 {
         let is_fraction = |token: &NameToken| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == 'f');
         if self.tokens.iter().any(is_fraction) { 1 } else { 1_000_000 }
@@ -169,7 +169,7 @@ fn known_text<'a>(token: &'a NameToken, path: Option<&'a PathName>) -> Option<&'
     }
 }
 
-/// A `%` that begins no variable stands for itself.
+/// Splits a template into tokens. A `%` that starts no variable is literal.
 fn tokens(mut text: &str) -> Vec<NameToken> {
     let mut tokens = Vec::new();
     while let Some(first) = text.chars().next() {
@@ -184,7 +184,7 @@ fn tokens(mut text: &str) -> Vec<NameToken> {
     tokens
 }
 
-/// The variable whose name `text` begins with, and what follows it.
+/// Parses the variable at the start of `text` and returns it with the remainder.
 fn variable(text: &str) -> Option<(NameToken, &str)> {
     let number =
         |(at, (letter, _)): (usize, &(char, usize))| Some((NameToken::Number(at), text.strip_prefix(*letter)?));
@@ -194,7 +194,7 @@ fn variable(text: &str) -> Option<(NameToken, &str)> {
         .or_else(|| NUMBERS.iter().enumerate().find_map(number))
 }
 
-/// Matches all of `name`. Only the first `%path` has a choice, so the time is at most quadratic in a file's name.
+/// Matches all of `name`. Only the first `%path` backtracks, so the time is at most quadratic in the name's length.
 fn capture<'a>(tokens: &[NameToken], mut name: &'a str, mut found: Captures<'a>) -> Option<Captures<'a>> {
     for (index, token) in tokens.iter().enumerate() {
         name = match (token, found.path) {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_written_and_read_back() {
+    fn names_round_trip() {
         for (text, offset, name) in [
             ("./r/%path/%Y-%m-%d_%H-%M-%S-%f", 0, "./r/a/1/2026-11-27_07-40-36-000123.mp4"),
             ("/r//%Y/%m/./%d/%path_%H%M%S.%f", 3600, "/r/2026/11/27/a/1_084036.000123.mp4"),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_are_no_segments() {
+    fn other_files_do_not_match() {
         let template = template("r/%path/%s");
         for name in
             ["r/a/1795765236.mp4.bak", "r/a/1795765236.ts", "r/a/+795765236.mp4", "r/../1795765236.mp4", "r/ä", ""]
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_begins_as_deep_as_it_can() {
+    fn search_root_is_deepest_folder() {
         let root = |text, name: Option<&str>| {
             let SearchRoot { folder, depth } = template(text).root(name.map(path).as_ref());
             (folder, depth)
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_names_path_and_time_and_stays_in_its_root() {
+    fn invalid_templates_are_rejected() {
         let error = |text| FileTemplate::new(text, "ts").unwrap_err();
         assert_eq!(error("r/%s"), TemplateError::NoPath);
         assert_eq!(error("r/%path/%Y%m%d%H%M"), TemplateError::NoTime);

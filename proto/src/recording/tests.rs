@@ -40,12 +40,12 @@ impl AsRef<SegmentSummary> for SegmentSummary {
 
 fn tracks() -> Tracks {
     let video = Codec::H264(h264::parse_avcc(&hex(AVCC)).unwrap().config);
-    let sound = Codec::Aac(AacConfig { asc: aac::build_asc(2, 48_000, 2).unwrap(), sample_rate: 48_000, channels: 2 });
-    let sound = Track { codec: sound, clock_rate: ClockRate::new(48_000).unwrap() };
-    Tracks::new(vec![Track { codec: video, clock_rate: ClockRate::VIDEO }, sound]).unwrap()
+    let audio = Codec::Aac(AacConfig { asc: aac::build_asc(2, 48_000, 2).unwrap(), sample_rate: 48_000, channels: 2 });
+    let audio = Track { codec: audio, clock_rate: ClockRate::new(48_000).unwrap() };
+    Tracks::new(vec![Track { codec: video, clock_rate: ClockRate::VIDEO }, audio]).unwrap()
 }
 
-/// 25 pictures a second with a keyframe each second, and sound that arrives `lag_micros` late.
+/// Returns 25 fps video with one keyframe per second, and audio that arrives `lag_micros` late.
 fn units(seconds: i64, lag_micros: i64) -> Vec<Unit> {
     let unit = |track, dts, random_access, bytes: [u8; 3]| Unit {
         track: TrackId(track),
@@ -58,9 +58,9 @@ fn units(seconds: i64, lag_micros: i64) -> Vec<Unit> {
         payload: Payload::single(Bytes::copy_from_slice(&bytes)),
     };
     let picture = |n: i64| unit(0, n * 3600, n % 25 == 0, [if n % 25 == 0 { 0x65 } else { 0x41 }, 0x88, n as u8 | 1]);
-    let pictures = (0..seconds * 25).map(|n| (n * 40_000, picture(n)));
-    let sound = (0..seconds * 46).map(|n| (n * 21_333 + lag_micros, unit(1, n * 1024, true, [1, 2, n as u8])));
-    let mut all: Vec<_> = pictures.chain(sound).collect();
+    let video_frames = (0..seconds * 25).map(|n| (n * 40_000, picture(n)));
+    let audio = (0..seconds * 46).map(|n| (n * 21_333 + lag_micros, unit(1, n * 1024, true, [1, 2, n as u8])));
+    let mut all: Vec<_> = video_frames.chain(audio).collect();
     all.sort_by_key(|(arrival, _)| *arrival);
     all.into_iter().map(|(_, unit)| unit).collect()
 }
@@ -131,12 +131,12 @@ fn media(files: &[File], samples: &[ClipSample]) -> Vec<u8> {
     file_ranges(samples).into_iter().flat_map(bytes).copied().collect()
 }
 
-fn pictures(mut demuxer: Mp4Demuxer) -> Vec<Unit> {
+fn video_frames(mut demuxer: Mp4Demuxer) -> Vec<Unit> {
     core::iter::from_fn(|| demuxer.take()).map(|taken| taken.unit).filter(|unit| unit.track == TrackId(0)).collect()
 }
 
 #[test]
-fn segments_begin_at_keyframes_and_lose_nothing_between_them() {
+fn segments_start_at_keyframes() {
     for lag_micros in [-300_000, 0, 700_000] {
         let files = record(OPTIONS, &units(5, lag_micros), |_| tracks());
         let times: Vec<_> = files.iter().map(|file| (file.start_micros, file.duration_micros.unwrap())).collect();
@@ -151,13 +151,13 @@ fn segments_begin_at_keyframes_and_lose_nothing_between_them() {
 }
 
 #[test]
-fn a_recording_that_joins_in_a_group_waits_for_a_keyframe() {
+fn recording_waits_for_first_keyframe() {
     let files = record(OPTIONS, &units(2, 0)[10..], |_| tracks());
     assert_eq!(counts(&files)[0], 25);
 }
 
 #[test]
-fn a_part_ends_at_its_duration_or_its_size() {
+fn parts_are_limited_by_duration_and_size() {
     let parts = |options| record(options, &units(1, 0), |_| tracks())[0].parts;
     assert_eq!(parts(OPTIONS), 3);
     assert_eq!(parts(RecordingOptions { part_bytes_max: 30, ..OPTIONS }), 8);
@@ -165,7 +165,7 @@ fn a_part_ends_at_its_duration_or_its_size() {
 }
 
 #[test]
-fn new_parameters_begin_a_segment_at_the_next_keyframe() {
+fn new_parameters_start_a_segment() {
     let Codec::H264(mut config) = tracks().get(TrackId(0)).unwrap().codec.clone() else { unreachable!() };
     config.sps = vec![hex(H264_SPS_BASELINE)];
     let changed = tracks().with_codec(TrackId(0), Codec::H264(config));
@@ -178,7 +178,7 @@ fn new_parameters_begin_a_segment_at_the_next_keyframe() {
 }
 
 #[test]
-fn a_transport_stream_leaves_out_what_it_cannot_carry() {
+fn mpegts_omits_unsupported_tracks() {
     let g711 = Codec::G711(G711Law::A, AudioLayout { sample_rate: 48_000, channels: 1 });
     assert!(!RecordingFormat::Mpegts.carries(&g711) && RecordingFormat::Fmp4.carries(&g711));
     let tracks = tracks().with_codec(TrackId(1), g711);
@@ -191,7 +191,7 @@ fn a_transport_stream_leaves_out_what_it_cannot_carry() {
 }
 
 #[test]
-fn mpeg4_video_in_transport_streams_begins_with_its_headers_and_a_keyframe() {
+fn mpeg4_in_mpegts_starts_with_headers() {
     const HEADERS: [u8; 5] = [0, 0, 1, 0xb0, 1];
     let (label, fmtp) = ("MPEG-4 Video", Some("config=000001B001".to_owned()));
     let config = OpaqueConfig { kind: Kind::Video, label, payload_type: 96, rtpmap: None, fmtp, in_band: None };
@@ -210,7 +210,7 @@ fn mpeg4_video_in_transport_streams_begins_with_its_headers_and_a_keyframe() {
 }
 
 #[test]
-fn the_duration_is_written_over_the_header() {
+fn duration_field_is_overwritten() {
     let mut file = record(OPTIONS, &units(1, 0), |_| tracks()).remove(0);
     assert_eq!(index(&file.bytes).unwrap().0.duration_micros, 0);
     let (offset, bytes) = mp4::duration_field(1_234_000);
@@ -219,13 +219,13 @@ fn the_duration_is_written_over_the_header() {
 }
 
 #[test]
-fn a_clip_across_segments_hides_its_preroll_in_either_format() {
+fn clip_hides_preroll_in_both_formats() {
     let files = record(OPTIONS, &units(5, 0), |_| tracks());
     let entries = index(&files[0].bytes).unwrap().0.tracks;
 
     let samples = select(Clip::plain(&entries, 1_000_000), &files, 1_400_000).concat();
     let plain = [mp4::file_head(&entries, &samples).to_vec(), media(&files, &samples)].concat();
-    let shown = pictures(Mp4Demuxer::of_file(&plain).unwrap());
+    let shown = video_frames(Mp4Demuxer::of_file(&plain).unwrap());
     assert!(shown[0].random_access);
     assert!(shown.iter().map(|unit| unit.pts).eq((-10..25).map(|n| n * 3600)));
 
@@ -236,13 +236,13 @@ fn a_clip_across_segments_hides_its_preroll_in_either_format() {
             .push(&[mp4::fragment_head(sequence, &entries, &batch).to_vec(), media(&files, &batch)].concat())
             .unwrap();
     }
-    let squeezed = pictures(demuxer);
+    let squeezed = video_frames(demuxer);
     assert!(squeezed.iter().map(|unit| unit.pts).eq((0..=10).chain((1..25).map(|n| n * 3600))));
     assert!(squeezed.iter().map(|unit| &unit.payload).eq(shown.iter().map(|unit| &unit.payload)));
 }
 
 #[test]
-fn spans_end_at_gaps_and_at_the_interval() {
+fn spans_end_at_gaps() {
     let segment = |stream, number, start_micros| SegmentSummary {
         file: String::new(),
         start_micros,

@@ -1,4 +1,4 @@
-//! A full disk is reported once and counted, readers notice nothing, and recording goes on when there is room again.
+//! A full disk is logged once and counted, readers are unaffected, and recording resumes when space is freed.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use weft_tests::{http, ports};
 use super::{assert_unbroken, decode, download, playback_address, publish, wait_spans};
 
 #[test]
-fn recording_goes_on_when_there_is_room_again() {
+fn recording_resumes_when_space_is_freed() {
     let ((playback, keys), metrics) = (playback_address(), SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
     let setup = Setup::new("a").on_small_disk(64).with(&format!("{keys}metrics: yes\nmetricsAddress: {metrics}"));
     let keys = "record: yes, recordPartDuration: 200ms, recordPath: 'data/recordings/%path/%s%f'";

@@ -1,4 +1,4 @@
-//! Recorded files have every frame, whatever ends them, and follow the configuration.
+//! Recorded files contain every frame, however they end, and follow the configuration.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::{SHORT, assert_unbroken, decode, files, playback_address, publish, wa
 use crate::hooks::scripts::Notes;
 
 #[test]
-fn segments_of_both_formats_lose_nothing_and_are_completed_at_shutdown() {
+fn segments_of_both_formats_are_complete() {
     let notes = Notes::new();
     let create = notes.command("create-$G1 $MTX_PATH $MTX_SEGMENT_PATH $RTSP_PORT", "");
     let complete = notes.command("complete-$G1 $MTX_SEGMENT_PATH $MTX_SEGMENT_DURATION", "");
@@ -53,7 +53,7 @@ fn segments_of_both_formats_lose_nothing_and_are_completed_at_shutdown() {
 }
 
 #[test]
-fn the_file_of_a_killed_node_is_readable_up_to_its_last_part() {
+fn file_survives_a_killed_node() {
     let (playback, keys) = playback_address();
     let mut server = Server::with(&format!("{keys}pathDefaults: {{record: yes, recordPartDuration: 200ms}}"));
     let publisher = publish(&server, "cam");
@@ -67,7 +67,7 @@ fn the_file_of_a_killed_node_is_readable_up_to_its_last_part() {
 }
 
 #[test]
-fn keys_take_effect_while_the_publisher_stays() {
+fn keys_apply_without_reconnecting() {
     let server = Server::start();
     let change = |keys: &str| server.rewrite(&server.ports().configuration(&format!("pathDefaults: {{{keys}}}")));
     let mut publisher = Client::Ffmpeg.publish(&server, Transport::Tcp, "cam", Media::new(Video::H264, Audio::Pcmu));
@@ -101,7 +101,7 @@ fn keys_take_effect_while_the_publisher_stays() {
 }
 
 #[test]
-fn a_recorder_is_no_reader() {
+fn recorder_does_not_count_as_reader() {
     let demand = crate::hooks::scripts::publish_file();
     let keys = format!("{SHORT}, maxReaders: 1, runOnDemand: '{demand}', runOnDemandCloseAfter: 100ms");
     let server = Server::with_paths("", &format!("  cam: {{{keys}}}\n"));

@@ -34,7 +34,7 @@ pub(crate) fn playback_address() -> (SocketAddr, String) {
     (address, format!("playback: yes\nplaybackAddress: {address}\n"))
 }
 
-/// The files in a folder, by their names.
+/// Returns the files in a folder, sorted by name.
 pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(|file| file.is_file()).collect();
@@ -47,7 +47,7 @@ fn wait_files(folder: &Path, count: usize) -> Vec<PathBuf> {
     wait::until(what, 40, || Some(files(folder)).filter(|files| files.len() >= count))
 }
 
-/// The answer of `/list`, once its last span has so many seconds.
+/// Waits until `/list` has `count` spans and the last is at least `seconds` long.
 fn wait_spans(playback: SocketAddr, path: &str, count: usize, seconds: f64) -> Vec<Value> {
     wait::until(format_args!("{count} spans of {path}"), 40, || {
         let answer = http::get(playback, &format!("/list?path={path}")).ok().filter(|answer| answer.status == 200)?;
@@ -60,7 +60,7 @@ pub(crate) fn download(url: &str, file: &Path) {
     tools::run(Command::new("curl").args(["-fsS", "--noproxy", "*", url, "-o"]).arg(file));
 }
 
-/// Decodes all of a file, which must have no error, and counts the pictures that are shown.
+/// Decodes a whole file, asserts that there is no error, and counts the displayed video frames.
 pub(crate) fn decode(file: &Path) -> usize {
     let mut ffmpeg = Command::new(tools::ffmpeg());
     ffmpeg.args(["-nostdin", "-v", "error", "-i"]).arg(file);
@@ -71,9 +71,9 @@ pub(crate) fn decode(file: &Path) -> usize {
     String::from_utf8_lossy(&output.stdout).lines().filter(|line| line.starts_with("0,")).count()
 }
 
-/// Fails unless the files, one after the other, have a stretch of [`MEDIA`] in which no frame is missing, changed or repeated.
+/// Asserts that the concatenated files are a stretch of [`MEDIA`] with no missing, changed or repeated frame.
 fn assert_unbroken(files: &[PathBuf]) {
-    // Containers put different things before a frame.
+    // Compare only the ends, because containers prefix frames differently.
     let ends = |file: &Path, kind| -> Vec<Vec<u8>> {
         packets(file, kind).iter().map(|packet| packet.data.iter().rev().take(8).copied().collect()).collect()
     };

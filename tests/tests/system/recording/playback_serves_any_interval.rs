@@ -1,4 +1,4 @@
-//! `/list` and `/get` find any interval across segments, survive damaged files, and give out nothing else.
+//! `/list` and `/get` find any interval across segments, survive damaged files, and serve no other files.
 
 use std::fs;
 use std::process::Command;
@@ -10,7 +10,7 @@ use weft_tests::{http, tools};
 use super::{SHORT, assert_unbroken, decode, download, files, playback_address, publish, wait_spans};
 
 #[test]
-fn intervals_are_cut_from_segments_in_both_formats() {
+fn any_interval_in_both_formats() {
     let (playback, keys) = playback_address();
     let server = Server::with(&format!("{keys}pathDefaults: {{{SHORT}}}"));
     let publisher = publish(&server, "a/cam");
@@ -35,7 +35,7 @@ fn intervals_are_cut_from_segments_in_both_formats() {
         ffprobe.args(["-v", "error", "-show_entries", "format=duration", "-of", "csv=p=0"]).arg(&clip);
         let seconds: f64 = tools::run(&mut ffprobe).trim().parse().unwrap();
         assert!((1.9..2.2).contains(&seconds), "{format}: {seconds}");
-        // Fragments show the pictures from the keyframe on, all in the first millisecond.
+        // Fragmented MP4 also shows the pre-roll, within the first millisecond.
         let shown = if format == "mp4" { 49..=53 } else { 50..=75 };
         assert!(shown.contains(&decode(&clip)), "{format}: {}", decode(&clip));
         assert_unbroken(std::slice::from_ref(&clip));

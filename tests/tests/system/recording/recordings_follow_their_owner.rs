@@ -1,4 +1,4 @@
-//! In a cluster only a path's owner records it and runs its hooks. Every node lists, plays and deletes what any has recorded.
+//! Only a path's owner records it and runs its hooks. Any node can list, play and delete every node's recordings.
 
 use std::path::PathBuf;
 
