@@ -126,10 +126,10 @@ pub(super) static RECORD: &[Key] = &[
         "With `record: no`, apply `recordDeleteAfter` even if it is `1d`, its default.",
     )
     .shared()
-    .served(),
+    .since("0.2.0"),
     key("recordDeleteThroughLinks", Bool, "no", "Also delete recordings that are reached through a symbolic link.")
         .shared()
-        .served(),
+        .since("0.2.0"),
     key(
         "recordMinFree",
         Text,
@@ -137,7 +137,7 @@ pub(super) static RECORD: &[Key] = &[
         "Disk space that recording leaves free: a size like `5G`, a share like `10%`, or `auto` (10%, at most 1G).",
     )
     .shared()
-    .served(),
+    .since("0.2.0"),
     key(
         "recordWhenFull",
         Choice(&["stop", "deleteOldest"]),
@@ -145,7 +145,7 @@ pub(super) static RECORD: &[Key] = &[
         "At `recordMinFree`, stop until space is free, or delete the oldest recordings.",
     )
     .shared()
-    .served(),
+    .since("0.2.0"),
 ];
 
 pub(super) static PARTICULAR: &[Key] = &[

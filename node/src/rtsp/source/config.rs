@@ -20,6 +20,14 @@ pub(in crate::rtsp) static KEYS: &[Key] = &[
     )
     .shared()
     .served(),
+    key(
+        "rtspClient",
+        Choice(&["auto", "weft", "retina"]),
+        "auto",
+        "Client for pulling RTSP; `auto` tries `weft`, then `retina` after a protocol error.",
+    )
+    .shared()
+    .since("0.2.0"),
     key("rtspAnyPort", Bool, "no", "Accept RTP from ports that the server did not announce.").shared().served(),
     key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Type of the Range header.").shared().served(),
     key("rtspRangeStart", Text, "", "Start of the range.").shared().served(),
