@@ -1,11 +1,12 @@
 """Judges a run of tests/run by its stages and nextest's JUnit reports.
 
-    summary.py retry RUN                    prints a filterset of the tests that get a second try
+    summary.py retry RUN                    prints a filterset of the tests that failed only by timing
     summary.py report RUN TARGET SECONDS    keeps logs, prints times and failures, and exits with 1 if anything failed
 
 The folder RUN holds `stages` (name, seconds, exit code), `first*.xml` and, after a second try, `second.xml`.
 """
 
+import re
 import sys
 from pathlib import Path
 from typing import NamedTuple
@@ -16,6 +17,16 @@ SYSTEM = "weft-tests::system"
 
 # More failures are not chance, and trying them one by one would take longer than the run did.
 RETRIES_MAX = 20
+
+# The marks of tests/src/failure.rs.
+TIMING = "[timing]"
+FATAL = "[fatal]"
+
+# The first line of each panic's message.
+PANIC = re.compile(r"^.*thread '.*panicked at .*\n(.*)", re.MULTILINE)
+
+# Joining a thread that has panicked causes another panic, which says nothing new.
+ECHO = re.compile(r": Any \{ \.\. \}$|^a scoped thread panicked$")
 
 
 class Result(NamedTuple):
@@ -38,8 +49,16 @@ def read(run, attempt):
     }
 
 
+def may_retry(test, result):
+    """Whether a whole-system test has failed, and only by timing."""
+    if test[0] != SYSTEM or result.passed or FATAL in result.output:
+        return False
+    causes = [message for message in PANIC.findall(result.output) if not ECHO.search(message)]
+    return bool(causes) and all(cause.startswith(TIMING) for cause in causes)
+
+
 def retry(run):
-    names = [name for (program, name), result in read(run, "first").items() if program == SYSTEM and not result.passed]
+    names = [test[1] for test, result in read(run, "first").items() if may_retry(test, result)]
     if len(names) > RETRIES_MAX:
         print(f"{len(names)} whole-system tests failed: too many for a second try", file=sys.stderr)
     elif names:
@@ -74,7 +93,8 @@ def report(run, target, total):
         if not result.passed:
             folder, again = Path(target, "failed", test[1]), second.get(test)
             keep_logs(folder, result, again)
-            (flaky if again and again.passed else failed).append(f"{' '.join(test)}\n        logs: {folder}")
+            is_flaky = may_retry(test, result) and again and again.passed
+            (flaky if is_flaky else failed).append(f"{' '.join(test)}\n        logs: {folder}")
     for label, found in ("FLAKY ", flaky), ("FAILED", failed):
         for what in found:
             print(f"{label}  {what}")

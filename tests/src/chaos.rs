@@ -1,13 +1,13 @@
 //! `weft-chaos` in a folder of its own, which takes its results and the folders of its nodes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::process::Process;
-use crate::tools;
+use crate::{failure, tools};
 
 /// Runs the tool.
 #[derive(Debug)]
@@ -62,5 +62,22 @@ impl ChaosTool {
     /// The journal of a run.
     pub fn journal(&self, name: &str) -> Value {
         serde_json::from_str(&self.result(&format!("{name}.json"))).expect("a journal is JSON")
+    }
+}
+
+impl Drop for ChaosTool {
+    /// A test that expects a failed experiment would not notice a panic among the verdicts.
+    fn drop(&mut self) {
+        check_logs(&self.file("chaos-results"));
+    }
+}
+
+fn check_logs(folder: &Path) {
+    for path in std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if path.is_dir() {
+            check_logs(&path);
+        } else if path.extension().is_some_and(|extension| extension == "log") {
+            failure::assert_no_panic(&path.display().to_string(), &std::fs::read_to_string(&path).unwrap_or_default());
+        }
     }
 }

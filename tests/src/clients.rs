@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
@@ -197,14 +197,20 @@ impl Capture {
 
     /// Waits until every track has so many seconds, ends the client and gives the recording.
     pub fn finish(mut self, seconds: u32) -> Recording {
-        let limit = Instant::now() + Duration::from_secs(15 + u64::from(seconds) * 2);
-        while self.recording().seconds() < f64::from(seconds) {
-            self.process.assert_running();
-            let (client, log, read) = (self.client, self.process.log(), self.recording());
+        let this = std::cell::RefCell::new(&mut self);
+        let what = std::fmt::from_fn(|f| {
+            let this = this.borrow();
+            let (client, log, read) = (this.client, this.process.log(), this.recording());
             let (video, audio) = (read.video.len(), read.audio.len());
-            assert!(Instant::now() < limit, "{client:?} recorded only {video} + {audio} packets; it said:\n{log}");
-            std::thread::sleep(Duration::from_millis(200));
-        }
+            write!(f, "{client:?} to record {seconds} s; it has {video} + {audio} packets and said:\n{log}")
+        });
+        crate::wait::polling(Duration::from_millis(200), what, 15 + u64::from(seconds) * 2, || {
+            let is_complete = this.borrow().recording().seconds() >= f64::from(seconds);
+            if !is_complete {
+                this.borrow_mut().process.assert_running();
+            }
+            is_complete.then_some(())
+        });
         self.process.signal(Signal::Interrupt);
         self.process.wait(10);
         self.recording()

@@ -23,7 +23,7 @@ use crate::figures::tell;
 use crate::mock::MockServer;
 use crate::numbered::NumberedPublisher;
 use crate::publisher::{Publisher, Refused};
-use crate::{tools, wait};
+use crate::{failure, tools, wait};
 
 /// A cluster. Dropped, its processes are killed.
 #[derive(Debug)]
@@ -153,10 +153,8 @@ impl Cluster {
 
     /// Waits, looking often, and says how long it took from `since`.
     pub fn measure(&self, what: &str, since: Instant, mut state: impl FnMut(&Self) -> bool) -> Duration {
-        while !state(self) {
-            assert!(since.elapsed().as_secs() < SECONDS, "still waiting for {what}\n{}", Logs(self));
-            std::thread::sleep(LOOK);
-        }
+        let what = fmt::from_fn(|f| write!(f, "{what}\n{}", Logs(self)));
+        wait::polling(LOOK, what, SECONDS, || state(self).then_some(()));
         since.elapsed()
     }
 
@@ -289,18 +287,19 @@ impl Cluster {
     /// Fails if anything was seen that must never be. Called at the end, too.
     pub fn check(&self) {
         let seen = self.watch.violations();
-        assert!(seen.is_empty(), "{}\n{}", seen.join("\n"), Logs(self));
+        if !seen.is_empty() {
+            failure::fatal(&format!("{}\n{}", seen.join("\n"), Logs(self)));
+        }
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.watch.stop();
-        if std::thread::panicking() {
+        if std::thread::panicking() || self.nodes.iter().any(|node| failure::find_panic(&node.log()).is_some()) {
             self.keep_logs("");
-        } else {
-            self.check();
         }
+        self.check();
     }
 }
 

@@ -103,6 +103,7 @@ impl Project {
 
     /// Stops and removes everything, and says what is left of it: nothing.
     pub fn remove(&self) -> String {
+        self.assert_no_panic();
         self.run(&["--profile", "more", "down", "--volumes", "--timeout", "10"]);
         let label = format!("label=com.docker.compose.project={}", self.name);
         let list = |arguments: &[&str]| {
@@ -110,10 +111,19 @@ impl Project {
         };
         [&["ps", "--all"][..], &["volume", "ls"], &["network", "ls"]].map(list).concat()
     }
+
+    fn assert_no_panic(&self) {
+        if let Ok(output) = self.command().args(["--profile", "more", "logs", "--no-color"]).output() {
+            crate::failure::assert_no_panic("a container", &String::from_utf8_lossy(&output.stdout));
+        }
+    }
 }
 
 impl Drop for Project {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.assert_no_panic();
+        }
         // Whatever the test has left.
         let _ = self.command().args(["--profile", "more", "down", "--volumes", "--timeout", "0"]).output();
     }

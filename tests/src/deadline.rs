@@ -10,13 +10,12 @@ pub struct Deadline(#[expect(dead_code, reason = "dropping it is the sign")] Sen
 
 impl Deadline {
     /// Gives the running test `seconds` to end. Its children die with it.
-    #[expect(clippy::print_stderr, reason = "the last words of a test that hangs")]
     pub fn seconds(seconds: u64) -> Self {
         let name = std::thread::current().name().unwrap_or("a test").to_owned();
         let (alive, gone) = channel();
         std::thread::spawn(move || {
             if gone.recv_timeout(Duration::from_secs(seconds)) == Err(RecvTimeoutError::Timeout) {
-                eprintln!("{name} did not end within {seconds} s");
+                crate::failure::report_fatal(&format!("{name} did not end within {seconds} s"));
                 crate::process::print_tails();
                 std::process::exit(124);
             }

@@ -58,7 +58,12 @@ impl Figures {
     /// Fails when half of them took longer than this.
     pub fn assert_median(&self, longest: Duration) {
         let median = self.percentile(0.5);
-        assert!(median <= longest, "{}: {median:?} is more than {longest:?}: {:?}", self.name, self.times);
+        crate::assert_timing!(
+            median <= longest,
+            "{}: {median:?} is more than {longest:?}: {:?}",
+            self.name,
+            self.times
+        );
     }
 }
 

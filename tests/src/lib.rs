@@ -6,6 +6,7 @@
 //!
 //! Three rules keep the tests honest. They wait for states, never for time ([`wait`]). Every wait has a limit, and every
 //! test a last one ([`deadline`]). A tool that is missing is a failure that names it, never a skipped test ([`tools`]).
+//! Only a failure that is marked as timing gets a second try ([`failure`]).
 //!
 //! Everything is loopback, and everything a test starts ends with it: a child dies with the thread that started it.
 
@@ -22,6 +23,7 @@ pub mod dated;
 pub mod deadline;
 pub mod decoded;
 pub mod experiment;
+pub mod failure;
 pub mod ffmpeg;
 pub mod figures;
 pub mod flood;

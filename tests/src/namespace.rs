@@ -26,7 +26,11 @@ pub fn alone(test: impl FnOnce()) {
     inner.args(["--net", "--"]).arg(itself).args(["--exact", name, "--nocapture"]);
     let output = inner.env(INSIDE, "1").output().unwrap_or_else(|error| panic!("unshare (util-linux): {error}"));
     let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "in a namespace of its own:\n{said}{complained}");
+    if !output.status.success() {
+        println!("in a namespace of its own, {}:\n{said}{complained}", output.status);
+        // No message of its own: the inner run's decides whether this is a timing failure.
+        std::panic::resume_unwind(Box::new(()));
+    }
     assert!(said.contains("running 1 test"), "there is no test called {name}:\n{said}");
     print!("{said}");
 }

@@ -3,12 +3,12 @@
 use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::sys::Signal;
-use crate::{sys, wait};
+use crate::{failure, sys, wait};
 
 /// Bytes kept of what a child says.
 const LOG_BYTES_MAX: usize = 4 << 20;
@@ -16,16 +16,22 @@ const LOG_BYTES_MAX: usize = 4 << 20;
 /// Lines of each child's output that a failed test shows.
 const TAIL_LINES: usize = 60;
 
+/// How long the rest of an ended child's output is awaited. A grandchild may hold the pipe open.
+const DRAIN_MAX: Duration = Duration::from_millis(300);
+
 /// Name and output of the children of this process, for a test that hangs.
 static LOGS: Mutex<Vec<(String, Weak<Mutex<String>>)>> = Mutex::new(Vec::new());
 
-/// A running child. Dropped, it is killed by its own pid and awaited.
+/// A running child. Dropped, it is killed by its own pid and awaited, and fails the test if it has reported a panic.
 #[derive(Debug)]
 pub struct Process {
     name: String,
     child: Child,
     log: Arc<Mutex<String>>,
+    /// The first panic in its output, even beyond the kept part.
+    panic: Arc<OnceLock<String>>,
     listeners: Vec<JoinHandle<()>>,
+    expects_panic: bool,
 }
 
 impl Process {
@@ -39,10 +45,17 @@ impl Process {
             child.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>),
             child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>),
         ];
-        let listeners = outputs.into_iter().flatten().map(|pipe| listen(pipe, log.clone())).collect();
+        let panic = Arc::<OnceLock<String>>::default();
+        let listeners = outputs.into_iter().flatten().map(|pipe| listen(pipe, log.clone(), panic.clone())).collect();
         let name = name.into();
         LOGS.lock().expect("nothing panics with the list held").push((name.clone(), Arc::downgrade(&log)));
-        Self { name, child, log, listeners }
+        Self { name, child, log, panic, listeners, expects_panic: false }
+    }
+
+    /// For a test that provokes a panic: waits until the child reports one, which then does not fail the test.
+    pub fn expect_panic(&mut self, seconds: u64) {
+        self.expects_panic = true;
+        wait::until(format_args!("{} to panic", self.name), seconds, || self.panic.get().map(drop));
     }
 
     /// Its process id.
@@ -116,11 +129,17 @@ impl Drop for Process {
             self.signal(Signal::Kill);
             let _ = self.child.wait();
         }
-        if std::thread::panicking() {
+        let limit = Instant::now() + DRAIN_MAX;
+        while !self.listeners.iter().all(JoinHandle::is_finished) && Instant::now() < limit {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        let panic = self.panic.get().filter(|_| !self.expects_panic);
+        if std::thread::panicking() || panic.is_some() {
             print_tail(&self.name, &self.log);
         }
-        // A grandchild may hold the pipe open; then the listener is left to itself.
-        self.listeners.retain(|listener| !listener.is_finished());
+        if let Some(panic) = panic {
+            failure::fatal(&format!("{}: {panic}", self.name));
+        }
     }
 }
 
@@ -145,16 +164,53 @@ fn print_tail(name: &str, log: &Mutex<String>) {
     eprintln!("--- last output of {name}:\n{}", lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n"));
 }
 
-fn listen(pipe: impl Read + Send + 'static, log: Arc<Mutex<String>>) -> JoinHandle<()> {
+fn listen(pipe: impl Read + Send + 'static, log: Arc<Mutex<String>>, panic: Arc<OnceLock<String>>) -> JoinHandle<()> {
     std::thread::spawn(move || {
         let mut lines = BufReader::new(pipe);
         let mut line = Vec::new();
         while lines.read_until(b'\n', &mut line).is_ok_and(|bytes| bytes > 0) {
+            let text = String::from_utf8_lossy(&line);
+            if let Some(found) = failure::find_panic(&text) {
+                panic.get_or_init(|| found.to_owned());
+            }
             let mut log = log.lock().expect("no test panics with the log held");
             if log.len() < LOG_BYTES_MAX {
-                log.push_str(&String::from_utf8_lossy(&line));
+                log.push_str(&text);
             }
             line.clear();
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::panic_message;
+
+    const PANIC: &str = "thread 'worker-0' (7) panicked at node/src/x.rs:1:1:";
+
+    /// A child that has run `script`, then printed a panic, and exited with 0.
+    fn panicked_after(script: &str) -> Process {
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("{script}; echo \"{PANIC}\" >&2")]);
+        let mut process = Process::start("node a", command);
+        wait::until("the panic", 30, || process.panic.get().map(drop));
+        assert!(process.wait(30).success());
+        process
+    }
+
+    #[test]
+    fn panic_in_a_log_fails_the_test() {
+        for script in ["true", &format!("yes $(seq 100) | head -c {} >&2; echo >&2", LOG_BYTES_MAX + 1000)] {
+            let process = panicked_after(script);
+            assert_eq!(panic_message(|| drop(process)), format!("node a: {PANIC}"));
+        }
+    }
+
+    #[test]
+    fn expected_panic_is_tolerated() {
+        let mut process = panicked_after("true");
+        process.expect_panic(30);
+        assert!(process.panic.get().is_some_and(|found| found == PANIC));
+    }
 }

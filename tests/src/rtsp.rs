@@ -241,9 +241,11 @@ impl Player {
     pub fn video(&mut self, seconds: u64) -> Arrival {
         let limit = Instant::now() + Duration::from_secs(seconds);
         loop {
-            let next = self.next(limit).unwrap_or_else(|error| panic!("the reader was cut off: {error}"));
-            let arrival = next.unwrap_or_else(|| panic!("no video within {seconds} s"));
+            let next = self.next(limit + crate::wait::GRACE);
+            let next = next.unwrap_or_else(|error| panic!("the reader was cut off: {error}"));
+            let arrival = next.expect("no video arrives");
             if arrival.kind == Kind::Video {
+                crate::assert_timing!(arrival.at <= limit, "no video within {seconds} s");
                 return arrival;
             }
         }

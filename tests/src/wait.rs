@@ -1,19 +1,63 @@
 //! Waiting for a state, with a limit.
+//!
+//! An expired limit does not show whether the machine is slow or the state will never come, as after a lost write. So the wait
+//! continues for a while: a state that comes late is a [timing failure](crate::failure), one that does not come is a real one.
 
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-/// How often a state is looked at.
+use crate::assert_timing;
+
+/// How often a state is checked.
 const EVERY: Duration = Duration::from_millis(20);
 
-/// Looks until `state` gives something. Panics, naming `what`, when it has not within `seconds`.
-pub fn until<T>(what: impl Display, seconds: u64, mut state: impl FnMut() -> Option<T>) -> T {
-    let limit = Instant::now() + Duration::from_secs(seconds);
+/// How long a wait continues after its limit.
+pub(crate) const GRACE: Duration = Duration::from_secs(30);
+
+/// Polls until `state` returns something. Panics, naming `what`, if that takes more than `seconds`.
+pub fn until<T>(what: impl Display, seconds: u64, state: impl FnMut() -> Option<T>) -> T {
+    polling(EVERY, what, seconds, state)
+}
+
+/// The same with another interval.
+pub fn polling<T>(every: Duration, what: impl Display, seconds: u64, state: impl FnMut() -> Option<T>) -> T {
+    with_grace(every, what, [Duration::from_secs(seconds), GRACE], state)
+}
+
+fn with_grace<T>(
+    every: Duration,
+    what: impl Display,
+    [limit, grace]: [Duration; 2],
+    mut state: impl FnMut() -> Option<T>,
+) -> T {
+    let (begun, mut has_expired) = (Instant::now(), false);
     loop {
         if let Some(found) = state() {
+            assert_timing!(!has_expired, "waited {:.1?} instead of {limit:?} for {what}", begun.elapsed());
             return found;
         }
-        assert!(Instant::now() < limit, "after {seconds} s still waiting for {what}");
-        std::thread::sleep(EVERY);
+        let waited = begun.elapsed();
+        assert!(waited < limit + grace, "after {waited:.0?} still waiting for {what}");
+        has_expired = waited >= limit;
+        std::thread::sleep(every);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::{TIMING, panic_message};
+
+    #[test]
+    fn late_state_is_a_timing_failure() {
+        let mut states = [None, Some(())].into_iter();
+        let message = panic_message(|| with_grace(EVERY, "x", [Duration::ZERO, GRACE], || states.next().flatten()));
+        assert!(message.starts_with(TIMING), "{message}");
+    }
+
+    #[test]
+    fn missing_state_is_a_real_failure() {
+        let message = panic_message(|| with_grace(EVERY, "x", [Duration::ZERO, EVERY], || None));
+        assert!(message.starts_with("after "), "{message}");
     }
 }

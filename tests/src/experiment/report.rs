@@ -51,9 +51,8 @@ impl Report {
     }
 
     /// Something that must not be. It is said at once, for a long run may never come to its end.
-    #[expect(clippy::print_stdout, reason = "a test says what it has seen")]
     pub fn broken(&mut self, what: String) {
-        println!("{}: {what}", self.name);
+        crate::failure::report_fatal(&format!("{}: {what}", self.name));
         self.broken += 1;
         if self.words.len() < WORDS_MAX {
             self.words.push(what);

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use weft_tests::assert_timing;
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
 use weft_tests::rtsp::Player;
@@ -139,11 +140,11 @@ fn any_node_answers_for_the_cluster() {
         cluster.nodes[2].thaw();
         cluster.wait("c to be up again", |cluster| cluster.sees(0, 2, "up"));
     }
-    assert!(quickest.is_some_and(|took| took < IN_TIME), "{quickest:?}");
+    assert_timing!(quickest.is_some_and(|took| took < IN_TIME), "{quickest:?}");
     // The reader of a is quick now. What may be on the lost node is not said to be nowhere.
     let answers = [(); 3].map(|()| ask(&cluster, "paths/list"));
     let took = answers.iter().map(|(_, _, took)| took).min().expect("three");
-    assert!(*took < AT_ONCE, "who is down is not waited for: {answers:?}");
+    assert_timing!(*took < AT_ONCE, "who is down is not waited for: {answers:?}");
     assert!(answers.iter().all(|(missing, ..)| missing.contains("c")), "{answers:?}");
     assert!(answers.iter().any(|(missing, ..)| missing.len() == 1), "{answers:?}");
     wait::until("c alone not to answer", 10, || {

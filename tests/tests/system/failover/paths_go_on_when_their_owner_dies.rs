@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use serde_json::Value;
+use weft_tests::assert_timing;
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
 use weft_tests::wait;
@@ -29,7 +30,8 @@ fn a_killed_owners_path_is_taken_elsewhere_under_a_higher_epoch() {
     let killed = cluster.nodes[0].kill();
     let publisher = cluster.publish(1, "cam");
     let second = cluster.wait_owner("cam", Some("b"));
-    assert!(second > first && killed.elapsed().as_secs() < 10, "{second} after {first}");
+    assert!(second > first, "{second} after {first}");
+    assert_timing!(killed.elapsed().as_secs() < 10, "the takeover took {:?}", killed.elapsed());
     let mut lives = cluster.incarnations();
     lives.remove("a");
     cluster.nodes[0].start();
@@ -149,7 +151,7 @@ fn what_was_agreed_is_there_after_all_nodes_were_killed_at_once() {
     for node in &mut cluster.nodes {
         node.kill();
     }
-    assert!(at.elapsed().as_millis() < 1000, "all at once");
+    assert_timing!(at.elapsed().as_millis() < 1000, "all at once");
     drop(publishers);
     cluster.nodes.iter_mut().for_each(weft_tests::cluster::Node::start);
     cluster.wait_formed();

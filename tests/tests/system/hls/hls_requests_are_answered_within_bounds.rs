@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use weft_tests::assert_timing;
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
@@ -219,8 +220,8 @@ fn a_thousand_requests_a_second_are_no_burden() {
     // and that it makes nobody wait shows in the quickest answer: it is to be one of a thousand a second.
     let worked = server.process.processor_time() - before;
     tell(&format!("{REQUESTS} requests took {worked:?} of processors, the quickest {quickest:?}"));
-    assert!(worked < Duration::from_secs(5), "{worked:?} for {REQUESTS} requests");
-    assert!(quickest < Duration::from_millis(THREADS as u64), "{quickest:?}");
+    assert_timing!(worked < Duration::from_secs(5), "{worked:?} for {REQUESTS} requests");
+    assert_timing!(quickest < Duration::from_millis(THREADS as u64), "{quickest:?}");
     // Nobody else notices: the stream goes on, and memory stays.
     assert!(server.process.memory() < 200 << 20);
     assert_eq!(get(hls, &playlist).status, 200);

@@ -4,6 +4,7 @@
 
 use std::time::{Duration, Instant};
 
+use weft_tests::assert_timing;
 use weft_tests::clients::{Capture, Client, Transport};
 use weft_tests::compose::{Container, Project};
 use weft_tests::deadline::Deadline;
@@ -78,7 +79,7 @@ fn start(project: &Project, nodes: [Container<'_>; 3]) -> Duration {
     });
     let took = begun.elapsed();
     let since = started.elapsed();
-    assert!(since < READY_WITHIN, "{since:?}\n{}", project.logs());
+    assert_timing!(since < READY_WITHIN, "{since:?}\n{}", project.logs());
     // What `docker-compose ps` shows says it, too.
     for node in nodes {
         project.wait("a healthy container", || (node.inspect(".State.Health.Status") == "healthy").then_some(()));

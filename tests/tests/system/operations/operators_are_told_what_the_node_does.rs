@@ -5,6 +5,7 @@ use std::process::Command;
 
 use serde_json::json;
 use tempfile::TempDir;
+use weft_tests::assert_timing;
 use weft_tests::clients::{Client, Transport};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
@@ -108,7 +109,7 @@ fn sigterm_ends_sessions_and_the_node_in_time() {
     server.wait_ready("cam");
     let (status, took) = server.terminate();
     assert_eq!(code(status), Ok(0));
-    assert!(took.as_secs() < 5, "{took:?}");
+    assert_timing!(took.as_secs() < 5, "{took:?}");
     publisher.wait(10);
 }
 

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use weft_tests::assert_timing;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::Figures;
@@ -62,7 +63,7 @@ impl Sources {
 
     fn assert_overlap(&self) {
         let overlap = self.origin.longest_overlap();
-        assert!(overlap < OVERLAP_MAX, "two pulled at once for {overlap:?}");
+        assert_timing!(overlap < OVERLAP_MAX, "two pulled at once for {overlap:?}");
     }
 }
 
@@ -199,7 +200,7 @@ fn a_node_that_was_stopped_lets_go_of_what_another_one_pulls_by_now() {
     cluster.wait("another one to pull", |_| sources.origin.readers(&sources.playlists[0]) == 2);
     let goes_on = cluster.nodes[stops].thaw();
     let let_go = cluster.measure("one to let go", goes_on, |_| sources.origin.readers(&sources.playlists[0]) == 1);
-    assert!(let_go < OVERLAP_MAX, "{let_go:?}");
+    assert_timing!(let_go < OVERLAP_MAX, "{let_go:?}");
     cluster.wait("the node to be up again", |cluster| (0..3).all(|by| cluster.sees(by, stops, "up")));
     assert_eq!(sources.origin.readers(&sources.playlists[0]), 1);
 }

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use weft_proto::media::Kind;
 use weft_proto::rtsp::Method;
+use weft_tests::assert_timing;
 use weft_tests::deadline::Deadline;
 use weft_tests::ffmpeg;
 use weft_tests::figures::least_of_three;
@@ -30,7 +31,7 @@ fn the_first_frame_comes_at_once_and_stands_near_the_live_edge<P: Protocol>() {
     let mut watcher = P::play(&server, None);
     (0..75).for_each(|_| drop(watcher.picture(5)));
     let joined = join(|| P::play(&server, None));
-    assert!(joined.waited < P::FIRST_PICTURE_MAX && joined.behind < BEHIND_MAX, "{joined:?}");
+    assert_timing!(joined.waited < P::FIRST_PICTURE_MAX && joined.behind < BEHIND_MAX, "{joined:?}");
 }
 
 fn who_stops_reading_harms_nobody_and_goes_on_live<P: Protocol>() {
@@ -47,7 +48,7 @@ fn who_stops_reading_harms_nobody_and_goes_on_live<P: Protocol>() {
         assert!(server.process.memory() < memory + (32 << 20));
         read_on(&mut stopped)
     });
-    assert!(behind < BEHIND_MAX, "{behind:?} behind live");
+    assert_timing!(behind < BEHIND_MAX, "{behind:?} behind live");
 }
 
 #[test]

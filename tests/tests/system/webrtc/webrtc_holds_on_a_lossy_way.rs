@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use weft_tests::assert_timing;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::tell;
@@ -177,7 +178,7 @@ fn a_publisher_that_makes_keyframes_when_asked_repairs_what_is_lost() {
     server.wait_ready(PATH);
     let millis = repaired(&server, "a publisher over WHIP");
     // It would make one every two seconds by itself.
-    assert!(millis[1] < 700.0, "{millis:?}");
+    assert_timing!(millis[1] < 700.0, "{millis:?}");
 }
 
 /// Its groups are eight seconds long.
@@ -188,7 +189,7 @@ fn what_is_lost_of_a_stream_with_long_groups_is_repaired_from_its_newest_group()
     let _publisher = ffmpeg::publish_rtmp(&server, PATH, 8);
     server.wait_ready(PATH);
     let millis = repaired(&server, "RTMP, a keyframe every 8 s");
-    assert!(millis[2] < 1_500.0, "{millis:?}");
+    assert_timing!(millis[2] < 1_500.0, "{millis:?}");
 }
 
 /// So much is lost for a moment that repeating does not help. Its groups are eight seconds long.

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use weft_tests::assert_timing;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
@@ -230,7 +231,7 @@ fn words_when_media_cannot_come_and_a_picture_when_it_can() {
 fn moves(leave: impl Fn(&mut Node) -> Instant) {
     let _limit = Deadline::seconds(420);
     let least = least_of_three(BACK, || gap_of_a_move(&leave));
-    assert!(least < BACK, "{least:?} between two pictures");
+    assert_timing!(least < BACK, "{least:?} between two pictures");
 }
 
 /// The longest time between two pictures.

@@ -1,0 +1,84 @@
+"""Tests of summary.py. `tests/run` runs them."""
+
+import contextlib
+import io
+import re
+import tempfile
+import unittest
+from pathlib import Path
+from xml.etree import ElementTree
+
+import summary
+
+
+def panic(message, thread="cluster::x"):
+    return f"\nthread '{thread}' (4711) panicked at tests/src/wait.rs:16:9:\n{message}\nnote: run with `RUST_BACKTRACE=1`\n"
+
+
+SLOW = panic("[timing] waited 21s instead of 20s for a leader")
+PASSED = None
+
+
+def judge(first, second=(), program=summary.SYSTEM):
+    """The retried tests and the exit code, given each test's output in the first and the second try."""
+    with tempfile.TemporaryDirectory() as folder:
+        run = Path(folder)
+        (run / "stages").write_text("tests\t1\t0\n")
+        for attempt, outputs in ("first", first), ("second", second):
+            suite = ElementTree.Element("testsuite")
+            for number, output in enumerate(outputs):
+                case = ElementTree.SubElement(suite, "testcase", classname=program, name=f"t{number}", time="1")
+                if output is not PASSED:
+                    ElementTree.SubElement(case, "failure")
+                    ElementTree.SubElement(case, "system-err").text = output
+            ElementTree.ElementTree(suite).write(run / f"{attempt}.xml")
+        with contextlib.redirect_stdout(io.StringIO()) as printed, contextlib.redirect_stderr(io.StringIO()):
+            summary.retry(run)
+            retried = re.findall(r"test\(=(\w+)\)", printed.getvalue())
+            return retried, summary.report(run, folder, 1)
+
+
+class Judging(unittest.TestCase):
+    def test_green_run_passes(self):
+        self.assertEqual(judge([PASSED]), ([], 0))
+
+    def test_timing_failure_gets_one_retry(self):
+        self.assertEqual(judge([SLOW, PASSED], [PASSED]), (["t0"], 0))
+        self.assertEqual(judge([SLOW], [SLOW]), (["t0"], 1))
+        self.assertEqual(judge([SLOW]), (["t0"], 1))
+
+    def test_timing_failure_in_a_joined_thread_is_retried(self):
+        for echo in "a reader: Any { .. }", "a scoped thread panicked":
+            self.assertEqual(judge([SLOW + panic(echo)], [PASSED]), (["t0"], 0))
+
+    def test_other_failures_are_final(self):
+        for output in [
+            panic("a and b own cam under epoch 7"),
+            panic("after 50s still waiting for the stored path"),
+            panic("the node said:\n[timing] x"),
+            panic("a reader: Any { .. }"),
+            SLOW + panic("a frame was repeated", thread="reader"),
+            SLOW + "\n[fatal] node a: thread 'worker' panicked at x.rs:1:1:\n",
+            "\n[fatal] a went from epoch 7 of cam back to 6\n" + SLOW,
+            "killed by a signal",
+        ]:
+            with self.subTest(output):
+                self.assertEqual(judge([output], [PASSED]), ([], 1))
+
+    def test_node_panic_in_the_retry_fails_the_run(self):
+        self.assertEqual(judge([SLOW], ["\n[fatal] node a: thread 'worker' panicked at x.rs:1:1:\n"]), (["t0"], 1))
+
+    def test_unit_tests_are_not_retried(self):
+        self.assertEqual(judge([SLOW], program="weft-cluster"), ([], 1))
+
+    def test_mass_failures_are_not_retried(self):
+        self.assertEqual(judge([SLOW] * (summary.RETRIES_MAX + 1)), ([], 1))
+
+    def test_marks_match_the_harness(self):
+        harness = Path(__file__).with_name("src").joinpath("failure.rs").read_text()
+        self.assertIn(f'TIMING: &str = "{summary.TIMING}"', harness)
+        self.assertIn(f'FATAL: &str = "{summary.FATAL}"', harness)
+
+
+if __name__ == "__main__":
+    unittest.main()
