@@ -39,7 +39,7 @@ impl<T: Transport> Member<T> {
         } else if factor > 1 {
             // Timings that are shorter than the link cost elections and false alarms: somebody has to know.
             warn!(
-                "round-trip time to a peer is {longest:?}, too long for the configured timings: heartbeat should be \
+                "round-trip time to a peer is up to {reach:?}, too long for the configured timings: heartbeat should be \
                  {heartbeat:?}, electionTimeout {election:?}"
             );
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weft_proto::time::Now;
 use weft_proto::wire::control::{Echo, HealthReport, Heartbeat};
 
+use super::rtt_window::RttWindow;
 use crate::liveness::{FailureDetector, HealthVotes, LivenessTimings, PeerHealth};
 use crate::metrics::FalseAlarm;
 use crate::ownership::{MemberState, Members, NodeId};
@@ -21,7 +22,7 @@ pub struct Heartbeats {
     /// The last heartbeat of each node, to be echoed: number, its sender's clock, when it came.
     heard: BTreeMap<NodeId, (u64, i64, Now)>,
     links: BTreeMap<NodeId, LinkClock>,
-    round_trips: BTreeMap<NodeId, RecentMinRtt>,
+    round_trips: BTreeMap<NodeId, RttWindow>,
     /// When each process of a node was heard last; the newest two.
     processes: BTreeMap<NodeId, BTreeMap<u64, Now>>,
 }
@@ -35,26 +36,6 @@ pub struct LinkClock {
     pub offset_micros: i64,
     taken: Now,
 }
-
-/// The shortest round trip of this second and of the one before: what was long for so long is far away, and not only busy.
-#[derive(Clone, Copy, Debug)]
-struct RecentMinRtt {
-    since: Now,
-    latest: Duration,
-    before: Duration,
-}
-
-impl RecentMinRtt {
-    fn take(&mut self, round_trip: Duration, now: Now) {
-        if now.since(self.since) >= LOWEST_OF {
-            *self = Self { since: now, latest: round_trip, before: self.latest };
-        } else {
-            self.latest = self.latest.min(round_trip);
-        }
-    }
-}
-
-const LOWEST_OF: Duration = Duration::from_secs(1);
 
 /// A better measurement stands so long against worse ones: clocks drift, ways change.
 const LINK_CLOCK_VALID: Duration = Duration::from_secs(10);
@@ -162,9 +143,7 @@ impl Heartbeats {
         };
         let offset_micros = theirs_micros.saturating_sub(wall_micros).saturating_add((round_trip / 2) as i64);
         let round_trip = Duration::from_micros(round_trip);
-        let lowest =
-            self.round_trips.entry(from).or_insert(RecentMinRtt { since: now, latest: round_trip, before: round_trip });
-        lowest.take(round_trip, now);
+        self.round_trips.entry(from).or_default().push(round_trip);
         let link = LinkClock { round_trip, offset_micros, taken: now };
         let known = self.links.entry(from).or_insert(link);
         // No error of measurement is this large.
@@ -227,9 +206,9 @@ impl Heartbeats {
         self.links.get(&node).copied()
     }
 
-    /// The shortest round trip to a node within the last second or two.
+    /// How long to allow for a round trip to a node: a high percentile of the recent ones, with a margin.
     pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
-        self.round_trips.get(&node).map(|lowest| lowest.latest.min(lowest.before))
+        self.round_trips.get(&node)?.timeout()
     }
 
     /// Silence means something after other times from now on.
@@ -287,21 +266,5 @@ mod tests {
             heartbeats.links[&OTHER].offset_micros
         });
         assert_eq!(offsets, [0, 0, 9_000_000]);
-    }
-
-    #[test]
-    fn a_link_is_as_long_as_the_shortest_round_trip_of_a_second_or_two() {
-        let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
-        let mut measure = |ms: u64, round_trip: u64| {
-            let echo = Echo { number: 1, wall_micros: 0, held_micros: 0 };
-            heartbeats.heard(OTHER, &beat(1, Some(echo)), at(ms), (round_trip * 1000) as i64);
-            heartbeats.round_trip(OTHER).map(|rtt| rtt.as_millis())
-        };
-        assert_eq!(measure(0, 1), Some(1));
-        assert_eq!(measure(50, 90), Some(1));
-        assert_eq!(measure(1000, 300), Some(1), "of the second before");
-        assert_eq!(measure(1950, 310), Some(1));
-        assert_eq!(measure(2000, 305), Some(300));
-        assert_eq!(measure(2050, 2), Some(2));
     }
 }

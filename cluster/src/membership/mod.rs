@@ -22,6 +22,7 @@ mod peer_verdicts;
 mod placer;
 mod reconcile;
 mod rtt_scaler;
+mod rtt_window;
 mod status;
 mod successors;
 mod thread;

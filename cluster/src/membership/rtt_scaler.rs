@@ -41,8 +41,7 @@ impl RttScaler {
         Self { step, factor: 1, other: None }
     }
 
-    /// Takes the longest of the last round trips. Says how many times longer than usual everything takes from now on, when
-    /// that changes.
+    /// Takes the round trip to allow for, margin included. Returns the new factor for the timings if it changes.
     pub fn look(&mut self, round_trip: Option<Duration>, now: Now) -> Option<u32> {
         let wanted = self.wanted(round_trip?);
         if wanted == self.factor {

@@ -30,6 +30,22 @@ pub(crate) fn slow_down(slowness: u32) {
     PACE.set(Some(ClockScale { slowness: slowness.max(1), world, raft }));
 }
 
+/// The clock of one simulated node. Simulated nodes share a thread, but each scales its own clock.
+#[cfg(test)]
+#[derive(Default)]
+pub(crate) struct NodeClock(Option<ClockScale>);
+
+#[cfg(test)]
+impl NodeClock {
+    /// Makes this the thread's clock while `work` runs.
+    pub(crate) fn enter<R>(&mut self, work: impl FnOnce() -> R) -> R {
+        let outer = PACE.replace(self.0);
+        let result = work();
+        self.0 = PACE.replace(outer);
+        result
+    }
+}
+
 /// How long a time of Raft's takes in the world.
 pub(crate) fn stretch(duration: Duration) -> Duration {
     PACE.get().map_or(duration, |pace| duration.saturating_mul(pace.slowness))

@@ -29,7 +29,7 @@ use crate::metrics::METRICS;
 /// How fast leaders are found and lost. All in one cluster should have the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimings {
-    /// The leader says so often that it lives. At least the round trip between the nodes.
+    /// Interval and timeout of the leader's heartbeats. It must exceed nearly every round trip between the nodes.
     pub heartbeat: Duration,
     /// A follower that has heard nothing for `election_max`, and then for a time between this and `election_max`, asks for
     /// votes. So a leader is missed after two `election_max` at the latest.
@@ -39,7 +39,7 @@ pub struct RaftTimings {
 }
 
 impl Default for RaftTimings {
-    /// For nodes whose packets take up to 40 ms there and back: a new leader 400 ms after the death of the old one at the
+    /// For round trips well below 40 ms: a new leader 400 ms after the death of the old one at the
     /// latest, so that claims are answered again within 500 ms.
     fn default() -> Self {
         let ms = Duration::from_millis;

@@ -21,6 +21,8 @@ mod tests;
 mod types;
 mod watch;
 
+#[cfg(test)]
+pub(crate) use clock::NodeClock;
 pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, RaftTimings, StartError};
 pub use disk::{Disk, DiskFailure, DiskImage, MemoryDisk, Write, WriteCallback};
 pub use rewrite::{backup, begin_alone, everything, read_backup};

@@ -38,8 +38,8 @@ pub(crate) struct RaftClient<T> {
     late: u32,
 }
 
-/// The library gives messages one heartbeat's time, which suits heartbeats. A follower that has to bring many entries to its
-/// disk, or whose packets are sent twice, is not gone; if it is, the transport says so at once.
+/// openraft suggests one heartbeat interval for every message, which is too short for a follower that writes many entries or
+/// needs a retransmission. This does not extend heartbeats: openraft itself abandons those after one interval.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 /// Where nodes are so far apart that this is longer, it is so many times what the library gives.

@@ -17,6 +17,7 @@
 mod checker;
 mod clients;
 mod disk;
+mod distance_test;
 mod failover;
 mod faults;
 mod joining;

@@ -8,6 +8,8 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 
+use crate::raft::NodeClock;
+
 /// A running process. Dropping it kills it.
 pub(super) struct Process {
     task: JoinHandle<()>,
@@ -22,6 +24,7 @@ struct PauseState {
 
 struct Pausable {
     local: LocalSet,
+    raft_clock: NodeClock,
     pause: Rc<RefCell<PauseState>>,
 }
 
@@ -31,7 +34,7 @@ impl Process {
         let local = LocalSet::new();
         local.spawn_local(main);
         let pause = Rc::new(RefCell::new(PauseState::default()));
-        let task = spawn_local(Pausable { local, pause: pause.clone() });
+        let task = spawn_local(Pausable { local, raft_clock: NodeClock::default(), pause: pause.clone() });
         Self { task, pause }
     }
 
@@ -65,6 +68,7 @@ impl Future for Pausable {
             pause.waker = Some(context.waker().clone());
             pause.stopped
         };
-        if stopped { Poll::Pending } else { Pin::new(&mut self.local).poll(context) }
+        let Self { local, raft_clock, .. } = &mut *self;
+        if stopped { Poll::Pending } else { raft_clock.enter(|| Pin::new(local).poll(context)) }
     }
 }

@@ -23,7 +23,7 @@ use super::net::{Net, SimTransport};
 use super::process::Process;
 use super::registry::SimRegistry;
 use crate::clock::Clock;
-use crate::membership::{Incarnations, Member, MemberConfig, MemberExit, MemberTimings};
+use crate::membership::{AdaptiveTimings, Incarnations, Member, MemberConfig, MemberExit, MemberTimings};
 use crate::mesh::PeerAddress;
 use crate::ownership::{ClaimError, MemberInfo, MemberState, NodeId, PublisherKind};
 use crate::raft::Disk;
@@ -35,6 +35,17 @@ pub(super) struct Options {
     pub(super) verbose: bool,
     /// Disks acknowledge before they write.
     pub(super) lying_disks: bool,
+    /// No clients run.
+    pub(super) idle: bool,
+    /// The timings follow the measured round trips.
+    pub(super) adaptive_timings: bool,
+}
+
+impl Options {
+    fn timings(self) -> MemberTimings {
+        let follow = AdaptiveTimings { raft: self.adaptive_timings, liveness: self.adaptive_timings };
+        MemberTimings { voter_replace_after: Duration::from_secs(3), follow, ..MemberTimings::default() }
+    }
 }
 
 /// What came of a run.
@@ -172,7 +183,7 @@ impl World {
             facts: facts(id),
             incarnation,
             incarnations: Arc::new(SimIncarnations(machine.disk.clone())),
-            timings: MemberTimings { voter_replace_after: Duration::from_secs(3), ..MemberTimings::default() },
+            timings: self.options.timings(),
             disk: Arc::new(machine.disk.clone()),
             transport: SimTransport { node: id, net: self.net.clone() },
             clock: Clock::simulated(machine.wall_start),
@@ -180,7 +191,7 @@ impl World {
             observer: Some(self.checker.observer(id)),
         };
         let (disk, place, founds) = (machine.disk.clone(), machine.member.clone(), machine.founds.clone());
-        let remembered = machine.remembered.clone();
+        let (remembered, idle) = (machine.remembered.clone(), self.options.idle);
         let (net, checker, readers) = (self.net.clone(), self.checker.clone(), self.readers.clone());
         machine.stopped = false;
         machine.process = Some(Process::start(async move {
@@ -214,7 +225,9 @@ impl World {
                 });
             }
             *place.borrow_mut() = Some(member.clone());
-            SimClients { member: member.clone(), registry, net, checker: checker.clone(), readers }.start(seed);
+            if !idle {
+                SimClients { member: member.clone(), registry, net, checker: checker.clone(), readers }.start(seed);
+            }
             let ended = member.run(incoming).await;
             checker.event(format_args!("{id} ends: {ended}"));
             if ended == MemberExit::Removed {

@@ -4,12 +4,12 @@
 use serde_json::Value;
 use weft_tests::cluster::{Cluster, Node};
 use weft_tests::deadline::Deadline;
-use weft_tests::wait;
+use weft_tests::{assert_timing, wait};
 
 const EACH_WAY_MS: u64 = 150;
 
-/// What a node says when its timings follow: eight times 40 ms are the first that is not below 300 ms.
-const FOLLOWS: &str = "timings adjusted to a round-trip time of up to 320ms";
+/// Logged when the timings adapt; the number of milliseconds follows.
+const FOLLOWS: &str = "timings adjusted to a round-trip time of up to ";
 
 /// Each node is looked at so often, each time with a question to the leader that takes 200 ms: some 20 s.
 const LOOKS: usize = 35;
@@ -24,7 +24,8 @@ fn status_of(node: &Node) -> Value {
 }
 
 fn all_follow(cluster: &Cluster) -> bool {
-    cluster.nodes.iter().all(|node| node.log().contains(FOLLOWS))
+    let has_margin = |rest: &str| rest.split("ms").next().and_then(|ms| ms.parse().ok()) >= Some(EACH_WAY_MS * 3);
+    cluster.nodes.iter().all(|node| node.log().split(FOLLOWS).skip(1).any(has_margin))
 }
 
 #[test]
@@ -32,7 +33,7 @@ fn the_timings_follow_and_nobody_is_thought_dead() {
     let _limit = Deadline::seconds(240);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     for node in &cluster.nodes {
-        assert!(
+        assert_timing!(
             !node.log().contains("timings adjusted to a round-trip time"),
             "on one machine nothing is longer than usual"
         );
