@@ -14,7 +14,6 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use url::{Origin, Position, Url};
 
 use super::tls::{self, TlsClientError, Trust};
@@ -120,8 +119,7 @@ impl HttpClient {
     async fn connect(&self, url: &Url) -> Result<SendRequest<Body>, HttpClientError> {
         let (name, port) = url.host_str().zip(url.port_or_known_default()).ok_or(HttpClientError::Url)?;
         let dial = || async move {
-            let stream = TcpStream::connect((name.trim_matches(['[', ']']), port)).await;
-            let stream = stream.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
+            let stream = super::dial(name, port).await;
             stream.map_err(|error| HttpClientError::Connect { host: format!("{name}:{port}"), error })
         };
         match url.scheme() {

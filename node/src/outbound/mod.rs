@@ -1,8 +1,10 @@
-//! Connections that a node opens to other servers: whom it trusts over TLS, and an HTTP client for small requests.
+//! Connections that a node opens to other servers: dialing, TLS trust, and an HTTP client for small requests.
 
+mod dial;
 mod fingerprint;
 mod http;
 pub mod tls;
 
+pub use self::dial::dial;
 pub use self::http::{AGENT, HttpClient, HttpClientError};
 pub use self::tls::Trust;

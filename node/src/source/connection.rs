@@ -1,9 +1,9 @@
 //! Connects to the server of a source.
 
-use tokio::net::TcpStream;
 use url::Url;
 
 use super::{PullContext, SourceEnd};
+use crate::outbound;
 use crate::outbound::tls::{self, TlsClientError};
 use crate::worker::tcp::MaybeTlsStream;
 
@@ -12,7 +12,7 @@ pub async fn connect(pull: &PullContext, url: &Url, port: u16, encrypted: bool) 
     let name = url.host_str().ok_or_else(|| SourceEnd::Server("the URL has no host".into()))?;
     let port = url.port().unwrap_or(port);
     let dial = || async move {
-        let dialed = TcpStream::connect((name.trim_matches(['[', ']']), port)).await;
+        let dialed = outbound::dial(name, port).await;
         let stream = dialed.map_err(|error| SourceEnd::Connect { host: format!("{name}:{port}"), error })?;
         MaybeTlsStream::tune(&stream)?;
         Ok(stream)

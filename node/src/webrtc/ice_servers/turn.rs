@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpStream, UdpSocket, lookup_host};
+use tokio::net::{UdpSocket, lookup_host};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, sleep_until, timeout};
@@ -20,7 +20,7 @@ use weft_proto::webrtc::server_url::{ServerKind, ServerTransport};
 use weft_proto::webrtc::turn::{self, AllocationError, Event, TurnClient, TurnMessage};
 
 use super::IceServerTarget;
-use crate::outbound::{Trust, tls};
+use crate::outbound::{Trust, dial, tls};
 use crate::webrtc::candidate_pairs::new_transaction;
 use crate::webrtc::respond::credentials;
 use crate::webrtc::server::WebrtcServer;
@@ -125,21 +125,22 @@ async fn connect(
     target: &IceServerTarget,
     was_allocated: &mut bool,
 ) -> Result<std::convert::Infallible, AllocationEnd> {
-    let place = (target.url.host.as_str(), target.url.port);
-    let address = lookup_host(place).await?.next().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+    let (host, port) = (target.url.host.as_str(), target.url.port);
     match target.url.transport {
         ServerTransport::Udp => {
+            let address =
+                lookup_host((host, port)).await?.next().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
             let socket = Arc::new(udp(address)?);
             let allocation = Allocation::new(webrtc, target, TurnTransport::Udp(socket.clone()), was_allocated);
             allocation.run(TurnReadHalf::Datagrams(socket)).await
         }
         ServerTransport::Tcp => {
-            let stream = timeout(CONNECT_TIMEOUT, tcp(address)).await.map_err(io::Error::from)??;
+            let stream = timeout(CONNECT_TIMEOUT, dial(host, port)).await.map_err(io::Error::from)??;
             run_over_stream(webrtc, target, stream, was_allocated).await
         }
         ServerTransport::Tls => {
             let (connector, name) = tls::connector(&target.url.host, &Trust::System).await.map_err(io::Error::other)?;
-            let connected = async { connector.connect(name, tcp(address).await?).await };
+            let connected = async { connector.connect(name, dial(host, port).await?).await };
             let stream = timeout(CONNECT_TIMEOUT, connected).await.map_err(io::Error::from)??;
             run_over_stream(webrtc, target, stream, was_allocated).await
         }
@@ -154,12 +155,6 @@ fn udp(server: SocketAddr) -> io::Result<UdpSocket> {
     // Connecting filters out datagrams from anyone but the server.
     socket.connect(&server.into())?;
     UdpSocket::from_std(socket.into())
-}
-
-async fn tcp(server: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(server).await?;
-    stream.set_nodelay(true)?;
-    Ok(stream)
 }
 
 /// Runs an allocation over a TCP or TLS connection.
