@@ -18,7 +18,7 @@ use crate::config::acme::AcmeConfig;
 /// What was ordered, and from whom. Nodes that agree in it share one certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CertificateSpec {
-    directory: String,
+    pub(super) directory: String,
     domains: Vec<String>,
 }
 

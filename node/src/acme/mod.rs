@@ -1,12 +1,16 @@
 //! Automatic certificates by ACME (RFC 8555), on the control thread.
 //!
-//! `renewal` decides when a certificate is needed, `order` talks to the authority, `listener` answers its challenges, and `peers`
-//! shares challenges and certificates between nodes. Keys are kept in files (`store`) and travel only over the mesh, never through Raft.
+//! `renewal` decides when a certificate is needed, and `rate_limit` when it may be ordered. `account` and `order` talk to the authority
+//! through `client`, and `listener` answers its challenges. `peers` shares account, challenges, certificates and failures between nodes.
+//! Keys are kept in files (`store`) and travel only over the mesh, never through Raft.
 
+mod account;
 mod certificate;
+mod client;
 mod listener;
 mod order;
 mod peers;
+mod rate_limit;
 mod renewal;
 mod store;
 
@@ -20,10 +24,12 @@ use tokio::task::JoinHandle;
 use tracing::error;
 use weft_cluster::membership::Cluster;
 
+use self::account::StoredAccount;
 use self::certificate::{CertificateSpec, IssuedCertificate};
 pub use self::listener::PRIVILEGED_PORT_HINT;
 pub(crate) use self::peers::AcmeQuery;
 use self::peers::RenewalPhase;
+use self::rate_limit::OrderHistory;
 use self::store::AcmeStore;
 use crate::config::Config;
 use crate::config::acme::AcmeConfig;
@@ -42,7 +48,9 @@ pub struct AcmeState {
     managed: Arc<ManagedCertificate>,
     store: AcmeStore,
     issued: RefCell<Option<IssuedCertificate>>,
-    wanted: RefCell<Option<(CertificateSpec, RenewalPhase)>>,
+    account: RefCell<Option<StoredAccount>>,
+    history: RefCell<Option<OrderHistory>>,
+    wanted: RefCell<Option<(AcmeConfig, RenewalPhase)>>,
 }
 
 /// The certificate that ACME left in a data folder.
@@ -57,6 +65,8 @@ impl AcmeService {
             managed: Arc::default(),
             store: AcmeStore::in_folder(&config.data_dir),
             issued: RefCell::default(),
+            account: RefCell::default(),
+            history: RefCell::default(),
             wanted: RefCell::default(),
         });
         let sockets = listener::bind(config, &Sockets::unbound(state.managed.clone()))?;
@@ -111,6 +121,12 @@ impl AcmeState {
     /// Serves the stored certificate. Without one it serves a self-signed one, so that health checks and admin commands connect.
     fn restore(&self, config: &AcmeConfig) {
         self.set_phase(config, RenewalPhase::Waiting);
+        if self.account.borrow().is_none() {
+            self.account.replace(self.store.read(store::ACCOUNT));
+        }
+        if self.history.borrow().is_none() {
+            self.history.replace(self.store.read(store::FAILURES));
+        }
         let load = || self.store.read(store::CERTIFICATE).is_some_and(|stored| self.install(stored).is_ok());
         if self.issued.borrow().is_some() {
             return;
@@ -130,12 +146,30 @@ impl AcmeState {
     }
 
     fn set_phase(&self, config: &AcmeConfig, phase: RenewalPhase) {
-        self.wanted.replace(Some((CertificateSpec::of(config), phase)));
+        self.wanted.replace(Some((config.clone(), phase)));
     }
 
     /// The certificate in use, if it is for these names and from this authority.
     fn issued_for(&self, spec: &CertificateSpec) -> Option<IssuedCertificate> {
         self.issued.borrow().clone().filter(|issued| issued.spec == *spec)
+    }
+
+    /// The known failures to obtain this certificate.
+    fn history_of(&self, spec: &CertificateSpec) -> OrderHistory {
+        let known = self.history.borrow().clone().filter(|history| history.spec == *spec);
+        known.unwrap_or_else(|| OrderHistory::new(spec.clone()))
+    }
+
+    /// Changes the history of the configured certificate, and stores it if it differs.
+    async fn update_history(&self, config: &AcmeConfig, change: impl FnOnce(&mut OrderHistory)) -> OrderHistory {
+        let before = self.history_of(&CertificateSpec::of(config));
+        let mut history = before.clone();
+        change(&mut history);
+        if history != before {
+            self.history.replace(Some(history.clone()));
+            self.store.write(store::FAILURES, &history).await;
+        }
+        history
     }
 }
 
@@ -152,6 +186,8 @@ enum AcmeError {
     Timeout,
     #[error("the new certificate is already due for renewal: check this machine's clock")]
     AlreadyDue,
+    #[error("the stored account is damaged: delete acme-account.json on every node")]
+    DamagedAccount,
     #[error("`acmeCAFile`: {0}")]
     Roots(String),
     #[error("cannot make a key or a certificate: {0}")]

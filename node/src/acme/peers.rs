@@ -10,8 +10,11 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::query::{NodeResponse, QueryResponses};
 
+use super::account::StoredAccount;
 use super::certificate::{CertificateSpec, IssuedCertificate, self_signed};
+use super::rate_limit::OrderHistory;
 use super::{AcmeError, AcmeState};
+use crate::config::acme::AcmeConfig;
 use crate::server::ChallengeResponse;
 
 /// No client waits for these answers, so a busy node gets more time than for the API's.
@@ -45,6 +48,22 @@ pub(super) struct CertificateReport {
     pub(super) issued: Option<IssuedCertificate>,
     /// `None` if it does not want this certificate.
     pub(super) phase: Option<RenewalPhase>,
+    /// Its account at this certificate's authority. This field and the following are absent in version 0.1.0.
+    account: Option<StoredAccount>,
+    /// Its `acmeEABKeyID`.
+    binding: Option<String>,
+    pub(super) history: Option<OrderHistory>,
+}
+
+impl CertificateReport {
+    /// The node's account, unless its binding key differs: that may belong to another customer of the authority.
+    pub(super) fn account_for(&self, config: &AcmeConfig) -> Option<&StoredAccount> {
+        self.account.as_ref().filter(|_| self.binding == binding_id(config))
+    }
+}
+
+fn binding_id(config: &AcmeConfig) -> Option<String> {
+    config.external_account().map(|(id, _)| id.to_owned())
 }
 
 impl AcmeState {
@@ -54,10 +73,19 @@ impl AcmeState {
             AcmeQuery::AcmeChallenge { domain, key_authorization } => {
                 self.add_challenge(domain, key_authorization).ok().map(|()| b"true".to_vec())
             }
-            AcmeQuery::AcmeCertificate(spec) => {
-                let phase = self.wanted.borrow().as_ref().and_then(|(own, phase)| (*own == spec).then_some(*phase));
-                serde_json::to_vec(&CertificateReport { issued: self.issued_for(&spec), phase }).ok()
-            }
+            AcmeQuery::AcmeCertificate(spec) => serde_json::to_vec(&self.report(&spec)).ok(),
+        }
+    }
+
+    fn report(&self, spec: &CertificateSpec) -> CertificateReport {
+        let wanted = self.wanted.borrow();
+        let wanted = wanted.as_ref();
+        CertificateReport {
+            issued: self.issued_for(spec),
+            phase: wanted.and_then(|(config, phase)| (CertificateSpec::of(config) == *spec).then_some(*phase)),
+            account: wanted.and_then(|_| self.account_at(&spec.directory)),
+            binding: wanted.and_then(|(config, _)| binding_id(config)),
+            history: Some(self.history_of(spec)),
         }
     }
 

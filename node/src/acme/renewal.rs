@@ -6,12 +6,14 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use tokio::time::{sleep, timeout};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 
 use super::certificate::{CertificateSpec, IssuedCertificate};
-use super::peers::{self, RenewalPhase};
+use super::client::AuthorityClient;
+use super::peers::{self, CertificateReport, RenewalPhase};
+use super::rate_limit::OrderHistory;
 use super::{AcmeError, AcmeState, order, store};
 use crate::clock::rfc3339;
 use crate::config::acme::AcmeConfig;
@@ -28,16 +30,29 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// An order usually takes seconds.
 const ORDER_WITHIN: Duration = Duration::from_secs(300);
 
-/// The pause after a failure grows fivefold between these, for authorities limit failed validations by the hour.
+/// Updating the contact address takes three requests.
+const CONTACT_WITHIN: Duration = Duration::from_secs(30);
+
+/// This node's pause after any failure grows fivefold between these. `rate_limit` adds pauses for the whole cluster.
 const RETRY_MIN: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(3600);
 
 /// Runs until it is aborted.
 pub(super) async fn run(state: Rc<AcmeState>, config: AcmeConfig, cluster: Cluster) {
     let spec = CertificateSpec::of(&config);
+    let mut contact_due = Instant::now();
     loop {
         state.set_phase(&config, RenewalPhase::Waiting);
-        match state.issued_for(&spec).and_then(|issued| issued.due_in(SystemTime::now())) {
+        let due_in = || state.issued_for(&spec).and_then(|issued| issued.due_in(SystemTime::now()));
+        if due_in().is_some()
+            && contact_due <= Instant::now()
+            && let Err(error) =
+                timeout(CONTACT_WITHIN, state.update_contact(&config)).await.unwrap_or(Err(AcmeError::Timeout))
+        {
+            warn!(retry_in = ?RETRY_MAX, "cannot send the new `acmeEmail` to the authority: {error}");
+            contact_due = Instant::now() + RETRY_MAX;
+        }
+        match due_in() {
             Some(left) => sleep(left.min(SLEEP_MAX)).await,
             None => renew(&state, &config, &cluster).await,
         }
@@ -46,14 +61,14 @@ pub(super) async fn run(state: Rc<AcmeState>, config: AcmeConfig, cluster: Clust
 
 /// Returns when a fresh certificate is in use.
 async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
-    let began = Instant::now();
+    let (began, began_millis) = (Instant::now(), unix_millis());
     let (mut retry_at, mut pause) = (began, RETRY_MIN);
+    let mut was_limited = false;
     loop {
-        let may_order = retry_at <= Instant::now();
-        state.set_phase(config, if may_order { RenewalPhase::Waiting } else { RenewalPhase::BackingOff });
         // While a cluster forms, those that this node knows are not all.
         let knows_all = cluster.status().await.is_some_and(|status| !status.is_settling(cluster.id()));
         let (reports, have_answered) = peers::reports(cluster, CertificateSpec::of(config)).await;
+        let history = learn_from_peers(state, config, &reports).await;
         let offered = reports.iter().filter_map(|(_, report)| report.issued.as_ref());
         // Even one that is due is better than none while the authority is down.
         let own = state.issued_for(&CertificateSpec::of(config)).and_then(|own| own.expires());
@@ -62,15 +77,47 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
         {
             return;
         }
+        let limited_for = history.wait(began_millis, unix_millis());
+        if let Some(retry_in) = limited_for.filter(|_| !was_limited) {
+            warn!(?retry_in, "the next ACME order is postponed to stay within the authority's rate limits");
+        }
+        was_limited = limited_for.is_some();
+        // A rate limit binds all nodes alike, so this node keeps its turn and only one orders when the limit ends.
+        let has_paused = retry_at <= Instant::now();
+        state.set_phase(config, if has_paused { RenewalPhase::Waiting } else { RenewalPhase::BackingOff });
         let is_turn = !reports.iter().any(|(node, report)| goes_first(*node, report.phase, cluster.id()));
-        if may_order && is_turn && ((knows_all && have_answered) || began.elapsed() > SILENCE_MAX) {
+        if has_paused && !was_limited && is_turn && ((knows_all && have_answered) || began.elapsed() > SILENCE_MAX) {
             state.set_phase(config, RenewalPhase::Ordering);
             let Err(error) = order_and_adopt(state, config, cluster).await else { return };
-            error!(retry_in = ?pause, expires = own.map(rfc3339), "cannot obtain the ACME certificate: {error}");
-            (retry_at, pause) = (Instant::now() + pause, RETRY_MAX.min(pause * 5));
+            let limited_for = state.history_of(&history.spec).wait(began_millis, unix_millis());
+            let retry_in = pause.max(limited_for.unwrap_or_default());
+            error!(?retry_in, expires = own.map(rfc3339), "cannot obtain the ACME certificate: {error}");
+            (retry_at, pause, was_limited) = (Instant::now() + pause, RETRY_MAX.min(pause * 5), true);
+            state.set_phase(config, RenewalPhase::BackingOff);
         }
         sleep(ASK_INTERVAL).await;
     }
+}
+
+/// Takes over the other nodes' account and failures, and returns the merged history.
+async fn learn_from_peers(
+    state: &AcmeState,
+    config: &AcmeConfig,
+    reports: &[(NodeId, CertificateReport)],
+) -> OrderHistory {
+    state.adopt_account(config, reports.iter().filter_map(|(_, report)| report.account_for(config)).collect()).await;
+    let merge = |history: &mut OrderHistory| {
+        history.prune(unix_millis());
+        reports
+            .iter()
+            .filter_map(|(_, report)| report.history.as_ref())
+            .for_each(|other| history.merge(other, unix_millis()));
+    };
+    state.update_history(config, merge).await
+}
+
+fn unix_millis() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Whether another node orders instead of this one: it has begun, or it is able to and has the lower id.
@@ -84,9 +131,25 @@ fn goes_first(other: NodeId, phase: Option<RenewalPhase>, this: NodeId) -> bool 
 
 async fn order_and_adopt(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) -> Result<(), AcmeError> {
     info!(domains = config.domains.join(", "), directory = config.directory, "ordering an ACME certificate");
-    let issued =
-        timeout(ORDER_WITHIN, order::order(state, config, cluster)).await.map_err(|_| AcmeError::Timeout)??;
-    adopt(state, issued, "the authority").await
+    let client = AuthorityClient::new(config)?;
+    let mut is_placed = false;
+    let attempt = async {
+        let order = order::place(state, config, &client).await?;
+        is_placed = true;
+        adopt(state, order::complete(order, state, config, cluster).await?, "the authority").await
+    };
+    let Err(error) = timeout(ORDER_WITHIN, attempt).await.unwrap_or(Err(AcmeError::Timeout)) else { return Ok(()) };
+    let record = |history: &mut OrderHistory| {
+        // An unreachable authority counts nothing, and is worth retrying sooner.
+        if is_placed {
+            history.record_failure(unix_millis());
+        }
+        if let Some(pause) = client.retry_after() {
+            history.record_retry_after(pause, unix_millis());
+        }
+    };
+    state.update_history(config, record).await;
+    Err(error)
 }
 
 /// Serves and stores a certificate. One that is due is used too, but is an error, so that no order follows at once.

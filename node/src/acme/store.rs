@@ -1,4 +1,4 @@
-//! The account and the certificate in the data folder, readable only by the node's user.
+//! The account, the certificate and recent failures in the data folder, readable only by the node's user.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -11,6 +11,8 @@ use tracing::warn;
 use crate::sys;
 
 pub(super) const ACCOUNT: &str = "acme-account.json";
+
+pub(super) const FAILURES: &str = "acme-failures.json";
 
 /// Chain and key are one file, so that a crash cannot part them.
 pub(super) const CERTIFICATE: &str = "acme-certificate.json";

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use serde_json::Value;
-use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
 use weft_tests::server::launch;
@@ -15,6 +15,11 @@ use super::pebble::Pebble;
 use super::{expect, weft};
 
 const RECEIVED: &str = "ACME certificate received";
+const FAILED: &str = "cannot obtain the ACME certificate";
+const POSTPONED: &str = "the next ACME order is postponed";
+
+const NEW_ACCOUNT: &str = "/sign-me-up";
+const NEW_ORDER: &str = "/order-plz";
 
 fn wait_said(node: &mut Process, words: &str, times: usize) {
     node.wait_said(words, 90, |log| log.matches(words).count() >= times);
@@ -38,9 +43,51 @@ fn a_node_says_why_it_fails_and_keeps_what_it_gets() {
         assert_eq!(http::get(([127, 0, 0, 1], 80).into(), "/.well-known/acme-challenge/x").unwrap().status, 404);
 
         drop(node);
-        let mut node = launch(folder.path(), &keys);
+        let mut node = launch(folder.path(), &keys.replace("ops@", "night-shift@"));
         wait_said(&mut node, "API listening", 1);
         assert_eq!((pebble.served_at("127.0.0.1:9997"), pebble.issued()), (first, 1));
+        wait_said(&mut node, "contact address updated", 1);
+        wait::until("the update at the authority", 20, || (pebble.requests("/my-account/") == 1).then_some(()));
+        assert_eq!(pebble.requests(NEW_ACCOUNT), 1);
+    });
+}
+
+#[test]
+fn restarts_do_not_exceed_four_failed_orders() {
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(240);
+        let (pebble, folder) = (Pebble::start(86_400), tempfile::tempdir().unwrap());
+        let keys = pebble.keys("1.test") + "apiEncryption: yes\nacmeAddress: ':81'";
+        for expected in [FAILED, FAILED, FAILED, FAILED, POSTPONED] {
+            wait_said(&mut launch(folder.path(), &keys), expected, 1);
+        }
+        assert_eq!(pebble.requests(NEW_ORDER), 4);
+    });
+}
+
+/// After one node's failure, the next order uses the same account, and then all pause.
+#[test]
+fn nodes_share_account_and_failures() {
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(240);
+        let pebble = Pebble::start(86_400);
+        let cluster = Cluster::with(&[1, 2, 3].map(|n| {
+            let more = format!("acmeAddress: 127.0.0.{n}:81\nrtmpEncryption: optional\nrtmpsAddress: 127.0.0.{n}:1936");
+            Setup::new(&format!("n{n}")).with(&pebble.keys("1.test")).with(&more)
+        }));
+        cluster.wait("two failures", |cluster| {
+            cluster.nodes.iter().map(|node| node.log().matches(FAILED).count()).sum::<usize>() == 2
+        });
+        let stored = |node: &Node, name: &str| -> Option<Value> {
+            serde_json::from_slice(&fs::read(node.data().join(name)).ok()?).ok()
+        };
+        cluster.wait("every node to know both", |cluster| {
+            let failures = |node| Some(stored(node, "acme-failures.json")?["failures"].as_array()?.len());
+            cluster.nodes.iter().all(|node| failures(node) == Some(2))
+        });
+        let accounts: Vec<_> = cluster.nodes.iter().map(|node| stored(node, "acme-account.json").unwrap()).collect();
+        assert!(accounts.iter().all(|account| *account == accounts[0]));
+        assert_eq!((pebble.requests(NEW_ACCOUNT), pebble.requests(NEW_ORDER)), (1, 2));
     });
 }
 

@@ -73,6 +73,11 @@ impl Pebble {
         self.authority.log().matches("Issued certificate serial").count()
     }
 
+    /// How many requests it has received at a route such as `/sign-me-up`.
+    pub(super) fn requests(&self, route: &str) -> usize {
+        self.authority.log().matches(&format!("POST {route}")).count()
+    }
+
     /// The certificate at an address, which must be one of this authority for `1.test`.
     pub(super) fn served_at(&self, address: &str) -> String {
         let mut openssl = Command::new("openssl");
