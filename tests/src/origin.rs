@@ -16,6 +16,9 @@ use crate::mock::{AccessLog, MockServer};
 use crate::process::Process;
 use crate::{http, tools};
 
+/// Files with this in their path are always sent whole.
+pub const IGNORES_RANGE: &str = "norange";
+
 /// The server and its folder. Dropped, both are gone. A connection is a guest of what it asks for first: of its playlist.
 #[derive(Debug)]
 pub struct Origin {
@@ -171,6 +174,7 @@ fn answer(state: &State, target: &str, login: Option<&str>, range: Option<&str>)
         return pass_on(behind, target).unwrap_or_else(|_| bare("502 Bad Gateway"));
     }
     let Ok(file) = std::fs::read(state.folder.join(name)) else { return bare("404 Not Found") };
+    let range = range.filter(|_| !name.contains(IGNORES_RANGE));
     let wanted = range.and_then(|range| range.strip_prefix("bytes=")?.split_once('-'));
     let wanted = wanted.and_then(|(from, to)| Some((from.parse::<usize>().ok()?, to.parse::<usize>().ok()?)));
     match wanted.and_then(|(from, to)| file.get(from..(to + 1).min(file.len()))) {

@@ -11,6 +11,7 @@ use hyper::{Request, Response, StatusCode};
 use tracing::debug;
 use url::{Origin, Url};
 
+use super::byte_range::{ByteRange, RangeCutter};
 use super::cookies::CookieJar;
 use crate::source::http::{AGENT, HttpClientConnection, basic, broken, host};
 use crate::source::{PullContext, SourceEnd};
@@ -43,12 +44,11 @@ pub(super) struct Client {
 /// An answer whose body is still to be read.
 pub(super) struct StreamingResponse {
     body: Incoming,
+    /// Set if the server ignored the byte range. The rest of the file is not read, so the connection ends with this response.
+    whole_file: Option<(RangeCutter, Option<HttpClientConnection>)>,
     /// Where it was found in the end.
     pub(super) url: Url,
 }
-
-/// Which bytes of a resource: where they begin, and how many.
-pub(super) type ByteRange = (u64, u64);
 
 impl Client {
     pub(super) const fn new(session: Rc<HttpContext>) -> Self {
@@ -97,12 +97,12 @@ impl Client {
             cookies.filter_map(|cookie| cookie.to_str().ok()).for_each(|cookie| self.session.cookies.set(&url, cookie));
             let status = response.status();
             match (status, response.headers().get(LOCATION)) {
-                (StatusCode::OK, _) if range.is_some_and(|(start, _)| start > 0) => {
-                    self.connection = None;
-                    return Err(SourceEnd::Server(format!("the server ignored the byte range of {what}")));
-                }
                 (StatusCode::OK | StatusCode::PARTIAL_CONTENT, _) => {
-                    return Ok(StreamingResponse { body: response.into_body(), url });
+                    let body = response.into_body();
+                    let ignored = range.filter(|_| status == StatusCode::OK);
+                    let cutter = ignored.and_then(|range| RangeCutter::new(range, body.size_hint().exact()));
+                    let whole_file = cutter.map(|cutter| (cutter, self.connection.take()));
+                    return Ok(StreamingResponse { body, whole_file, url });
                 }
                 (status, Some(location)) if status.is_redirection() => {
                     let next = location.to_str().ok().and_then(|location| url.join(location).ok());
@@ -165,8 +165,21 @@ impl HttpContext {
 }
 
 impl StreamingResponse {
-    /// The next bytes of the body.
+    /// The next of the requested bytes.
     pub(super) async fn next(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
+        while !self.whole_file.as_ref().is_some_and(|(cutter, _)| cutter.is_complete()) {
+            let chunk = self.next_chunk(pull).await?;
+            let Some((cutter, _)) = &mut self.whole_file else { return Ok(chunk) };
+            let chunk = chunk.ok_or_else(|| SourceEnd::Server("the file ends before its byte range does".into()))?;
+            let wanted = cutter.cut(&chunk);
+            if !wanted.is_empty() {
+                return Ok(Some(wanted));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn next_chunk(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
         let body = &mut self.body;
         let next = async {
             loop {

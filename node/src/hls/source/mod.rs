@@ -6,6 +6,7 @@
 //! `proto::hls`. All of it is one task.
 
 mod buffer;
+mod byte_range;
 mod clock;
 mod cookies;
 mod decrypt;

@@ -35,10 +35,10 @@ pub struct AudioRendition {
     pub group: String,
 }
 
-/// Beginnings of names of codecs of which units can be made.
-const SUPPORTED: [&str; 17] = [
-    "avc1.", "avc3.", "hvc1", "hev1", "av01", "vp08", "vp8", "vp09", "vp9", "mp4a.", "opus", "Opus", "ac-3", "fLaC",
-    "flac", "mp4v.", "dvh1",
+/// Prefixes of the supported codecs' names, in lower case. Some origins omit the profile (`avc1,mp4a`) or use common names.
+const SUPPORTED: [&str; 20] = [
+    "avc1", "avc3", "h264", "hvc1", "hev1", "h265", "hevc", "av01", "vp08", "vp8", "vp09", "vp9", "mp4a", "aac", "mp3",
+    "opus", "ac-3", "flac", "mp4v", "dvh1",
 ];
 
 /// Beginnings of names of subtitles: they stand beside the media and are passed over.
@@ -48,7 +48,7 @@ impl RemoteMultivariant {
     /// The variant that is taken: of those whose codecs are known, or not said, the one with the most bits. Where there is none, of those
     /// of which something is known: the rest is left out.
     pub fn best(&self) -> Option<&RemoteVariant> {
-        let is_known = |name: &String| SUPPORTED.iter().any(|known| name.starts_with(known));
+        let is_known = |name: &String| SUPPORTED.iter().any(|known| name.to_ascii_lowercase().starts_with(known));
         let rank = |stream: &RemoteVariant| {
             let mut media =
                 stream.codecs.iter().filter(|name| !SUBTITLES.iter().any(|known| name.starts_with(known))).peekable();

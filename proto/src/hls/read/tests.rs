@@ -88,6 +88,9 @@ fn what_is_not_known_of_a_variant_is_left_out_where_there_is_no_other() {
     assert_eq!(best(&[("avc1.64001f,ec-3", 9)]), Some(9), "the picture is better than nothing");
     assert_eq!(best(&[("avc1.64001f,ec-3", 9), ("avc1.64001f,mp4a.40.2", 5)]), Some(5));
     assert_eq!(best(&[("dav1.1", 9)]), None);
+    for codecs in ["avc1,mp4a", "AVC1.64001F", "H264,AAC", "avc3,fLaC"] {
+        assert_eq!(best(&[(codecs, 9), ("avc1.64001f", 5)]), Some(9), "{codecs}");
+    }
 }
 
 #[test]

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use weft_tests::assert_timing;
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
-use weft_tests::origin::Origin;
+use weft_tests::origin::{IGNORES_RANGE, Origin};
 use weft_tests::pulled::{WITHIN, assert_unaltered};
 use weft_tests::server::Server;
 use weft_tests::wait;
@@ -49,6 +50,7 @@ fn transport_streams_come_unaltered() {
         &[
             ("plain", "-hls_segment_filename {}/%d.ts -hls_flags delete_segments {}/index.m3u8"),
             ("ranges", "-hls_list_size 0 -hls_flags single_file -hls_segment_filename {}/all.ts {}/index.m3u8"),
+            (IGNORES_RANGE, "-hls_list_size 0 -hls_flags single_file -hls_segment_filename {}/all.ts {}/index.m3u8"),
             (
                 "apart",
                 "-map 0:v -map 0:a -b:v 300k -b:a 64k -var_stream_map v:0,agroup:a~a:0,agroup:a -master_pl_name index.m3u8 -hls_flags delete_segments -hls_segment_filename {}/%v_%d.ts {}/%v.m3u8",
@@ -77,6 +79,10 @@ fn fragmented_mp4_comes_unaltered() {
             ),
             (
                 "ranges",
+                "-hls_segment_type fmp4 -hls_list_size 0 -hls_flags single_file -hls_segment_filename {}/all.mp4 {}/index.m3u8",
+            ),
+            (
+                IGNORES_RANGE,
                 "-hls_segment_type fmp4 -hls_list_size 0 -hls_flags single_file -hls_segment_filename {}/all.mp4 {}/index.m3u8",
             ),
             (
@@ -195,6 +201,6 @@ fn a_playlist_that_ends_is_played_at_its_own_pace() {
     let begun = std::time::Instant::now();
     node.wait_log(&["the playlist has ended"]);
     let lasted = begun.elapsed();
-    assert!((Duration::from_secs(2)..Duration::from_secs(8)).contains(&lasted), "{lasted:?}");
+    assert_timing!((Duration::from_secs(2)..Duration::from_secs(8)).contains(&lasted), "{lasted:?}");
     wait::until("it to be pulled again", 20, || (node.path("film")?["online"] == true).then_some(()));
 }
