@@ -4,14 +4,14 @@
 //! others, and what is below [`MOVED`] is elsewhere.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, UdpSocket};
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use weft_proto::rtsp::auth::{Algorithm, Credentials, digest_challenge};
 use weft_proto::rtsp::machine::{Action, Outcome, ServerCapabilities, ServerMachine};
-use weft_proto::rtsp::{MessageReader, Method, Response, RtspMessage, StatusCode};
+use weft_proto::rtsp::{LowerTransport, MessageReader, Method, Ports, Response, RtspMessage, StatusCode};
 
 use crate::mock::{AccessGuard, AccessLog, MockServer};
 
@@ -25,6 +25,12 @@ pub const ODD: &str = "odd";
 
 /// The path of a camera that hangs up when it is asked what it can do.
 pub const SHY: &str = "shy";
+
+/// The path of a camera that answers SETUP over TCP with 400, and plays over UDP.
+pub const UDP_ONLY: &str = "udp-only";
+
+/// The path of a camera whose packets have another payload type than its SDP.
+pub const WRONG_TYPE: &str = "wrong-type";
 
 /// Below this path each camera sends its readers to the one without it.
 pub const MOVED: &str = "moved/";
@@ -94,12 +100,16 @@ struct CameraSession {
     send_at: Instant,
     /// Whether the reader has answered.
     is_answered: bool,
+    /// Connected to the client if media goes over UDP.
+    udp: UdpSocket,
 }
 
 impl CameraSession {
     fn new(stream: TcpStream, login: Arc<Login>, access_log: Arc<AccessLog>) -> Self {
+        let udp = UdpSocket::bind("127.0.0.1:0").expect("bind to any port");
+        let port = udp.local_addr().expect("a bound socket has an address").port();
         let capabilities = ServerCapabilities {
-            udp: None,
+            udp: Some(Ports { rtp: port, rtcp: port }),
             tcp: true,
             multicast: false,
             encrypted: false,
@@ -115,6 +125,7 @@ impl CameraSession {
             sent: 0,
             send_at: Instant::now(),
             is_answered: false,
+            udp,
         }
     }
 
@@ -180,7 +191,17 @@ impl CameraSession {
             Action::Setup { pending, .. } if request.uri.ends_with(REFUSED) => {
                 (pending, Outcome::refused(StatusCode::NOT_FOUND))
             }
-            Action::Setup { pending, transport, .. } => (pending, Outcome::SetUp { transport }),
+            Action::Setup { pending, transport, .. }
+                if request.uri.contains(UDP_ONLY) && transport.lower == LowerTransport::Tcp =>
+            {
+                (pending, Outcome::refused(StatusCode::BAD_REQUEST))
+            }
+            Action::Setup { pending, transport, .. } => {
+                if let Some(ports) = transport.client_port {
+                    self.udp.connect((self.stream.peer_addr()?.ip(), ports.rtp))?;
+                }
+                (pending, Outcome::SetUp { transport })
+            }
             Action::Play { pending, again, .. } => {
                 if !again {
                     self.begin();
@@ -239,8 +260,14 @@ impl CameraSession {
         if self.is_odd() {
             packet[12..16].copy_from_slice(&self.sent.to_be_bytes());
         }
+        if self.machine.path() == WRONG_TYPE {
+            packet[5] = 97;
+        }
         self.sent += 1;
         self.send_at = Instant::now() + EVERY;
+        if self.udp.peer_addr().is_ok() {
+            return self.udp.send(&packet[4..]).map(drop);
+        }
         self.stream.write_all(&packet)
     }
 

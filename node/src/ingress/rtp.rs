@@ -97,6 +97,13 @@ impl RtpIngress {
         self
     }
 
+    /// Tolerates a wrong payload type, given each track's listed formats (see [`TrackReceiver::accept_undeclared`]).
+    #[must_use]
+    pub fn accepting_undeclared<'a>(mut self, listed: impl Iterator<Item = &'a [u8]>) -> Self {
+        self.inputs.iter_mut().zip(listed).for_each(|(input, listed)| input.receiver.accept_undeclared(listed));
+        self
+    }
+
     /// The handle into the fabric.
     pub const fn publication(&mut self) -> &mut Publication {
         &mut self.publication

@@ -46,7 +46,9 @@ impl Publisher {
         let known: Vec<usize> = sections.iter().copied().filter(|section| *section < media.len()).collect();
         let expected: Vec<TrackSpec> = known.iter().map(|section| expected(&media[*section])).collect();
         Self {
-            ingress: RtpIngress::new(publication, &expected, (wait, REORDER_PACKETS_MAX), now).reporting_apart(),
+            ingress: RtpIngress::new(publication, &expected, (wait, REORDER_PACKETS_MAX), now)
+                .reporting_apart()
+                .accepting_undeclared(known.iter().map(|section| &media[*section].formats[..])),
             sections: known,
             counters,
         }

@@ -10,6 +10,7 @@ pub mod clock;
 pub mod extension;
 pub mod header;
 pub mod pack;
+mod payload_type;
 pub mod receiver;
 pub mod reorder;
 pub mod rtcp;

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use core::time::Duration;
 
+use super::payload_type::PayloadTypeFilter;
 use super::rtcp::{self, ReportBlock, RtcpItem};
 use super::unpack::{PayloadFormat, UnpackedUnit, Unpacker};
 use super::{OrderedPacket, Packet, ReceiverStats, ReorderBuffer, SenderClock, Timeline};
@@ -95,7 +96,7 @@ impl SsrcTracker {
 /// Receives one track.
 #[derive(Debug)]
 pub struct TrackReceiver {
-    payload_type: u8,
+    payload_types: PayloadTypeFilter,
     rate: ClockRate,
     sources: SsrcTracker,
     reorder: ReorderBuffer,
@@ -115,7 +116,7 @@ impl TrackReceiver {
     /// Creates a receiver for `track` with the given payload type. `wait` is how long to wait for reordered packets.
     pub fn new(track: &Track, payload_type: u8, format: &PayloadFormat, wait: Duration) -> Self {
         Self {
-            payload_type,
+            payload_types: PayloadTypeFilter::new(payload_type),
             rate: track.clock_rate,
             sources: SsrcTracker::default(),
             reorder: ReorderBuffer::new(wait),
@@ -146,6 +147,12 @@ impl TrackReceiver {
         self
     }
 
+    /// Until the declared payload type appears, accepts another one that is not among the section's `listed` formats.
+    /// Only for a track with a channel or port of its own.
+    pub fn accept_undeclared(&mut self, listed: &[u8]) {
+        self.payload_types.accept_undeclared(listed);
+    }
+
     /// Handles an RTP packet and passes completed units to `out`.
     pub fn rtp(&mut self, datagram: Bytes, now: Now, out: &mut impl FnMut(ReceivedUnit)) -> PacketOutcome {
         let Ok(packet) = Packet::parse(datagram) else {
@@ -153,7 +160,7 @@ impl TrackReceiver {
             return PacketOutcome::Malformed;
         };
         // Retransmissions and redundancy use separate payload types.
-        if packet.payload_type != self.payload_type {
+        if !self.payload_types.accepts(&packet, now) {
             return PacketOutcome::Foreign;
         }
         let follows = match self.sources.observe(packet.ssrc, now) {

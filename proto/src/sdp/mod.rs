@@ -58,6 +58,8 @@ pub struct MediaDescription {
     pub track: Track,
     /// The RTP payload type.
     pub payload_type: u8,
+    /// All payload types that the section lists.
+    pub formats: Vec<u8>,
     /// How AAC access units are packed; meaningless for other codecs.
     pub au_headers: AuHeaderLengths,
     /// The control URI of the track (`a=control`), absolute or relative.

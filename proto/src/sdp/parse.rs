@@ -42,6 +42,7 @@ fn section(media: &Media, session_address: Option<&str>, session_direction: Dire
     MediaDescription {
         track,
         payload_type: format.payload_type,
+        formats: media.fmt.split_ascii_whitespace().filter_map(payload_type).collect(),
         au_headers,
         control: value(&media.attributes, "control").map(str::to_owned),
         direction: direction(&media.attributes).unwrap_or(session_direction),

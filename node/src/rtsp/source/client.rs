@@ -47,8 +47,9 @@ pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransp
     client.machine.described(session.control.as_deref());
     let mut datagrams =
         (rtp_transport != RtpTransport::Connection).then(|| UdpReceiver::new(Settings::of(pull).any_port));
-    let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await?;
-    client.play(pull).await?;
+    let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await;
+    let sections = sections.map_err(AttemptError::in_setup)?;
+    client.play(pull).await.map_err(AttemptError::in_setup)?;
     if let Some(datagrams) = &datagrams {
         datagrams.punch_holes().await;
     }

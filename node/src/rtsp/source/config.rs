@@ -27,7 +27,7 @@ pub(in crate::rtsp) static KEYS: &[Key] = &[
         "Client for pulling RTSP; `auto` tries `weft`, then `retina` after a protocol error.",
     )
     .shared()
-    .since("0.2.0"),
+    .served(),
     key("rtspAnyPort", Bool, "no", "Accept RTP from ports that the server did not announce.").shared().served(),
     key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Type of the Range header.").shared().served(),
     key("rtspRangeStart", Text, "", "Start of the range.").shared().served(),
@@ -37,6 +37,7 @@ pub(in crate::rtsp) static KEYS: &[Key] = &[
 
 /// How one source is pulled.
 pub(super) struct Settings {
+    pub(super) client: RtspClient,
     pub(super) transport: RtspSourceTransport,
     /// Packets may come from other ports than the server has named.
     pub(super) any_port: bool,
@@ -46,6 +47,14 @@ pub(super) struct Settings {
     pub(super) scale: Option<String>,
     /// The first and the last local port for media over UDP.
     pub(super) udp_ports: (u16, u16),
+}
+
+/// The values of `rtspClient`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RtspClient {
+    Auto,
+    Weft,
+    Retina,
 }
 
 /// What RTP comes over.
@@ -63,8 +72,22 @@ pub(super) enum RtspSourceTransport {
 
 impl Settings {
     pub(super) fn of(pull: &PullContext) -> Self {
-        let keys = &pull.config.protocol_keys;
+        Self::from_keys(&pull.config.protocol_keys)
+    }
+
+    /// retina is used only over TCP, and cannot send `Range` or `Scale`.
+    pub(super) const fn suits_retina(&self) -> bool {
+        let allows_tcp = matches!(self.transport, RtspSourceTransport::Automatic | RtspSourceTransport::Tcp);
+        allows_tcp && self.range.is_none() && self.scale.is_none()
+    }
+
+    fn from_keys(keys: &KeySet) -> Self {
         Self {
+            client: match keys.text("rtspClient").as_str() {
+                "weft" => RtspClient::Weft,
+                "retina" => RtspClient::Retina,
+                _ => RtspClient::Auto,
+            },
             transport: match keys.text("rtspTransport").as_str() {
                 "udp" => RtspSourceTransport::Udp,
                 "multicast" => RtspSourceTransport::Multicast,
@@ -88,6 +111,12 @@ fn check(keys: &KeySet) -> Vec<Violation> {
     if udp_ports(keys).is_none() {
         let message = "`rtspUDPSourcePortRange` expects the first and the last port of a range";
         found.push(Violation::error(&["rtspUDPSourcePortRange"], message));
+    }
+    let settings = Settings::from_keys(keys);
+    if settings.client == RtspClient::Retina && !settings.suits_retina() {
+        let message = "`rtspClient: retina` supports only TCP, without `rtspRangeType` or `rtspScale`: \
+                       use `auto` or `weft` for this path";
+        found.push(Violation::error(&["rtspClient"], message));
     }
     found
 }
@@ -124,6 +153,7 @@ fn smpte(seconds: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::{Config, LoadSource};
 
     #[test]
     fn ranges_are_written_as_the_standard_says() {
@@ -132,5 +162,19 @@ mod tests {
         assert_eq!(range("npt", "1m0.5s").unwrap().as_deref(), Some("npt=60.5-"));
         assert_eq!(range("smpte", "1h2m3s").unwrap().as_deref(), Some("smpte=1:02:03-"));
         assert!(range("clock", "yesterday").is_err() && range("npt", "").is_err());
+    }
+
+    #[test]
+    fn retina_refuses_unsupported_settings() {
+        let file = tempfile::NamedTempFile::with_suffix(".yml").unwrap();
+        let load = |more: &str| {
+            let text = format!("paths: {{cam: {{source: 'rtsp://a/', rtspClient: retina, {more}}}}}");
+            std::fs::write(&file, text).unwrap();
+            Config::load(&LoadSource::file(file.path()))
+        };
+        assert!(load("rtspTransport: tcp").is_ok());
+        for more in ["rtspTransport: udp", "rtspScale: '2'", "rtspRangeType: npt, rtspRangeStart: 1s"] {
+            assert!(load(more).unwrap_err().to_string().contains("`rtspClient: retina` supports only"), "{more}");
+        }
     }
 }

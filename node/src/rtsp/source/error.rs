@@ -17,11 +17,13 @@ pub(super) struct AttemptError {
     pub(super) moved: Option<String>,
     /// Media had come.
     pub(super) has_played: bool,
+    /// It ended at SETUP or PLAY, so the transport may be the cause.
+    pub(super) is_in_setup: bool,
 }
 
 impl From<SourceEnd> for AttemptError {
     fn from(end: SourceEnd) -> Self {
-        Self { end, status: None, moved: None, has_played: false }
+        Self { end, status: None, moved: None, has_played: false, is_in_setup: false }
     }
 }
 
@@ -37,12 +39,29 @@ impl AttemptError {
         };
         let answer = format!("{} {}", status.code(), response.reason);
         let end = SourceEnd::Server(format!("the server answered {method} with {}{hint}", answer.trim_end()));
-        Self { end, status: Some(status), moved, has_played: false }
+        Self { end, status: Some(status), moved, has_played: false, is_in_setup: false }
     }
 
     /// The server does not do what it was asked for over this transport (RFC 2326 section 11.3.14).
     pub(super) fn is_transport(&self) -> bool {
         self.status == Some(StatusCode::UNSUPPORTED_TRANSPORT)
+    }
+
+    /// Marks the error of a SETUP or PLAY request.
+    pub(super) fn in_setup(self) -> Self {
+        Self { is_in_setup: true, ..self }
+    }
+
+    /// Whether another transport may work. Cameras refuse one with any status, by hanging up, or by not responding.
+    pub(super) fn may_be_transport(&self) -> bool {
+        let is_refused = self.status.is_some() || !matches!(self.end, SourceEnd::Server(_));
+        self.is_transport() || self.is_in_setup && is_refused && self.is_of_protocol()
+    }
+
+    /// Whether this error, from a later attempt with `backend`, explains more than the `earlier` one.
+    pub(super) fn supersedes(&self, earlier: &Self, backend: ClientBackend) -> bool {
+        let got_further = backend == ClientBackend::Own(RtpTransport::Datagrams) && !self.may_be_transport();
+        earlier.is_transport() || !self.is_of_protocol() || got_further
     }
 
     /// The server may know what was asked for by another URL.
@@ -64,7 +83,12 @@ impl AttemptError {
             return false;
         }
         if let Some(status) = self.status {
-            return !matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND);
+            return match status {
+                StatusCode::UNAUTHORIZED => false,
+                // DESCRIBE has shown that the stream exists and may be read.
+                StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => self.is_in_setup,
+                _ => true,
+            };
         }
         match &self.end {
             // A server that hangs up or falls silent over a request does not like the request.
@@ -78,7 +102,7 @@ impl AttemptError {
     /// Whether this backend may come to more.
     pub(super) fn wants(&self, backend: ClientBackend) -> bool {
         match backend {
-            ClientBackend::Own(RtpTransport::Datagrams | RtpTransport::Group) => self.is_transport(),
+            ClientBackend::Own(RtpTransport::Datagrams | RtpTransport::Group) => self.may_be_transport(),
             ClientBackend::Own(RtpTransport::Connection) | ClientBackend::Retina => {
                 self.is_of_protocol() && !self.is_transport()
             }
@@ -105,14 +129,25 @@ mod tests {
         assert!(!AttemptError { has_played: true, ..SourceEnd::Closed.into() }.wants(ClientBackend::Retina));
     }
 
+    const UDP: ClientBackend = ClientBackend::Own(RtpTransport::Datagrams);
+
     #[test]
-    fn another_transport_is_tried_where_one_is_refused() {
-        let datagrams = ClientBackend::Own(RtpTransport::Datagrams);
-        assert!(
-            answered(461).wants(datagrams)
-                && !answered(461).wants(ClientBackend::Retina)
-                && !answered(400).wants(datagrams)
-        );
+    fn any_refused_setup_leads_to_the_next_transport() {
+        let silent = [SourceEnd::Closed, SourceEnd::TimedOut("no answer to SETUP")].map(AttemptError::from);
+        for failed in [400, 403, 404, 461, 500, 551].map(answered).into_iter().chain(silent) {
+            let failed = failed.in_setup();
+            assert!(failed.wants(UDP) && failed.wants(ClientBackend::Own(RtpTransport::Group)), "{failed:?}");
+            assert_eq!(failed.wants(ClientBackend::Retina), !failed.is_transport(), "{failed:?}");
+        }
+        assert!(!answered(401).in_setup().wants(UDP), "retries with a wrong password lock some cameras");
+        assert!(!answered(400).wants(UDP), "DESCRIBE names no transport");
+    }
+
+    #[test]
+    fn first_refusal_is_reported_unless_udp_gets_further() {
+        let tcp = answered(400).in_setup();
+        assert!(!answered(461).in_setup().supersedes(&tcp, UDP));
+        assert!(AttemptError::from(SourceEnd::TimedOut("no media")).supersedes(&tcp, UDP));
     }
 
     #[test]

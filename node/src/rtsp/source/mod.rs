@@ -1,9 +1,8 @@
 //! RTSP and RTSPS sources: cameras that this node reads from.
 //!
-//! [`client`] drives our own machine, over TCP, TLS, UDP and multicast. What it cannot get out of a server because of
-//! how that speaks is tried at once with the crate `retina` ([`retina_session`]), which knows other cameras' mistakes:
-//! plain RTSP over TCP only. What worked is remembered for the source. Both give packets to [`ingest`], which makes
-//! units of them as of a publisher's.
+//! [`client`] is Weft's own client, for TCP, TLS, UDP and multicast. [`retina_session`] uses the crate `retina`, which tolerates
+//! other camera bugs but supports only plain TCP. `rtspClient` selects one; by default retina is tried after a protocol error,
+//! and the source remembers what worked. Both pass packets to [`ingest`], which treats them like a publisher's.
 
 mod client;
 pub(super) mod config;
@@ -21,7 +20,7 @@ use tracing::{debug, info};
 use url::Url;
 
 use crate::source::{PullContext, SourceEnd};
-use config::{RtspSourceTransport, Settings};
+use config::{RtspClient, RtspSourceTransport, Settings};
 use error::AttemptError;
 
 /// What RTP comes over.
@@ -93,26 +92,29 @@ fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
 }
 
 /// The backends that the configuration allows, in the order in which they are tried.
-fn backends(pull: &PullContext, url: &Url) -> Vec<ClientBackend> {
-    let settings = Settings::of(pull);
-    let retina = settings.range.is_none() && settings.scale.is_none();
-    let retina = retina.then_some(ClientBackend::Retina);
-    match settings.transport {
+fn backends(settings: &Settings, url: &Url) -> Vec<ClientBackend> {
+    use RtpTransport::{Connection, Datagrams, Group};
+    let is_encrypted = url.scheme() == "rtsps";
+    let transports: &[RtpTransport] = match settings.transport {
         // Media over UDP would leave TLS: SRTP is not offered yet.
-        _ if url.scheme() == "rtsps" => vec![ClientBackend::Own(RtpTransport::Connection)],
-        RtspSourceTransport::Udp => vec![ClientBackend::Own(RtpTransport::Datagrams)],
-        RtspSourceTransport::Multicast => vec![ClientBackend::Own(RtpTransport::Group)],
-        RtspSourceTransport::Automatic => {
-            let own = [RtpTransport::Connection, RtpTransport::Datagrams, RtpTransport::Group].map(ClientBackend::Own);
-            own.into_iter().chain(retina).collect()
-        }
-        RtspSourceTransport::Tcp => [ClientBackend::Own(RtpTransport::Connection)].into_iter().chain(retina).collect(),
+        _ if is_encrypted => &[Connection],
+        RtspSourceTransport::Automatic => &[Connection, Datagrams, Group],
+        RtspSourceTransport::Tcp => &[Connection],
+        RtspSourceTransport::Udp => &[Datagrams],
+        RtspSourceTransport::Multicast => &[Group],
+    };
+    let own = transports.iter().copied().map(ClientBackend::Own);
+    let retina = (!is_encrypted && settings.suits_retina()).then_some(ClientBackend::Retina);
+    match settings.client {
+        RtspClient::Auto => own.chain(retina).collect(),
+        RtspClient::Weft => own.collect(),
+        RtspClient::Retina => retina.into_iter().collect(),
     }
 }
 
 /// Pulls by the backend that worked last, or else by the first that does.
 async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
-    let backends = backends(pull, url);
+    let backends = backends(&Settings::of(pull), url);
     let known =
         BACKENDS.get(usize::from(pull.record.backend()).wrapping_sub(1)).filter(|backend| backends.contains(backend));
     if let Some(backend) = known {
@@ -132,15 +134,16 @@ async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
         }
         let failed = by(pull, url, backend).await;
         // What is said is what the first backend met, unless another one got further.
-        let is_better = first.as_ref().is_none_or(|first| first.is_transport() || !failed.is_of_protocol());
-        if is_better {
+        if first.as_ref().is_none_or(|first| failed.supersedes(first, backend)) {
             first = Some(failed);
         }
         if first.as_ref().is_some_and(|failed| !failed.is_of_protocol()) {
             break;
         }
     }
-    first.unwrap_or_else(|| SourceEnd::Closed.into())
+    first.unwrap_or_else(|| {
+        SourceEnd::Server("`rtspClient: retina` does not support rtsps://: use `auto` or `weft`".into()).into()
+    })
 }
 
 async fn by(pull: &PullContext, url: &Url, backend: ClientBackend) -> AttemptError {
@@ -150,7 +153,7 @@ async fn by(pull: &PullContext, url: &Url, backend: ClientBackend) -> AttemptErr
     };
     let number = BACKENDS.iter().position(|known| *known == backend).map_or(0, |index| index as u8 + 1);
     if failed.has_played && pull.record.backend() != number {
-        if backend != BACKENDS[0] {
+        if backends(&Settings::of(pull), url).first() != Some(&backend) {
             info!(path = %pull.path, "the source is tried {backend} first from now on");
         }
         pull.record.remember(number);

@@ -1,4 +1,4 @@
-//! A session of the crate `retina`, the second opinion on servers that our own client gets nothing out of: plain RTSP over TCP.
+//! Pulls plain RTSP over TCP with the crate `retina`.
 //!
 //! Its packets are taken as they are, so that every codec can come. It hands them out as slices only, so each is copied
 //! once; receiver reports it does not send.
@@ -24,6 +24,8 @@ const BATCH_MAX: usize = 256;
 /// Pulls until it ends.
 pub(super) async fn pull(pull: &PullContext, url: &Url) -> AttemptResult {
     let (url, credentials) = apart(url);
+    let has_login = credentials.is_some();
+    let failed = |method: &str, error: &retina::Error| attempt_error(method, error, has_login);
     let options = SessionOptions::default().creds(credentials).user_agent(AGENT.to_owned());
     let asked = async { Session::describe(url, options).await.map_err(|error| failed("DESCRIBE", &error)) };
     let mut session = pull.step("no answer to DESCRIBE", asked).await?;
@@ -55,9 +57,9 @@ fn apart(url: &Url) -> (Url, Option<Credentials>) {
     (bare, credentials)
 }
 
-fn failed(method: &str, error: &retina::Error) -> AttemptError {
+fn attempt_error(method: &str, error: &retina::Error, has_login: bool) -> AttemptError {
     match error.status_code().filter(|status| *status >= 300).and_then(StatusCode::new) {
-        Some(status) => AttemptError::refused(method, &Response::new(status), None, true),
+        Some(status) => AttemptError::refused(method, &Response::new(status), None, has_login),
         None => broken(error).into(),
     }
 }

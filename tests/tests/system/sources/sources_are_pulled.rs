@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use weft_proto::rtsp::machine::ClientMachine;
-use weft_tests::camera::{Cameras, MOVED, ODD, SHY};
+use weft_tests::camera::{Cameras, MOVED, ODD, SHY, UDP_ONLY, WRONG_TYPE};
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::{Rtmp, Tcp};
 use weft_tests::compare::Tolerance;
@@ -13,7 +13,31 @@ use weft_tests::publisher::{Publisher, Refused};
 use weft_tests::pulled::{WITHIN, assert_unaltered};
 use weft_tests::rtsp::{Connection, Player};
 use weft_tests::server::Server;
-use weft_tests::{http, namespace, wait};
+use weft_tests::{assert_timing, http, namespace, wait};
+
+/// Runs each test once for each value of `rtspClient` that selects a client.
+macro_rules! with_each_client {
+    ($($test:ident),+) => {$(
+        mod $test {
+            #[test]
+            fn weft() {
+                super::$test("pathDefaults: {rtspClient: weft}");
+            }
+
+            #[test]
+            fn retina() {
+                super::$test("pathDefaults: {rtspClient: retina}");
+            }
+        }
+    )+};
+}
+
+with_each_client!(
+    a_camera_that_went_away_is_pulled_again,
+    a_source_on_demand_is_pulled_while_somebody_reads,
+    credentials_come_from_the_url_and_stay_out_of_the_log,
+    wrong_payload_type_is_accepted
+);
 
 #[test]
 fn every_way_gives_what_the_source_sends() {
@@ -26,11 +50,12 @@ fn every_way_gives_what_the_source_sends() {
     let print = camera.fingerprint();
     let (rtsp, rtsps) = (camera.rtsp("live/cam"), camera.rtsps("live/cam"));
     let (rtmp, rtmps) = (camera.rtmp("live/cam"), camera.rtmps("live/cam"));
-    let ways = ["live/tcp", "live/udp", "live/range", "live/tls", "live/rtmp", "live/rtmps"];
+    let ways = ["live/tcp", "live/retina", "live/udp", "live/range", "live/tls", "live/rtmp", "live/rtmps"];
     let node = Server::with_paths(
         "",
         &format!(
             "  live/tcp: {{source: '{rtsp}'}}\n  live/udp: {{source: '{rtsp}', rtspTransport: udp}}\n\
+             \x20 live/retina: {{source: '{rtsp}', rtspClient: retina}}\n\
              \x20 live/range: {{source: '{rtsp}', rtspRangeType: npt, rtspRangeStart: 0s}}\n\
              \x20 live/tls: {{source: '{rtsps}', sourceFingerprint: {print}}}\n  live/rtmp: {{source: '{rtmp}'}}\n\
              \x20 live/rtmps: {{source: '{rtmps}', sourceFingerprint: {print}}}\n\
@@ -97,11 +122,10 @@ fn a_camera_that_only_sends_to_a_group_is_joined_there() {
     });
 }
 
-#[test]
-fn a_camera_that_went_away_is_pulled_again() {
+fn a_camera_that_went_away_is_pulled_again(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
-    let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", cameras.url("a")));
+    let node = Server::with_paths(client, &format!("  cam: {{source: '{}'}}\n", cameras.url("a")));
     node.wait_ready("cam");
     let refused = Publisher::start(node.rtsp_address(), "cam");
     assert!(matches!(refused, Err(Refused::Status(403))), "nobody can publish in its place: {:?}", refused.err());
@@ -120,14 +144,13 @@ fn a_camera_that_went_away_is_pulled_again() {
     assert!(node.process.log().contains("source failed"));
 }
 
-#[test]
-fn a_source_on_demand_is_pulled_while_somebody_reads() {
+fn a_source_on_demand_is_pulled_while_somebody_reads(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
     let keys = "sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms, sourceOnDemandStartTimeout: 2s";
     let (url, expression) = (cameras.url("a"), format!("rtsp://{}/$G1", cameras.address()));
     let node = Server::with_paths(
-        "",
+        client,
         &format!("  cam: {{source: '{url}', {keys}}}\n  '~^proxied/(.+)$': {{source: '{expression}', {keys}}}\n"),
     );
     assert_eq!(cameras.accesses().len(), 0);
@@ -148,21 +171,15 @@ fn a_source_on_demand_is_pulled_while_somebody_reads() {
     drop(Player::start(node.rtsp_address(), &node.rtsp("cam")));
 }
 
-#[test]
-fn who_may_read_from_a_camera_is_told_by_the_url_and_who_may_not_in_the_log() {
+fn credentials_come_from_the_url_and_stay_out_of_the_log(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::with_login("me", "p@ss");
-    let url = |login: &str, path: &str| format!("rtsp://{login}{}/{path}", cameras.address());
-    let (right, wrong, own) = (url("me:p%40ss@", "right"), url("me:guess@", "wrong"), url("me:p%40ss@", "own"));
-    let node = Server::with_paths(
-        "",
-        &format!(
-            "  right: {{source: '{right}'}}\n  wrong: {{source: '{wrong}'}}\n\
-             \x20 own: {{source: '{own}', rtspRangeType: npt, rtspRangeStart: 0s}}\n"
-        ),
-    );
+    let path =
+        |login: &str, path: &str| format!("  {path}: {{source: 'rtsp://{login}{}/{path}'}}\n", cameras.address());
+    let paths = [path("me:p%40ss@", "right"), path("me:guess@", "wrong"), path("", "none")];
+    let node = Server::with_paths(client, &paths.concat());
     node.wait_ready("right");
-    node.wait_ready("own");
+    node.wait_log(&["401", "add a user and a password"]);
     node.wait_log(&["401", "wrong user or password"]);
     assert_eq!(cameras.readers("wrong"), 0);
     let wrong = node.path("wrong").expect("it is listed")["sourceError"].to_string();
@@ -172,13 +189,44 @@ fn who_may_read_from_a_camera_is_told_by_the_url_and_who_may_not_in_the_log() {
     assert!(!log.contains("p%40ss") && !log.contains("guess"), "passwords stay out of the log");
 }
 
+fn wrong_payload_type_is_accepted(client: &str) {
+    let _limit = Deadline::seconds(60);
+    let cameras = Cameras::start();
+    let node = Server::with_paths(client, &format!("  cam: {{source: '{}'}}\n", cameras.url(WRONG_TYPE)));
+    node.wait_ready("cam");
+    let mut player = Player::start(node.rtsp_address(), &node.rtsp("cam"));
+    player.next(Instant::now() + Duration::from_secs(10)).expect("a connection").expect("media");
+}
+
+/// Only retina can pull the first camera, and only Weft's client the second.
+#[test]
+fn selected_client_has_no_fallback() {
+    let _limit = Deadline::seconds(60);
+    let cameras = Cameras::start();
+    let path = |name: &str, url: &str, client: &str| format!("  {name}: {{source: '{url}', rtspClient: {client}}}\n");
+    let (shy, udp) = (cameras.url(SHY), cameras.url(UDP_ONLY));
+    let paths = [
+        path("shy-weft", &shy, "weft"),
+        path("shy-retina", &shy, "retina"),
+        path("udp-weft", &udp, "weft"),
+        path("udp-retina", &udp, "retina"),
+        path("tls-retina", &shy.replace("rtsp:", "rtsps:"), "retina"),
+    ];
+    let node = Server::with_paths("", &paths.concat());
+    ["shy-retina", "udp-weft"].iter().for_each(|path| node.wait_ready(path));
+    for (path, cause) in [("shy-weft", "closed by the server"), ("udp-retina", "400"), ("tls-retina", "rtsps://")] {
+        let error = wait::until(path, 20, || Some(node.path(path)?["sourceError"].as_str()?.to_owned()));
+        assert!(error.contains(cause), "{path}: {error}");
+    }
+}
+
 #[test]
 fn cameras_with_odd_manners_are_pulled_and_followed_where_they_are() {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::with_login("me", "p@ss");
     let url = |path: &str| format!("rtsp://me:p%40ss@{}/{path}", cameras.address());
     let moved = url(&format!("{MOVED}a"));
-    let paths = [("odd", url(ODD)), ("shy", url(SHY)), ("moved", moved)];
+    let paths = [("odd", url(ODD)), ("shy", url(SHY)), ("moved", moved), ("udp", url(UDP_ONLY))];
     let node = Server::with_paths(
         "",
         &paths.each_ref().map(|(path, url)| format!("  {path}: {{source: '{url}'}}\n")).concat(),
@@ -188,7 +236,7 @@ fn cameras_with_odd_manners_are_pulled_and_followed_where_they_are() {
             (node.path(path)?["inboundBytes"].as_u64()? > 2 * 8_000).then_some(())
         });
     }
-    assert_eq!([ODD, SHY, "a"].map(|camera| cameras.accesses_of(camera).len()), [1, 1, 1], "none began anew");
+    assert_eq!([ODD, SHY, "a", UDP_ONLY].map(|camera| cameras.accesses_of(camera).len()), [1; 4], "none began anew");
     node.wait_log(&["closed by the server", "with the fallback RTSP client"]);
 }
 
@@ -206,7 +254,7 @@ fn a_reload_touches_only_the_sources_that_differ() {
         (began_anew && cameras.readers("new") == 1 && cameras.readers("dropped") == 0).then_some(())
     });
     assert_eq!(cameras.accesses_of("kept").len(), 1);
-    assert!(cameras.longest_overlap() < Duration::from_secs(1));
+    assert_timing!(cameras.longest_overlap() < Duration::from_secs(1), "{:?}", cameras.longest_overlap());
 }
 
 /// What packs a stream for viewers over HLS stays for a while when they have left. It is no reader: the camera is let go, and

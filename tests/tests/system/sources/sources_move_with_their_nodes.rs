@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use weft_tests::assert_timing;
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
@@ -133,7 +134,7 @@ fn readers_on_other_nodes_go_on_when_the_node_that_pulls_dies() {
         gap
     });
     figures.print();
-    assert!(least < GAP_MAX, "{least:?}");
+    assert_timing!(least < GAP_MAX, "{least:?}");
 }
 
 /// How long a reader gets nothing, while the node dies that pulls.
@@ -215,9 +216,18 @@ fn sources_go_on_without_a_quorum_unless_they_are_exclusive() {
 
 #[test]
 fn a_source_is_moved_by_command_without_a_gap() {
+    move_by_command(", rtspClient: weft");
+}
+
+#[test]
+fn a_retina_source_is_moved_without_a_gap() {
+    move_by_command(", rtspClient: retina");
+}
+
+fn move_by_command(keys: &str) {
     let _limit = Deadline::seconds(90);
     let (cameras, names) = (Cameras::start(), names(1));
-    let cluster = cluster(&cameras, &names, "");
+    let cluster = cluster(&cameras, &names, keys);
     cluster.wait_pulled(&cameras, &names);
     let mut at = cluster.wait_owned(&names[0]);
     let overlap = least_of_three(OVERLAP_MAX, || {
@@ -226,7 +236,7 @@ fn a_source_is_moved_by_command_without_a_gap() {
         move_and_see(&cluster, &cameras, &names, at);
         cameras.longest_overlap_since(begun)
     });
-    assert!(overlap < OVERLAP_MAX, "{overlap:?}");
+    assert_timing!(overlap < OVERLAP_MAX, "{overlap:?}");
     // A camera that goes away stays its node's.
     let (label, lives) = (cluster.nodes[at].name.clone(), cluster.incarnations());
     let epoch = cluster.wait_owner(&names[0], Some(&label));
@@ -258,7 +268,7 @@ fn the_sources_of_a_drained_node_are_pulled_by_others_first() {
     let (cameras, names) = (Cameras::start(), names(6));
     let cluster = cluster(&cameras, &names, "");
     let overlap = least_of_three(OVERLAP_MAX, || drain_and_see(&cluster, &cameras, &names));
-    assert!(overlap < OVERLAP_MAX, "{overlap:?}");
+    assert_timing!(overlap < OVERLAP_MAX, "{overlap:?}");
 }
 
 /// Drains a node, and takes it back; says for how long two have read from a camera at once.
