@@ -1,4 +1,4 @@
-//! Lets the timings follow the measured round trips.
+//! Adapts the timings to the measured round-trip times.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use super::member::{Inner, Member};
 use crate::mesh::Transport;
 use crate::raft::RaftStatus;
 
-/// Which timings follow the measured round trips. Those that somebody has set do not.
+/// Selects the timings that adapt to round-trip times. Explicitly configured timings stay fixed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AdaptiveTimings {
-    /// Those of Raft.
+    /// Adapt the Raft timings.
     pub raft: bool,
-    /// Those of observing.
+    /// Adapt the failure detection timings.
     pub liveness: bool,
 }
 
 impl<T: Transport> Member<T> {
-    /// Once a tick: makes the timings as long as the link to the other voters wants them.
+    /// Scales the timings to the round-trip time to the other voters. Called on every tick.
     pub(super) fn follow(&self, inner: &mut Inner, raft_status: &RaftStatus, now: Now) {
         let longest = self.longest_round_trip(inner, raft_status);
         let Some(factor) = inner.distance.look(longest, now) else { return };
@@ -37,7 +37,7 @@ impl<T: Transport> Member<T> {
                  electionTimeout {election:?}"
             );
         } else if factor > 1 {
-            // Timings that are shorter than the link cost elections and false alarms: somebody has to know.
+            // Timings that are too short cause spurious elections and false alarms, so warn the operator.
             warn!(
                 "round-trip time to a peer is up to {reach:?}, too long for the configured timings: heartbeat should be \
                  {heartbeat:?}, electionTimeout {election:?}"
@@ -45,8 +45,8 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// To the other voters; before these are known, to whomever there is a connection. A node that was never heard is as far
-    /// away as its connection says.
+    /// The longest round trip to another voter, or to any connected peer while the voters are unknown. Falls back to
+    /// the connection's estimate for a peer without heartbeat samples.
     fn longest_round_trip(&self, inner: &Inner, raft_status: &RaftStatus) -> Option<Duration> {
         let connected = self.transport().round_trips();
         let all = connected.keys().chain(&raft_status.voters).filter(|node| **node != self.id());

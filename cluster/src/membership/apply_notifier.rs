@@ -1,4 +1,4 @@
-//! Between the agreement and the member: what has been agreed, and that something has.
+//! Notifies the member of entries that Raft has applied.
 
 use std::sync::Arc;
 
@@ -9,29 +9,29 @@ use weft_proto::id::PathName;
 use crate::ownership::{Entry, EntryResponse, NodeId, State};
 use crate::raft::{Observer, trace_failover};
 
-/// Wakes the member when something has been agreed, says what, and lets others look.
+/// Wakes the member when entries are applied, records the changes and forwards them to an optional observer.
 pub(super) struct ApplyNotifier {
     pub(super) notify: Notify,
     id: NodeId,
-    /// The incarnation that this process began in.
+    /// The incarnation this process started with.
     incarnation: u64,
     agreed: Mutex<AppliedChanges>,
     observer: Option<Arc<dyn Observer>>,
 }
 
-/// What has been agreed since the member looked last.
+/// Changes applied since the member last checked.
 #[derive(Default)]
 pub(super) struct AppliedChanges {
-    /// About these paths.
+    /// The paths that changed.
     pub(super) paths: Vec<PathName>,
-    /// About who belongs to the cluster, and where they are.
+    /// The member list or a member's address changed.
     pub(super) members: bool,
-    /// About this node itself: all that it owns is concerned.
+    /// This node's own record changed, which affects all its paths.
     pub(super) itself: bool,
 }
 
 impl AppliedChanges {
-    /// As much as can be.
+    /// Marks everything as changed.
     const fn everything() -> Self {
         Self { paths: Vec::new(), members: true, itself: true }
     }
@@ -53,7 +53,7 @@ impl ApplyNotifier {
         Self { notify: Notify::new(), id, incarnation, agreed: Mutex::new(AppliedChanges::everything()), observer }
     }
 
-    /// What has been agreed since the last time.
+    /// Takes the changes accumulated since the previous call.
     pub(super) fn take(&self) -> AppliedChanges {
         std::mem::take(&mut *self.agreed.lock())
     }

@@ -1,4 +1,4 @@
-//! Claiming paths for this node's publishers, waiting for others' and letting go.
+//! Claiming and releasing paths for this node's publishers, and registering standbys.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::raft::ProposeError;
 use crate::trace::{SpanKey, Trace, Waiter};
 
 impl<T: Transport> Member<T> {
-    /// Claims a path for a publisher that this node has. Without a commit when the node holds the path already.
+    /// Claims a path for a local publisher. Needs no commit if the node already holds the path.
     pub async fn claim(&self, path: &PathName, kind: PublisherKind, take_over: bool) -> Result<Epoch, ClaimError> {
         let held = {
             let state = self.shared.consensus.state().read();
@@ -24,7 +24,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Under which epoch a path was granted to this node; nothing where somebody else has it by now.
+    /// The epoch at which this node was granted the path, or `None` if it no longer holds it.
     pub fn held(&self, path: &PathName) -> Option<Epoch> {
         let state = self.shared.consensus.state().read();
         self.shared.inner.lock().owned_paths.granted_epoch(path, &state)
@@ -60,7 +60,7 @@ impl<T: Transport> Member<T> {
             let error = match answer {
                 Ok((_, EntryResponse::Owned(epoch))) => {
                     let still = self.shared.inner.lock().owned_paths.granted(path, id, epoch);
-                    // A later claim for the same path has taken the place of this one.
+                    // A later claim for the same path may have superseded this one.
                     return if still { Ok(epoch) } else { Err(ClaimError::Owned(self.shared.id)) };
                 }
                 Ok((_, EntryResponse::Refused(EntryRefusal::Owned(node)))) => ClaimError::Owned(node),
@@ -69,8 +69,8 @@ impl<T: Transport> Member<T> {
                 Err(ProposeError::NoQuorum) => ClaimError::NoQuorum,
             };
             self.shared.inner.lock().owned_paths.abandon(path, id);
-            // A node that was thought dead is about to come up again; the claim waits for it. Whether it is, it knows when it
-            // has read as far as the answer.
+            // A node that was declared down is about to rejoin, so the claim waits. The node only learns of this once
+            // it has applied the log up to the response.
             let _ = tokio::time::timeout_at(deadline, self.shared.consensus.state().wait_for(index)).await;
             if stopped
                 || error != ClaimError::NotServing
@@ -83,7 +83,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Whether the cluster gives paths to this node, or will when it has come up.
+    /// Whether this node is eligible to own paths, now or once it is up.
     fn may_serve(&self) -> bool {
         let state = self.shared.consensus.state().read();
         let member = state.members().get(self.shared.id);
@@ -97,10 +97,10 @@ impl<T: Transport> Member<T> {
         member.is_some_and(|member| member.incarnation != incarnation || member.state == MemberState::Down)
     }
 
-    /// Registers a publisher of this node that waits for another one's path; the lower its rank the sooner its turn comes.
+    /// Registers a local publisher as a standby for a path owned elsewhere. Lower ranks are promoted first.
     pub async fn stand_by(&self, path: &PathName, rank: u8) -> Result<(), ClaimError> {
         let deadline = tokio::time::Instant::now() + self.shared.timings.claim_timeout;
-        // A node that was thought dead has a path of before to wait for, and comes up again first.
+        // A node that was declared down must rejoin before it can stand by for a path it used to own.
         while self.is_coming_up() && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(COMING_UP).await;
         }
@@ -121,7 +121,7 @@ impl<T: Transport> Member<T> {
         Err(error)
     }
 
-    /// The standby of this node has left.
+    /// Withdraws this node's standby.
     pub async fn stand_down(&self, path: &PathName) {
         let waited = self.shared.inner.lock().owned_paths.stop_waiting(path);
         let known = || {
@@ -130,23 +130,23 @@ impl<T: Transport> Member<T> {
             standbys.iter().map(|standby| standby.claim).find(|claim| claim.node == self.shared.id)
         };
         if let Some(id) = waited.or_else(known) {
-            // If it cannot be said now, the claim is released when its turn comes.
+            // If this fails, the claim is released when the standby is promoted.
             let remove = Entry::RemoveStandby { id, path: path.clone() };
             let _ = self.shared.consensus.propose(remove, PROPOSE).await;
         }
     }
 
-    /// The same in the background, unless something else is being proposed about the path.
+    /// Withdraws the standby in the background, unless another proposal for the path is in flight.
     pub(crate) fn spawn_stand_down(&self, path: PathName) {
         self.once(MemberTask::Path(path.clone()), |member| async move { member.stand_down(&path).await });
     }
 
-    /// Gives a path of this node to the next node that waits for it and is well; whether there is one.
+    /// Hands an owned path to the next healthy standby. Returns whether there is one.
     pub fn hand_over(&self, path: &PathName) -> bool {
         let Some((epoch, id)) = self.next_standby(path) else { return false };
         let promote = Entry::Promote { path: path.clone(), epoch, id };
         self.once(MemberTask::Path(path.clone()), |member| async move {
-            // What fails is seen again.
+            // A failure is retried on the next check.
             let _ = member.shared.consensus.propose(promote, PROPOSE).await;
         });
         true
@@ -169,7 +169,7 @@ impl<T: Transport> Member<T> {
         self.shared.inner.lock().owned_paths.serves(path)
     }
 
-    /// Whether this node serves what the cluster says that it owns, and nothing else.
+    /// Whether this node serves exactly the paths that the cluster says it owns.
     pub fn is_settled(&self) -> bool {
         let state = self.shared.consensus.state().read();
         let inner = self.shared.inner.lock();
@@ -177,12 +177,12 @@ impl<T: Transport> Member<T> {
         inner.owned_paths.look_at_all(view).is_empty()
     }
 
-    /// Lets a path go: it is released a little later, all together with others.
+    /// Stops serving a path. It is released shortly afterwards, batched with others.
     pub fn let_go(&self, path: &PathName) {
         self.shared.inner.lock().owned_paths.let_go(path);
         self.shared.wake.notify.notify_one();
     }
 }
 
-/// How often a claim looks whether its node is up again.
+/// How often a claim checks whether its node is up again.
 const COMING_UP: Duration = Duration::from_millis(20);

@@ -1,4 +1,4 @@
-//! How a node takes part in its cluster: what it is made of, and how fast.
+//! A member's configuration and timings.
 
 use std::future::Future;
 use std::io;
@@ -13,18 +13,18 @@ use crate::liveness::LivenessTimings;
 use crate::ownership::{MemberInfo, NodeId};
 use crate::raft::{Disk, Observer, RaftTimings};
 
-/// How fast things happen in a cluster. All nodes should have the same.
+/// Cluster timings. All nodes should use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberTimings {
-    /// Of elections.
+    /// Raft heartbeat and election timings.
     pub raft: RaftTimings,
-    /// Of observing.
+    /// Failure detection timings.
     pub liveness: LivenessTimings,
-    /// How long a claim is tried.
+    /// How long a claim is retried.
     pub claim_timeout: Duration,
-    /// How long a voter may be down before another one takes its place.
+    /// How long a voter may be down before it is replaced.
     pub voter_replace_after: Duration,
-    /// Which of them follow the measured round trips.
+    /// Which timings adapt to the measured round-trip times.
     pub follow: AdaptiveTimings,
 }
 
@@ -40,38 +40,38 @@ impl Default for MemberTimings {
     }
 }
 
-/// Draws incarnations: each is higher than all before, and on the disk before it is used.
+/// A source of strictly increasing incarnation numbers, each persisted before use.
 pub trait Incarnations: Send + Sync + 'static {
-    /// The next one.
+    /// Returns the next incarnation.
     fn next(&self) -> Pin<Box<dyn Future<Output = io::Result<u64>> + Send + '_>>;
 }
 
-/// How a node takes part.
+/// The configuration of a cluster member.
 pub struct MemberConfig<T> {
-    /// Who it is.
+    /// The node's id.
     pub id: NodeId,
-    /// What it says of itself.
+    /// The information the node advertises.
     pub facts: MemberInfo,
-    /// Of this process.
+    /// The incarnation of this process.
     pub incarnation: u64,
-    /// Draws the next one.
+    /// The source of later incarnations.
     pub incarnations: Arc<dyn Incarnations>,
-    /// How fast.
+    /// The cluster timings.
     pub timings: MemberTimings,
-    /// Where its log is.
+    /// Storage for the Raft log.
     pub disk: Arc<dyn Disk>,
-    /// The transport to the others.
+    /// The transport to the other nodes.
     pub transport: T,
     /// The node's clock.
     pub clock: Clock,
-    /// Who serves what the node owns.
+    /// The receiver of ownership changes.
     pub events: Arc<dyn OwnershipEvents>,
-    /// Who else sees what is agreed.
+    /// An additional observer of applied entries.
     pub observer: Option<Arc<dyn Observer>>,
 }
 
 impl MemberConfig<()> {
-    /// With this way to the others.
+    /// Sets the transport.
     pub fn over<T>(self, transport: T) -> MemberConfig<T> {
         let Self { id, facts, incarnation, incarnations, timings, disk, clock, events, observer, .. } = self;
         MemberConfig { id, facts, incarnation, incarnations, timings, disk, transport, clock, events, observer }

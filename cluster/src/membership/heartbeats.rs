@@ -1,4 +1,4 @@
-//! Heartbeats: what this node says, what it hears, and what it makes of that. Pure.
+//! Builds outgoing heartbeats and derives peer health from incoming ones. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::liveness::{FailureDetector, HealthVotes, LivenessTimings, PeerHealth}
 use crate::metrics::FalseAlarm;
 use crate::ownership::{MemberState, Members, NodeId};
 
-/// What this node knows of the others by their heartbeats.
+/// Peer health and link measurements derived from heartbeats.
 #[derive(Clone, Debug)]
 pub struct Heartbeats {
     id: NodeId,
@@ -19,34 +19,34 @@ pub struct Heartbeats {
     votes: HealthVotes,
     timings: LivenessTimings,
     number: u64,
-    /// The last heartbeat of each node, to be echoed: number, its sender's clock, when it came.
+    /// Each node's last heartbeat, to be echoed: sequence number, sender's wall clock and arrival time.
     heard: BTreeMap<NodeId, (u64, i64, Now)>,
     links: BTreeMap<NodeId, LinkClock>,
     round_trips: BTreeMap<NodeId, RttWindow>,
-    /// When each process of a node was heard last; the newest two.
+    /// When each node's two newest incarnations were last heard from.
     processes: BTreeMap<NodeId, BTreeMap<u64, Now>>,
 }
 
-/// What two clocks and the link between them look like.
+/// The round-trip time and clock offset to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LinkClock {
-    /// There and back, as measured by the best of the last heartbeats.
+    /// The round-trip time of the best recent sample.
     pub round_trip: Duration,
-    /// How far the other's wall clock is ahead of this one's, in microseconds, give or take half the round trip.
+    /// How far the peer's wall clock is ahead of ours, in microseconds, accurate to half the round trip.
     pub offset_micros: i64,
     taken: Now,
 }
 
-/// A better measurement stands so long against worse ones: clocks drift, ways change.
+/// How long a sample is preferred over worse ones. Clocks drift and routes change.
 const LINK_CLOCK_VALID: Duration = Duration::from_secs(10);
 
 impl Heartbeats {
-    /// Nothing is known yet.
+    /// Creates a tracker with no known peers.
     pub const fn new(id: NodeId, timings: LivenessTimings, now: Now) -> Self {
         Self {
             id,
             window: FailureDetector::open(timings, now),
-            // Health reports are said again with every tick; a voter that falls silent has no voice soon after.
+            // Health reports are repeated on every tick, so a silent voter's votes can expire quickly.
             votes: HealthVotes::new(timings.tick.saturating_mul(4)),
             timings,
             number: 0,
@@ -57,7 +57,7 @@ impl Heartbeats {
         }
     }
 
-    /// Once a tick: what to tell every member.
+    /// Returns the heartbeat to send to each member. Called on every tick.
     pub fn tick(
         &mut self,
         members: &Members,
@@ -90,7 +90,7 @@ impl Heartbeats {
         others.map(heartbeat).collect()
     }
 
-    /// Whom this node does not see well. Only members whose process should be there are looked at.
+    /// Reports the peers that are suspect or down, among the members expected to be running.
     fn reports(&self, members: &Members, now: Now) -> Vec<HealthReport> {
         let looked_at = members.iter().filter(|(node, member)| *node != self.id && should_be_heard(member.state));
         looked_at
@@ -105,7 +105,7 @@ impl Heartbeats {
             .collect()
     }
 
-    /// A heartbeat has come.
+    /// Records a received heartbeat.
     pub fn heard(&mut self, from: NodeId, beat: &Heartbeat, now: Now, wall_micros: i64) {
         let processes = self.processes.entry(from).or_default();
         processes.insert(beat.incarnation, now);
@@ -113,7 +113,7 @@ impl Heartbeats {
             processes.pop_first();
         }
         if self.window.incarnation(from).is_some_and(|known| beat.incarnation < known) {
-            // Late messages of a process that is gone.
+            // A late message from a previous incarnation.
             return;
         }
         match self.window.health(from, beat.incarnation, now) {
@@ -133,12 +133,12 @@ impl Heartbeats {
         }
     }
 
-    /// As NTP does it (RFC 5905 section 8): of the four times, two are ours and two are the other's.
+    /// Computes the round trip and offset from four timestamps, as in NTP (RFC 5905 section 8).
     fn measure(&mut self, from: NodeId, echo: &Echo, theirs_micros: i64, now: Now, wall_micros: i64) {
         let whole = wall_micros.saturating_sub(echo.wall_micros);
         let held = i64::try_from(echo.held_micros).unwrap_or(i64::MAX);
         let Ok(round_trip) = u64::try_from(whole.saturating_sub(held)) else {
-            // Our own clock was set back in between.
+            // The local clock was set back in the meantime.
             return;
         };
         let offset_micros = theirs_micros.saturating_sub(wall_micros).saturating_add((round_trip / 2) as i64);
@@ -146,7 +146,7 @@ impl Heartbeats {
         self.round_trips.entry(from).or_default().push(round_trip);
         let link = LinkClock { round_trip, offset_micros, taken: now };
         let known = self.links.entry(from).or_insert(link);
-        // No error of measurement is this large.
+        // A difference this large is a clock step, not measurement error.
         let was_set =
             Duration::from_micros(offset_micros.abs_diff(known.offset_micros)) > round_trip + known.round_trip;
         if was_set || round_trip <= known.round_trip || now.since(known.taken) > LINK_CLOCK_VALID {
@@ -154,7 +154,7 @@ impl Heartbeats {
         }
     }
 
-    /// The lifeline of a process broke.
+    /// Records that the lifeline connection to a process was lost.
     pub fn cut(&mut self, node: NodeId, incarnation: u64) {
         self.window.cut(node, incarnation);
         self.processes.entry(node).and_modify(|processes| {
@@ -162,18 +162,18 @@ impl Heartbeats {
         });
     }
 
-    /// What the voters make of a member together.
+    /// The voters' combined verdict on a member.
     pub fn verdict(&self, node: NodeId, incarnation: u64, voters: &BTreeSet<NodeId>, now: Now) -> PeerHealth {
         self.votes.verdict(node, incarnation, voters, now)
     }
 
-    /// Whether an older process of a node has said just now that it lives: then a newer one is a second one.
+    /// Whether an older incarnation of the node sent a heartbeat recently, which makes the newer one a duplicate.
     pub fn older_lives(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
         let older = self.processes.get(&node).into_iter().flat_map(|processes| processes.range(..incarnation));
         older.map(|(_, heard)| now.since(*heard)).any(|silent| silent < self.timings.suspect_after)
     }
 
-    /// Whether this node has just heard of a process, and nothing bad since.
+    /// Whether the process sent a heartbeat recently and is considered healthy.
     pub fn lives(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
         let heard = self.heard.get(&node).is_some_and(|(_, _, came)| now.since(*came) < self.timings.suspect_after);
         heard
@@ -181,17 +181,17 @@ impl Heartbeats {
             && self.window.health(node, incarnation, now) == PeerHealth::Lives
     }
 
-    /// Whom this node does not see well.
+    /// The members that this node considers suspect or down.
     pub fn unseen(&self, members: &Members, now: Now) -> BTreeSet<NodeId> {
         self.reports(members, now).into_iter().map(|sighting| sighting.node).collect()
     }
 
-    /// Whether any process of a node was heard since this one began.
+    /// Whether any incarnation of the node has sent a heartbeat since this process started.
     pub fn has_heard(&self, node: NodeId) -> bool {
         self.heard.contains_key(&node)
     }
 
-    /// A node is no member any more.
+    /// Drops all state for a former member.
     pub fn forget(&mut self, node: NodeId) {
         self.window.forget(node);
         self.votes.forget(node);
@@ -201,7 +201,7 @@ impl Heartbeats {
         self.processes.remove(&node);
     }
 
-    /// What is known of the link to a node and of its clock.
+    /// The round-trip time and clock offset to a node.
     pub fn link(&self, node: NodeId) -> Option<LinkClock> {
         self.links.get(&node).copied()
     }
@@ -211,13 +211,13 @@ impl Heartbeats {
         self.round_trips.get(&node)?.timeout()
     }
 
-    /// Silence means something after other times from now on.
+    /// Updates the failure detection timings.
     pub const fn set_timings(&mut self, timings: LivenessTimings) {
         self.timings = timings;
         self.window.set_timings(timings);
     }
 
-    /// How often this node was late itself, so that its health reports did not count.
+    /// How often this node stalled, invalidating its own health reports.
     pub const fn interruptions(&self) -> u64 {
         self.window.interruptions()
     }
@@ -253,7 +253,7 @@ mod tests {
         assert!(heartbeats.older_lives(OTHER, 2, at(1010)), "an older one was heard a moment ago");
         heartbeats.cut(OTHER, 1);
         assert!(!heartbeats.older_lives(OTHER, 2, at(1010)));
-        // A second process would go on.
+        // A duplicate process would keep sending heartbeats.
         heartbeats.heard(OTHER, &beat(1, None), at(1050), 0);
         assert!(heartbeats.older_lives(OTHER, 2, at(1060)));
     }

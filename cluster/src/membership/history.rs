@@ -1,4 +1,4 @@
-//! What happened to each path last, as this node saw it: for people who ask why.
+//! The last ownership change of each path as seen by this node, for diagnostics.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +10,23 @@ use crate::clock::Clock;
 use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind, State};
 use crate::raft::Observer;
 
-/// Remembers the last change of each path that is known. It begins anew with each process.
+/// Records the last ownership change of each known path. Not persisted across restarts.
 #[derive(Debug)]
 pub struct OwnershipHistory {
     clock: Clock,
     paths: RwLock<BTreeMap<PathName, PathHistory>>,
 }
 
-/// What is remembered of a path.
+/// The ownership history of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathHistory {
-    /// Since when its present owner has it.
+    /// When the current owner acquired the path.
     pub since: WallClock,
-    /// The epoch of that.
+    /// The current epoch.
     pub epoch: Epoch,
-    /// Who owned it before, and what ended that, if this node saw it.
+    /// The previous owner and why it lost the path, if this node saw the change.
     pub before: Option<(NodeId, OwnerChangeReason)>,
-    /// The present owner, if there is one.
+    /// The current owner, if any.
     pub owner: Option<NodeId>,
 }
 
@@ -37,11 +37,11 @@ pub enum OwnerChangeReason {
     Released,
     /// Another node's publisher took it over.
     TakenOver,
-    /// Another node pulls its source.
+    /// Its source was moved to another node.
     Moved,
-    /// Its owner was dead, for all that a majority could see.
+    /// A majority declared its owner down.
     Died,
-    /// Its owner's process started again.
+    /// Its owner restarted.
     Restarted,
     /// Two nodes suspected its owner, and a standby was ready.
     Suspected,
@@ -50,7 +50,7 @@ pub enum OwnerChangeReason {
 }
 
 impl OwnerChangeReason {
-    /// In words, as the end of "node a lost it because".
+    /// A description that completes the sentence "node a lost it because".
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Released => "its publisher left",
@@ -78,12 +78,12 @@ impl OwnerChangeReason {
 }
 
 impl OwnershipHistory {
-    /// Nothing has happened yet.
+    /// Creates an empty history.
     pub fn new(clock: Clock) -> Self {
         Self { clock, paths: RwLock::default() }
     }
 
-    /// What is remembered of a path.
+    /// Returns the history of a path.
     pub fn of(&self, path: &PathName) -> Option<PathHistory> {
         self.paths.read().get(path).cloned()
     }

@@ -1,5 +1,5 @@
-//! What the leader has to do for the cluster beside answering: say who is down, promote standbys, see to it that enough
-//! nodes vote. Pure: what it sees in, what it is to do out.
+//! The leader's background duties: declaring nodes down, promoting standbys and maintaining the voter set. Computes
+//! actions from the current state and performs no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,48 +17,49 @@ use crate::ownership::{ClaimId, Entry, MemberState, NodeId, PathMove, PublisherK
 use crate::placement::{PlacementCandidate, Source, spread};
 use crate::raft::RaftStatus;
 
-/// Something that the leader is to do.
+/// An action for the leader to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderAction {
-    /// Bring this into the log.
+    /// Propose this entry.
     Propose(Entry),
-    /// Change who votes.
+    /// Change the Raft membership.
     Change(MembershipChange),
 }
 
-/// Remembers who is down since this node leads, and since when paths have no owner.
+/// Tracks how long nodes have been down under this leader and how long paths have been unowned.
 #[derive(Clone, Debug)]
 pub struct LeaderTasks {
     replace_after: Duration,
     down_since: BTreeMap<NodeId, Now>,
-    /// Paths without an owner, and since when.
+    /// Unowned paths and when they became idle.
     idle: BTreeMap<PathName, (Epoch, Now)>,
-    /// Of these, those that are to be forgotten.
+    /// Idle paths that are due to be forgotten.
     forgotten: VecDeque<(PathName, Epoch)>,
-    /// When they were looked at last.
+    /// When idle paths were last scanned.
     looked: Option<Now>,
-    /// Counts the claims that this node has made for others.
+    /// Counts the claims this node has made on behalf of others.
     planned: u32,
-    /// Sees to sources that nobody pulls.
+    /// Assigns unowned sources to nodes.
     placer: SourcePlacer,
     #[cfg(debug_assertions)]
     rehearsed: Option<Now>,
 }
 
-/// A path's birth is kept so long without an owner: its publisher may come back, and its readers wait no longer.
+/// How long an unowned path keeps its birth time. Its publisher may return within this time, and readers do not wait
+/// longer.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
-/// How often paths without an owner are looked for: among 100,000 that takes 20 ms.
+/// How often to scan for unowned paths. Scanning 100,000 paths takes 20 ms.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// So many are forgotten with one tick, in which claims have to wait for them.
+/// The most paths forgotten per tick, because claims queue behind these entries.
 const FORGET_AT_ONCE: usize = 16;
 
-/// Load that one more source adds to a node, as long as nobody has measured it.
+/// The assumed load of one source, in the absence of measurements.
 pub(super) const SOURCE_COST: f64 = 0.01;
 
 impl LeaderTasks {
-    /// The tasks of a node that does not lead yet.
+    /// Creates the state for a node that is not yet the leader.
     pub const fn new(replace_after: Duration) -> Self {
         Self {
             replace_after,
@@ -73,7 +74,7 @@ impl LeaderTasks {
         }
     }
 
-    /// What is to be done now. Called with every tick, on every node; one that does not lead has nothing to do.
+    /// Returns the actions that are due. Called on every tick on every node; followers get none.
     pub fn actions(
         &mut self,
         state: &State,
@@ -82,7 +83,7 @@ impl LeaderTasks {
         now: Now,
         wall_micros: i64,
     ) -> Vec<LeaderAction> {
-        // Followers count too: where leaders change often, none would lead for long enough to forget a path.
+        // Followers track idle time too. With frequent elections, no leader would last long enough to forget a path.
         if self.looked.is_none_or(|looked| now.since(looked) >= LOOK_EVERY) {
             self.looked = Some(now);
             self.look_for_idle(state, now);
@@ -114,7 +115,7 @@ impl LeaderTasks {
         actions
     }
 
-    /// Sources that nobody pulls are given to nodes. Called with every tick, and when other ones are wanted.
+    /// Assigns unowned sources to nodes. Called on every tick and when the set of sources changes.
     pub fn place_sources(
         &mut self,
         state: &State,
@@ -133,14 +134,14 @@ impl LeaderTasks {
         placed.into_iter().map(entry).collect()
     }
 
-    /// A claim that this node makes for another. A term has one leader, so nobody else makes this number.
+    /// Creates a claim id on behalf of another node. It is unique because each term has one leader.
     fn claim_for(&mut self, node: NodeId, incarnation: u64, term: u64) -> ClaimId {
         let number = ClaimId::PLANNED | (term & 0x7fff_ffff) << 32 | u64::from(self.planned);
         self.planned = self.planned.wrapping_add(1);
         ClaimId { node, incarnation, number }
     }
 
-    /// Voters of a formation that have never come are missed like those that are down.
+    /// Initial voters that never joined count as down.
     fn note_down(&mut self, state: &State, raft_status: &RaftStatus, now: Now) {
         let members = state.members();
         let is_down = |node| match members.get(node) {
@@ -187,8 +188,8 @@ impl LeaderTasks {
         actions
     }
 
-    /// Where a dead node's paths go: to their standbys, and sources to whom the hash says. The others wait for their
-    /// publishers.
+    /// Reassigns a dead node's paths: to a standby if there is one, and sources by hash. Other paths wait for their
+    /// publishers to reconnect.
     fn plan(&mut self, state: &State, dead: NodeId, term: u64) -> Vec<PathMove> {
         let mut plan = Vec::new();
         let mut sources = Vec::new();
@@ -214,7 +215,7 @@ impl LeaderTasks {
         plan
     }
 
-    /// Paths that nobody has owned for long are forgotten, so that names that were used once do not stay for ever.
+    /// Forgets paths that have long been unowned, so that one-off names do not accumulate.
     fn forget(&mut self) -> Vec<LeaderAction> {
         let some = self.forgotten.len().min(FORGET_AT_ONCE);
         self.forgotten.drain(..some).map(|(path, epoch)| LeaderAction::Propose(Entry::Forget { path, epoch })).collect()
@@ -230,12 +231,12 @@ impl LeaderTasks {
                 self.idle.insert(path.clone(), (ownership.epoch, now));
             }
         }
-        // What could not be said is still there, and said again.
+        // Paths whose proposal failed are still idle and are queued again.
         let long = self.idle.iter().filter(|(_, (_, since))| now.since(*since) >= FORGET_AFTER);
         self.forgotten = long.map(|(path, (epoch, _))| (path.clone(), *epoch)).collect();
     }
 
-    /// Each second something that only the next level knows.
+    /// Once a second, proposes an entry that only the next protocol level understands.
     #[cfg(debug_assertions)]
     fn rehearse(&mut self, state: &State, term: u64, now: Now) -> Option<LeaderAction> {
         use weft_proto::wire::next_level::{self, NextLevelEntry};
@@ -248,8 +249,8 @@ impl LeaderTasks {
         Some(LeaderAction::Propose(Entry::NextLevel(NextLevelEntry { term })))
     }
 
-    /// The cluster speaks the highest level that all of its members know. A node that is alone has nobody to agree with: it speaks the
-    /// lowest, and may go back to the release that it had before.
+    /// Raises the protocol level to the highest that all members support. A single node stays at the lowest level so
+    /// that it can be downgraded to its previous release.
     fn level(&self, state: &State) -> Option<LeaderAction> {
         let known = state.members().common_level()?;
         let level = if state.members().iter().len() == 1 { known.min(levels().0) } else { known };
@@ -257,13 +258,14 @@ impl LeaderTasks {
     }
 }
 
-/// The first that is agreed in a cluster of several: whoever leads first says it, for the founder may be gone by then.
+/// Sets the epoch base, the first entry in a multi-node cluster. The first leader proposes it, because the founder may
+/// be gone by then.
 fn base(state: &State, wall_micros: i64) -> Option<LeaderAction> {
     let base = u64::try_from(wall_micros).unwrap_or(0).max(1);
     (state.base() == 0).then_some(LeaderAction::Propose(Entry::RaiseBase { base }))
 }
 
-/// A node that two observers suspect loses the paths for which somebody waits: a wrong guess costs one splice.
+/// Promotes the standbys of a node that two observers suspect. A false positive costs only one splice.
 fn promotions(
     state: &State,
     suspect: NodeId,
@@ -277,13 +279,13 @@ fn promotions(
     })
 }
 
-/// Who may be given sources: all that serve, but for one that is dead.
+/// The nodes eligible for sources: all serving members except `dead`.
 pub(super) fn candidates(state: &State, dead: Option<NodeId>) -> Vec<PlacementCandidate> {
     let serving = state.members().iter().filter(|(node, member)| Some(*node) != dead && member.is_serving());
     serving
         .map(|(node, member)| {
             let owned = state.paths().owned_count(node);
-            // Until nodes report their load: each path is taken for a hundredth of a node.
+            // Nodes do not report their load, so each path counts as 1% of a node.
             let load = (owned as f64 * SOURCE_COST).min(0.99);
             PlacementCandidate { node, zone: member.facts.zone.clone(), load }
         })

@@ -1,4 +1,4 @@
-//! Letting another node lead, as a node does that is about to go.
+//! Transfers leadership away from a node that is about to stop.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use super::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::MemberState;
 
-/// How long the next leader may take: some elections.
+/// The timeout for the transfer, long enough for several elections.
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// How often it is looked whether it leads.
+/// How often to check whether this node is still the leader.
 const LOOK: Duration = Duration::from_millis(20);
 
 impl<T: Transport> Member<T> {
-    /// Asks another voter to lead, if this node leads; whether this node does not lead any more.
+    /// If this node is the leader, asks another voter to take over. Returns true once this node is not the leader.
     pub async fn resign(&self) -> bool {
         let Some(next) = self.next_leader() else { return !self.consensus().raft_status().leads };
         self.consensus().transfer(next).await;
@@ -28,7 +28,7 @@ impl<T: Transport> Member<T> {
         timeout(WITHIN, gone).await.is_ok()
     }
 
-    /// The voter that is up and has most of the log.
+    /// The live voter with the most complete log.
     fn next_leader(&self) -> Option<NodeId> {
         let raft_status = self.consensus().raft_status();
         if !raft_status.leads {

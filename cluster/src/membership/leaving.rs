@@ -1,4 +1,4 @@
-//! What a node agrees with the others before it goes: that it is given nothing more, and who goes on with what it has.
+//! Preparing a node for shutdown: draining it and handing over its paths.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::placement::{Source, place};
 use crate::raft::ProposeError;
 
 impl Cluster {
-    /// Agrees that this node takes no new publishers, or does again: others give it nothing, and take nothing through it.
+    /// Sets whether this node is drained. A drained node accepts no publishers, is assigned no paths and is not used as
+    /// a relay.
     pub async fn set_drained(&self, drained: bool, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         let asked = self.ask(move |member| async move {
             let entry = Entry::Drain { node: member.id(), incarnation: member.incarnation(), drained };
@@ -20,13 +21,14 @@ impl Cluster {
         asked.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// Lets another node lead, if this one does and another can; whether this one does not lead any more.
+    /// Transfers leadership if this node is the leader and another can take over. Returns true once this node is not
+    /// the leader.
     pub async fn resign(&self) -> bool {
         self.ask(|member| async move { member.resign().await }).await.unwrap_or(true)
     }
 
-    /// Promotes the standbys that wait on other nodes for what this one owns: they go on with it from their newest random access
-    /// points. How many there were.
+    /// Promotes the standbys on other nodes for this node's paths and returns their number. They continue from their
+    /// latest random access points.
     pub async fn hand_to_standbys(&self, within: Duration) -> Result<usize, ProposeError> {
         let entries: Vec<Entry> = {
             let state = self.state.read();
@@ -45,7 +47,7 @@ impl Cluster {
         Ok(count)
     }
 
-    /// The sources that this node pulls, and who is to pull each of them instead.
+    /// The sources that this node pulls, each with the node that should take it over.
     pub fn sources_elsewhere(&self) -> Vec<(PathName, NodeId)> {
         let state = self.state.read();
         let others = candidates(&state, Some(self.id));

@@ -1,4 +1,5 @@
-//! The shell around a node's part in its cluster: hears, is heard, ticks, and does what the pure parts say.
+//! Drives a node's cluster membership: exchanges messages, runs the tick and executes the actions of the I/O-free
+//! components.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -28,8 +29,8 @@ use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
 use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
 
-/// A node's part in its cluster. Clones are the same part. To be used on the thread, and in the `LocalSet`, where it was
-/// started.
+/// A handle to this node's cluster membership. Clones share state. Must be used on the thread and in the `LocalSet`
+/// where it was started.
 pub struct Member<T> {
     pub(super) shared: Arc<Shared<T>>,
 }
@@ -58,24 +59,24 @@ pub(super) struct Inner {
     pub(super) heartbeats: Heartbeats,
     leader_tasks: LeaderTasks,
     pub(super) owned_paths: OwnedPaths,
-    /// Tasks that run, so that none is started twice.
+    /// Running tasks, tracked so that none is started twice.
     pub(super) running: BTreeSet<MemberTask>,
     pub(super) peers: BTreeMap<NodeId, PeerAddress>,
-    /// Where nodes were before it was agreed that they are members.
+    /// Addresses of nodes from before their membership was committed.
     pub(super) remembered: BTreeMap<NodeId, PeerAddress>,
     pub(super) peer_verdicts: PeerVerdicts,
     pub(super) removed_since: Option<Now>,
     pub(super) distance: RttScaler,
-    /// Whom this node followed when it last looked.
+    /// The leader at the last tick.
     leader: Option<NodeId>,
-    /// How often it had been late by then.
+    /// The stall count at the last tick.
     interruptions: u64,
-    /// Why this node takes no part any more.
+    /// Why this node stopped participating, if it has.
     pub(super) ended: Option<MemberExit>,
 }
 
 impl Inner {
-    /// Says what a person would look for who wonders why something took long.
+    /// Logs leader changes and stalls, which help to explain delays.
     fn note(&mut self, raft_status: &RaftStatus) {
         if self.leader != raft_status.leader {
             self.leader = raft_status.leader;
@@ -92,19 +93,19 @@ impl Inner {
     }
 }
 
-/// Why a node takes no part any more.
+/// Why a node stopped participating in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemberExit {
     /// A newer process with this node's id has come up.
     #[error("another process with this node's id has started")]
     Superseded,
-    /// An older process with this node's id goes on.
+    /// An older process with this node's id is still running.
     #[error("another process with this node's id is running")]
     Duplicate,
     /// The node was removed.
     #[error("the node was removed from the cluster")]
     Removed,
-    /// The cluster speaks a level that this program does not know.
+    /// The cluster uses a protocol level that this release does not support.
     #[error("this node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     TooOld,
 }
@@ -112,7 +113,7 @@ pub enum MemberExit {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum MemberTask {
     Up,
-    /// Letting another node lead.
+    /// Transferring leadership.
     Resign,
     Change,
     Level,
@@ -125,7 +126,7 @@ pub(super) enum MemberTask {
 }
 
 impl<T: Transport> Member<T> {
-    /// Starts with what is on the disk; `image` is what [`Disk::load`] gave. [`Self::run`] must follow.
+    /// Starts from the `image` returned by [`Disk::load`]. The caller must then call [`Self::run`].
     pub async fn start(config: MemberConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
         let wake = Arc::new(ApplyNotifier::new(config.id, config.incarnation, config.observer));
         let consensus = Consensus::start(
@@ -169,24 +170,24 @@ impl<T: Transport> Member<T> {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// The agreement below.
+    /// The underlying Raft instance.
     pub fn consensus(&self) -> &Consensus<T> {
         &self.shared.consensus
     }
 
-    /// Who this node is.
+    /// This node's id.
     pub fn id(&self) -> NodeId {
         self.shared.id
     }
 
-    /// The incarnation that it has now: another one than at its start, when the others thought it dead.
+    /// The current incarnation. It increases when the node rejoins after being declared down.
     pub fn incarnation(&self) -> u64 {
         self.shared.inner.lock().incarnation
     }
 
-    /// Begins a new cluster with these voters, of whom this node is one, and with epochs above `base`. Alone, it is done when
-    /// this returns. With others nobody leads, and nothing is agreed, before a majority of them has come and has written who
-    /// they are; then the leader raises the base, and each of them says that it is a member.
+    /// Founds a cluster with these voters, including this node, and epochs above `base`. A single-node cluster is ready
+    /// on return. Otherwise there is no leader and nothing commits until a majority has persisted the voter set. The
+    /// leader then raises the base and each voter proposes its own join.
     pub async fn found(&self, base: u64, voters: &BTreeSet<NodeId>) -> Result<(), StartError> {
         self.shared.consensus.initialize(voters).await?;
         self.shared.consensus.campaign().await;
@@ -201,13 +202,13 @@ impl<T: Transport> Member<T> {
         Ok(())
     }
 
-    /// This node is a member.
+    /// The entry that adds this node as a member.
     pub(super) fn own_join(&self) -> Entry {
         Entry::Join { node: self.shared.id, facts: self.shared.facts.clone(), token: None }
     }
 
-    /// Where others are who were there when the cluster was formed, or when this node joined: voters that are no members yet
-    /// are found there.
+    /// Records the peer addresses from when the cluster formed or this node joined. They are used to reach voters that
+    /// are not members yet.
     pub fn remember(&self, addresses: &[(NodeId, String)]) {
         let others = addresses.iter().filter(|(node, _)| *node != self.shared.id);
         let peer =
@@ -218,7 +219,7 @@ impl<T: Transport> Member<T> {
         inner.remembered = known;
     }
 
-    /// Lives until it is told to end, or must.
+    /// Runs the member until it has to exit, and returns the reason.
     pub async fn run(&self, mut incoming: mpsc::Receiver<Incoming>) -> MemberExit {
         let mut tick = tokio::time::interval(self.shared.timings.liveness.tick);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -235,7 +236,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// The transport to the others.
+    /// The transport to the other nodes.
     pub(super) fn transport(&self) -> &T {
         &self.shared.transport
     }
@@ -250,19 +251,19 @@ impl<T: Transport> Member<T> {
         self.shared.consensus.state().read().members().get(node).is_some()
     }
 
-    /// Whether a process of a member is heard at the moment.
+    /// Whether a member's heartbeats are currently arriving.
     pub fn hears(&self, node: NodeId) -> bool {
         let incarnation = self.shared.consensus.state().read().members().get(node).map(|member| member.incarnation);
         incarnation.is_some_and(|incarnation| self.shared.inner.lock().heartbeats.lives(node, incarnation, self.now()))
     }
 
-    /// Whether a node is to vote that is no member yet: one of the formation.
+    /// Whether a node is a voter that has not been removed. Initial voters qualify before they join.
     pub fn awaits(&self, node: NodeId) -> bool {
         let is_gone = self.shared.consensus.state().read().members().was_removed(node);
         !is_gone && self.shared.consensus.raft_status().voters.contains(&node)
     }
 
-    /// Where the members are, and those that are to be.
+    /// The addresses of the members and of initial voters that have yet to join.
     pub fn addresses(&self) -> Vec<(NodeId, String)> {
         let mut addresses = BTreeMap::from([(self.shared.id, self.shared.facts.address.clone())]);
         let remembered = self.shared.inner.lock().remembered.clone();
@@ -281,8 +282,8 @@ impl<T: Transport> Member<T> {
         self.shared.clock.wall().unix_micros()
     }
 
-    /// Starts a task unless it runs. What it fails at is seen again with the next tick, not at once: where the disk is full
-    /// it would fail for ever without a pause.
+    /// Spawns a task unless it is already running. Failures are retried on the next tick, because immediate retries
+    /// would spin on a full disk.
     pub(super) fn once<F>(&self, task: MemberTask, make: impl FnOnce(Self) -> F)
     where
         F: Future<Output = ()> + 'static,
@@ -313,7 +314,7 @@ impl<T: Transport> Member<T> {
             now,
             wall_micros,
         ));
-        // Who is not heard by the others is no part of them, whomever it hears.
+        // A node that the others cannot hear is not part of the quorum, even if it hears them.
         let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Lives;
         let is_part = is_heard && self.reaches_quorum(&raft_status, &state, &inner, now);
         let unseen = inner.heartbeats.unseen(state.members(), now);
@@ -330,9 +331,9 @@ impl<T: Transport> Member<T> {
             self.perform(action);
         }
         if raft_status.leads && raft_status.stalled.is_some() {
-            // It could go on with what the others write, but answers nobody who asks it to.
+            // A leader with a stalled disk could still commit through its followers, but it refuses proposals.
             self.once(MemberTask::Resign, |member| async move {
-                // Where it leads still, the next tick sees it.
+                // A failed transfer is retried on the next tick.
                 let _ = member.resign().await;
             });
         }
@@ -342,7 +343,7 @@ impl<T: Transport> Member<T> {
         self.review(true);
     }
 
-    /// Sources are wanted that nobody pulls yet; with the next tick it would be seen as well.
+    /// Assigns unowned sources now instead of on the next tick.
     pub(super) fn place_sources(&self) {
         let (now, wall_micros) = (self.now(), self.wall_micros());
         let (raft_status, sources) = (self.shared.consensus.raft_status(), self.shared.events.sources());
@@ -372,7 +373,7 @@ impl<T: Transport> Member<T> {
                     if let Entry::Remove { node } = &entry {
                         info!(%node, "removing a dead node: a running node has its name and address");
                     }
-                    // What fails is seen again with the next tick.
+                    // A failure is retried on the next tick.
                     let _ = consensus.propose(entry, PROPOSE).await;
                 }
                 LeaderAction::Change(MembershipChange::Listen(node)) => drop(consensus.add_learner(node).await),
@@ -408,7 +409,7 @@ impl<T: Transport> Member<T> {
                 self.cut(node, incarnation);
             }
             Incoming::Call { request: ControlRequest::Reached(path), reply, .. } => {
-                // Who asked may have gone.
+                // The caller may be gone.
                 let _ = reply.send(ControlResponse::Reached(self.shared.events.reached(&path)));
             }
             Incoming::Call { request: ControlRequest::IsMember(node), reply, .. } => {
@@ -416,7 +417,7 @@ impl<T: Transport> Member<T> {
             }
             Incoming::Call { from, request, reply } => {
                 if let Some(refusal) = self.refuses(from, &request) {
-                    // Who asked may have gone.
+                    // The caller may be gone.
                     let _ = reply.send(refusal);
                     return;
                 }
@@ -429,5 +430,5 @@ impl<T: Transport> Member<T> {
     }
 }
 
-/// How long one proposal of the member itself is tried. It is made again if it is still right.
+/// The timeout for the member's own proposals. They are repeated if still needed.
 pub(super) const PROPOSE: Duration = Duration::from_secs(3);

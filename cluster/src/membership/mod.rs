@@ -1,8 +1,8 @@
-//! A node's life in its cluster: who belongs, who lives, who votes, who owns what.
+//! Cluster membership: members, liveness, voters and path ownership.
 //!
-//! [`Member`] is the shell: it hears and is heard, ticks, and does what the pure parts say. `Heartbeats` is what is
-//! known of the others by their heartbeats, `LeaderTasks` what the leader has to do, `voters` who should vote,
-//! `OwnedPaths` what this node serves and what must happen when the cluster sees that differently.
+//! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components. `Heartbeats`
+//! tracks peer health, `LeaderTasks` computes the leader's duties, `voters` chooses the voters, and `OwnedPaths`
+//! reconciles the paths this node serves with the replicated state.
 
 mod adaptive_timings;
 mod apply_notifier;

@@ -1,4 +1,4 @@
-//! What this node serves, and what becomes of it when the cluster sees it differently. Pure.
+//! Tracks the paths this node serves and reconciles them with the replicated state. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,34 +8,35 @@ use weft_proto::wire::relay::PathProgress;
 
 use crate::ownership::{ClaimId, NodeId, Owner, PathRecord, PublisherKind, State};
 
-/// Who serves what this node owns, and hears when that changes. Must not wait.
+/// Callbacks for the component that serves this node's paths. They must not block.
 pub trait OwnershipEvents: Send + Sync + 'static {
-    /// Somebody else owns the path now, or nobody does: its publisher here has been replaced.
+    /// The path now has another owner or none, so the local publisher has been replaced.
     fn lost(&self, path: &PathName, epoch: Epoch, owner: Option<NodeId>);
 
-    /// A publisher of another node that waited has the path now: the one here is to wait in its place.
+    /// A standby on another node took over the path. The local publisher should become a standby.
     fn passed(&self, path: &PathName) {
         self.lost(path, Epoch::default(), None);
     }
 
-    /// The node owns the path under another epoch than before: it was thought dead and has claimed it again.
+    /// The node owns the path at a new epoch, because it was declared down and reclaimed it.
     fn renewed(&self, path: &PathName, epoch: Epoch);
 
-    /// The node was made the owner of a path whose owner died, or let a publisher of this node have its turn. Says whether it will serve it; if not, it lets it go.
+    /// The node was assigned a path because its owner died or handed it to a local standby. Returns whether the node
+    /// will serve it; if not, the path is released.
     fn assigned(&self, path: &PathName, epoch: Epoch) -> bool;
 
-    /// The paths whose sources somebody has to pull always: a leader sees to it that somebody does.
+    /// The paths with always-on sources. The leader assigns each of them to a node.
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()
     }
 
-    /// Whether the node is part of a quorum that hears it as well. Said with every tick.
+    /// Reports whether the node has two-way contact with a quorum. Called on every tick.
     fn quorum(&self, _there: bool) {}
 
-    /// Nodes of which this one has not heard for a moment, or whose lifeline broke. Said with every tick, and when one breaks.
+    /// Reports the nodes that have gone silent or lost their lifeline. Called on every tick and when a lifeline breaks.
     fn unseen(&self, _nodes: BTreeSet<NodeId>) {}
 
-    /// How far a path has come here, for the node that has become its owner.
+    /// Returns a path's progress on this node, for its new owner.
     fn reached(&self, _: &PathName) -> Option<PathProgress> {
         None
     }
@@ -45,14 +46,14 @@ pub trait OwnershipEvents: Send + Sync + 'static {
 #[derive(Clone, Debug, Default)]
 pub(super) struct OwnedPaths {
     served: BTreeMap<PathName, OwnedPath>,
-    /// Paths that this node waits for, with the claims that are granted when its turn comes.
+    /// Paths this node is a standby for, with the claim that is granted on promotion.
     waiting: BTreeMap<PathName, ClaimId>,
     next_number: u64,
-    /// Paths about which something has changed since the last look.
+    /// Paths that changed since the last reconciliation.
     changed: BTreeSet<PathName>,
     /// Anything may have changed.
     all_changed: bool,
-    /// Paths at which the last look found something. What was done about it may fail, so they are looked at again.
+    /// Paths that needed an action in the last reconciliation. Actions can fail, so these are checked again.
     doubtful: BTreeSet<PathName>,
 }
 
@@ -60,28 +61,28 @@ pub(super) struct OwnedPaths {
 struct OwnedPath {
     claim: ClaimId,
     kind: PublisherKind,
-    /// Under which the claim was granted; none while nobody has answered.
+    /// The epoch at which the claim was granted, or `None` while it is pending.
     epoch: Option<Epoch>,
-    /// The claims of those that waited for the path at the last look.
+    /// The claims of the path's standbys at the last reconciliation.
     awaited: Vec<ClaimId>,
 }
 
-/// What is to be done after a look at what is agreed.
+/// A difference between the local and the replicated state that needs an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ReconcileAction {
-    /// The node owns the path that it serves, but by another claim of its own: one that was proposed twice, say.
+    /// The node owns the path it serves, but under another of its claims, such as one that was proposed twice.
     Renewed(PathName, Epoch, Owner),
-    /// The path is somebody else's.
+    /// The node no longer owns the path.
     Lost(PathName, Epoch, Option<NodeId>),
-    /// The path is another node's, whose publisher has waited for it.
+    /// A standby on another node took over the path.
     Passed(PathName, Epoch, NodeId),
-    /// The node's claim was forgotten with its last incarnation, and nobody else has the path.
+    /// The claim was dropped with the node's previous incarnation, and the path is unowned.
     Reclaim(PathName, PublisherKind),
-    /// The node owns it and does not serve it.
+    /// The node owns the path but does not serve it.
     Unserved(PathName, Epoch, Owner),
 }
 
-/// What is agreed, and for whom it is looked at.
+/// The replicated state and the process to reconcile it for.
 #[derive(Clone, Copy)]
 pub(super) struct ReconcileView<'a> {
     pub(super) node: NodeId,
@@ -90,7 +91,7 @@ pub(super) struct ReconcileView<'a> {
 }
 
 impl OwnedPaths {
-    /// A new claim on a path, instead of any before.
+    /// Creates a claim on a path, replacing any earlier one.
     pub(super) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
@@ -99,7 +100,7 @@ impl OwnedPaths {
         claim
     }
 
-    /// A claim under which this node waits for a path.
+    /// Creates a standby claim on a path.
     pub(super) fn wait(&mut self, path: &PathName, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
@@ -108,26 +109,26 @@ impl OwnedPaths {
         claim
     }
 
-    /// The node waits no longer; under which claim it did.
+    /// Removes the standby claim on a path and returns it.
     pub(super) fn stop_waiting(&mut self, path: &PathName) -> Option<ClaimId> {
         self.changed.insert(path.clone());
         self.waiting.remove(path)
     }
 
-    /// Whether the node was given a path without asking at that moment: by a dead node's plan, or because its turn came.
+    /// Whether the path was assigned to this node, by the leader or by promotion of its standby.
     pub(super) fn was_given(&self, path: &PathName, claim: ClaimId) -> bool {
         claim.number >= ClaimId::PLANNED || self.waiting.get(path) == Some(&claim)
     }
 
-    /// A claim was granted. False when it is no longer the one that this node serves the path under.
+    /// Records that a claim was granted. Returns false if the claim has been superseded.
     pub(super) fn granted(&mut self, path: &PathName, claim: ClaimId, epoch: Epoch) -> bool {
-        // The log may have been faster than the answer, and may already say something else.
+        // The log may be ahead of the response and may already show another owner.
         self.changed.insert(path.clone());
         let owned_path = self.served.get_mut(path).filter(|owned_path| owned_path.claim == claim);
         owned_path.map(|owned_path| owned_path.epoch = Some(epoch)).is_some()
     }
 
-    /// A path that was planned for this node is served.
+    /// Starts serving a path that was assigned to this node.
     pub(super) fn take(&mut self, path: &PathName, owner: Owner, epoch: Epoch) {
         self.waiting.remove(path);
         self.changed.insert(path.clone());
@@ -135,7 +136,7 @@ impl OwnedPaths {
         self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: Some(epoch), awaited: Vec::new() });
     }
 
-    /// A claim came to nothing.
+    /// Drops a failed claim.
     pub(super) fn abandon(&mut self, path: &PathName, claim: ClaimId) {
         self.changed.insert(path.clone());
         if self.served.get(path).is_some_and(|owned_path| owned_path.claim == claim) {
@@ -143,30 +144,30 @@ impl OwnedPaths {
         }
     }
 
-    /// The path is not served any more. That it is released follows from [`Self::look`].
+    /// Stops serving a path. [`Self::look`] then triggers its release.
     pub(super) fn let_go(&mut self, path: &PathName) {
         self.changed.insert(path.clone());
         self.served.remove(path);
     }
 
-    /// What is agreed about these paths has changed.
+    /// Marks paths whose replicated state has changed.
     pub(super) fn note(&mut self, changed: impl IntoIterator<Item = PathName>) {
         self.changed.extend(changed);
     }
 
-    /// Anything may have changed: another incarnation, another state.
+    /// Marks all paths as changed, after a new incarnation or a snapshot.
     pub(super) const fn note_all(&mut self) {
         self.all_changed = true;
     }
 
-    /// The epoch under which the node serves a path, when the state says the same.
+    /// The epoch at which the node serves a path, if the replicated state agrees.
     pub(super) fn epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
         let owned_path = self.served.get(path)?;
         let owner = state.paths().get(path)?.owner?;
         owned_path.epoch.filter(|_| owner.claim == owned_path.claim)
     }
 
-    /// The epoch under which a path was granted to the node, although it may not have read that in the log yet.
+    /// The epoch at which a path was granted to the node, even if the entry has not been applied here yet.
     pub(super) fn granted_epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
         let owned_path = self.served.get(path)?;
         let epoch = owned_path.epoch?;
@@ -182,7 +183,7 @@ impl OwnedPaths {
         self.served.contains_key(path)
     }
 
-    /// Compares with what is agreed what has changed since the last time; with `again` also that which was found then.
+    /// Reconciles the paths that changed since the last call. With `again`, also rechecks those that needed an action.
     pub(super) fn look(&mut self, view: ReconcileView<'_>, again: bool) -> Vec<ReconcileAction> {
         let changed = std::mem::take(&mut self.changed);
         if std::mem::take(&mut self.all_changed) {
@@ -206,7 +207,7 @@ impl OwnedPaths {
         actions
     }
 
-    /// Compares all of it with what is agreed.
+    /// Reconciles all paths.
     pub(super) fn look_at_all(&self, view: ReconcileView<'_>) -> Vec<ReconcileAction> {
         let owned = view.state.paths().owned_by(view.node).map(|(path, _)| path);
         let unserved = owned.filter(|path| !self.served.contains_key(*path));
@@ -226,7 +227,7 @@ impl OwnedPaths {
 }
 
 impl OwnedPath {
-    /// Keeps in mind who waits for the path while it is this node's.
+    /// Records the path's standbys while this node owns it.
     fn remember(&mut self, path: &PathName, view: ReconcileView<'_>) {
         if let Some(ownership) = view.state.paths().get(path)
             && ownership.owner.is_some_and(|owner| owner.claim == self.claim)
@@ -248,7 +249,7 @@ impl ReconcileAction {
     }
 }
 
-/// Whether a path that is served is this node's.
+/// Returns the action to take if this node serves a path that its claim no longer owns.
 fn is_missing(
     path: &PathName,
     owned_path: &OwnedPath,
@@ -259,9 +260,9 @@ fn is_missing(
     let is_of_older = owned_path.claim.incarnation != view.incarnation;
     match ownership {
         Some(ownership) if ownership.owner.is_some_and(|owner| owner.claim == owned_path.claim) => None,
-        // Not there yet: the answer to a claim may be faster than the log.
+        // Not applied yet: the response to a claim can arrive before the log entry.
         Some(ownership) if ownership.epoch < held => None,
-        // An older incarnation's paths are released when a new one is up; then they are claimed again.
+        // A new incarnation releases the previous one's paths, which must then be reclaimed.
         Some(ownership) if ownership.owner.is_none() && ownership.epoch == held => {
             is_of_older.then(|| ReconcileAction::Reclaim(path.clone(), owned_path.kind))
         }
@@ -281,7 +282,7 @@ mod tests {
     use super::*;
     use crate::ownership::{Entry, EntryResponse, MemberInfo};
 
-    /// A claim of a node that was coming up is refused, another one is granted, and then the first comes into the log again.
+    /// A claim is refused while the node is coming up, a second is granted, and then a retry of the first commits.
     #[test]
     fn a_path_that_this_node_owns_by_another_claim_is_its_own() {
         let (node, path) = (NodeId(1), PathName::new("cam").unwrap());

@@ -1,4 +1,5 @@
-//! How far other nodes have come with a path that this one has taken over: time and numbers go on from there.
+//! Queries other nodes for their progress on a path that this node took over, so that timestamps and sequence numbers
+//! continue from there.
 
 use std::time::Duration;
 
@@ -12,21 +13,21 @@ use super::member::Member;
 use crate::mesh::{CallError, Transport};
 use crate::ownership::{MemberState, NodeId};
 
-/// How long the others are asked. The path's new publisher waits for it, once.
+/// The query timeout. The path's new publisher waits for it once.
 const ASK: Duration = Duration::from_millis(50);
 
-/// The same for a node that should be there and has not been heard since this process began: they are about to be connected.
-/// Without its word the path would begin anew, although its readers there hold what came before.
+/// The timeout for a member that is up but has not been heard from since this process started, and should connect soon.
+/// Without its response the path would restart, although its readers hold earlier data.
 const ACQUAINT: Duration = Duration::from_millis(250);
 
-/// How often it is looked whether they are.
+/// How often to retry while that member is not connected.
 const LOOK: Duration = Duration::from_millis(5);
 
 impl<T: Transport> Member<T> {
-    /// Asks all nodes that are heard, and those that must be soon; the furthest that anybody says.
+    /// Queries all live nodes and those about to connect. Returns the furthest progress reported.
     pub(super) async fn reached(&self, path: &PathName) -> Option<PathProgress> {
         let now = self.now();
-        // Who is silent, or has just been cut, is not waited for.
+        // Skip nodes that have gone silent or just lost their lifeline.
         let (heard, unheard): (Vec<NodeId>, Vec<NodeId>) = {
             let state = self.consensus().state().read();
             let inner = self.shared.inner.lock();

@@ -1,5 +1,5 @@
-//! Keeps non-members away from Raft: looks at who sends a request, and asks the known members about an unknown sender.
-//! `peer_verdicts` says what their replies mean.
+//! Keeps non-members out of Raft by checking each request's sender and asking known members about unknown ones.
+//! `peer_verdicts` interprets the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,14 +14,15 @@ use super::peer_verdicts::PeerVerdict;
 use crate::mesh::Transport;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId};
 
-/// How long a member may take to reply: some round trips between continents.
+/// The reply timeout, long enough for several intercontinental round trips.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The pause between two rounds about one peer, however many requests it sends: as short as an election timeout.
+/// The pause between checks of one peer, regardless of its request rate. As short as an election timeout.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
 impl<T: Transport> Member<T> {
-    /// Whether a node belongs to the cluster by what this one has stored. A removed node does until Raft has let it go.
+    /// Whether a node is a member according to local state. A removed node counts until it has left the Raft
+    /// membership.
     pub(super) fn is_known_member(&self, node: NodeId) -> bool {
         if self.knows(node) {
             return true;
@@ -36,7 +37,7 @@ impl<T: Transport> Member<T> {
         self.consensus().state().read().members().was_removed(node)
     }
 
-    /// What is not even asked of the agreement.
+    /// Returns a refusal if the request must not reach Raft.
     pub(super) fn refuses(&self, from: NodeId, request: &ControlRequest) -> Option<ControlResponse> {
         if !self.admits(from) {
             return Some(ControlResponse::Unable(()));
@@ -55,14 +56,15 @@ impl<T: Transport> Member<T> {
         }
         let state = self.shared.consensus.state().read();
         let stranger = state.members().iter().len() > 0 && state.members().get(from).is_none();
-        // A voter of the formation says itself that it is a member.
+        // An initial voter proposes its own join.
         let joins = matches!(entry, Entry::Join { node, token: None, .. } if *node == from)
             && !state.members().was_removed(from)
             && self.shared.consensus.raft_status().voters.contains(&from);
         (stranger && !joins).then_some(ControlResponse::Unable(()))
     }
 
-    /// Whether Raft answers a peer now. No request waits for the other members: Raft repeats what is refused.
+    /// Whether Raft accepts requests from a peer. Never waits for the other members, because Raft retries refused
+    /// requests.
     fn admits(&self, peer: NodeId) -> bool {
         if self.is_known_member(peer) {
             return true;
@@ -109,7 +111,7 @@ impl<T: Transport> Member<T> {
             }
         }
         let voters = self.consensus().raft_status().voters;
-        // Without a log this node does not know which of them vote.
+        // Without a log, this node does not know which members are voters.
         PeerVerdict::of(&replies, if voters.is_empty() { &members } else { &voters }, self.now())
     }
 }

@@ -1,13 +1,14 @@
-//! Whether Raft answers a peer that has a certificate of the cluster but is no member in this node's log. Pure.
+//! Decides whether Raft accepts a peer that has a cluster certificate but is not a member in this node's log. Performs
+//! no I/O.
 //!
-//! Such a peer is either no member, or it joined while this node was away and may lead by now. So the known members are asked
-//! (`peer_check` does that), and their replies decide:
+//! Such a peer is either not a member, or it joined while this node was away and may be the leader by now. `peer_check`
+//! asks the known members, and their replies decide:
 //!
-//! - One of them knows the peer: it is answered.
-//! - One of them runs a release without the question: it is answered, as that member itself would answer it.
-//! - A majority of the voters does not know it: it is refused. The voters cannot change without one of that majority.
-//! - Too few reply: it is refused for [`UNDECIDED_MAX`], then answered. All members that this node knew may have been replaced,
-//!   and the new ones may need its vote; the certificate is then the only evidence that there can be.
+//! - Any member knows the peer: it is accepted.
+//! - Any member runs a release without this request: the peer is accepted, as that member would accept it.
+//! - A majority of the voters does not know it: it is refused. Any voter change involves one of that majority.
+//! - Too few reply: it is refused for [`UNDECIDED_MAX`], then accepted. Every member this node knew may have been
+//!   replaced, and the new ones may need its vote. The certificate is then the only evidence available.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,27 +18,28 @@ use weft_proto::wire::control::ControlResponse;
 
 use crate::ownership::NodeId;
 
-/// How long a majority must be out of reach before a certificate alone counts. Members that run are connected well within it.
+/// How long a majority must be unreachable before a certificate alone is enough. Running members connect well within
+/// this time.
 const UNDECIDED_MAX: Duration = Duration::from_secs(5);
 
 /// How long a verdict is kept after the peer's last request: longer than one part of a snapshot may take.
 const VERDICT_KEPT: Duration = Duration::from_secs(60);
 
-/// What is known of a peer that is not in this node's log.
+/// The verdict on a peer that is not in this node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerVerdict {
-    /// A known member knows it.
+    /// A known member confirmed it.
     Confirmed,
     /// A majority of the voters does not know it.
     Rejected,
-    /// Too few have replied, since then.
+    /// Too few members have replied since this time.
     Undecided(Now),
-    /// Nobody can tell: its certificate counts.
+    /// Membership cannot be verified, so the certificate is enough.
     Unverifiable,
 }
 
 impl PeerVerdict {
-    /// What the replies to one round of `IsMember` amount to. This node's own "no" is one of them.
+    /// Evaluates one round of `IsMember` replies, including this node's own "no".
     pub(super) fn of(replies: &BTreeMap<NodeId, ControlResponse>, voters: &BTreeSet<NodeId>, now: Now) -> Self {
         let anybody_says = |response: ControlResponse| replies.values().any(|reply| *reply == response);
         let denials =
@@ -58,17 +60,17 @@ impl PeerVerdict {
     }
 }
 
-/// The latest verdict on each such peer, with its time. The mesh bounds how many of them are connected.
+/// The latest verdict on each unknown peer, with its time. The mesh limits how many such peers are connected.
 #[derive(Debug, Default)]
 pub(super) struct PeerVerdicts(BTreeMap<NodeId, (PeerVerdict, Now)>);
 
 impl PeerVerdicts {
-    /// Whether Raft answers the peer now.
+    /// Whether Raft currently accepts the peer.
     pub(super) fn admits(&self, peer: NodeId, now: Now) -> bool {
         self.0.get(&peer).is_some_and(|(verdict, at)| verdict.admits() && now.since(*at) < VERDICT_KEPT)
     }
 
-    /// Takes the result of a round. Returns the verdict if it has changed.
+    /// Records the result of a round. Returns the verdict if it changed.
     pub(super) fn record(&mut self, peer: NodeId, round: PeerVerdict, now: Now) -> Option<PeerVerdict> {
         use PeerVerdict::{Undecided, Unverifiable};
         self.0.retain(|_, (_, at)| now.since(*at) < VERDICT_KEPT);
@@ -76,7 +78,7 @@ impl PeerVerdicts {
         let verdict = match (before, round) {
             // A round without replies must not interrupt a snapshot.
             (Some((decided, _)), Undecided(_)) if decided.admits() => decided,
-            // Two short outages are not one long one.
+            // Separate short outages do not add up to a long one.
             (Some((Undecided(since), at)), Undecided(_)) if now.since(at) < UNDECIDED_MAX => {
                 if now.since(since) < UNDECIDED_MAX { Undecided(since) } else { Unverifiable }
             }

@@ -1,5 +1,5 @@
-//! Sees to it that somebody pulls each source that is always to be pulled. Pure: what is agreed and what is wanted in, who
-//! is to pull what out. Where a dead node's sources go is not decided here: the entry that says it is down says that too.
+//! Assigns each always-on source to a node. Performs no I/O. A dead node's sources are reassigned by its `NodeDown`
+//! entry instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,15 +12,15 @@ use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::{PlacementCandidate, Source, place, spread};
 use crate::raft::RaftStatus;
 
-/// What the leader remembers of the sources that it has placed.
+/// The leader's record of recent source placements.
 #[derive(Clone, Debug)]
 pub(super) struct SourcePlacer {
-    /// Since when this node leads, and what was last in its log then.
+    /// When this node became the leader, and its last log index at that time.
     leader_since: Option<(Now, Option<u64>)>,
     placed: BTreeMap<PathName, LastPlacement>,
 }
 
-/// The last node that a source was given to.
+/// The latest placement of a source.
 #[derive(Clone, Debug)]
 struct LastPlacement {
     node: NodeId,
@@ -30,23 +30,23 @@ struct LastPlacement {
     declined: BTreeSet<NodeId>,
 }
 
-/// Nodes that start together are waited for, so that the first one is not given everything.
+/// How long to wait for nodes that start together, so that the first one does not get every source.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// A node that was given a source and lets it go within this time cannot pull it: its configuration lacks the path, or its
-/// release is too old for it.
+/// A node that releases a source within this time cannot pull it: its configuration lacks the path, or its release is
+/// too old.
 const TRIED_FOR: Duration = Duration::from_secs(1);
 
-/// Such a node is not given the source again for so long.
+/// How long such a node is skipped for that source.
 const SPARED_FOR: Duration = Duration::from_secs(10);
 
 impl SourcePlacer {
-    /// Nothing is placed yet.
+    /// Creates a placer with no placements.
     pub(super) const fn new() -> Self {
         Self { leader_since: None, placed: BTreeMap::new() }
     }
 
-    /// Which of the wanted sources that nobody pulls go to which process of which node.
+    /// Chooses a node and incarnation for each wanted source that has no owner.
     pub(super) fn place(
         &mut self,
         state: &State,
@@ -59,7 +59,7 @@ impl SourcePlacer {
             return Vec::new();
         }
         let (leader_since, last) = *self.leader_since.get_or_insert((now, raft_status.last));
-        // A new leader may have to read first what others have agreed on.
+        // A new leader must first apply the entries from earlier terms.
         if raft_status.applied < last
             || state.base() == 0
             || now.since(leader_since) < SETTLE && !is_complete(state, raft_status)
@@ -87,7 +87,7 @@ impl SourcePlacer {
         taken.collect()
     }
 
-    /// What a node has kept, or what was long ago, is no attempt any more.
+    /// Forgets placements that succeeded or expired.
     fn look_at_placed(&mut self, state: &State, now: Now) {
         self.placed.retain(|path, placed| {
             let owner = state.paths().get(path).and_then(|known| known.owner_node());
@@ -97,7 +97,7 @@ impl SourcePlacer {
         });
     }
 
-    /// Another node for a source that was not kept; `None` while the first may still be at it.
+    /// Chooses another node for a source that was not kept. Returns `None` while the previous node may still be trying.
     fn place_again(
         &self,
         path: &PathName,
@@ -116,7 +116,7 @@ impl SourcePlacer {
     }
 }
 
-/// Whether all nodes that are to be there have come.
+/// Whether all expected nodes have started.
 fn is_complete(state: &State, raft_status: &RaftStatus) -> bool {
     let members = state.members();
     let have_started = members.iter().all(|(_, member)| member.state != MemberState::Joined);

@@ -29,7 +29,7 @@ fn leads(voters: u64) -> RaftStatus {
     RaftStatus { leads: true, voters: (1..=voters).map(NodeId).collect::<BTreeSet<_>>(), ..RaftStatus::default() }
 }
 
-/// The nodes to which sources went do pull them.
+/// Applies the claims for the placed sources.
 fn take(state: &mut State, index: u64, placed: &[(PathName, NodeId, u64)]) {
     for (index, (path, node, incarnation)) in (index..).zip(placed) {
         let id = ClaimId { node: *node, incarnation: *incarnation, number: ClaimId::PLANNED + index };
@@ -82,7 +82,7 @@ fn a_source_that_was_kept_for_a_while_may_come_back_to_its_node() {
     let placed = placer.place(&state, &leads(1), &wanted, at(0));
     take(&mut state, 100, &placed);
     assert_eq!(placer.place(&state, &leads(1), &wanted, at(1500)), []);
-    // Taken out of the configuration and put back.
+    // The source is removed from the configuration and added again.
     let epoch = state.paths().get(&wanted[0]).unwrap().epoch;
     state.apply(200, &Entry::Release { path: wanted[0].clone(), epoch });
     assert_eq!(placer.place(&state, &leads(1), &wanted, at(1600)).len(), 1);

@@ -1,4 +1,4 @@
-//! Compares what is agreed with what this node does, and does something about the difference.
+//! Reconciles this node's behavior with the replicated state.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,7 @@ use crate::mesh::{PeerAddress, Transport};
 use crate::ownership::{ClaimError, Entry, NodeId, State};
 
 impl<T: Transport> Member<T> {
-    /// Compares what has been agreed since the last time with what this node does; with `again` also what was not as it
-    /// should be then.
+    /// Reconciles the changes applied since the last call. With `again`, also rechecks earlier mismatches.
     pub(super) fn review(&self, again: bool) {
         self.check_up();
         let AppliedChanges { paths, members, itself } = self.shared.wake.take();
@@ -38,12 +37,13 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// They would block the standbys behind them for ever. One that is still there is then registered under a new claim id.
+    /// Withdraws spent standbys, which would block the ones behind them forever. A publisher that is still connected
+    /// registers again under a new claim id.
     fn withdraw_spent_standbys(&self) {
         let spent = self.shared.consensus.state().read().spent_standbys(self.shared.id);
         for (path, id) in spent {
             self.once(MemberTask::Path(path.clone()), |member| async move {
-                // What fails is seen again.
+                // A failure is retried on the next tick.
                 let _ = member.shared.consensus.propose(Entry::RemoveStandby { id, path }, PROPOSE).await;
             });
         }
@@ -51,22 +51,22 @@ impl<T: Transport> Member<T> {
 
     fn review_members(&self) {
         let state = self.shared.consensus.state().read();
-        // A node that has joined knows where the others are before it has read that in the log.
+        // Keep the addresses from the join response until the log has caught up.
         if state.members().get(self.shared.id).is_none() {
             return;
         }
         let mut peers = peers(self.shared.id, &state);
         let removed = state.members().removed().clone();
         drop(state);
-        // Others of the formation are waited for where they were, until it is agreed that they are gone: this node may not
-        // have read yet that they are members, and the one that could tell may be one of them.
+        // Keep the initial peers until their removal is committed. This node may not have applied their joins yet, and
+        // may need one of them to get those entries.
         let remembered = self.shared.inner.lock().remembered.clone();
         let awaited = remembered.into_iter().filter(|(node, _)| !removed.contains(node));
         for (node, peer) in awaited {
             peers.entry(node).or_insert(peer);
         }
         if peers != self.shared.inner.lock().peers {
-            // First: those that are let go come back at once, and are to hear why.
+            // Set this first: dropped peers reconnect immediately and must be told that they were removed.
             self.shared.transport.set_removed(removed);
             self.set_peers(peers);
         }
@@ -100,7 +100,7 @@ impl<T: Transport> Member<T> {
             ReconcileAction::Reclaim(path, kind) => self.once(MemberTask::Path(path.clone()), |member| async move {
                 match member.claim_once(&path, kind, false).await {
                     Ok(epoch) => member.shared.events.renewed(&path, epoch),
-                    // A later claim of this node has taken the place of this one.
+                    // A later claim from this node superseded this one.
                     Err(ClaimError::Owned(node)) if node == member.shared.id => {}
                     Err(ClaimError::Owned(node)) => member.shared.events.lost(&path, Epoch::default(), Some(node)),
                     Err(error) => {
@@ -120,7 +120,7 @@ impl<T: Transport> Member<T> {
                 }
                 self.once(MemberTask::Path(path.clone()), |member| async move {
                     let release = Entry::Release { path, epoch };
-                    // What fails is seen again.
+                    // A failure is retried on the next tick.
                     let _ = member.shared.consensus.propose(release, PROPOSE).await;
                 });
             }

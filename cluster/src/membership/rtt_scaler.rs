@@ -1,20 +1,20 @@
-//! How far the other nodes are, and what that does to the timings. Pure.
+//! Scales the cluster timings to the round-trip time between nodes. Performs no I/O.
 //!
-//! The timings of a cluster are made for nodes whose packets take up to one heartbeat there and back. Where they take longer,
-//! everything takes so many times longer, in whole steps: so a cluster on one site has exactly the timings that are
-//! documented, and no other cluster ever has one that is shorter than its packets allow.
+//! The base timings assume a round trip of at most one heartbeat interval. For longer round trips, all timings are
+//! multiplied by an integer factor. A single-site cluster therefore uses exactly the documented timings, and other
+//! clusters get timings that are long enough for their links.
 
 use std::time::Duration;
 
 use weft_proto::time::Now;
 
-/// Follows the longest of the round trips to the other voters.
+/// Tracks the longest round trip to the other voters and derives a scale factor.
 #[derive(Clone, Debug)]
 pub struct RttScaler {
-    /// The longest round trip for which the timings are made.
+    /// The longest round trip that the base timings support.
     step: Duration,
     factor: u32,
-    /// What the last round trips wanted instead.
+    /// The change that recent samples call for.
     other: Option<PendingScale>,
 }
 
@@ -22,21 +22,22 @@ pub struct RttScaler {
 struct PendingScale {
     is_longer: bool,
     since: Now,
-    /// The nearest to the present factor that was wanted since then.
+    /// The factor closest to the current one among the samples since then.
     factor: u32,
 }
 
-/// So long all round trips must be longer. A busy machine makes single ones long, seldom all.
+/// How long all samples must be higher before scaling up. A busy machine delays some round trips, but rarely all.
 const LONGER_AFTER: Duration = Duration::from_secs(1);
 
-/// So long all of them must be shorter: timings that are too long cost time when a leader dies, too short ones cost leaders.
+/// How long all samples must be lower before scaling down. Long timings only slow down failover, while short ones cause
+/// spurious elections.
 const SHORTER_AFTER: Duration = Duration::from_secs(10);
 
-/// With heartbeats of 40 ms this is a second there and back, further than any place on Earth.
+/// With 40 ms heartbeats this allows a round trip of one second, more than any terrestrial link needs.
 const FACTOR_MAX: u32 = 25;
 
 impl RttScaler {
-    /// Timings that are made for round trips up to `step`.
+    /// Creates a scaler for base timings that support round trips up to `step`.
     pub const fn new(step: Duration) -> Self {
         Self { step, factor: 1, other: None }
     }
@@ -64,7 +65,7 @@ impl RttScaler {
         Some(other.factor)
     }
 
-    /// The longest round trip for which the timings are right now.
+    /// The longest round trip that the current timings support.
     pub fn reach(&self) -> Duration {
         self.step * self.factor
     }
@@ -81,7 +82,7 @@ mod tests {
 
     const STEP: Duration = Duration::from_millis(40);
 
-    /// What comes of round trips, one every 50 ms: the changes, and when they were made.
+    /// Feeds one sample every 50 ms. Returns the time and factor of each change.
     fn changes(round_trips: impl IntoIterator<Item = u64>) -> Vec<(u64, u32)> {
         let mut distance = RttScaler::new(STEP);
         let look = |(n, ms): (u64, u64)| {
@@ -98,7 +99,7 @@ mod tests {
     #[test]
     fn nodes_on_one_site_have_the_usual_timings() {
         assert_eq!(changes(of(0, 1000).chain(of(40, 1000))), []);
-        // A machine that is busy now and then changes nothing.
+        // An intermittently busy machine changes nothing.
         assert_eq!(changes((0..1000).map(|n| if n % 10 == 0 { 1 } else { 90 })), []);
     }
 
@@ -107,14 +108,14 @@ mod tests {
         assert_eq!(changes(of(41, 100)), [(1000, 2)]);
         assert_eq!(changes(of(300, 100)), [(1000, 8)]);
         assert_eq!(changes(of(60_000, 100)), [(1000, FACTOR_MAX)]);
-        // The least of what was wanted: a delay that grows is followed, and a peak is not.
+        // The smallest factor wins, so sustained delay is followed and spikes are ignored.
         assert_eq!(changes(of(100, 10).chain(of(900, 10)).chain(of(100, 10))), [(1000, 3)]);
     }
 
     #[test]
     fn they_are_shortened_when_nothing_was_long_for_ten_seconds() {
         let back = of(300, 40).chain(of(1, 199)).chain(of(90, 1)).chain(of(1, 250));
-        // The one of 90 ms wants 3, which is what is dared first; 10 s later nothing wants more than 1.
+        // The 90 ms sample limits the first reduction to 3. After another 10 s the factor drops to 1.
         assert_eq!(changes(back), [(1000, 8), (12_000, 3), (22_050, 1)]);
     }
 

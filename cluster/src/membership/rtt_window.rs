@@ -1,4 +1,4 @@
-//! Recent round-trip times of one link, and the timeout that they call for. Pure.
+//! Derives a timeout from a link's recent round-trip times. Performs no I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a node knows of its cluster, for people and their programs.
+//! The cluster status reported to operators and tools.
 
 use std::collections::BTreeSet;
 
@@ -12,53 +12,53 @@ use crate::mesh::Transport;
 use crate::ownership::{MemberInfo, MemberState, NodeId, State};
 use crate::raft::RaftStatus;
 
-/// What this node knows of its cluster, for people and their programs.
+/// This node's view of the cluster.
 #[derive(Clone, Debug)]
 pub struct MemberStatus {
-    /// Whether this node reaches a majority of the voters and a leader. Without it, running streams go on, and new claims
-    /// wait.
+    /// Whether this node reaches a majority of the voters and a leader. Without a quorum, running streams continue and
+    /// new claims wait.
     pub quorum: bool,
     /// The members.
     pub nodes: Vec<NodeStatus>,
-    /// The level that the cluster speaks.
+    /// The cluster's protocol level.
     pub level: u32,
-    /// How often this node was late itself.
+    /// How often this node has stalled.
     pub interruptions: u64,
-    /// Where it stands in Raft.
+    /// This node's Raft state.
     pub raft_status: RaftStatus,
 }
 
-/// What this node knows of a member.
+/// This node's view of one member.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {
-    /// Which.
+    /// The member's id.
     pub id: NodeId,
-    /// What it says of itself.
+    /// The information it advertises.
     pub facts: MemberInfo,
-    /// Of its process.
+    /// Its current incarnation.
     pub incarnation: u64,
-    /// As agreed.
+    /// Its committed state.
     pub state: MemberState,
-    /// Observers do not see it well.
+    /// Whether it is suspected of having failed.
     pub suspect: bool,
-    /// It votes.
+    /// Whether it is a voter.
     pub voter: bool,
-    /// Paths that it owns.
+    /// The number of paths it owns.
     pub owned: usize,
-    /// The link to it, and its clock.
+    /// The round-trip time and clock offset to it.
     pub link: Option<LinkClock>,
 }
 
 impl MemberStatus {
-    /// Whether a node that has come is about to get a vote, or the place of a dead one: until then the end of another node may cost the
-    /// majority.
+    /// Whether a new node is about to become a voter or replace a dead node. Until then, stopping another node may lose
+    /// the quorum.
     pub fn is_settling(&self, me: NodeId) -> bool {
         let place = |node: &NodeStatus| (node.facts.name.clone(), node.facts.address.clone());
         let places: BTreeSet<_> = self.nodes.iter().map(place).collect();
         let members: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let votes = self.raft_status.voters.len();
         !members.contains(&me)
-            // A removed node's vote counts until another one has it.
+            // A removed node counts as a voter until it is replaced.
             || !self.raft_status.voters.is_subset(&members)
             || places.len() < self.nodes.len()
             || self.raft_status.changing_to.is_some()
@@ -67,7 +67,7 @@ impl MemberStatus {
 }
 
 impl<T: Transport> Member<T> {
-    /// What this node knows of its cluster.
+    /// Returns this node's view of the cluster.
     pub fn status(&self) -> MemberStatus {
         let now = self.now();
         let raft_status = self.shared.consensus.raft_status();
@@ -75,7 +75,7 @@ impl<T: Transport> Member<T> {
         let inner = self.shared.inner.lock();
         let quorum = self.reaches_quorum(&raft_status, &state, &inner, now);
         let is_suspect = |id: NodeId, incarnation: u64| {
-            // A verdict needs voters. Where they are missing, this node's own view tells which.
+            // A verdict needs a quorum. Without one, use the local view to show which voters are missing.
             let is_missing = id != self.shared.id && !inner.heartbeats.lives(id, incarnation, now);
             (!quorum && is_missing && raft_status.voters.contains(&id))
                 || inner.heartbeats.verdict(id, incarnation, &raft_status.voters, now) != PeerHealth::Lives
@@ -99,7 +99,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Whether a majority of the voters was heard a moment ago, and somebody leads.
+    /// Whether there is a leader and a majority of the voters was heard from recently.
     pub(super) fn reaches_quorum(&self, raft_status: &RaftStatus, state: &State, inner: &Inner, now: Now) -> bool {
         let heard = |id: &&NodeId| {
             let member = state.members().get(**id);

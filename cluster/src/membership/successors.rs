@@ -1,10 +1,10 @@
-//! Nodes that have taken the place of dead ones: a container without a volume comes back under its name and address, but
-//! with a new data folder, and so as a new node.
+//! Detects nodes that have replaced dead ones. A container without a volume restarts with the same name and address but
+//! an empty data folder, and so becomes a new node.
 
 use crate::ownership::{Entry, MemberRecord, MemberState, NodeId, State};
 
-/// The dead members whose name and address a living one has. They can never come back: nothing of theirs is left, or they
-/// would be there. Kept, they would hold votes, and a place among the members, for ever.
+/// Returns removals for dead members whose name and address a live member now has. Their data is gone, so they cannot
+/// return and would otherwise hold their votes and member slots forever.
 pub(super) fn replaced(state: &State) -> impl Iterator<Item = Entry> {
     let members = state.members();
     let is_successor = |(_, member): (NodeId, &MemberRecord), dead: &MemberRecord| {

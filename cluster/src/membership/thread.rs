@@ -1,7 +1,7 @@
-//! The cluster thread: a node's part in its cluster, away from everything that could make it late.
+//! The cluster thread, which isolates membership from work that could delay it.
 //!
-//! Heartbeats, Raft and claims run on a thread of their own. What the rest of the node wants of them it asks through
-//! [`Cluster`]; what is agreed it reads from [`SharedState`] without asking.
+//! Heartbeats, Raft and claims run on a dedicated thread. The rest of the node sends it requests through [`Cluster`]
+//! and reads the replicated state directly from [`SharedState`].
 
 use std::future::Future;
 use std::io;
@@ -34,49 +34,49 @@ use crate::ownership::{
 use crate::query::QueryClient;
 use crate::raft::{ProposeError, SharedState, StartError};
 
-/// How a node comes into a cluster.
+/// How a node enters a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinMode {
-    /// It founds one, with epochs above this, unless it has been in one.
+    /// Found a cluster with epochs above this base, unless the node is already in one.
     Found(u64),
-    /// Others let it in, or have done so before.
+    /// The node is, or was, admitted by existing members.
     LetIn,
 }
 
-/// How the thread begins.
+/// The configuration of the cluster thread.
 pub struct ClusterConfig {
     /// How the node bootstraps.
     pub bootstrap: BootstrapOptions,
-    /// The node's part; the transport comes from the bootstrap.
+    /// The member configuration. The transport comes from the bootstrap.
     pub member: MemberConfig<()>,
 }
 
 type Job = Box<dyn FnOnce(Member<NodeTransport>) + Send>;
 
-/// The handle by which the rest of the node reaches its part in the cluster. Cheap to clone.
+/// A handle to the cluster thread. Cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     pub(super) id: NodeId,
     jobs: mpsc::UnboundedSender<Job>,
     pub(super) state: SharedState,
     query_client: QueryClient<NodeTransport>,
-    /// Who the node is to the others, and whom they trust; none for a node that is alone.
+    /// The node's TLS identity and trusted CAs, or `None` if standalone.
     identity: Option<TlsIdentity>,
-    /// Where the steps go that this node makes to other keys.
+    /// The channel for this node's key rotation steps.
     rekey_sender: Option<RekeySender>,
 }
 
-/// How long a node that is alone may take to come up, which is a few writes to its disk.
+/// The startup timeout for a standalone node, which only needs a few disk writes.
 const ALONE_WITHIN: Duration = Duration::from_secs(10);
 
-/// How long anything may take that has to be agreed on for a person who waits.
+/// The timeout for committing an operator's request.
 const AGREE: Duration = Duration::from_secs(5);
 
-/// Nodes that a token names.
+/// The maximum number of node addresses in a token.
 const TOKEN_ADDRESSES: usize = 8;
 
 impl Cluster {
-    /// Starts the thread. `ended` is told why the node takes no part any more, if that happens.
+    /// Starts the thread. If the node stops participating, the reason is sent to `ended`.
     pub async fn start(config: ClusterConfig, ended: oneshot::Sender<MemberExit>) -> Result<Self, BootstrapError> {
         let (started, start) = oneshot::channel();
         thread::Builder::new().name("cluster".into()).spawn(move || {
@@ -89,17 +89,17 @@ impl Cluster {
         start.await.unwrap_or_else(|_| Err(io::Error::other("the cluster thread has stopped").into()))
     }
 
-    /// Who this node is.
+    /// This node's id.
     pub const fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Its certificate; none for a node that is alone.
+    /// The node's TLS identity, or `None` if standalone.
     pub const fn identity(&self) -> Option<&TlsIdentity> {
         self.identity.as_ref()
     }
 
-    /// Where the other nodes are; none for a node that is alone.
+    /// The addresses of the other nodes, or `None` if standalone.
     pub fn address_book(&self) -> Option<AddressBook> {
         self.query_client.transport().address_book()
     }
@@ -112,22 +112,22 @@ impl Cluster {
         }
     }
 
-    /// What is agreed, as this node knows it.
+    /// This node's copy of the replicated state.
     pub const fn state(&self) -> &SharedState {
         &self.state
     }
 
-    /// Asks the other nodes what only they know.
+    /// The client for querying other nodes' local state.
     pub const fn query_client(&self) -> &QueryClient<NodeTransport> {
         &self.query_client
     }
 
-    /// The questions of other nodes, to be answered by the rest of this one.
+    /// Incoming queries from other nodes, for the rest of this node to answer.
     pub fn queries(&self) -> mpsc::Receiver<IncomingQuery> {
         self.query_client.transport().queries()
     }
 
-    /// Does something on the thread; `None` when it is gone.
+    /// Runs a closure on the cluster thread. Returns `None` if the thread has stopped.
     pub async fn ask<R, F>(&self, question: impl FnOnce(Member<NodeTransport>) -> F + Send + 'static) -> Option<R>
     where
         F: Future<Output = R> + 'static,
@@ -137,7 +137,7 @@ impl Cluster {
         let job: Job = Box::new(move |member| {
             let asked = question(member);
             spawn_local(async move {
-                // Who asked may have gone.
+                // The caller may be gone.
                 let _ = reply.send(asked.await);
             });
         });
@@ -145,29 +145,29 @@ impl Cluster {
         answer.await.ok()
     }
 
-    /// Brings an entry into the log; see [`Consensus::propose`](crate::raft::Consensus::propose).
+    /// Proposes an entry; see [`Consensus::propose`](crate::raft::Consensus::propose).
     pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         let asked = self.ask(move |member| async move { member.consensus().propose(entry, within).await });
         asked.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// Waits until this node knows all that was agreed before.
+    /// Waits until this node has applied everything committed before the call.
     pub async fn catch_up(&self, within: Duration) -> Result<(), ProposeError> {
         let asked = self.ask(move |member| async move { member.consensus().catch_up(within).await });
         asked.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// What this node knows of its cluster.
+    /// Returns this node's view of the cluster.
     pub async fn status(&self) -> Option<MemberStatus> {
         self.ask(|member| async move { member.status() }).await
     }
 
-    /// What is agreed, as this node knows it, to be kept elsewhere; see [`crate::raft::read_backup`].
+    /// Serializes this node's copy of the replicated state; see [`crate::raft::read_backup`].
     pub fn backup(&self) -> Vec<u8> {
         crate::raft::backup(&self.state.read())
     }
 
-    /// Makes a token that lets one node in, for so long; `None` where the node is alone, or does not vote.
+    /// Creates a single-use join token that expires after `valid_for`. Returns `None` if the node is standalone.
     pub async fn invite(&self, valid_for: Duration) -> Result<Option<Token>, ProposeError> {
         let Some(authority) = self.identity.as_ref().map(|identity| identity.authority()) else {
             return Ok(None);
@@ -183,31 +183,31 @@ impl Cluster {
         asked.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// Gives the cluster other keys, while it runs: who has the old ones is shut out. The number of its members.
+    /// Rotates the keys of the running cluster, revoking the old ones. Returns the member count.
     pub async fn rekey(&self) -> Result<usize, RekeyError> {
         let rekey_sender = self.rekey_sender.clone().ok_or(RekeyError::Alone)?;
         let asked = self.ask(move |member| async move { member.rekey(rekey_sender).await });
         asked.await.unwrap_or(Err(RekeyError::Alone))
     }
 
-    /// The sources that are wanted have changed: where this node leads it looks at once who is to pull them.
+    /// Signals that the set of sources changed. If this node is the leader, it assigns them immediately.
     pub fn sources_changed(&self) {
-        // A thread that is gone places nothing.
+        // Nothing to do if the thread has stopped.
         let _ = self.jobs.send(Box::new(|member| member.place_sources()));
     }
 
-    /// Says goodbye to the others: they need not find out that this process is gone. For the end of the node.
+    /// Announces shutdown to the other nodes so that they need not wait for failure detection.
     pub async fn leave(&self) {
-        // A thread that is gone has said all that it could.
+        // Nothing to do if the thread has stopped.
         let _ = self.ask(|member| async move { member.leave().await }).await;
     }
 
-    /// Waits until this node is up, as agreed; false when that did not happen in time.
+    /// Waits until the replicated state shows this node as up. Returns false on timeout.
     pub async fn is_up(&self, within: Duration) -> bool {
         let asked = self.ask(move |member| async move {
             let up = async {
                 loop {
-                    // Read before the look: what is applied from here on ends the wait.
+                    // Read the index before checking, so that any later entry ends the wait.
                     let seen = member.consensus().state().applied();
                     if member.is_up() {
                         return;
@@ -257,7 +257,7 @@ async fn run(
             }
             job = queue.recv() => match job {
                 Some(job) => job(member.clone()),
-                // Nobody can ask any more: the node is ending.
+                // All handles were dropped: the node is shutting down.
                 None => break,
             },
         }
@@ -265,7 +265,7 @@ async fn run(
     member.consensus().shut_down().await;
 }
 
-/// What runs beside the member.
+/// The components that run alongside the member.
 type BackgroundParts = (JoinServer, IdentityFiles, mpsc::Receiver<RekeyCommand>);
 
 type StartedMember = (Member<NodeTransport>, mpsc::Receiver<Incoming>, Option<(BackgroundParts, ClusterId)>);
@@ -288,7 +288,7 @@ async fn begin(config: ClusterConfig) -> Result<StartedMember, BootstrapError> {
             let founding = tokio::time::timeout(ALONE_WITHIN, member.found(base, &voters)).await;
             founding.map_err(|_| StartError::Raft("cannot bootstrap the cluster".into()))??;
         }
-        // A node that is its only voter need not wait to see whether another one leads.
+        // A sole voter need not wait for an election timeout.
         _ if matches!(link, NodeTransport::Alone) => member.consensus().campaign().await,
         _ => {}
     }
@@ -332,7 +332,7 @@ impl OwnershipClient for Cluster {
 
     fn let_go(&self, path: &PathName) {
         let path = path.clone();
-        // A thread that is gone owns nothing.
+        // Nothing to do if the thread has stopped.
         let _ = self.jobs.send(Box::new(move |member| member.let_go(&path)));
     }
 
@@ -362,7 +362,7 @@ impl OwnershipClient for Cluster {
 
     fn stand_down(&self, path: &PathName) {
         let path = path.clone();
-        // A thread that is gone waits for nothing.
+        // Nothing to do if the thread has stopped.
         let _ = self.jobs.send(Box::new(move |member| member.spawn_stand_down(path)));
     }
 
@@ -381,7 +381,7 @@ impl OwnershipClient for Cluster {
     }
 
     fn elsewhere(&self) -> Option<String> {
-        /// Clients are sent to one after the other.
+        /// Redirects clients round-robin.
         static TURN: AtomicUsize = AtomicUsize::new(0);
         let state = self.state.read();
         let zone = state.members().get(self.id).map(|me| me.facts.zone.as_str());

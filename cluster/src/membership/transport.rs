@@ -10,17 +10,17 @@ use weft_proto::wire::entry::NodeId;
 use super::member::Member;
 use crate::mesh::{AddressBook, CallError, IncomingQuery, Mesh, NullTransport, PeerAddress, Transport};
 
-/// The transport of a node: a mesh, or nobody where it is alone.
+/// A node's transport to its peers.
 #[derive(Clone, Debug)]
 pub enum NodeTransport {
-    /// The node is alone.
+    /// A standalone node has no peers.
     Alone,
-    /// It has a mesh.
+    /// A clustered node uses the mesh.
     Mesh(Mesh),
 }
 
 impl NodeTransport {
-    /// The questions of other nodes; none come to a node that is alone.
+    /// Incoming queries from other nodes. A standalone node receives none.
     pub(super) fn queries(&self) -> mpsc::Receiver<IncomingQuery> {
         match self {
             Self::Alone => mpsc::channel(1).1,
@@ -28,7 +28,7 @@ impl NodeTransport {
         }
     }
 
-    /// Where the others are.
+    /// The addresses of the other nodes.
     pub(super) fn address_book(&self) -> Option<AddressBook> {
         match self {
             Self::Alone => None,
@@ -38,7 +38,7 @@ impl NodeTransport {
 }
 
 impl Member<NodeTransport> {
-    /// Tells the others that this process ends, and closes the connections to them.
+    /// Announces shutdown to the peers and closes the connections.
     pub async fn leave(&self) {
         if let NodeTransport::Mesh(mesh) = self.transport() {
             mesh.leave().await;

@@ -1,4 +1,4 @@
-//! Saying that this node is up: at its start, and when it reads that the others thought it dead.
+//! Announces that this node is up, at startup and after it has been declared down.
 
 use std::time::Duration;
 
@@ -11,33 +11,33 @@ use crate::mesh::Transport;
 use crate::metrics::FalseAlarm;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, MemberState, NodeId};
 
-/// What the members' list says of this process.
+/// This process's status in the member list.
 enum OwnRecord {
-    /// Nothing: it has not joined yet.
+    /// It has not joined yet.
     Unknown,
-    /// It was there, and is not any more.
+    /// It was removed.
     Removed,
     /// It is known and up.
     Up,
-    /// It is known as an older process, or as one that never ran.
+    /// The list has an older incarnation, or the node has never been up.
     Older,
-    /// It was thought dead.
+    /// It was declared down.
     Down,
-    /// A newer process of this node is there.
+    /// The list has a newer incarnation.
     Newer,
 }
 
-/// How long an older process of this node may be heard before this one gives up, in times for which a dead one is taken for
-/// alive.
+/// How long an older process of this node may keep sending heartbeats before this one exits, in multiples of
+/// `suspect_after`.
 const DUPLICATE_AFTER: u32 = 5;
 
-/// Between two attempts while it is heard.
+/// The retry delay while the older process is alive.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// A removed node waits so long for its vote to be taken. That may have happened without it.
+/// How long a removed node waits to leave the voter set. It may never see that change.
 const LEAVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long one attempt may take.
+/// The timeout for one attempt.
 const ATTEMPT: Duration = Duration::from_secs(1);
 
 impl<T: Transport> Member<T> {
@@ -54,12 +54,12 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Whether it is agreed that this process is up.
+    /// Whether the replicated state shows this process as up.
     pub fn is_up(&self) -> bool {
         matches!(self.record(), OwnRecord::Up)
     }
 
-    /// Looks whether the node has to say that it is up, or has to end.
+    /// Checks whether the node must announce itself or exit.
     pub(super) fn check_up(&self) {
         match self.record() {
             OwnRecord::Up => {}
@@ -72,18 +72,18 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// A voter of the formation becomes a member by its own word, once the cluster has its base: no epoch is given before.
+    /// An initial voter proposes its own join once the epoch base is set, so that no epoch is issued before then.
     fn check_joined(&self) {
         let votes = self.shared.consensus.raft_status().voters.contains(&self.shared.id);
         if votes && self.shared.consensus.state().read().base() > 0 {
             self.once(MemberTask::Up, |member| async move {
-                // What fails is seen again with the next tick.
+                // A failure is retried on the next tick.
                 let _ = member.shared.consensus.propose(member.own_join(), ATTEMPT).await;
             });
         }
     }
 
-    /// A removed node votes, and leads, until the others have taken its vote: else its end would cost them an election.
+    /// A removed node keeps voting and leading until it leaves the voter set. Exiting earlier could force an election.
     fn give_up_vote(&self) {
         let now = self.shared.clock.now();
         let since = *self.shared.inner.lock().removed_since.get_or_insert(now);
@@ -93,7 +93,7 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Others know of the removal, and the log does not come here any more.
+    /// Handles a peer's report that this node was removed, since it no longer receives the log.
     pub(crate) fn was_removed(&self) {
         self.end(MemberExit::Removed);
     }
@@ -104,7 +104,7 @@ impl<T: Transport> Member<T> {
     }
 
     async fn come_up(&self) {
-        // What was read may be old: a log is read from its beginning. Only the newest word counts.
+        // The local state may be stale while the log is replayed, so catch up first.
         if self.shared.consensus.catch_up(ATTEMPT).await.is_err() {
             return;
         }
@@ -126,13 +126,13 @@ impl<T: Transport> Member<T> {
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
                 Ok((_, EntryResponse::Done)) => return info!(incarnation, "the node is up"),
                 Ok((_, answer)) => return info!(incarnation, %answer, "the node is up"),
-                // Without a quorum nobody says anything about it; it is tried again with the next tick.
+                // No quorum. Retry on the next tick.
                 Err(_) => return,
             }
         }
     }
 
-    /// A process that was thought dead goes on as another incarnation: what it owned is no longer its own.
+    /// Starts a new incarnation after this process was declared down and lost its paths.
     async fn begin_anew(&self) -> bool {
         match self.shared.incarnations.next().await {
             Ok(incarnation) => {
@@ -144,7 +144,7 @@ impl<T: Transport> Member<T> {
                 let peers: Vec<NodeId> = inner.peers.keys().copied().collect();
                 drop(inner);
                 self.shared.transport.set_incarnation(incarnation);
-                // They have heard the older one a moment ago, and would take it for another process that goes on.
+                // Peers heard from the old incarnation recently and would mistake it for a duplicate process.
                 for node in peers {
                     self.shared.transport.signal(node, Signal::Goodbye(Goodbye { incarnation: before }));
                 }

@@ -1,7 +1,7 @@
-//! Who votes. Pure: what is known of the members in, the next change out.
+//! Plans changes to the voter set. Performs no I/O.
 //!
-//! An odd number of them, at most five. A voter that is gone is replaced when it has been gone for long; until then it may
-//! come back. Their number never falls by itself: it would make a minority the majority.
+//! The number of voters is odd and at most five. A voter is replaced only after a long outage, since it may come back.
+//! The set never shrinks automatically, because that would turn a minority into a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,46 +10,46 @@ use weft_proto::time::Now;
 
 use crate::ownership::{MemberState, Members, NodeId};
 
-/// Voters of a cluster of five nodes and more. Each entry waits for the disks of a majority, and five survive two deaths.
+/// The maximum number of voters. Each entry waits for a majority's disks, and five voters tolerate two failures.
 pub const VOTERS_MAX: usize = 5;
 
-/// A node whose log is behind by so few entries has caught up: it gets them with the next message.
+/// A node at most this many entries behind counts as caught up, because one message delivers them.
 const BEHIND_MAX: u64 = 64;
 
-/// A change of who votes and who listens. One is made at a time.
+/// A change to the voters or learners. Changes are made one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// Let a member listen.
+    /// Add a member as a learner.
     Listen(NodeId),
-    /// These vote from now on.
+    /// Replace the voter set.
     Vote(BTreeSet<NodeId>),
-    /// A node that is no member any more listens no more.
+    /// Remove a learner that is no longer a member.
     Leave(NodeId),
 }
 
-/// What the leader knows.
+/// The leader's inputs for planning a membership change.
 #[derive(Clone, Debug)]
 pub struct VoterPlanner<'a> {
-    /// Who belongs to the cluster.
+    /// The cluster members.
     pub members: &'a Members,
-    /// Who votes.
+    /// The current voters.
     pub voters: &'a BTreeSet<NodeId>,
-    /// Who is to vote, where a change has begun and nobody has ended it.
+    /// The target voters of an unfinished change.
     pub changing_to: Option<&'a BTreeSet<NodeId>>,
-    /// Who listens.
+    /// The current learners.
     pub learners: &'a BTreeSet<NodeId>,
-    /// How far each node's log has come.
+    /// The last replicated index of each node.
     pub replicated: &'a BTreeMap<NodeId, u64>,
-    /// The end of the leader's log.
+    /// The leader's last log index.
     pub last: u64,
-    /// Since when members are down, as the leader saw it.
+    /// When the leader first saw each member down.
     pub down_since: &'a BTreeMap<NodeId, Now>,
-    /// How long a voter may be down before another one takes its place.
+    /// How long a voter may be down before it is replaced.
     pub replace_after: Duration,
 }
 
 impl VoterPlanner<'_> {
-    /// What is to be changed next; `None` when all is as it should be, or has to wait.
+    /// Returns the next change, or `None` if none is needed or possible yet.
     pub fn next_change(&self, now: Now) -> Option<MembershipChange> {
         if let Some(voters) = self.changing_to {
             return Some(MembershipChange::Vote(voters.clone()));
@@ -62,11 +62,11 @@ impl VoterPlanner<'_> {
             return Some(MembershipChange::Leave(*gone));
         }
         let mut voters = self.voters.clone();
-        // Voters of the formation that have not come yet stay: they are expected.
+        // Keep initial voters that have not joined yet.
         voters.retain(|node| !self.members.was_removed(*node));
         let missing = self.wanted().saturating_sub(voters.len());
         let added = self.choose(&voters, missing);
-        // Two at once where the number must stay odd: one more voter alone makes nothing safer.
+        // Add voters in pairs to keep the count odd. A single extra voter adds no fault tolerance.
         let odd = added.len() - (voters.len() + added.len() + 1) % 2 * usize::from(!added.is_empty());
         voters.extend(added.into_iter().take(odd));
         if voters != *self.voters && !voters.is_empty() {
@@ -75,7 +75,7 @@ impl VoterPlanner<'_> {
         self.replacement(now)
     }
 
-    /// Who votes first where these nodes form a cluster: an odd number, this one among them.
+    /// Chooses the initial voters of a new cluster: an odd number of nodes, including this one.
     pub fn first(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
         let mut voters: Vec<NodeId> = nodes.into_iter().filter(|node| *node != me).collect();
         voters.insert(0, me);
@@ -83,12 +83,12 @@ impl VoterPlanner<'_> {
         voters.into_iter().collect()
     }
 
-    /// As many voters as the members allow: an odd number.
+    /// The target number of voters.
     fn wanted(&self) -> usize {
         voters_wanted(self.members.iter().len())
     }
 
-    /// Members that could vote at once, those of zones with few voters first.
+    /// Chooses learners that are ready to vote, preferring zones with few voters.
     fn choose(&self, voters: &BTreeSet<NodeId>, count: usize) -> Vec<NodeId> {
         let zone = |node| self.members.get(node).map_or("", |member| member.facts.zone.as_str());
         let mut chosen: Vec<NodeId> = Vec::new();
@@ -122,8 +122,7 @@ impl VoterPlanner<'_> {
     }
 }
 
-/// The odd number below or at this one; 0 for none.
-/// As many voters as so many members allow.
+/// The target number of voters for a member count: odd, or 0 without members.
 pub(super) fn voters_wanted(members: usize) -> usize {
     odd(members.min(VOTERS_MAX))
 }
@@ -137,7 +136,7 @@ mod tests {
     use super::*;
     use crate::ownership::{Entry, MemberInfo, State};
 
-    /// Members 1 to `count`, all up; one in ten zones.
+    /// Members 1 to `count`, all up, alternating between two zones.
     fn members(count: u64) -> State {
         let mut state = State::default();
         for node in 1..=count {
@@ -260,7 +259,7 @@ mod tests {
     #[test]
     fn voters_are_spread_over_the_zones() {
         let mut leader = TestLeader::of(5, [1]);
-        // 1, 3, 5 stand in one zone, 2 and 4 in the other.
+        // Nodes 1, 3 and 5 are in one zone, 2 and 4 in the other.
         leader.state.apply(100, &Entry::Remove { node: NodeId(5) });
         leader.learners.remove(&NodeId(5));
         assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 2, 3]))));

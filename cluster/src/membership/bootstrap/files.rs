@@ -1,4 +1,4 @@
-//! A node's identity files: its key and certificate, whom it trusts, and, where it votes, the authority's key.
+//! A node's identity files: its key and certificate, the trusted CAs and, on voters, the CA key.
 
 use std::cell::RefCell;
 use std::fs;
@@ -15,17 +15,18 @@ use crate::storage::Storage;
 
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca.key";
-/// Authorities that are trusted beside it, while the cluster changes its keys.
+/// Additional CAs trusted during a key rotation.
 const ALSO: &str = "ca.also.pem";
 const CERTIFICATE: &str = "node.pem";
 const KEY: &str = "node.key";
-/// The newest certificate with its key. They are two files, which cannot be replaced in one step: this one is written first.
+/// The latest certificate and key in one file. Written first, because the two separate files cannot be replaced
+/// atomically.
 const PAIR: &str = "node.pair";
 const MEMBERS: &str = "members";
-/// Of a node that waits to be let in.
+/// The key of a pending join request.
 const WAITING_KEY: &str = "join.key";
 
-/// What proves who a node is.
+/// A node's credentials and their storage.
 pub(in crate::membership) struct IdentityFiles {
     pub(in crate::membership) current: TlsIdentity,
     pub(in crate::membership) leaf: Leaf,
@@ -33,7 +34,7 @@ pub(in crate::membership) struct IdentityFiles {
     storage: Storage,
 }
 
-/// The authority's key, where the node has it. Clones are the same.
+/// The CA key, if this node has it. Clones share state.
 #[derive(Clone, Default)]
 pub(in crate::membership) struct SharedAuthority(Rc<RefCell<Option<Rc<Authority>>>>);
 
@@ -51,26 +52,26 @@ impl SharedAuthority {
     }
 }
 
-/// What an earlier start has left of a node's identity files.
+/// The state of the identity files found at startup.
 pub(super) enum StoredIdentity {
-    /// All that is needed.
+    /// Complete and valid.
     Good(IdentityFiles),
-    /// The node is a member, and nobody takes its certificate any more, or it is damaged.
+    /// The node is a member, but its certificate is expired or damaged.
     Stale {
-        /// Whom it trusts.
+        /// The trusted CA.
         trusted: CaCertificate,
-        /// The certificate, if only its time is over.
+        /// The certificate, if it is expired but intact.
         expired: Option<Leaf>,
     },
 }
 
 impl IdentityFiles {
-    /// New ones of a new authority.
+    /// Generates a new CA and an identity signed by it.
     pub(super) async fn draw(node: NodeId, storage: Storage, now: WallClock) -> Result<Self, BootstrapError> {
         Self::under(Authority::from_seed(&AuthoritySeed::draw())?, node, storage, now).await
     }
 
-    /// New ones of this authority.
+    /// Creates an identity signed by `authority`.
     pub(super) async fn under(
         authority: Authority,
         node: NodeId,
@@ -83,7 +84,7 @@ impl IdentityFiles {
         Ok(identity_files)
     }
 
-    /// Those that a node was given.
+    /// Stores an identity issued by another node.
     pub(super) async fn of(leaf: Leaf, trusted: CaCertificate, storage: Storage) -> Result<Self, BootstrapError> {
         let current = TlsIdentity::new(&leaf, trusted.clone())?;
         write(&storage, AUTHORITY, trusted.pem()).await?;
@@ -91,7 +92,7 @@ impl IdentityFiles {
         Ok(Self { current, leaf, authority: SharedAuthority::default(), storage })
     }
 
-    /// Those of an earlier start. With the authority's key a certificate that has run out, or is damaged, is issued anew.
+    /// Loads the stored identity. Reissues an expiring or damaged certificate if the CA key is available.
     pub(super) async fn read(
         (folder, storage): (&Path, Storage),
         node: NodeId,
@@ -99,7 +100,7 @@ impl IdentityFiles {
     ) -> Result<StoredIdentity, BootstrapError> {
         let trusted = CaCertificate::from_pem(&fs::read(folder.join(AUTHORITY))?)?;
         let authority = match fs::read(folder.join(AUTHORITY_KEY)) {
-            // Another one's is left where the node ended while it got other keys: it asks for the right one.
+            // A crash during key rotation can leave another CA's key. The node then requests the right one.
             Ok(pem) => Some(Authority::from_key_pem(&pem)?).filter(|authority| *authority.certificate() == trusted),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error.into()),
@@ -111,7 +112,7 @@ impl IdentityFiles {
                 keep(&storage, &leaf).await?;
                 leaf
             }
-            // It is renewed while it still counts.
+            // Still valid, so it can be renewed in the background.
             (Ok(leaf), None) if !leaf.is_over(now) => leaf,
             (expired, None) => return Ok(StoredIdentity::Stale { trusted, expired: expired.ok() }),
         };
@@ -124,7 +125,7 @@ impl IdentityFiles {
         Ok(StoredIdentity::Good(identity_files))
     }
 
-    /// Shows another certificate from now on.
+    /// Stores a new certificate and starts presenting it.
     pub(in crate::membership) async fn renew(&mut self, leaf: Leaf) -> Result<(), BootstrapError> {
         keep(&self.storage, &leaf).await?;
         self.current.replace(&leaf)?;
@@ -132,7 +133,7 @@ impl IdentityFiles {
         Ok(())
     }
 
-    /// Takes nodes of this authority as well.
+    /// Adds a trusted CA.
     pub(super) async fn trust_also(&self, authority: CaCertificate) -> Result<(), BootstrapError> {
         let mut others = also(self.storage.folder())?;
         others.push(authority);
@@ -140,7 +141,7 @@ impl IdentityFiles {
         Ok(self.current.trust(self.current.authority(), &others)?)
     }
 
-    /// Changes to another authority, which is trusted already; the one before is, too, from now on.
+    /// Switches to a CA that is already trusted. The previous CA stays trusted.
     pub(super) async fn adopt(
         &mut self,
         leaf: Leaf,
@@ -160,13 +161,13 @@ impl IdentityFiles {
         }
     }
 
-    /// Takes only nodes of its own authority.
+    /// Stops trusting all CAs except the node's own.
     pub(super) async fn trust_nobody_else(&self) -> Result<(), BootstrapError> {
         write(&self.storage, ALSO, String::new()).await?;
         Ok(self.current.trust(self.current.authority(), &[])?)
     }
 
-    /// Keeps the authority's key: the node votes now.
+    /// Stores the CA key once the node is a voter.
     pub(in crate::membership) async fn take_authority(&mut self, authority: Authority) -> Result<(), BootstrapError> {
         write(&self.storage, AUTHORITY_KEY, authority.key_pem()).await?;
         self.authority.set(authority);
@@ -174,7 +175,7 @@ impl IdentityFiles {
     }
 }
 
-/// Whom a node trusts beside its authority.
+/// Reads the additional trusted CAs.
 fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
     match fs::read(folder.join(ALSO)) {
         Ok(pem) => Ok(CaCertificate::all_from_pem(&pem)?),
@@ -183,19 +184,19 @@ fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
     }
 }
 
-/// Whether a node has the authority's key.
+/// Whether the folder contains the CA key.
 pub(super) fn has_authority(folder: &Path) -> bool {
     folder.join(AUTHORITY_KEY).exists()
 }
 
-/// Puts a certificate and its key on the disk so that a death in between harms nothing.
+/// Writes a certificate and its key in a crash-safe order.
 async fn keep(storage: &Storage, leaf: &Leaf) -> io::Result<()> {
     write(storage, PAIR, leaf.certificate_pem() + &leaf.key_pem()).await?;
     write(storage, KEY, leaf.key_pem()).await?;
     write(storage, CERTIFICATE, leaf.certificate_pem()).await
 }
 
-/// The certificate that the node has: of two files that belong together, or of the one that was written before them.
+/// Reads the certificate and key from their separate files, falling back to the combined file.
 fn leaf(folder: &Path) -> Result<Leaf, BootstrapError> {
     let of_two =
         || Ok::<_, BootstrapError>(Leaf::from_pem(&fs::read(folder.join(CERTIFICATE))?, &fs::read(folder.join(KEY))?)?);
@@ -206,8 +207,8 @@ fn leaf(folder: &Path) -> Result<Leaf, BootstrapError> {
     of_two().or_else(|error| of_one().map_err(|_| error))
 }
 
-/// The key with which the node asks to be let in. It is on the disk before anybody is asked: a token lets in one key, and a
-/// node that ends before it has read the answer asks again.
+/// Loads or generates the key for a join request. It is persisted before the request is sent: a token admits only one
+/// key, and a node that crashes before reading the response must retry with that key.
 pub(super) async fn waiting_key(folder: &Path, storage: &Storage) -> Result<LeafKey, BootstrapError> {
     match fs::read(folder.join(WAITING_KEY)) {
         Ok(pem) => Ok(LeafKey::from_pem(&pem)?),
@@ -220,19 +221,19 @@ pub(super) async fn waiting_key(folder: &Path, storage: &Storage) -> Result<Leaf
     }
 }
 
-/// The node has been let in, and the key stands beside its certificate.
+/// Removes the join key once it is stored with its certificate.
 pub(super) fn forget_waiting_key(folder: &Path) {
-    // A file that stays is in nobody's way.
+    // A leftover file is harmless.
     let _ = fs::remove_file(folder.join(WAITING_KEY));
 }
 
-/// Where the members were when the node joined: until it has read the log, it knows nobody else.
+/// Stores the members' addresses at join time. The node knows no other peers until it has read the log.
 pub(super) async fn keep_members(storage: &Storage, members: &[(NodeId, String)]) -> io::Result<()> {
     let lines: String = members.iter().map(|(node, address)| format!("{node} {address}\n")).collect();
     write(storage, MEMBERS, lines).await
 }
 
-/// What [`keep_members`] kept.
+/// Reads the addresses stored by [`keep_members`].
 pub(super) fn members(folder: &Path) -> Vec<(NodeId, String)> {
     let text = fs::read_to_string(folder.join(MEMBERS)).unwrap_or_default();
     let member = |line: &str| {

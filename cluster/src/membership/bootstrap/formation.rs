@@ -1,4 +1,4 @@
-//! How nodes that share a secret form a cluster, and how one that was invited joins.
+//! Forming a cluster from a shared secret, and joining one with a token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,35 +22,35 @@ use crate::membership::thread::JoinMode;
 use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, join};
 use crate::storage::Storage;
 
-/// Between two looks at who is there.
+/// The interval between peer discovery rounds.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Between two attempts to join.
+/// The delay between join attempts.
 const JOIN_AGAIN: Duration = Duration::from_millis(500);
 
-/// The secret that nodes of a formation join with, when the cluster is there before them. Another one than the authority's
-/// seed: who learns this one can join, and not sign.
+/// Derives the secret that bootstrap peers use to join an existing cluster. It differs from the CA seed, so it allows
+/// joining but not signing.
 fn secret_of(secret: &[u8]) -> TokenSecret {
     TokenSecret(Sha256::new_with_prefix(b"weft formation").chain_update(secret).finalize().into())
 }
 
-/// What a node of the formation joins with that comes when the cluster is there.
+/// Builds the token for a bootstrap peer that starts after the cluster has formed.
 pub(super) fn invitation(secret: &[u8], authority: [u8; 32], addresses: Vec<String>) -> Token {
     Token { secret: secret_of(secret), authority, addresses }
 }
 
-/// By what a cluster knows the nodes of its formation.
+/// Authenticates join requests from nodes that have the bootstrap secret.
 #[derive(Clone)]
 pub(super) struct FormationAuth(Arc<FormationKeys>);
 
 struct FormationKeys {
     secret: Vec<u8>,
-    /// The authority that follows from it.
+    /// The hash of the CA certificate derived from the secret.
     authority: OnceCell<Option<[u8; 32]>>,
 }
 
 impl FormationAuth {
-    /// That of a node that has a secret.
+    /// Returns `None` if the node has no bootstrap secret.
     pub(super) fn of(mode: &BootstrapMode) -> Option<Self> {
         match mode {
             BootstrapMode::Bootstrap { secret, .. } => {
@@ -60,16 +60,16 @@ impl FormationAuth {
         }
     }
 
-    /// The hash that such nodes come with.
+    /// The token hash that bootstrap peers present.
     pub(super) fn hash(&self) -> TokenHash {
         secret_of(&self.0.secret).hash()
     }
 
-    /// Whether the secret counts still: not where the cluster has had other keys since, for who has learned those may have learned it.
+    /// Whether the secret is still valid. Key rotation revokes it, because it may have leaked along with the old keys.
     pub(super) async fn counts(&self, authority: &Authority) -> bool {
         let follows = self.0.authority.get_or_init(|| async {
             let secret = self.0.secret.clone();
-            // Takes a tenth of a second, which the cluster's thread does not have.
+            // Takes about 100 ms, too long to block the cluster thread.
             let seed = spawn_blocking(move || AuthoritySeed::from_secret(&secret)).await.ok()?.ok()?;
             Some(Authority::from_seed(&seed).ok()?.certificate().hash())
         });
@@ -78,7 +78,7 @@ impl FormationAuth {
 }
 
 impl BootstrapOptions {
-    /// Asks until there is an answer that will not change.
+    /// Retries until the join request succeeds or fails permanently.
     pub(super) async fn join_until_decided(
         &self,
         token: &Token,
@@ -98,7 +98,7 @@ impl BootstrapOptions {
         }
     }
 
-    /// A node that is a cluster of one already lets the others in.
+    /// Opens an existing single-node cluster to other nodes.
     pub(super) async fn open_up(
         &self,
         secret: &[u8],
@@ -120,7 +120,7 @@ impl BootstrapOptions {
         ))
     }
 
-    /// Finds the others: joins their cluster, or forms one with them.
+    /// Discovers the peers, then joins their cluster or forms a new one with them.
     pub(super) async fn form(
         &self,
         expect: usize,
@@ -161,7 +161,7 @@ impl BootstrapOptions {
                 let cluster = ClusterId(rand::random());
                 let members: Vec<(NodeId, String)> =
                     seen.into_iter().map(|(node, (address, _))| (node, address)).collect();
-                // First: started again, it founds the same cluster with the same voters.
+                // Persist first, so that a restart bootstraps the same cluster with the same voters.
                 files::keep_members(&storage, &members).await?;
                 self.settle(&storage, cluster, true).await?;
                 mesh.set_cluster(cluster);
@@ -179,12 +179,12 @@ impl BootstrapOptions {
 
 type DiscoveredPeers = BTreeMap<NodeId, (String, ClusterId)>;
 
-/// Of nodes that all see each other the one with the lowest id founds. That all are there is what keeps it one.
+/// The node with the lowest id is the founder. Waiting for all expected nodes guarantees there is only one.
 fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
     seen.first_key_value().is_some_and(|(first, _)| *first == me)
 }
 
-/// Who is at the addresses, itself included, and where nobody is, with the reason.
+/// Probes the addresses. Returns the nodes found, including this one, and the addresses that failed, with the reason.
 async fn look(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
     let asked = peers.iter().map(|address| async move { (address.clone(), mesh.acquaint(address).await) });
     let (mut seen, mut missing) = (DiscoveredPeers::new(), Vec::new());
@@ -197,7 +197,7 @@ async fn look(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, C
     (seen, missing)
 }
 
-/// For whom a node waits, in words.
+/// Describes which peers the node is waiting for.
 fn waits_for(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
     let reason = |refusal: &ConnectionRefusal| match refusal {
         ConnectionRefusal::Certificate => {

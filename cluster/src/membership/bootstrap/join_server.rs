@@ -1,4 +1,4 @@
-//! Lets nodes in, hands the authority's key to voters, and signs certificates.
+//! Admits new nodes, sends the CA key to voters and signs certificates.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
 
-/// How long a join request may take to be agreed on; the newcomer waits five seconds.
+/// The timeout for committing a join request. The joining node waits five seconds.
 const AGREE: Duration = Duration::from_secs(4);
 
 impl JoinServer {
@@ -43,7 +43,7 @@ impl JoinServer {
         }
     }
 
-    /// What is about keys and certificates is answered here; all else is the member's.
+    /// Handles key and certificate requests and forwards everything else to the member.
     fn pass(&self, event: Incoming, member: &Member<NodeTransport>) {
         match event {
             Incoming::Call { from, request: ControlRequest::AuthorityKey(()), reply } => {
@@ -61,14 +61,14 @@ impl JoinServer {
             Incoming::Call { from, request: ControlRequest::Rekey(step), reply } => {
                 let votes = member.consensus().raft_status().voters.contains(&from);
                 let command = RekeyCommand { step, reply };
-                // Where it is not taken the answer is none, and all is begun again.
+                // If the queue is full, the request gets no response and the rotation has to be restarted.
                 match votes {
                     true => drop(self.rekey_sender.try_send(command)),
                     false => drop(command.reply.send(ControlResponse::Unable(()))),
                 }
             }
             event => {
-                // A member that is so far behind hears of it again: signals and calls are repeated.
+                // Safe to drop if the member's queue is full: signals and calls are retried.
                 let _ = self.to_member.try_send(event);
             }
         }
@@ -140,19 +140,19 @@ async fn let_in(
     let token = (formation_auth != Some(hash)).then_some(PresentedToken { hash, request: asked, now_micros });
     let node = request.node;
     if token.is_none() && (member.knows(node) || member.awaits(node)) {
-        // It was let in before, and the answer was lost: it has the secret, and the id is its own. Or it is to vote from the
-        // beginning: then nothing can be agreed before it comes, and it says itself that it is a member.
+        // The node has the secret. Either it was already admitted and the response was lost, or it is an initial voter,
+        // which may be needed for a quorum and proposes its own join.
         return Ok(());
     }
     if member.consensus().state().read().base() == 0 {
-        // Nobody is a member before the first voters are.
+        // The initial voters must join first.
         return Err(JoinRefusal::NotNow);
     }
     let join = Entry::Join { node, facts: request.facts, token };
     match member.consensus().propose(join, AGREE).await {
         Ok((_, EntryResponse::Done)) => Ok(()),
-        // It has lost its identity files. The token was looked at first, and is good; who is heard has not lost
-        // anything.
+        // A member lost its identity files. The token has already been validated. A member that still sends heartbeats
+        // cannot have lost them.
         Ok((_, EntryResponse::Refused(EntryRefusal::IdUsed)))
             if member.knows(node) && (token.is_none() || !member.hears(node)) =>
         {
@@ -168,7 +168,7 @@ async fn let_in(
     }
 }
 
-/// Another process with this node's id is a mistake that only a person can mend.
+/// Logs a mesh alert. A duplicate node id needs an operator to fix it.
 fn complain(notice: MeshAlert) {
     match notice {
         MeshAlert::Twin { address, incarnation } => {

@@ -1,7 +1,6 @@
-//! Looks after a node's identity files while it runs: renews its certificate in time, and takes the authority's key
-//! where it votes.
+//! Maintains a running node's identity files: renews its certificate and fetches the CA key once it is a voter.
 //!
-//! A task of its own: a disk that is slow, or a leader that does not answer, must not hold up what others ask of this node.
+//! Runs as a separate task so that a slow disk or an unresponsive leader cannot delay requests from other nodes.
 
 use std::time::Duration;
 
@@ -19,14 +18,14 @@ use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{Mesh, Transport};
 
-/// How often a node looks whether it needs the authority's key or another certificate.
+/// How often to check whether the CA key or a new certificate is needed.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// How long another node may take to sign something.
+/// The timeout for signing and CA key requests.
 const SIGN: Duration = Duration::from_secs(2);
 
 impl IdentityFiles {
-    /// Keeps them in order until the mesh ends.
+    /// Runs the maintenance loop until the mesh shuts down.
     pub(in crate::membership) async fn look_after(
         mut self,
         mesh: Mesh,
@@ -49,7 +48,7 @@ impl IdentityFiles {
                         warn!("cannot install the new cluster keys: {error}");
                         ControlResponse::Unable(())
                     };
-                    // Who asked may have gone.
+                    // The caller may be gone.
                     let _ = reply.send(answer.map_or_else(refused, ControlResponse::Rekeyed));
                     continue;
                 }

@@ -1,13 +1,13 @@
-//! How a node bootstraps into a cluster, at its first start and at every other.
+//! Bootstraps a node into a cluster, on its first start and on restarts.
 //!
-//! - A node that is **alone** is a cluster of one without a mesh.
-//! - One that was in a cluster comes back with the certificate that it has.
-//! - One with a **token** asks the nodes that the token names to be let in.
-//! - Nodes with a **secret** find each other: whoever finds a cluster joins it, and when all are there and none is in one,
-//!   the one with the lowest id founds it, with all of them as its voters (up to five, an odd number): nothing is agreed
-//!   before a majority of them is there, and from then on any minority may die. A node that has data never founds again, and
-//!   clusters never merge.
-//! - One that has none of these founds a cluster for others to join.
+//! - A **standalone** node is a single-node cluster without a mesh.
+//! - An existing member rejoins with its stored certificate.
+//! - A node with a **token** sends a join request to the nodes listed in the token.
+//! - Nodes with a shared **secret** discover each other. A node that finds a cluster joins it. Once all nodes are
+//!   present and none is in a cluster, the one with the lowest id founds it, with all of them as voters (an odd number,
+//!   up to five). Nothing commits until a majority is present, and from then on any minority may fail. A node with
+//!   existing data never founds a second cluster, and clusters never merge.
+//! - Any other node founds a cluster for others to join.
 
 mod files;
 mod formation;
@@ -50,46 +50,46 @@ use crate::ownership::MemberInfo;
 use crate::raft::StartError;
 use crate::storage::{NodeState, Storage};
 
-/// How a node is to come into a cluster, if it is in none.
+/// How a node enters a cluster if it is not yet a member of one.
 #[derive(Clone, Debug)]
 pub enum BootstrapMode {
-    /// It stays alone.
+    /// Run standalone.
     Alone,
-    /// It founds one.
+    /// Found a new cluster.
     Found,
-    /// It finds the others by a secret that all have.
+    /// Discover peers using a shared secret.
     Bootstrap {
-        /// So many nodes form the cluster.
+        /// The number of nodes that form the cluster.
         expect: usize,
-        /// Where they are, `host:port`; itself may be among them.
+        /// Peer addresses as `host:port`. May include this node.
         peers: Vec<String>,
-        /// At least 16 bytes that nobody can guess.
+        /// The shared secret, at least 16 unguessable bytes.
         secret: Vec<u8>,
     },
-    /// It was invited.
+    /// Join with a token.
     Token(Token),
 }
 
-/// What a node needs to know of itself to bootstrap.
+/// The settings a node needs to bootstrap.
 #[derive(Clone, Debug)]
 pub struct BootstrapOptions {
-    /// How it comes in.
+    /// How the node enters the cluster.
     pub mode: BootstrapMode,
-    /// Where members may be found besides where they were last: what an operator names.
+    /// Configured addresses to try in addition to the members' last known ones.
     pub seeds: Vec<String>,
-    /// Where its mesh listens.
+    /// The mesh listen address.
     pub bind: SocketAddr,
-    /// Where its identity files are.
+    /// The folder that holds the identity files.
     pub folder: PathBuf,
-    /// What puts them there.
+    /// The storage used to write the identity files.
     pub storage: Option<Storage>,
-    /// Who it is.
+    /// The node's persistent state.
     pub state: NodeState,
-    /// Of its program, for people.
+    /// The software version, for display.
     pub version: String,
-    /// The faults that are injected between it and others; none where that is not enabled.
+    /// Network faults to inject, or `None` if fault injection is disabled.
     pub faults: Option<Faults>,
-    /// Where it says what it waits for.
+    /// Reports what the node is waiting for.
     pub progress: BootstrapProgress,
 }
 
@@ -97,60 +97,60 @@ pub struct BootstrapOptions {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BootstrapError {
-    /// The cluster does not let it in.
+    /// The join request failed.
     #[error("cannot join the cluster: {0}")]
     Join(#[from] JoinError),
-    /// It is a member whose certificate is not good any more, and nobody gives it another one.
+    /// The node is a member, but its certificate is invalid and could not be renewed.
     #[error(
         "this node no longer has a valid certificate ({0}). If it is still a member, start it once with `weft --join \
          TOKEN`, using a token from `weft cluster token`; if it was removed, give it a new data folder as well"
     )]
     Renewal(JoinError),
-    /// A step of a change of keys without the one before.
+    /// A key rotation step arrived out of order.
     #[error("the previous step of the key rotation is missing")]
     NoStep,
-    /// Keys and certificates are not in order.
+    /// A key or certificate is invalid.
     #[error("cannot set up this node's certificate: {0}")]
     Identity(#[from] IdentityError),
-    /// The disk or the network.
+    /// A disk or network error.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// Raft does not start.
+    /// Raft failed to start.
     #[error("{0}")]
     Start(#[from] StartError),
-    /// Clusters never merge.
+    /// The node already has data, and clusters never merge.
     #[error("this node already has data and cannot join another cluster: give it a new data folder")]
     HasData,
-    /// A cluster needs a disk.
+    /// The node has no writable data folder.
     #[error("a cluster node needs a writable data folder")]
     NoDisk,
 }
 
-/// What a node has once it has bootstrapped.
+/// The result of a successful bootstrap.
 pub(super) struct Bootstrap {
     pub(super) link: NodeTransport,
     pub(super) joining: JoinMode,
     pub(super) incoming: mpsc::Receiver<Incoming>,
-    /// What is to run beside the member, if there is a mesh.
+    /// The tasks that run alongside the member, if there is a mesh.
     pub(super) join_server: Option<(JoinServer, IdentityFiles, mpsc::Receiver<RekeyCommand>)>,
-    /// Where the others were when the cluster was formed, or when the node joined.
+    /// The members' addresses when the cluster formed or this node joined.
     pub(super) members: Vec<(NodeId, String)>,
 }
 
-/// What the join server needs.
+/// The state of the join server.
 pub(super) struct JoinServer {
     pub(super) output: crate::mesh::MeshOutput,
     authority: SharedAuthority,
-    /// How bootstrapping nodes are known, where there is a secret.
+    /// Authenticates bootstrap peers, if a secret is configured.
     formation_auth: Option<FormationAuth>,
-    /// Where steps to other keys go.
+    /// The channel for key rotation steps.
     pub(super) rekey_sender: RekeySender,
     pub(super) to_member: mpsc::Sender<Incoming>,
 }
 
 impl BootstrapOptions {
-    /// Bootstraps the node. On the cluster thread. It may take as long as it takes for others to come. `is_new`: its
-    /// disk holds nothing that was agreed.
+    /// Bootstraps the node on the cluster thread, waiting indefinitely for peers. `is_new` means that the disk holds no
+    /// Raft state.
     pub(super) async fn take(
         self,
         facts: &MemberInfo,
@@ -180,7 +180,7 @@ impl BootstrapOptions {
         }
         match &self.mode {
             BootstrapMode::Alone | BootstrapMode::Found => self.found(storage, clock.wall()).await,
-            // Clusters never merge: a node that was alone, or was restored, is one already, and others may join it.
+            // Clusters never merge. A standalone or restored node is already a cluster, which others may join.
             BootstrapMode::Bootstrap { secret, .. } if !is_new => self.open_up(secret, storage, clock.wall()).await,
             BootstrapMode::Token(_) if !is_new => Err(BootstrapError::HasData),
             BootstrapMode::Token(token) => self.join(token, facts, storage).await,
@@ -204,7 +204,7 @@ impl BootstrapOptions {
         Ok((mesh, output))
     }
 
-    /// Which cluster the node is in is written last: without it its identity files count for nothing.
+    /// Persists the cluster id. Must be written last, because the identity files are ignored without it.
     async fn settle(&self, storage: &Storage, cluster: ClusterId, founder: bool) -> io::Result<()> {
         let state = NodeState { cluster: Some(cluster), founder, ..self.state.clone() };
         storage.remember(&state).await
@@ -234,13 +234,13 @@ impl BootstrapOptions {
 }
 
 impl Bootstrap {
-    /// With these around.
+    /// Sets the known members.
     fn among(self, members: Vec<(NodeId, String)>) -> Self {
         Self { members, ..self }
     }
 }
 
-/// Connects to those who are known to be members. Who they are now, the log will say.
+/// Connects to the last known members. The log supplies the current ones later.
 fn greet(mesh: &Mesh, members: Vec<(NodeId, String)>) {
     let peer = |(node, address)| (node, PeerAddress { address, incarnation: 0 });
     mesh.set_peers(members.into_iter().map(peer).collect());
@@ -262,7 +262,7 @@ fn bootstrap(
     Bootstrap { link, joining, incoming, join_server, members: Vec::new() }
 }
 
-/// Counts incarnations in the node's file.
+/// An incarnation counter persisted in the node's state file.
 #[derive(Debug)]
 pub struct StoredIncarnations {
     storage: Option<Storage>,
@@ -270,7 +270,7 @@ pub struct StoredIncarnations {
 }
 
 impl StoredIncarnations {
-    /// After this one; without storage they are counted in memory.
+    /// Continues counting after `last`. Without storage, the counter is kept in memory.
     pub fn after(last: u64, storage: Option<Storage>) -> Arc<Self> {
         Arc::new(Self { storage, last: Mutex::new(last) })
     }

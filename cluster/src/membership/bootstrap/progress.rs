@@ -1,4 +1,4 @@
-//! What a node waits for that is not in its cluster yet.
+//! Reports what a node is waiting for before it has joined its cluster.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-/// An ordinary formation is over by then.
+/// Nothing is logged for this long, which covers a normal bootstrap.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Between two lines that say the same.
+/// The minimum interval between identical log lines.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// In words: for the log, and for who asks the node. Clones are the same.
+/// A human-readable bootstrap status, for logs and status requests. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub struct BootstrapProgress(Arc<Mutex<ProgressMessage>>);
 
@@ -24,20 +24,20 @@ struct ProgressMessage {
 }
 
 impl BootstrapProgress {
-    /// What the node waits for.
+    /// Describes what the node is waiting for.
     pub fn reason(&self) -> String {
         let said = self.0.lock();
         if said.reason.is_empty() { "this node is starting".to_owned() } else { said.reason.clone() }
     }
 
-    /// It waits for this now. The log has it when it takes long, and when it changes.
+    /// Updates the reason for waiting. Logs it if the wait is long, and again when it changes.
     pub(super) fn waits(&self, reason: &str) {
         if self.0.lock().is_news(reason, Instant::now()) {
             warn!("not in a cluster yet: {reason}");
         }
     }
 
-    /// It waits no longer.
+    /// Clears the status and logs the outcome.
     pub(super) fn over(&self, reason: &str) {
         *self.0.lock() = ProgressMessage::default();
         info!("{reason}");

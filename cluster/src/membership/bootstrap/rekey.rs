@@ -1,8 +1,9 @@
-//! Other keys for a cluster that runs: whoever has the old ones, of a lost disk or a removed node, is shut out afterwards.
+//! Rotates the keys of a running cluster, locking out anyone who has the old keys from a lost disk or a removed node.
 //!
-//! First all members trust the new authority beside the old one, then each shows a certificate of the new one, then the old one
-//! counts for nothing. Between two steps every member is taken by every other, and connections that stand are not touched; so nobody
-//! notices. All members must be there. What is begun and not ended harms nothing, and is done again from the beginning.
+//! There are three steps: all members trust the new CA alongside the old one, each switches to a certificate from the
+//! new CA, and then all drop the old CA. Members accept each other throughout and existing connections stay open, so
+//! there is no disruption. All members must be reachable. An interrupted rotation is harmless and is retried from the
+//! start.
 
 use std::time::Duration;
 
@@ -20,47 +21,47 @@ use crate::membership::transport::NodeTransport;
 use crate::mesh::Transport;
 use crate::ownership::MemberState;
 
-/// How long a member may take for a step: a few files on its disk.
+/// The timeout for one step on one member, which writes a few files.
 const STEP: Duration = Duration::from_secs(5);
 
-/// A step that this node is to make.
+/// A rotation step for this node to perform.
 pub(in crate::membership) struct RekeyCommand {
     pub(super) step: Rekey,
     pub(super) reply: oneshot::Sender<ControlResponse>,
 }
 
-/// Where rekey commands go.
+/// Sends rotation steps to the maintenance task.
 pub(in crate::membership) type RekeySender = mpsc::Sender<RekeyCommand>;
 
-/// Why a cluster has its old keys still.
+/// Why a key rotation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RekeyError {
-    /// The node is alone: others have no keys of it.
+    /// The node is standalone, so there are no keys to rotate.
     #[error("this node is not in a cluster")]
     Alone,
-    /// A member that is away would be locked out.
+    /// A member is unreachable and would be locked out.
     #[error("{0} is unreachable: start it, or remove it from the cluster first")]
     Away(String),
-    /// A member has not made a step.
+    /// A member did not complete a step.
     #[error("{0} has not installed the new keys; the old keys are still valid. Try again")]
     Unfinished(String),
-    /// No keys could be drawn.
+    /// Key generation failed.
     #[error("cannot generate new keys: {0}")]
     Keys(String),
 }
 
-/// What is under way at this node.
+/// The state of a rotation in progress on this node.
 #[derive(Default)]
 pub(super) struct PendingRekey {
-    /// An authority that is to sign a certificate for this key.
+    /// The new CA and the key it will certify.
     next: Option<(CaCertificate, LeafKey)>,
-    /// The node has another authority than before.
+    /// The node has switched to the new CA.
     is_new: bool,
 }
 
 impl IdentityFiles {
-    /// Makes a step.
+    /// Performs one rotation step.
     pub(super) async fn follow(&mut self, step: Rekey, pending: &mut PendingRekey) -> Result<Vec<u8>, BootstrapError> {
         match step {
             Rekey::Trust(authority) => {
@@ -89,7 +90,7 @@ impl IdentityFiles {
 }
 
 impl Member<NodeTransport> {
-    /// Gives the cluster other keys; the number of its members. `own`: where this node's orders go.
+    /// Rotates the cluster keys and returns the member count. `own` receives this node's steps.
     pub(in crate::membership) async fn rekey(&self, own: RekeySender) -> Result<usize, RekeyError> {
         let failed = |error: crate::identity::IdentityError| RekeyError::Keys(error.to_string());
         let authority = Authority::from_seed(&AuthoritySeed::draw()).map_err(failed)?;
@@ -99,7 +100,7 @@ impl Member<NodeTransport> {
             match self.command(node, &own, Rekey::Trust(trusted.clone())).await {
                 Ok(request) => requests.push((node, authority.issue_for(node, &request, self.wall()).map_err(failed)?)),
                 Err(error) => {
-                    // Nobody has the new authority yet: it is forgotten, where that can be said.
+                    // No node uses the new CA yet, so roll back on a best-effort basis.
                     for (told, _) in requests {
                         let _ = self.command(told, &own, Rekey::Finish).await;
                     }
@@ -123,7 +124,7 @@ impl Member<NodeTransport> {
         Ok(count)
     }
 
-    /// All members, if all are there.
+    /// Returns all members, or an error if any is unreachable.
     fn all_members(&self) -> Result<Vec<NodeId>, RekeyError> {
         let state = self.consensus().state().read();
         let is_there = |node: NodeId, state: MemberState| {

@@ -1,7 +1,7 @@
-//! How a member comes back whose certificate nobody takes any more: it was off for months, or its files are damaged.
+//! Recovers a member whose certificate is invalid because it was offline for months or its files are damaged.
 //!
-//! Whoever has the old certificate's key asks for another one; any voter gives it, as long as the node is a member. Who has
-//! lost the key is let in like a newcomer, by the secret of the formation or by a token, and keeps its data and its id.
+//! A node that still has its key requests a new certificate, which any voter issues as long as the node is a member. A
+//! node that lost its key rejoins with the bootstrap secret or a token, and keeps its data and id.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, join, renew};
 use crate::ownership::MemberInfo;
 use crate::storage::Storage;
 
-/// Between two rounds of asking.
+/// The delay between renewal attempts.
 const AGAIN: Duration = Duration::from_secs(1);
 
 impl BootstrapOptions {
-    /// The identity files of a node that was in a cluster before.
+    /// Loads an existing member's identity files, renewing the certificate if necessary.
     pub(super) async fn identity_files(
         &self,
         storage: Storage,
@@ -42,7 +42,7 @@ impl BootstrapOptions {
         }
     }
 
-    /// Asks until there is an answer that will not change.
+    /// Retries until renewal succeeds or fails permanently.
     async fn renewed(
         &self,
         trusted: &CaCertificate,
@@ -72,7 +72,7 @@ impl BootstrapOptions {
                 None => self.join_again(invitation.as_ref(), storage, facts).await,
             };
             if expired.is_some() && invitation.is_some() && answer.as_ref().is_err_and(|error| !is_passing(error)) {
-                // A node of an earlier release does not know the question.
+                // Older releases do not support renewal requests.
                 answer = self.join_again(invitation.as_ref(), storage, facts).await;
             }
             match answer {
@@ -102,8 +102,8 @@ impl BootstrapOptions {
     }
 }
 
-/// Gives a node that goes on alone an authority, where it has none: it did not vote, and could let nobody in. `secret` is that
-/// of the formation, if there is one. For a node that does not run.
+/// Creates a CA for a stopped node that will continue alone. A former learner has no CA key and could not admit other
+/// nodes. `secret` is the bootstrap secret, if any.
 pub async fn authorize(
     storage: Storage,
     node: NodeId,
@@ -117,7 +117,7 @@ pub async fn authorize(
     IdentityFiles::under(Authority::from_seed(&seed)?, node, storage, now).await.map(drop)
 }
 
-/// Whether the answer may be another one soon.
+/// Whether the error is transient.
 fn is_passing(error: &JoinError) -> bool {
     match error {
         JoinError::Unreachable(refusal) => *refusal != ConnectionRefusal::BadRequest,
