@@ -1,8 +1,8 @@
-//! Raft's clock on this thread, which may go slower than the world's.
+//! Raft's per-thread clock, which can run slower than real time.
 //!
-//! The timings of openraft are fixed when it is made, and all of them are times of the clock that its runtime has. So where
-//! the nodes are far apart that clock goes slower: heartbeats, elections and leases grow together, at any time, and keep
-//! their proportions. What must hold for safety asks no clock: reads are confirmed by a majority each time.
+//! openraft's timings are fixed at construction and measured on its runtime's clock. Slowing that clock for distant
+//! nodes scales heartbeats, elections and leases together at run time. Safety does not depend on the clock, because a
+//! majority confirms every read.
 
 use std::cell::Cell;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -12,19 +12,19 @@ use tokio::time::Instant;
 
 #[derive(Clone, Copy, Debug)]
 struct ClockScale {
-    /// So much of the world's time is one of Raft's.
+    /// Real time per unit of Raft time.
     slowness: u32,
-    /// When it last changed, by both clocks.
+    /// The time of the last change, on both clocks.
     world: Instant,
     raft: Instant,
 }
 
 thread_local! {
-    /// None while both are the same.
+    /// `None` while Raft's clock matches real time.
     static PACE: Cell<Option<ClockScale>> = const { Cell::new(None) };
 }
 
-/// From now on Raft's clock takes so long for what takes the world's one; 1 is its usual pace.
+/// Slows Raft's clock by this factor from now on. 1 is normal speed.
 pub(crate) fn slow_down(slowness: u32) {
     let (world, raft) = (Instant::now(), RaftInstant::at_present().0);
     PACE.set(Some(ClockScale { slowness: slowness.max(1), world, raft }));
@@ -46,12 +46,12 @@ impl NodeClock {
     }
 }
 
-/// How long a time of Raft's takes in the world.
+/// Converts a Raft duration to real time.
 pub(crate) fn stretch(duration: Duration) -> Duration {
     PACE.get().map_or(duration, |pace| duration.saturating_mul(pace.slowness))
 }
 
-/// A time by Raft's clock.
+/// An instant on Raft's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RaftInstant(Instant);
 
@@ -61,7 +61,7 @@ impl RaftInstant {
         Self(PACE.get().map_or(now, |pace| pace.raft + (now - pace.world) / pace.slowness))
     }
 
-    /// When the world has come there, at the present pace.
+    /// Converts to a real instant at the current scale.
     pub(crate) fn in_the_world(self) -> Instant {
         let ahead = self.0.saturating_duration_since(Self::at_present().0);
         Instant::now() + stretch(ahead)

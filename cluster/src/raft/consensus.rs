@@ -1,4 +1,4 @@
-//! One node's part in Raft.
+//! A node's Raft instance.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -26,70 +26,71 @@ use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::mesh::Transport;
 use crate::metrics::METRICS;
 
-/// How fast leaders are found and lost. All in one cluster should have the same.
+/// Raft heartbeat and election timings. All nodes should use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimings {
     /// Interval and timeout of the leader's heartbeats. It must exceed nearly every round trip between the nodes.
     pub heartbeat: Duration,
-    /// A follower that has heard nothing for `election_max`, and then for a time between this and `election_max`, asks for
-    /// votes. So a leader is missed after two `election_max` at the latest.
+    /// A follower starts an election after `election_max` of silence plus a random time between this and
+    /// `election_max`. A failed leader is therefore detected within twice `election_max`.
     pub election_min: Duration,
     /// See [`Self::election_min`]; also the leader's lease.
     pub election_max: Duration,
 }
 
 impl Default for RaftTimings {
-    /// For round trips well below 40 ms: a new leader 400 ms after the death of the old one at the
-    /// latest, so that claims are answered again within 500 ms.
+    /// Suits round trips well below 40 ms. A failed leader is replaced within 400 ms, so claims succeed again within
+    /// 500 ms.
     fn default() -> Self {
         let ms = Duration::from_millis;
         Self { heartbeat: ms(40), election_min: ms(100), election_max: ms(200) }
     }
 }
 
-/// How a node takes part.
+/// The configuration of a Raft instance.
 pub struct ConsensusConfig<T> {
-    /// Who it is.
+    /// The node's id.
     pub id: NodeId,
-    /// Where its log is.
+    /// Storage for the Raft log.
     pub disk: Arc<dyn Disk>,
-    /// The transport to the others.
+    /// The transport to the other nodes.
     pub transport: T,
-    /// Who sees what is agreed.
+    /// The observer of applied entries.
     pub observer: Arc<dyn Observer>,
-    /// How fast.
+    /// The heartbeat and election timings.
     pub timings: RaftTimings,
 }
 
-/// Why a node cannot take part.
+/// Why Raft could not start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// The log cannot be read.
     #[error("cannot read the Raft log: {0}")]
     Disk(#[from] io::Error),
-    /// The data folder is of a cluster that speaks a level which this program does not know.
+    /// The data folder uses a protocol level that this release does not support.
     #[error(
         "this node does not support the cluster's protocol level {0}: start a newer version of Weft with this data \
          folder"
     )]
     TooOld(u32),
-    /// Raft does not start.
+    /// openraft failed to start.
     #[error("cannot start Raft: {0}")]
     Raft(String),
 }
 
-/// Why a proposal came to nothing.
+/// Why a proposal failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProposeError {
-    /// In all the time there was no leader that a majority follows. It may still be agreed, if it was given to one.
+    /// No leader had a quorum before the timeout. The entry may still commit if it reached a leader.
     #[error("the cluster has no quorum")]
     NoQuorum,
     /// This node cannot write its disk, or is shutting down.
     #[error("this node is shutting down or cannot write its data folder")]
     Stopped,
-    /// It must last, and this node, which is alone, cannot write its disk. It may be in force until the node ends.
+    /// The entry must be durable, but this standalone node cannot write its disk. It may stay in effect until the node
+    /// stops.
     #[error("this node's disk cannot be written")]
     NoDisk,
 }
@@ -97,33 +98,34 @@ pub enum ProposeError {
 /// A node's Raft state: leader, term, membership and log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftStatus {
-    /// Who leads, so far as this node knows.
+    /// The leader, as far as this node knows.
     pub leader: Option<NodeId>,
-    /// This node leads, or believes so: only a proposal or a read that succeeds proves it.
+    /// Whether this node believes it is the leader. Only a successful proposal or read proves it.
     pub leads: bool,
-    /// The term.
+    /// The current term.
     pub term: u64,
-    /// Who votes.
+    /// The voters.
     pub voters: BTreeSet<NodeId>,
-    /// Who is to vote, while the voters change and old and new ones count. A leader that dies in between leaves it so.
+    /// The target voters during joint consensus. Stays set if the leader dies during the change.
     pub changing_to: Option<BTreeSet<NodeId>>,
-    /// Who only listens.
+    /// The learners.
     pub learners: BTreeSet<NodeId>,
-    /// The last entry in the log.
+    /// The last log index.
     pub last: Option<u64>,
-    /// The last one that was applied.
+    /// The last applied index.
     pub applied: Option<u64>,
-    /// How long ago a majority last confirmed that this node leads; only at the leader.
+    /// The time since a quorum last acknowledged this leader. Only set on the leader.
     pub confirmed: Option<Duration>,
-    /// How far the log of each node has come; only at the leader.
+    /// The last replicated index of each node. Only set on the leader.
     pub replicated: Vec<(NodeId, Option<u64>)>,
-    /// Why the node takes no part any more, when it does not.
+    /// Why Raft has stopped, if it has.
     pub stopped: Option<String>,
-    /// Why it takes no part until its disk can be written again, when it does not.
+    /// The disk error that has paused Raft, if any.
     pub stalled: Option<String>,
 }
 
-/// One node's part in Raft. Clones are the same part. To be used on the thread, and in the `LocalSet`, where it was started.
+/// A handle to a node's Raft instance. Clones share state. Must be used on the thread and in the `LocalSet` where it
+/// was started.
 #[derive(Clone)]
 pub struct Consensus<T> {
     id: NodeId,
@@ -135,7 +137,7 @@ pub struct Consensus<T> {
     incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
 }
 
-/// What has come of a snapshot; parts of another one are not put together with it.
+/// A partly received snapshot, identified so that parts of different snapshots are never mixed.
 struct PartialSnapshot {
     from: NodeId,
     vote: wire::Vote,
@@ -149,7 +151,7 @@ impl PartialSnapshot {
         Self { from, vote: part.vote, last: part.last, total: part.total, bytes: Vec::new() }
     }
 
-    /// Whether it is one with what has come.
+    /// Whether the part belongs to this snapshot.
     fn is_of(&self, from: NodeId, part: &wire::SnapshotPart) -> bool {
         self.is_by(from, part) && (self.last, self.total) == (part.last, part.total)
     }
@@ -158,21 +160,21 @@ impl PartialSnapshot {
         (self.from, self.vote) == (from, part.vote)
     }
 
-    /// The same leader has begun to send a newer one: the part was late.
+    /// Whether the part is a late one from an older snapshot of the same leader.
     fn supersedes(&self, from: NodeId, part: &wire::SnapshotPart) -> bool {
         let index = |last: Option<wire::LogId>| last.map(|id| id.index);
         self.is_by(from, part) && index(self.last) > index(part.last)
     }
 }
 
-/// Pause before a proposal is made again to nobody in particular.
+/// The retry delay while the leader is unknown.
 const RETRY: Duration = Duration::from_millis(20);
 
-/// How long one node is asked before the next one is.
+/// The timeout for one attempt at one node.
 const ATTEMPT: Duration = Duration::from_millis(1000);
 
 impl<T: Transport> Consensus<T> {
-    /// Starts with what is on the disk; `image` is what [`Disk::load`] gave.
+    /// Starts from the `image` returned by [`Disk::load`].
     pub async fn start(config: ConsensusConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
         let ConsensusConfig { id, disk, transport, observer, timings } = config;
         let log = LogStore::open(disk.clone(), image)?;
@@ -189,30 +191,30 @@ impl<T: Transport> Consensus<T> {
         Ok(Self { id, raft, log, disk, transport, state, incoming_snapshot: Arc::default() })
     }
 
-    /// Makes these nodes the voters of a new cluster, this one among them. To be called once in the life of a cluster, on
-    /// one node: it leads when a majority of them is there.
+    /// Initializes a new cluster with these voters, including this node. Call it once per cluster, on one node, which
+    /// becomes the leader when a majority is reachable.
     pub async fn initialize(&self, voters: &BTreeSet<NodeId>) -> Result<(), StartError> {
         let voters: BTreeMap<NodeId, EmptyNode> = voters.iter().map(|node| (*node, EmptyNode::new())).collect();
         self.raft.initialize(voters).await.map_err(|error| StartError::Raft(error.to_string()))
     }
 
-    /// From now on all of Raft's times on this thread are so many times longer: for nodes that are far apart.
+    /// Multiplies all Raft timings on this thread by `factor`, for high-latency links.
     pub fn slow_down(&self, factor: u32) {
         clock::slow_down(factor);
     }
 
-    /// Asks for votes now: a node that is its only voter need not wait to see whether another one leads.
+    /// Starts an election now. A sole voter need not wait for an election timeout.
     pub async fn campaign(&self) {
-        // It fails only when Raft has stopped, which everybody finds out who proposes.
+        // Fails only if Raft has stopped, which the next proposal reports.
         let _ = self.raft.trigger().elect(false).await;
     }
 
-    /// What is agreed, as this node knows it.
+    /// This node's copy of the replicated state.
     pub const fn state(&self) -> &SharedState {
         &self.state
     }
 
-    /// Where this node stands.
+    /// Returns this node's Raft state.
     pub fn raft_status(&self) -> RaftStatus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -238,13 +240,12 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// Why nothing is written here that others, or this node, must rely on. What is asked of Raft then would wait inside it: it is
-    /// refused instead.
+    /// The disk error that is blocking durable writes, if any. Requests would hang inside Raft, so they are refused.
     fn stalled(&self) -> Option<String> {
         self.disk.failure().filter(|failure| failure.waits).map(|failure| failure.cause)
     }
 
-    /// Who leads, so far as this node knows: of [`Self::raft_status`] what each proposal needs.
+    /// The current leader. Cheaper than [`Self::raft_status`], since every proposal needs it.
     fn leader(&self) -> Result<Option<NodeId>, ProposeError> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -252,10 +253,10 @@ impl<T: Transport> Consensus<T> {
         if takes_part { Ok(metrics.current_leader) } else { Err(ProposeError::Stopped) }
     }
 
-    /// Brings an entry into the log, from whichever node, and says what came of it and at which index. It is tried until it
-    /// succeeds or the time is over; so it may come into the log more than once, and what is proposed must bear that.
+    /// Proposes an entry from any node and returns its index and result. Retries until it succeeds or times out, so the
+    /// entry may commit more than once and must be idempotent.
     pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
-        // A node that is alone gives paths without a disk; but who is told that a configuration is kept relies on it.
+        // A standalone node grants paths without a disk, but an acknowledged configuration must be durable.
         let is_kept = || !matches!(entry, Entry::Configure { .. }) || self.disk.failure().is_none();
         if !is_kept() {
             return Err(ProposeError::NoDisk);
@@ -283,9 +284,9 @@ impl<T: Transport> Consensus<T> {
         timeout_at(deadline, attempts).await.unwrap_or(Err(ProposeError::NoQuorum))
     }
 
-    /// At the node that is said to lead, or else at the one that this node follows.
+    /// Proposes at the hinted leader, or else at the known one.
     async fn propose_once(&self, hint: Option<NodeId>, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
-        // Others may agree when it has stopped, but this node would not hear what becomes of it.
+        // If Raft has stopped here, the others could commit the entry but this node would never apply it.
         let known = self.leader()?;
         let Some(leader) = hint.or(known).filter(|leader| *leader != self.id) else {
             return self.propose_here(entry).await;
@@ -296,7 +297,7 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// Asks a leader. One that is dead does not answer, which costs no more than it takes to elect another one.
+    /// Sends a request to the leader. Gives up when the leader changes, so a dead leader costs only one election.
     async fn ask(&self, leader: NodeId, request: ControlRequest) -> Option<ControlResponse> {
         tokio::select! {
             biased;
@@ -305,12 +306,12 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// Waits until this node begins to follow somebody else than this leader, or nobody.
+    /// Waits until the known leader changes to another node or to none.
     async fn turned_from(&self, leader: NodeId) {
         let mut metrics = self.raft.server_metrics();
         let before = metrics.borrow_watched().current_leader;
         loop {
-            // The sender lives as long as Raft; after that nothing changes any more.
+            // The sender lives as long as Raft, so no more changes will come.
             if metrics.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
@@ -332,13 +333,13 @@ impl<T: Transport> Consensus<T> {
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
                 Ok(ProposeResponse::NotLeader(forward.leader_id.filter(|leader| *leader != self.id)))
             }
-            // Nobody can say now whether it will be agreed: it is proposed again.
+            // The outcome is unknown, so propose again.
             Ok(Err(RaftError::APIError(_))) | Err(_) => Ok(ProposeResponse::NotLeader(None)),
             Ok(Err(RaftError::Fatal(_))) => Err(ProposeError::Stopped),
         }
     }
 
-    /// Waits until this node knows all that was agreed before the call: what is read from [`Self::state`] then is
+    /// Waits until this node has applied everything committed before the call. Reads from [`Self::state`] are then
     /// linearizable.
     pub async fn catch_up(&self, within: Duration) -> Result<(), ProposeError> {
         let deadline = Instant::now() + within;
@@ -377,45 +378,45 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// Lets a node listen, without a vote. At the leader.
+    /// Adds a learner. Leader only.
     pub async fn add_learner(&self, node: NodeId) -> bool {
         self.raft.add_learner(node, EmptyNode::new(), false).await.is_ok()
     }
 
-    /// Changes who votes; who did and does not any more goes on listening. At the leader.
+    /// Changes the voters. Removed voters become learners. Leader only.
     pub async fn change_voters(&self, voters: BTreeSet<NodeId>) -> bool {
         self.raft.change_membership(voters, true).await.is_ok()
     }
 
-    /// A node that is no voter does not listen any more. At the leader.
+    /// Removes a learner. Leader only.
     pub async fn remove_learner(&self, node: NodeId) -> bool {
         self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), true).await.is_ok()
     }
 
-    /// Asks another voter to lead. At the leader.
+    /// Transfers leadership to another voter. Leader only.
     pub async fn transfer(&self, to: NodeId) {
-        // Whether it worked shows in who leads next.
+        // The caller checks the outcome by watching the leader.
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
 
-    /// Whether the log has more bytes in memory than it should: large configurations that follow each other, long before
-    /// there are so many entries that a snapshot is taken.
+    /// Whether the in-memory log exceeds its byte limit. A series of large configurations can reach it long before the
+    /// entry count triggers a snapshot.
     pub fn is_heavy(&self) -> bool {
         self.log.bytes() > LOG_BYTES_MAX
     }
 
-    /// Takes a snapshot now and lets go of the entries that are in it.
+    /// Takes a snapshot now and purges the entries it covers.
     pub async fn compact(&self) {
         if self.raft.trigger().snapshot().await.is_ok()
             && let Some(applied) = self.raft_status().applied
         {
             self.snapshot_of(applied).await;
-            // Where it is not there yet, what is before it stays until the next one.
+            // If the snapshot is not ready, the entries stay until the next one.
             let _ = self.raft.trigger().purge_log(applied).await;
         }
     }
 
-    /// Waits a while until there is a snapshot of the entries up to this one.
+    /// Waits, with a timeout, for a snapshot that covers `index`.
     async fn snapshot_of(&self, index: u64) {
         let mut metrics = self.raft.metrics();
         let there = async {
@@ -428,15 +429,15 @@ impl<T: Transport> Consensus<T> {
         let _ = tokio::time::timeout(ATTEMPT, there).await;
     }
 
-    /// Ends this node's part.
+    /// Shuts Raft down.
     pub async fn shut_down(&self) {
-        // A Raft that has stopped already is as well.
+        // An error means that it has already stopped.
         let _ = self.raft.shutdown().await;
     }
 
-    /// Answers another node.
+    /// Handles a request from another node.
     pub async fn answer(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
-        // What is proposed, and read, is given up after a while; these would wait.
+        // Proposals and reads time out, but other requests would hang.
         let waits = !matches!(request, ControlRequest::Propose(_) | ControlRequest::ReadIndex(()));
         if waits && self.stalled().is_some() {
             return ControlResponse::Unable(());
@@ -451,7 +452,7 @@ impl<T: Transport> Consensus<T> {
                 let proposed = self.propose_here(&entry).await;
                 proposed.map_or(ControlResponse::Unable(()), ControlResponse::Proposed)
             }
-            // These are not Raft's: they are answered before they come here.
+            // These are not Raft requests and are handled earlier.
             ControlRequest::AuthorityKey(())
             | ControlRequest::Certificate(_)
             | ControlRequest::Rekey(_)
@@ -488,7 +489,7 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// Parts come one after the other; the first one begins anew, and one that does not follow is not taken.
+    /// Receives one snapshot part. A part at offset 0 restarts the transfer, and out-of-order parts are refused.
     async fn snapshot_part(&self, from: NodeId, part: wire::SnapshotPart) -> ControlResponse {
         let Some(bytes) = self.collect(from, &part) else { return ControlResponse::Unable(()) };
         let Some(bytes) = bytes else { return ControlResponse::SnapshotTaken(part.vote) };
@@ -497,7 +498,7 @@ impl<T: Transport> Consensus<T> {
             return ControlResponse::Unsupported(());
         };
         let meta = SnapshotMeta { last_log_id: part.last.map(types::log_id), last_membership };
-        // What cannot be installed would end this node's part in Raft.
+        // An invalid snapshot would be a fatal error inside Raft.
         if !is_snapshot(&bytes, &meta) {
             return ControlResponse::Unable(());
         }
@@ -508,7 +509,7 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// All bytes once the last part is there; `None` for a part that does not follow.
+    /// Returns the whole snapshot once the last part arrives, or `None` for an out-of-order part.
     #[expect(clippy::option_option, reason = "refused, not yet complete, complete")]
     fn collect(&self, from: NodeId, part: &wire::SnapshotPart) -> Option<Option<Vec<u8>>> {
         let total = usize::try_from(part.total).ok().filter(|total| *total <= SNAPSHOT_BYTES_MAX)?;
@@ -543,10 +544,10 @@ fn settings(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
         election_timeout_min: ms(timings.election_min),
         election_timeout_max: ms(timings.election_max),
         enable_pre_vote: Some(true),
-        // An isolated leader finds out that it is none; its lease is shorter than anybody's patience.
+        // Lets an isolated leader notice that it lost its quorum. Its lease expires before any election timeout.
         quorum_loss_probe_interval: Some(ms(timings.election_max) * 4),
-        // A leader sends entries before they are on its own disk. Started again in the same term it would number others
-        // alike: two entries of one name, both committed. The simulation found it. It has to be elected anew.
+        // A leader replicates entries before they are on its own disk. If it resumed the same term after a restart, two
+        // different entries could commit with the same log id, as the simulation showed. It must be re-elected.
         enable_leader_restore: Some(false),
         max_payload_entries: 512,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(8192),

@@ -1,36 +1,36 @@
-//! Where votes, entries and snapshots must be before they count.
+//! Durable storage for votes, entries and snapshots.
 
 use std::collections::BTreeMap;
 use std::io;
 
-/// What is to be written. Writes take effect in the order in which they are given.
+/// A write operation. Writes take effect in submission order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Entries at the end of the log, each with its index.
+    /// Appends entries, each with its index.
     Append(Vec<(u64, Vec<u8>)>),
-    /// The log ends here from now on; `None`: it is empty.
+    /// Removes the entries after this index, or all entries for `None`.
     TruncateAfter(Option<u64>),
-    /// Entries up to this one are in a snapshot; with the entry's name.
+    /// Removes the entries up to this index, which a snapshot covers. Includes the encoded log id.
     Purge(u64, Vec<u8>),
-    /// Whom the node follows.
+    /// Saves the node's vote.
     Vote(Vec<u8>),
-    /// What is committed, so far as the node knows. Need not be durable.
+    /// Saves the last known committed log id. Need not be durable.
     Committed(Vec<u8>),
-    /// The newest snapshot.
+    /// Saves the latest snapshot.
     Snapshot(Vec<u8>),
 }
 
-/// Called when a write is durable, or has failed; on any thread.
+/// Called on any thread when a write is durable or has failed.
 pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// What was written, as a process finds it at its start.
+/// The stored state, as loaded at startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiskImage {
-    /// Whom the node follows.
+    /// The node's vote.
     pub vote: Option<Vec<u8>>,
-    /// What is committed, as far as known.
+    /// The last known committed log id.
     pub committed: Option<Vec<u8>>,
-    /// The name of the last entry that was purged.
+    /// The log id of the last purged entry.
     pub purged: Option<Vec<u8>>,
     /// The entries by their index.
     pub log: BTreeMap<u64, Vec<u8>>,
@@ -38,36 +38,36 @@ pub struct DiskImage {
     pub snapshot: Option<Vec<u8>>,
 }
 
-/// A disk, or what stands for one.
+/// A real or simulated disk.
 pub trait Disk: Send + Sync + 'static {
-    /// What is there. Called once, before any write.
+    /// Loads the stored state. Called once, before any write.
     fn load(&self) -> io::Result<DiskImage>;
 
-    /// Writes behind all writes before it. What cannot be written waits until it can, and all that follows with it: what is
-    /// behind a hole must not count. After one has failed all that follow fail as well.
+    /// Queues a write after all earlier ones. A blocked write also blocks later ones, so the log never has gaps. Once a
+    /// write fails, all later writes fail.
     fn write(&self, write: Write, done: WriteCallback);
 
-    /// Why nothing can be written now, if so.
+    /// Why the disk is currently unwritable, if it is.
     fn failure(&self) -> Option<DiskFailure> {
         None
     }
 
-    /// The node is alone, and stays so: nobody relies on what it says that it has. From now on what cannot be written counts all
-    /// the same, and is written when it can be.
+    /// Marks the node as standalone, so no peer relies on its acknowledgements. From now on, blocked writes are
+    /// acknowledged anyway and written when possible.
     fn stand_alone(&self) {}
 }
 
-/// A disk that cannot be written now.
+/// Describes why a disk is unwritable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskFailure {
-    /// In the system's words.
+    /// The operating system's error message.
     pub cause: String,
-    /// Whoever has written waits.
+    /// Whether writes are blocked until the disk recovers.
     pub waits: bool,
 }
 
 impl DiskImage {
-    /// Makes it what it is after this write.
+    /// Applies a write to the image.
     pub fn apply(&mut self, write: Write) {
         match write {
             Write::Append(entries) => self.log.extend(entries),
@@ -85,7 +85,7 @@ impl DiskImage {
     }
 }
 
-/// The disk of a node that cannot write: it forgets everything at its end, so it must be alone.
+/// A disk that persists nothing. Only safe for a standalone node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemoryDisk;
 

@@ -1,4 +1,4 @@
-//! The log as the library wants it: all that is not in a snapshot is in memory as well, and read from there alone.
+//! openraft's log storage. Entries not yet purged are also kept in memory, and all reads are served from there.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,7 +17,7 @@ use weft_proto::wire::{from_bytes, raft as wire, to_bytes};
 use super::disk::{Disk, DiskImage, Write};
 use super::types::{self, LogEntry, LogId, TypeConfig, Vote};
 
-/// The log of a node. Clones are the same log.
+/// A node's Raft log. Clones share state.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     disk: Arc<dyn Disk>,
@@ -30,7 +30,7 @@ struct Inner {
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: BTreeMap<u64, LogEntry>,
-    /// Bytes of all of them, about.
+    /// The approximate total size of the entries.
     bytes: usize,
 }
 
@@ -42,7 +42,7 @@ impl Inner {
         }
     }
 
-    /// Keeps these alone.
+    /// Replaces all entries.
     fn keep(&mut self, entries: BTreeMap<u64, LogEntry>) {
         self.bytes = entries.values().map(weight).sum();
         self.entries = entries;
@@ -50,7 +50,7 @@ impl Inner {
 }
 
 impl LogStore {
-    /// From what the disk holds.
+    /// Opens the log from a disk image.
     pub(crate) fn open(disk: Arc<dyn Disk>, image: &DiskImage) -> io::Result<Self> {
         let id = |bytes: &Vec<u8>| from_bytes(bytes).map(types::log_id).ok_or_else(damaged);
         let entry = |(index, bytes): (&u64, &Vec<u8>)| {
@@ -68,7 +68,7 @@ impl LogStore {
         Ok(Self { disk, inner: Arc::new(Mutex::new(inner)) })
     }
 
-    /// Bytes that its entries have in memory, about.
+    /// The approximate size of the entries in memory.
     pub(crate) fn bytes(&self) -> usize {
         self.inner.lock().bytes
     }
@@ -81,7 +81,7 @@ impl LogStore {
     }
 }
 
-/// Bytes of the log that are not what was written.
+/// The error for log data that cannot be decoded.
 fn damaged() -> io::Error {
     let what = "the Raft log on disk is damaged, or was written by a newer version of Weft";
     io::Error::new(io::ErrorKind::InvalidData, what)
@@ -104,7 +104,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(self.inner.lock().vote)
     }
 
-    /// What is sent to a follower at once is bounded by bytes, too.
+    /// Also limits a replication batch by size.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         let inner = self.inner.lock();
         let mut bytes = 0;
@@ -117,7 +117,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 }
 
-/// Bytes of entries that go to a follower in one message: two configurations of the largest kind are too many.
+/// The maximum size of a replication batch. Two maximum-size configurations exceed it.
 const BATCH_BYTES: usize = 4 << 20;
 
 fn weight(entry: &LogEntry) -> usize {
@@ -150,11 +150,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut inner = self.inner.lock();
         let first = std::mem::replace(&mut inner.committed, committed).map_or(0, |before| before.index + 1);
         let Some(committed) = committed else { return Ok(()) };
-        // Nobody waits for it: without it a process that starts learns it from the leader.
+        // Not awaited: if it is lost, a restarted node learns the commit index from the leader.
         self.disk.write(Write::Committed(id_bytes(committed)), Box::new(drop));
         let mut newly_committed = inner.entries.range(first..).take_while(|(index, _)| **index <= committed.index);
         if newly_committed.any(|(_, entry)| matches!(entry.payload, types::Payload::Normal(Entry::Configure { .. }))) {
-            // But one that starts without a quorum must not let removed users in again. Any append syncs the disk.
+            // But a node that restarts without a quorum must not readmit removed users. Any append syncs the disk.
             self.disk.write(Write::Append(Vec::new()), Box::new(drop));
         }
         Ok(())
@@ -177,7 +177,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             written.push((index, to_bytes(&bytes)));
             inner.insert(index, entry);
         }
-        // Still locked: two appends must reach the disk in the order in which they came.
+        // Hold the lock so that appends reach the disk in order.
         self.disk.write(Write::Append(written), Box::new(|result| callback.io_completed(result)));
         Ok(())
     }

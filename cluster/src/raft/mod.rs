@@ -1,11 +1,11 @@
-//! Raft: how the nodes come to agree on [`crate::ownership::Entry`]s. Everything of the `openraft` library stays in here.
+//! Replicates [`crate::ownership::Entry`] values with Raft. All use of `openraft` is confined to this module.
 //!
-//! - [`Consensus`] is one node's part in it: it proposes, reads, answers the other nodes, and changes who votes.
-//! - `LogStore` keeps votes and entries, `StateMachine` applies what is committed, `NetworkFactory` speaks to the
-//!   others.
-//! - [`Disk`] is where it must all be before it counts; [`crate::Storage`] is one, and simulations have their own.
+//! - [`Consensus`] is a node's Raft instance. It proposes, reads, handles peer requests and changes the voters.
+//! - `LogStore` stores votes and entries, `StateMachine` applies committed entries, and `NetworkFactory` sends messages
+//!   to peers.
+//! - [`Disk`] provides durability. [`crate::Storage`] implements it, and the simulation has its own implementation.
 //!
-//! All of it runs on one thread, in a `LocalSet`: see [`runtime`].
+//! Everything runs on one thread, in a `LocalSet`; see [`runtime`].
 
 mod clock;
 mod consensus;

@@ -1,4 +1,4 @@
-//! Raft's messages to another node, over whatever [`Transport`] there is.
+//! Sends Raft messages to other nodes over a [`Transport`].
 
 use std::future::Future;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use super::types::{self, Snapshot, TypeConfig, Vote};
 use crate::limits::SNAPSHOT_PART_BYTES;
 use crate::mesh::{CallError, Transport};
 
-/// Makes a [`RaftClient`] of each node that Raft speaks to.
+/// Creates a [`RaftClient`] for each Raft peer.
 #[derive(Clone)]
 pub(crate) struct NetworkFactory<T> {
     id: NodeId,
@@ -34,7 +34,7 @@ pub(crate) struct RaftClient<T> {
     id: NodeId,
     peer: NodeId,
     transport: T,
-    /// How often in turn it took too long over a snapshot.
+    /// The number of consecutive snapshot timeouts.
     late: u32,
 }
 
@@ -42,20 +42,22 @@ pub(crate) struct RaftClient<T> {
 /// needs a retransmission. This does not extend heartbeats: openraft itself abandons those after one interval.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// Where nodes are so far apart that this is longer, it is so many times what the library gives.
+/// The multiplier for openraft's suggested timeout. It takes effect on high-latency links, where the result exceeds the
+/// minimum.
 const TIMES: u32 = 4;
 
-/// How long a node may take over one part of a snapshot before all of it is sent anew: not so long that a part which
-/// was lost with its link keeps a follower waiting when the link is back. Twice as long after each attempt that was too
-/// late, up to 32 s: 64 kbit/s carry a part in that.
+/// The timeout for one snapshot part, after which the whole snapshot is resent. It is short so that a lost part does
+/// not delay a follower once the link recovers. It doubles after each timeout, up to 32 s, enough for one part at 64
+/// kbit/s.
 const PART: Duration = Duration::from_secs(2);
 const LATE_MAX: u32 = 4;
 
-/// The last part is answered when the whole is on the disk and read: so many bytes a second at the least.
+/// The lowest assumed disk speed in bytes per second. The last part is acknowledged only after the whole snapshot is
+/// written and decoded.
 const SLOWEST_DISK: u64 = 4 << 20;
 
-/// How long nodes that could not be reached are left alone. Their messages are refused without a packet, so this costs
-/// next to nothing, and a node that is back is served at once.
+/// The retry delay for unreachable nodes. Retries fail locally without sending a packet, so they are cheap, and a node
+/// that returns is served promptly.
 const BACKOFF: Duration = Duration::from_millis(50);
 
 impl<T> NetworkFactory<T> {
@@ -132,7 +134,7 @@ impl<T: Transport> RaftClient<T> {
     }
 }
 
-/// How long a message that is no snapshot may take.
+/// The timeout for messages other than snapshots.
 fn patience(option: &RPCOption) -> Duration {
     stretch(option.hard_ttl() * TIMES).max(PATIENCE)
 }
@@ -141,7 +143,7 @@ fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::new(&AnyError::error(error)))
 }
 
-/// A peer that answers something else is no better than one that is not there.
+/// Treats a mismatched response as a network error.
 fn confused() -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(&AnyError::error("the response does not match the request")))
 }
@@ -225,7 +227,7 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
             last: request.last_log_id().copied().map(types::log_id_to_wire),
         };
         match self.call(RPCTypes::TransferLeader, ControlRequest::Transfer(transfer), patience(&option)).await? {
-            // Whether it took over shows in the next vote; a refusal here is only for the log.
+            // The next vote shows whether the transfer worked. A refusal here would only be logged.
             ControlResponse::Transferred(_) => Ok(Ok(())),
             _ => Err(confused()),
         }
@@ -248,7 +250,7 @@ mod tests {
     use super::*;
     use crate::mesh::PeerAddress;
 
-    /// Answers each part but the first of the first attempts, and notes how long it was given.
+    /// Times out the first `late` calls, accepts the rest and records each call's timeout.
     #[derive(Clone, Default)]
     struct SlowTransport {
         given: Arc<Mutex<Vec<Duration>>>,
@@ -277,7 +279,7 @@ mod tests {
         fn set_peers(&self, _: BTreeMap<NodeId, PeerAddress>) {}
     }
 
-    /// What the parts of a snapshot of so many bytes are given, if the first attempts are late.
+    /// Returns the timeout of each part sent for a snapshot of `bytes`, when the first `late` attempts time out.
     async fn given(bytes: usize, late: usize) -> Vec<Duration> {
         let transport = SlowTransport { late, ..SlowTransport::default() };
         let mut peer = NetworkFactory::new(NodeId(1), transport.clone()).new_client(NodeId(2), &EmptyNode::new()).await;

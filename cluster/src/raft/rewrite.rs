@@ -1,7 +1,7 @@
-//! Beginning anew from what a node has: after a restore, and when the majority of the voters is lost for good.
+//! Rebuilds a single-node cluster from local data, after a restore or the permanent loss of a quorum.
 //!
-//! Works on a data folder that no process uses. What was agreed is kept as a snapshot whose only voter is this node; the
-//! log begins behind it, in a term above all that were. Epochs go on above `base`.
+//! The data folder must not be in use. The state is saved as a snapshot with this node as the only voter. The log
+//! restarts after it in a higher term, and epochs continue above `base`.
 
 use std::io;
 
@@ -12,10 +12,10 @@ use super::disk::{Disk, DiskImage, Write};
 use super::state_machine::{SNAPSHOT_VERSION, SnapshotData, read_snapshot};
 use crate::ownership::{MemberInfo, NodeId, State};
 
-/// What a backup holds. The first bytes say what it is.
+/// The prefix that identifies a backup file.
 const MAGIC: &[u8] = b"weft backup 1\n";
 
-/// Writes a backup of what is agreed. Tokens, keys and certificates are not in it.
+/// Serializes the state as a backup, without tokens, keys or certificates.
 pub fn backup(state: &State) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.append(&mut to_bytes(&state.without_secrets()));
@@ -28,7 +28,7 @@ pub fn read_backup(bytes: &[u8]) -> io::Result<State> {
     bytes.strip_prefix(MAGIC).and_then(from_bytes).ok_or_else(damaged)
 }
 
-/// All that a node has in its log, whether a majority agreed to it or not, and the last term and index of it.
+/// Replays the whole log, including uncommitted entries. Returns the state, the last term and the last index.
 pub fn everything(image: &DiskImage) -> io::Result<(State, u64, u64)> {
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the Raft log on disk is damaged");
     let (mut state, mut term, mut last) = (State::default(), 0, 0);
@@ -53,7 +53,7 @@ pub fn everything(image: &DiskImage) -> io::Result<(State, u64, u64)> {
     Ok((state, term, last))
 }
 
-/// Makes this node the only one of a cluster with this state.
+/// Makes this node the only member of a cluster with this state.
 pub fn begin_alone(
     disk: &dyn Disk,
     state: &State,

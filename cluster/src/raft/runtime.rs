@@ -1,8 +1,8 @@
-//! The runtime on which Raft runs: tokio, all on one thread, with randomness that a seed decides.
+//! The runtime for Raft: single-threaded tokio with seedable randomness.
 //!
-//! In a node this is the cluster thread's `LocalSet`. In a simulation each node has a `LocalSet` of its own, so that a
-//! crash ends all its tasks at once, and time is tokio's paused clock. The only randomness in Raft is that of its
-//! timeouts; with a seed for it, the same seed makes the same run.
+//! A real node uses the cluster thread's `LocalSet`. In the simulation each node has its own `LocalSet`, so a crash
+//! ends all its tasks at once, and time is tokio's paused clock. Timeouts are Raft's only source of randomness, so
+//! seeding them makes runs reproducible.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -20,7 +20,7 @@ use tokio::time::{Sleep, Timeout};
 use super::clock::{RaftInstant, stretch};
 use super::watch::OrderedWatch;
 
-/// Draws the timeouts of Rafts that run on this thread from this seed, from now on.
+/// Seeds the random timeouts of all Raft instances on this thread.
 pub fn seed(seed: u64) {
     RNG.set(SmallRng::seed_from_u64(seed));
 }
@@ -29,7 +29,7 @@ thread_local! {
     static RNG: RefCell<SmallRng> = RefCell::new(SmallRng::from_rng(&mut rand::rng()));
 }
 
-/// The runtime as the library wants it.
+/// The `AsyncRuntime` implementation for openraft.
 #[derive(Debug)]
 pub(crate) struct ControlRuntime {
     runtime: tokio::runtime::Runtime,
@@ -81,7 +81,7 @@ impl AsyncRuntime for ControlRuntime {
         RNG.with_borrow_mut(SmallRng::from_rng)
     }
 
-    /// For the library's own tests of our storage.
+    /// Only used by openraft's storage test suite.
     fn new(_: usize) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         Self { runtime: runtime.expect("a runtime for a test"), local: LocalSet::new() }

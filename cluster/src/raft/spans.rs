@@ -1,4 +1,5 @@
-//! The spans of committed entries. Only the leader records a commit, so each root exists once and a replayed log adds none.
+//! Tracing spans for committed entries. Only the leader records a commit, so each root span is unique and log replay
+//! adds none.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use weft_proto::id::Epoch;
 use crate::ownership::{ClaimId, Entry, EntryResponse, NodeId, State};
 use crate::trace::{SpanKey, Trace};
 
-/// At the leader: an entry has been committed and applied, which `took` so long.
+/// Records on the leader that an entry was committed and applied in `took`.
 pub(super) fn trace_commit(index: u64, entry: &Entry, answer: EntryResponse, state: &State, took: Duration) {
     let commit = |trace: Trace<'_>| trace.span("commit").set("weft.entry", entry).set("weft.result", answer).took(took);
     if let Some(epoch) = failover_epoch(index, entry, answer, state) {
@@ -37,7 +38,7 @@ pub(super) fn trace_commit(index: u64, entry: &Entry, answer: EntryResponse, sta
     }
 }
 
-/// At each node: links a failover and the paths that it has given to this process, which began in `incarnation`.
+/// Links a failover to the paths it assigned to this process, which started at `incarnation`. Runs on every node.
 pub(crate) fn trace_failover(
     (node, incarnation): (NodeId, u64),
     index: u64,
@@ -53,7 +54,7 @@ pub(crate) fn trace_failover(
         let owner = state.paths().get(path).filter(|record| record.epoch == epoch).and_then(|record| record.owner);
         if owner.is_some_and(|owner| owner.claim.node == node && owner.claim.incarnation >= incarnation) {
             let (life, failover) = (Trace::Path(path), Trace::Failover(epoch));
-            // The limit on spans of paths holds for both.
+            // The limit on path spans applies to both.
             if life.span("new owner").epoch(epoch).link(failover).key().is_some() {
                 failover.span("new owner").set("weft.path", path).link(life);
             }
@@ -61,7 +62,7 @@ pub(crate) fn trace_failover(
     }
 }
 
-/// The epoch that an entry gives, if it is a failover and no repetition of one.
+/// The epoch that an entry assigns, if it is a failover and not a duplicate.
 fn failover_epoch(index: u64, entry: &Entry, answer: EntryResponse, state: &State) -> Option<Epoch> {
     let epoch = state.epoch(index);
     match entry {

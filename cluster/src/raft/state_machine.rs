@@ -1,4 +1,4 @@
-//! The state machine as the library wants it: [`State`] in memory, with snapshots on the disk.
+//! openraft's state machine: [`State`] in memory, with snapshots on disk.
 
 use std::io;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use super::types::{self, LogId, Payload, Snapshot, SnapshotMeta, StoredMembershi
 use super::watch;
 use crate::ownership::{Entry, EntryResponse, State};
 
-/// Sees what is agreed, in its order, on the thread on which it is applied. Must not wait.
+/// Observes entries in log order, on the thread that applies them. Must not block.
 pub trait Observer: Send + Sync + 'static {
-    /// An entry was applied: what came of it, and the state after it.
+    /// Called after an entry is applied, with its result and the new state.
     fn applied(&self, index: u64, entry: &Entry, answer: EntryResponse, state: &State);
 
     /// The state was replaced by a snapshot.
     fn installed(&self, state: &State);
 }
 
-/// What is agreed, for everybody in the process who wants to read it.
+/// The replicated state, readable from any thread.
 #[derive(Clone, Debug)]
 pub struct SharedState {
     state: Arc<RwLock<State>>,
@@ -37,17 +37,17 @@ impl SharedState {
         Self { state: Arc::new(RwLock::new(state)), applied: watch::channel(applied).0 }
     }
 
-    /// The state as this node knows it. Must not be held over an await.
+    /// Locks the local copy of the state. Do not hold the guard across an await.
     pub fn read(&self) -> RwLockReadGuard<'_, State> {
         self.state.read()
     }
 
-    /// Which entry was applied last.
+    /// The last applied index.
     pub fn applied(&self) -> Option<u64> {
         *self.applied.get()
     }
 
-    /// What was agreed for a test.
+    /// Applies an entry directly, for tests.
     #[cfg(test)]
     pub(crate) fn apply(&self, index: u64, entry: &Entry) {
         self.state.write().apply(index, entry);
@@ -57,12 +57,12 @@ impl SharedState {
     /// Waits until the entry at this index has been applied here.
     pub async fn wait_for(&self, index: u64) {
         let mut receiver = self.applied.receiver();
-        // The sender is in `self`, so that the wait can end in no other way.
+        // `self` holds the sender, so the channel cannot close.
         while self.applied().is_none_or(|applied| applied < index) && receiver.next().await {}
     }
 }
 
-/// What a snapshot holds, on the disk and on the wire. The first byte is its version.
+/// The contents of a snapshot, on disk and on the wire. A version byte precedes it.
 #[derive(Encode, Decode)]
 pub(super) struct SnapshotData {
     pub(super) last: Option<wire::LogId>,
@@ -72,7 +72,7 @@ pub(super) struct SnapshotData {
 
 pub(super) const SNAPSHOT_VERSION: u8 = 1;
 
-/// The state machine of a node. Clones are the same machine.
+/// A node's state machine. Clones share state.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     disk: Arc<dyn Disk>,
@@ -85,12 +85,12 @@ pub(crate) struct StateMachine {
 struct Inner {
     last: Option<LogId>,
     membership: StoredMembership,
-    /// The newest snapshot, as it is on the disk.
+    /// The latest snapshot, as stored on disk.
     snapshot: Option<(SnapshotMeta, Vec<u8>)>,
 }
 
 impl StateMachine {
-    /// From the newest snapshot on the disk.
+    /// Opens the state machine from the latest stored snapshot.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         observer: Arc<dyn Observer>,
@@ -118,7 +118,7 @@ impl StateMachine {
 
     fn apply_one(&self, (entry, responder): EntryResponder<TypeConfig>) {
         let index = entry.log_id.index;
-        // Locked throughout: no snapshot may be taken between an entry and its name.
+        // Hold the lock so that no snapshot is taken between applying the entry and recording its log id.
         let mut inner = self.inner.write();
         let answer = match &entry.payload {
             Payload::Blank => EntryResponse::Done,
@@ -140,7 +140,7 @@ impl StateMachine {
         }
     }
 
-    /// Keeps a snapshot on the disk, and then for those who are to get it.
+    /// Persists a snapshot, then makes it available for replication.
     async fn keep(&self, meta: SnapshotMeta, bytes: Vec<u8>) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
         self.disk.write(Write::Snapshot(bytes.clone()), Box::new(|result| drop(done.send(result))));
@@ -150,7 +150,7 @@ impl StateMachine {
     }
 }
 
-/// Whether these bytes can be installed as a snapshot of this name.
+/// Whether the bytes are a valid snapshot that matches `meta`.
 pub(super) fn is_snapshot(bytes: &[u8], meta: &SnapshotMeta) -> bool {
     read_snapshot(bytes).is_ok_and(|(told, _)| told == *meta)
 }
@@ -198,7 +198,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Vec<u8>) -> io::Result<()> {
-        // The bytes say for themselves what is in them; the library's word for it must be the same.
+        // The metadata inside the snapshot must match openraft's.
         let (told, state) = read_snapshot(&snapshot)?;
         if told != *meta {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the Raft snapshot is not the expected one"));
@@ -225,7 +225,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let (meta, bytes) = {
-            // Both locks: no entry may be applied between the state and its name.
+            // Take both locks so that the state and its log id are consistent.
             let inner = self.inner.read();
             let state = self.shared.state.read();
             let meta = SnapshotMeta { last_log_id: inner.last, last_membership: inner.membership.clone() };

@@ -1,4 +1,4 @@
-//! Our storage under the library's own tests of one.
+//! Storage tests, including openraft's own test suite.
 
 use std::sync::Arc;
 
@@ -109,7 +109,7 @@ async fn a_committed_configuration_survives_a_kill() {
     log.append([types::LogEntry { log_id: types::log_id(id), payload }], IOFlushed::noop()).await.unwrap();
     wait_for(Write::Append(Vec::new()));
     log.save_committed(Some(types::log_id(id))).await.unwrap();
-    // This write syncs nothing itself.
+    // This write does not trigger a sync.
     wait_for(Write::Committed(to_bytes(&id)));
 
     for file in std::fs::read_dir(folder.path()).unwrap().flatten() {

@@ -1,4 +1,4 @@
-//! The library's types as we use them, and the conversions between them and the wire.
+//! Aliases for openraft's types, and conversions to and from the wire format.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use weft_proto::wire::raft as wire;
 use super::runtime::ControlRuntime;
 
 openraft::declare_raft_types!(
-    /// What this Raft is made of.
+    /// The openraft type configuration.
     pub(crate) TypeConfig:
         D = Entry,
         R = EntryResponse,
@@ -45,7 +45,7 @@ pub(crate) fn vote_to_wire(vote: &Vote) -> wire::Vote {
     wire::Vote { term: vote.leader_id.term, node: vote.leader_id.node_id, committed: vote.committed }
 }
 
-/// `None` where the library refuses it: nobody votes, or a voter is no member.
+/// Returns `None` if openraft rejects the membership: there are no voters, or a voter is not a member.
 pub(crate) fn membership(membership: wire::Membership) -> Option<Membership> {
     let voters: Vec<BTreeSet<NodeId>> =
         membership.voters.into_iter().map(|voters| voters.into_iter().collect()).collect();

@@ -1,5 +1,5 @@
-//! A value that others watch. Like tokio's, but whoever waits is woken in the order in which it began to: tokio's picks
-//! at random, so that the same seed would not make the same run.
+//! A watch channel that wakes waiters in FIFO order. tokio's wakes them in random order, which would make simulation
+//! runs irreproducible.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -9,7 +9,7 @@ use openraft::{OptionalSend, OptionalSync};
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 
-/// The kind of channel, as the library wants it.
+/// The `Watch` implementation for openraft.
 #[derive(Debug)]
 pub(crate) struct OrderedWatch;
 
@@ -22,18 +22,18 @@ struct Channel<T> {
     changed: Notify,
 }
 
-/// Sets the value.
+/// The sending half.
 #[derive(Debug)]
 pub(crate) struct Sender<T>(Arc<Channel<T>>);
 
-/// Sees the value, and that it changes.
+/// The receiving half.
 #[derive(Debug)]
 pub(crate) struct Receiver<T> {
     channel: Arc<Channel<T>>,
     seen: u64,
 }
 
-/// A channel with this value.
+/// Creates a channel with an initial value.
 pub(crate) fn channel<T>(value: T) -> (Sender<T>, Receiver<T>) {
     let channel = Arc::new(Channel {
         value: RwLock::new(value),
@@ -50,7 +50,7 @@ impl<T> Sender<T> {
         let mut value = self.0.value.write();
         let modified = modify(&mut value);
         if modified {
-            // While it is locked: whoever sees the version sees the value.
+            // Bump the version under the lock, so that a reader who sees it also sees the value.
             self.0.version.fetch_add(1, Ordering::Release);
         }
         drop(value);
@@ -60,7 +60,7 @@ impl<T> Sender<T> {
         modified
     }
 
-    /// Sets the value, whether somebody watches or not.
+    /// Sets the value, even if there are no receivers.
     pub(crate) fn set(&self, value: T) {
         self.modify(|current| {
             *current = value;
@@ -68,12 +68,12 @@ impl<T> Sender<T> {
         });
     }
 
-    /// The value.
+    /// Borrows the current value.
     pub(crate) fn get(&self) -> RwLockReadGuard<'_, T> {
         self.0.value.read()
     }
 
-    /// Somebody else who watches from now on.
+    /// Creates a receiver that sees later changes.
     pub(crate) fn receiver(&self) -> Receiver<T> {
         self.0.receivers.fetch_add(1, Ordering::Relaxed);
         Receiver { channel: self.0.clone(), seen: self.0.version.load(Ordering::Acquire) }
@@ -81,12 +81,12 @@ impl<T> Sender<T> {
 }
 
 impl<T> Receiver<T> {
-    /// Waits for a value that has not been seen; false when there can be none any more.
+    /// Waits for an unseen value. Returns false once all senders are dropped.
     pub(crate) async fn next(&mut self) -> bool {
         loop {
             let changed = self.channel.changed.notified();
             let mut changed = std::pin::pin!(changed);
-            // Before looking: what changes from here on wakes it.
+            // Register before checking, so that no change is missed.
             changed.as_mut().enable();
             let version = self.channel.version.load(Ordering::Acquire);
             if version != self.seen {
