@@ -1,4 +1,4 @@
-//! Sees everything and says when a rule is broken.
+//! Observes a run and records invariant violations.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,7 +11,7 @@ use weft_proto::id::{Epoch, PathName};
 use crate::ownership::{ClaimId, Entry, EntryResponse, NodeId, PresentedToken, State, TokenHash};
 use crate::raft::Observer;
 
-/// What happened in a run that must happen in some, or the runs prove nothing.
+/// Event counts, used to verify that the runs exercise every scenario.
 pub(super) type Coverage = BTreeMap<&'static str, u64>;
 
 #[expect(clippy::print_stderr, reason = "somebody asked for the events of one seed")]
@@ -19,13 +19,13 @@ fn verbose(line: &str) {
     eprintln!("{line}");
 }
 
-/// What a client was told.
+/// A response that a client received.
 enum ClientResponse {
     Answer(Box<Entry>, EntryResponse),
     Owner(NodeId, PathName),
 }
 
-/// Everything that is known of a run. Clones are the same.
+/// The recorded history of a run. Clones share state.
 #[derive(Clone)]
 pub(super) struct Checker {
     inner: Arc<Mutex<Inner>>,
@@ -40,18 +40,18 @@ struct Inner {
     hash: u64,
     events: u64,
     base: u64,
-    /// What was applied at each index, by the first node that did.
+    /// The entry and result at each index, from the first node that applied it.
     log: BTreeMap<u64, (Entry, EntryResponse)>,
     owners: BTreeMap<PathName, (Epoch, Option<ClaimId>)>,
     granted: BTreeMap<ClaimId, Epoch>,
     incarnations: BTreeMap<NodeId, u64>,
-    /// Whom each token let in, and with which request.
+    /// The node and request that each token admitted.
     let_in: BTreeMap<TokenHash, (NodeId, [u8; 32])>,
-    /// What clients were told.
+    /// The responses that clients received.
     acknowledged: Vec<(u64, ClientResponse)>,
-    /// The highest index that was acknowledged to anybody.
+    /// The highest index acknowledged to any client.
     floor: u64,
-    /// The highest epoch that each reader has taken, by its process.
+    /// The highest epoch each reader has accepted, by process and path.
     taken: BTreeMap<(u64, PathName), Epoch>,
 }
 
@@ -60,7 +60,7 @@ impl Checker {
         Self { inner: Arc::default(), start: Instant::now(), verbose }
     }
 
-    /// Something happened.
+    /// Records an event.
     pub(super) fn event(&self, what: impl Display) {
         let line = format!("{:>9} {what}", self.start.elapsed().as_micros());
         if self.verbose {
@@ -89,18 +89,18 @@ impl Checker {
         self.inner.lock().coverage.clone()
     }
 
-    /// Names the whole run: two runs with the same are the same.
+    /// Identifies the run. Equal fingerprints mean identical runs.
     pub(super) fn fingerprint(&self) -> (u64, u64) {
         let inner = self.inner.lock();
         (inner.hash, inner.events)
     }
 
-    /// The highest index that anybody was told of: what is asked from now on must know it.
+    /// The highest acknowledged index. Later requests must observe it.
     pub(super) fn floor(&self) -> u64 {
         self.inner.lock().floor
     }
 
-    /// A client got an answer to what it asked when `floor` was the highest index.
+    /// Records the response to a request that was sent when `floor` was the highest index.
     pub(super) fn answered(&self, floor: u64, index: u64, entry: Entry, answer: EntryResponse) {
         let what = entry.to_string();
         self.told(floor, index, &what, ClientResponse::Answer(Box::new(entry), answer));
@@ -108,7 +108,7 @@ impl Checker {
 
     /// A client was told that its node owns a path.
     pub(super) fn owns(&self, floor: u64, node: NodeId, path: &PathName, epoch: Epoch) {
-        // A claim took effect where it was granted, which may be an earlier attempt of the same.
+        // A claim takes effect at the index where it was granted, possibly by an earlier attempt.
         let index = epoch.0 - self.inner.lock().base;
         self.told(floor, index, &format!("the claim on {path}"), ClientResponse::Owner(node, path.clone()));
     }
@@ -123,7 +123,7 @@ impl Checker {
         }
     }
 
-    /// A client has read up to this index, after it asked when `floor` was the highest.
+    /// Records a read at `applied` that started when `floor` was the highest index.
     pub(super) fn has_read(&self, floor: u64, applied: u64) {
         self.count("reads");
         if applied < floor {
@@ -131,7 +131,7 @@ impl Checker {
         }
     }
 
-    /// A reader has taken a frame.
+    /// Records that a reader accepted a frame.
     pub(super) fn taken(&self, process: u64, path: &PathName, epoch: Epoch) {
         self.count("frames");
         let before = self.inner.lock().taken.insert((process, path.clone()), epoch);
@@ -140,7 +140,7 @@ impl Checker {
         }
     }
 
-    /// What was acknowledged must be in the log at the end.
+    /// Checks that every acknowledged entry is in the final log.
     pub(super) fn nothing_is_lost(&self) {
         let lost: Vec<String> = {
             let inner = self.inner.lock();
@@ -174,7 +174,7 @@ impl Checker {
         }
     }
 
-    /// The first node applies an entry: here the rules are looked at.
+    /// Checks the invariants the first time any node applies an entry.
     fn first(&self, node: NodeId, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
         self.event(format_args!("{index} {entry}: {answer}"));
         let mut broken = Vec::new();
@@ -226,7 +226,7 @@ impl Checker {
                 broken.push(format!("{claim} was granted twice"));
             }
         }
-        // A path that was forgotten and comes back has a higher epoch all the same: what was known stays.
+        // Keep the records of forgotten paths: a path that returns must still get a higher epoch.
         drop(inner);
         broken.into_iter().for_each(|what| self.violation(what));
         self.note(entry, answer);
@@ -253,7 +253,7 @@ impl Checker {
         }
     }
 
-    /// What one node sees, as its observer.
+    /// Returns the observer for one node.
     pub(super) fn observer(&self, node: NodeId) -> Arc<dyn Observer> {
         Arc::new(CheckerObserver { node, checker: self.clone() })
     }
@@ -274,12 +274,12 @@ impl Observer for CheckerObserver {
     }
 }
 
-/// Names of paths that clients fight for.
+/// The paths that clients compete for.
 pub(super) fn paths() -> Vec<PathName> {
     (0..4).filter_map(|n| PathName::new(&format!("p{n}")).ok()).collect()
 }
 
-/// The paths whose sources are always to be pulled. Clients do not use them.
+/// The paths with always-on sources. Clients do not use them.
 pub(super) fn sources() -> Vec<PathName> {
     (0..2).filter_map(|n| PathName::new(&format!("source{n}")).ok()).collect()
 }

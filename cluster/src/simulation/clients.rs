@@ -1,4 +1,4 @@
-//! Publishers and readers of one node: they claim, publish, read, wait and leave.
+//! A node's simulated publishers, standbys and readers.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use crate::membership::Member;
 use crate::ownership::{ClaimError, Entry, EntryResponse, Fence, NodeId, PublisherKind};
 use crate::path::SessionId;
 
-/// Readers of all nodes, by the process in which they are.
+/// Each node's reader and the process it runs in.
 pub(super) type Readers = Rc<RefCell<BTreeMap<NodeId, (u64, Fence)>>>;
 
 /// The clients of one process.
@@ -35,7 +35,7 @@ pub(super) struct SimClients {
 }
 
 impl SimClients {
-    /// Starts them all.
+    /// Starts all clients.
     pub(super) fn start(&self, seed: u64) {
         for n in 0..3 {
             let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(seed ^ n << 32));
@@ -93,7 +93,7 @@ impl SimClients {
         self.member.now()
     }
 
-    /// What the path's actor and the registry would do.
+    /// Applies effects as the path actor and registry would.
     fn carry_out(&self, path: &PathName, todo: &Effects) {
         if todo.let_go {
             self.member.let_go(path);
@@ -108,7 +108,7 @@ impl SimClients {
         }
     }
 
-    /// Reads on its own node: while somebody does, the path stays owned there.
+    /// A local reader. The node keeps owning a path while it has readers.
     async fn viewer(&self, mut rng: SmallRng) {
         let paths = paths();
         loop {
@@ -134,7 +134,7 @@ impl SimClients {
         }
     }
 
-    /// Frames until the publisher leaves, or is told that it has lost the path.
+    /// Sends frames until the publisher leaves or loses the path.
     async fn publish(&self, path: &PathName, id: SessionId, until: Instant) {
         let mut last = None;
         while Instant::now() < until {
@@ -152,7 +152,7 @@ impl SimClients {
         self.carry_out(path, &todo);
     }
 
-    /// A frame to the readers on every node.
+    /// Sends a frame to the readers on every node.
     fn send(&self, path: &PathName, epoch: Epoch) {
         let me = self.member.id();
         let nodes: Vec<NodeId> = self.readers.borrow().keys().copied().collect();
@@ -176,7 +176,7 @@ impl SimClients {
         }
     }
 
-    /// Takes what the cluster gives the node.
+    /// Pulls the sources that the cluster assigns to the node.
     async fn puller(&self) {
         loop {
             sleep(Duration::from_millis(10)).await;
@@ -194,7 +194,7 @@ impl SimClients {
         }
     }
 
-    /// Reads, and writes the configuration.
+    /// Performs linearizable reads and configuration writes.
     async fn onlooker(&self, mut rng: SmallRng) {
         loop {
             sleep(Duration::from_millis(rng.random_range(50..800))).await;

@@ -1,4 +1,4 @@
-//! Disks: what is written is durable a while later, in order; a crash loses what was not.
+//! A simulated disk. Writes become durable in order after a delay, and a crash loses pending ones.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
 
-/// A node's disk. It outlives the node's processes. Clones are the same disk.
+/// A node's disk, which outlives its processes. Clones share state.
 #[derive(Clone)]
 pub(super) struct SimDisk {
     inner: Arc<Mutex<Inner>>,
@@ -25,7 +25,7 @@ struct Inner {
     durable: DiskImage,
     incarnation: u64,
     pending: VecDeque<(Write, Option<WriteCallback>)>,
-    /// An fsync takes up to so long.
+    /// The maximum fsync latency.
     latency: Duration,
     full: bool,
     /// Writes are acknowledged before they are durable.
@@ -46,25 +46,25 @@ impl SimDisk {
         Self { inner: Arc::new(Mutex::new(inner)), written: Arc::default() }
     }
 
-    /// Writes from now on take up to so long.
+    /// Sets the maximum write latency.
     pub(super) fn set_latency(&self, latency: Duration) {
         self.inner.lock().latency = latency;
     }
 
-    /// Writes wait from now on, or do not any more.
+    /// Blocks or unblocks writes.
     pub(super) fn set_full(&self, full: bool) {
         self.inner.lock().full = full;
         self.written.notify_one();
     }
 
-    /// The next incarnation, durable at once.
+    /// Returns the next incarnation, which is durable immediately.
     pub(super) fn next_incarnation(&self) -> u64 {
         let mut inner = self.inner.lock();
         inner.incarnation += 1;
         inner.incarnation
     }
 
-    /// The process is gone. Of what was not durable yet, a beginning is; says whether something was lost.
+    /// Simulates a crash, keeping a prefix of the pending writes. Returns whether any were lost.
     pub(super) fn crash(&self, lose: bool) -> bool {
         let mut inner = self.inner.lock();
         let count = inner.pending.len();
@@ -74,7 +74,7 @@ impl SimDisk {
         kept < count
     }
 
-    /// Everything on it is gone.
+    /// Erases the disk.
     pub(super) fn wipe(&self) {
         let mut inner = self.inner.lock();
         inner.durable = DiskImage::default();
@@ -82,7 +82,7 @@ impl SimDisk {
         inner.incarnation = 0;
     }
 
-    /// Makes writes durable. Runs with the process.
+    /// Makes writes durable. Runs as part of the process.
     pub(super) async fn run(self) {
         loop {
             let latency = {

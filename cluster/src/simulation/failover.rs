@@ -1,8 +1,8 @@
-//! A path with a redundant publisher on every node. The publishers connect, stall and leave; the real [`TakeoverState`] decides
-//! what each node does, and this carries it out on the real member, as the registry would.
+//! A path with a redundant publisher on every node. The publishers connect, stall and leave. The real [`TakeoverState`]
+//! decides what each node does, and this module executes it on the real member, as the registry would.
 //!
-//! The registry also reacts at once when it is told of a new owner. That is left out, so that the rule alone has to repair
-//! everything. So is the choice among several standbys of one node, which is the path core's.
+//! The registry also reacts immediately to a new owner. That is omitted, so the periodic rule must repair everything by
+//! itself. Choosing among several standbys on one node is also omitted, because the path core does that.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,24 +21,24 @@ use crate::membership::Member;
 use crate::ownership::{ClaimError, OwnedBy, PathOwnership, PublisherKind};
 use crate::path::{TakeoverAction, TakeoverState};
 
-/// As often as the registry checks.
+/// Matches the registry's check interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The path. No other client uses it.
+/// The path under test. No other client uses it.
 pub(super) fn failover_path() -> PathName {
     PathName::new("redundant").expect("a valid name")
 }
 
-/// What one process has of the path.
+/// One process's state for the path.
 #[derive(Debug, Default)]
 pub(super) struct FailoverNode {
     publisher: Option<RedundantPublisher>,
-    /// The claim of a connecting publisher is unanswered.
+    /// A connecting publisher's claim is pending.
     is_claiming: bool,
     /// An action is under way.
     is_acting: bool,
     is_watched: bool,
-    /// The faults are over: no publisher connects or leaves by itself any more.
+    /// Set after the fault phase, to stop publishers from connecting and leaving at random.
     is_frozen: bool,
 }
 
@@ -50,12 +50,12 @@ struct RedundantPublisher {
 }
 
 impl FailoverNode {
-    /// The cluster has taken the path from this node.
+    /// Records that this node lost the path.
     pub(super) fn lost(&mut self) {
         self.is_watched = true;
     }
 
-    /// Whether this node serves the path if the cluster gives it.
+    /// Whether this node would serve the path if assigned it.
     pub(super) fn has_standby(&self) -> bool {
         self.publisher.is_some_and(|publisher| !publisher.is_active)
     }
@@ -67,7 +67,7 @@ impl FailoverNode {
             ready_rank: self.publisher.filter(|one| !one.is_active && !one.is_stalled).map(|one| one.rank),
             has_standbys: self.has_standby(),
             is_busy: self.is_claiming,
-            // Both settings are in every run.
+            // Cover both settings in every run.
             fails_back: member.id().0.is_multiple_of(2),
         }
     }
@@ -169,7 +169,7 @@ impl FailoverDriver {
             }
             TakeoverAction::Register(rank) => {
                 self.spawn_unless_acting(async move |this| {
-                    // A failure shows at the next check.
+                    // A failure is retried on the next check.
                     let _ = this.member.stand_by(&failover_path(), rank).await;
                 });
                 "takeover: registrations"
@@ -204,7 +204,8 @@ impl FailoverDriver {
 }
 
 impl World {
-    /// After the faults: the path has one active publisher, and a standby takes over each time that one leaves.
+    /// Checks after the faults that the path has one active publisher, and that a standby takes over whenever it
+    /// leaves.
     pub(super) async fn check_failover(&self) {
         self.machines.iter().for_each(|machine| machine.failover.lock().is_frozen = true);
         for _ in &self.machines {
@@ -214,7 +215,7 @@ impl World {
                 return self.checker.violation(format_args!("the nodes have {states:?}"));
             }
             for (member, node) in self.failover_nodes() {
-                // Its readers hold the path: only the rule gives it away.
+                // Readers keep the path owned, so only the takeover rule can hand it over.
                 if node.lock().publisher.take_if(|publisher| publisher.is_active).is_some() {
                     self.checker.event(format_args!("the active publisher leaves {}", member.id()));
                 }

@@ -1,4 +1,4 @@
-//! The storm: every fault that we can think of, at any moment.
+//! Injects random faults at random times.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::world::World;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId};
 use crate::raft::RaftStatus;
 
-/// Something that happens to a cluster.
+/// A fault to inject.
 #[derive(Clone, Copy, Debug)]
 enum SimFault {
     Kill,
@@ -60,13 +60,13 @@ const FAULTS: [SimFault; 21] = [
     SimFault::JoinWhileAway,
 ];
 
-/// More machines are not added: each makes a run longer.
+/// The machine limit. Each machine makes a run slower.
 const MACHINES_MAX: usize = 6;
 
-/// So often a newcomer is asked to lead.
+/// The maximum number of attempts to transfer leadership to a new node.
 const HAND_OVERS: usize = 10;
 
-/// Lets faults happen for some seconds.
+/// Injects faults for a few seconds.
 pub(super) async fn storm(world: &mut World) {
     let end = Instant::now() + Duration::from_millis(world.rng.random_range(3_000..8_000));
     while Instant::now() < end {
@@ -78,7 +78,7 @@ pub(super) async fn storm(world: &mut World) {
     }
 }
 
-/// What is down or stopped comes back some time.
+/// Randomly restarts killed processes and resumes stopped ones.
 fn revive(world: &mut World) {
     for n in 0..world.machines.len() {
         if world.rng.random_range(0..3) != 0 {
@@ -129,7 +129,7 @@ async fn strike(world: &mut World, fault: SimFault) {
             world.checker.count("full disks");
             let millis = world.rng.random_range(100..2_000);
             sleep(Duration::from_millis(millis)).await;
-            // Somebody makes room. The process goes on, unless somebody thinks that it must be started again.
+            // Space is freed. The process usually keeps running, but is sometimes restarted.
             world.machines[n].disk.set_full(false);
             if world.rng.random_bool(0.3) {
                 world.kill(n, lose);
@@ -180,7 +180,7 @@ fn leader_status(world: &World) -> Option<RaftStatus> {
     world.members().map(|member| member.consensus().raft_status()).find(|raft_status| raft_status.leads)
 }
 
-/// Partitions of all kinds. `n` is the one that it is about.
+/// Creates a partition of the given kind around machine `n`.
 fn part(world: &mut World, kind: SimFault, n: usize) {
     let ids: Vec<NodeId> = world.machines.iter().map(|machine| machine.id).collect();
     let cut: Vec<usize> = (0..ids.len()).filter(|_| world.rng.random_range(0..2) == 0).collect();
@@ -190,7 +190,7 @@ fn part(world: &mut World, kind: SimFault, n: usize) {
                 SimFault::Isolate => a == n || b == n,
                 SimFault::Split => cut.contains(&a) != cut.contains(&b),
                 SimFault::OneWay => a == n,
-                // Everybody sees the one in the middle, and only those of their own half.
+                // Every node reaches the bridge node, and otherwise only its own half.
                 _ => a != n && b != n && cut.contains(&a) != cut.contains(&b),
             };
             if walled {
@@ -219,9 +219,9 @@ fn conditions(world: &mut World) {
     world.checker.count("bad weather");
 }
 
-/// A machine burns down; a new one comes in its place, under another id.
+/// Destroys a machine and replaces it with one that has a new id.
 async fn replace(world: &mut World, n: usize) {
-    // Nobody sane takes away a voter while others are missing or cannot be reached.
+    // An operator would not remove a voter while others are down or unreachable.
     world.net.heal();
     if !world.is_well() {
         return;
@@ -248,14 +248,15 @@ async fn replace(world: &mut World, n: usize) {
     world.start(n);
 }
 
-/// A machine is added while another one is away, and leads when that one comes back: nobody else can tell it of the newcomer.
+/// Adds a machine while another is down and makes it the leader, so the returning node can only learn of it from the
+/// new node itself.
 async fn join_while_away(world: &mut World, n: usize, lose: bool) {
     world.net.heal();
     if world.machines.len() >= MACHINES_MAX || !world.is_well() {
         return;
     }
     let away = world.machines[n].id;
-    // Nobody takes the place of one that does not vote.
+    // Only voters are replaced.
     if !leader_status(world).is_some_and(|raft_status| raft_status.voters.contains(&away)) {
         return;
     }
@@ -264,10 +265,10 @@ async fn join_while_away(world: &mut World, n: usize, lose: bool) {
     let new = world.machines[newcomer].id;
     world.let_in(new).await;
     world.start(newcomer);
-    // Where it does not vote at once, it takes the place of the one that is away.
+    // If the new node does not become a voter immediately, it replaces the one that is down.
     let votes = |world: &World| leader_status(world).is_some_and(|raft_status| raft_status.voters.contains(&new));
     world.wait_until("a newcomer votes", votes).await;
-    // One that is asked to lead need not succeed.
+    // A leadership transfer can fail.
     for _ in 0..HAND_OVERS {
         hand_over(world, newcomer).await;
         sleep(Duration::from_millis(200)).await;
@@ -290,7 +291,7 @@ async fn snapshot(world: &World, n: usize) {
     }
 }
 
-/// A process dies and starts again before anybody says that it is dead; the verdict comes when the new one is up.
+/// Restarts a process before it is declared down, so that the verdict arrives when the new one is up.
 async fn late_verdict(world: &mut World, n: usize, lose: bool) {
     let node = world.machines[n].id;
     let known = |world: &World| {

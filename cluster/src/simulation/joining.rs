@@ -1,4 +1,4 @@
-//! How machines come into a cluster: they form it, and are let in, with and without a token.
+//! Simulates cluster formation and joining, with and without a token.
 
 use std::time::Duration;
 
@@ -10,11 +10,12 @@ use super::world::{EPOCH_MICROS, WELL_WITHIN, World, facts};
 use crate::membership::{Member, VoterPlanner};
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId, PresentedToken, TokenHash};
 
-/// Somebody who has found a token that was used.
+/// A node that tries to reuse a spent token.
 const THIEF: NodeId = NodeId(u64::MAX);
 
 impl World {
-    /// The first node founds the cluster with the others as voters; who does not vote is let in. It may be killed meanwhile.
+    /// The first node founds the cluster with the others as voters, and non-voters join afterwards. The founder may be
+    /// killed along the way.
     pub(super) async fn form(&mut self) {
         let ids: Vec<NodeId> = self.machines.iter().map(|machine| machine.id).collect();
         let all: Vec<_> = ids.iter().map(|id| (*id, facts(*id).address)).collect();
@@ -39,7 +40,7 @@ impl World {
         self.wait_until("the cluster forms", |world| world.is_well()).await;
     }
 
-    /// The founder dies as soon as it says that it is up: the others go on without it.
+    /// Kills the founder as soon as it is up. The others must continue without it.
     async fn lose_founder(&mut self) {
         let founder = self.machines[0].id;
         let is_up = |world: &Self| world.members().any(|member| member.id() == founder && member.is_up());
@@ -54,7 +55,7 @@ impl World {
         self.start(0);
     }
 
-    /// A node is made a member by whoever can.
+    /// Admits a node through any available member.
     pub(super) async fn let_in(&mut self, node: NodeId) {
         let invited = self.rng.random_range(0..2) == 0;
         let token = if invited { self.invite(node).await } else { None };
@@ -75,7 +76,7 @@ impl World {
         }
     }
 
-    /// A node that was let in is told who the others are.
+    /// Gives an admitted node the members' addresses.
     fn remember(&mut self, node: NodeId, member: &Member<SimTransport>) {
         let machine = self.machines.iter_mut().find(|machine| machine.id == node);
         if let Some(machine) = machine.filter(|machine| machine.remembered.is_empty()) {
@@ -83,7 +84,7 @@ impl World {
         }
     }
 
-    /// A token that was used once already, by a request whose answer was lost. Others who come with it are not let in.
+    /// Returns a token already used by a request whose response was lost. Other nodes that present it are refused.
     async fn invite(&mut self, node: NodeId) -> Option<PresentedToken> {
         let hash = TokenHash(self.rng.random());
         let member = self.members().find(|member| member.is_up())?;
@@ -92,7 +93,7 @@ impl World {
         let invitation = PresentedToken { hash, request: self.rng.random(), now_micros: EPOCH_MICROS };
         let join = |node, invitation| Entry::Join { node, facts: facts(node), token: Some(invitation) };
         let patience = Duration::from_millis(self.rng.random_range(0..20));
-        // Nobody reads the first answer.
+        // The first response is discarded.
         let _ = member.consensus().propose(join(node, invitation), patience).await;
         let again = member.consensus().propose(join(node, invitation), Duration::from_secs(1)).await;
         if matches!(again, Ok((_, EntryResponse::Done))) {

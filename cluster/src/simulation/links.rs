@@ -1,8 +1,7 @@
-//! Who is connected to whom: each process dials, answers, admits and refuses as the mesh does, by the mesh's own
-//! `PeerTable`.
+//! Simulated connections. Each process dials, accepts and refuses peers as the mesh does, using the real `PeerTable`.
 //!
-//! A connection is a number that both ends have. What QUIC would notice in time is noticed by a `keep_alive`; what only
-//! the kernel knows, that a process is gone, is a cut lifeline.
+//! A connection is a number shared by both ends. `keep_alive` stands in for QUIC's idle timeout, and a cut lifeline
+//! stands in for the kernel reporting a dead process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,44 +21,44 @@ use crate::mesh::{
     Backoff, ConnectionRefusal, DialAction, HELLO_DEADLINE, IDLE_MILLIS, Incoming, PeerAddress, PeerTable,
 };
 
-/// What waits for a process that is stopped; more is lost, as the kernel loses it.
+/// The queue size for a stopped process. Further messages are dropped, as the kernel would drop them.
 const QUEUE: usize = 4096;
 
-/// How often connections are looked at. A process that is stopped does not look, and its peers see that.
+/// How often connections are checked. A stopped process misses its checks, which its peers detect.
 const KEEP_ALIVE: Duration = Duration::from_millis(500);
 
-/// QUIC sends a lost first packet again after this, and after ever twice as long.
+/// QUIC's retransmission delay for a lost first packet. It doubles on each retry.
 const FIRST_RETRY: Duration = Duration::from_millis(150);
 
-/// Where a process is reached. Clones are the same endpoint.
+/// A process's network endpoint. Clones share state.
 #[derive(Clone)]
 pub(super) struct SimEndpoint {
     pub(super) process: u64,
     events: mpsc::Sender<Incoming>,
     backlog: mpsc::UnboundedSender<ConnectAttempt>,
     peers: Arc<Mutex<Peers>>,
-    /// Something in the table has changed.
+    /// Notified when the peer table changes.
     changed: Arc<Notify>,
-    /// A peer has said that this node was removed.
+    /// Notified when a peer reports that this node was removed.
     removed: Arc<Notify>,
 }
 
 struct Peers {
     me: Hello,
     table: PeerTable<u64>,
-    /// When the process last looked at its connections.
+    /// When the process last checked its connections.
     keep_alive: Instant,
 }
 
-/// What comes to a process.
+/// The receiving side of an endpoint.
 pub(super) struct EndpointReceivers {
     pub(super) incoming: mpsc::Receiver<Incoming>,
-    /// A peer has said that this node was removed.
+    /// Notified when a peer reports that this node was removed.
     pub(super) removed: Arc<Notify>,
     backlog: mpsc::UnboundedReceiver<ConnectAttempt>,
 }
 
-/// Somebody has connected and says hello.
+/// An incoming connection and its hello.
 struct ConnectAttempt {
     hello: Hello,
     connection: u64,
@@ -88,7 +87,7 @@ impl SimEndpoint {
         (endpoint, EndpointReceivers { incoming, removed, backlog: backlog_rx })
     }
 
-    /// Hands something to the process; false when its queue is full.
+    /// Delivers an event to the process. Returns false if its queue is full.
     pub(super) fn deliver(&self, event: Incoming) -> bool {
         self.events.try_send(event).is_ok()
     }
@@ -98,13 +97,13 @@ impl SimEndpoint {
         Some(self.peers.lock().table.link(to)?.connection)
     }
 
-    /// The incarnation of another process as it was when this one was connected to it, if it is.
+    /// The incarnation that another process had when it connected, if it is connected.
     pub(super) fn connected_to(&self, node: NodeId, process: u64) -> Option<u64> {
         let peers = self.peers.lock();
         peers.table.link(node).filter(|link| link.process == process).map(|link| link.incarnation)
     }
 
-    /// A connection has ended.
+    /// Handles a closed connection.
     fn lost(&self, node: NodeId, connection: u64) {
         let mut peers = self.peers.lock();
         let serial = peers.table.link(node).filter(|link| link.connection == connection).map(|link| link.serial);
@@ -114,7 +113,7 @@ impl SimEndpoint {
     }
 }
 
-/// What a process does about its connections. All of it runs in the process, and ends with it.
+/// A process's connection management. Its tasks run in the process and end with it.
 #[derive(Clone)]
 pub(super) struct SimMesh {
     pub(super) node: NodeId,
@@ -123,7 +122,7 @@ pub(super) struct SimMesh {
 }
 
 impl SimMesh {
-    /// Answers those who come, and notices what has ended.
+    /// Starts accepting connections and detecting dead ones.
     pub(super) fn start(
         &self,
         mut receivers: EndpointReceivers,
@@ -163,7 +162,7 @@ impl SimMesh {
         peers.table.change(|me| me.incarnation = incarnation);
     }
 
-    /// Tells the other end that a connection has ended. It may not hear it.
+    /// Notifies the other end that a connection closed. The notification may be lost.
     fn hang_up(&self, process: u64, connection: u64) {
         let this = self.clone();
         spawn_local(async move {
@@ -175,7 +174,7 @@ impl SimMesh {
         });
     }
 
-    /// Keeps up the connection to a peer for as long as it is one.
+    /// Maintains the connection to a node for as long as it is a peer.
     async fn keep(&self, peer: NodeId) {
         let mut backoff = Backoff::default();
         loop {
@@ -202,7 +201,7 @@ impl SimMesh {
         }
     }
 
-    /// The dialer's part. Whether there is a connection now; otherwise why the peer refuses.
+    /// Dials a peer. Returns whether a connection is established, or the peer's refusal.
     async fn dial(&self, peer: NodeId, attempt: u64, patience: Duration) -> Result<bool, ConnectionRefusal> {
         let reached = timeout(patience, self.reach(peer)).await;
         let theirs = reached.map_err(|_| ConnectionRefusal::Deadline)?;
@@ -218,7 +217,7 @@ impl SimMesh {
         let (confirm, confirmation) = oneshot::channel();
         let greeting = async {
             self.pass(self.node, peer).await;
-            // Where the process is gone meanwhile, nobody answers.
+            // If the process has died in the meantime, no response arrives.
             let _ = theirs.backlog.send(ConnectAttempt { hello, connection, answer, confirmation });
             let Ok(answer) = answered.await else { return std::future::pending().await };
             self.pass(peer, self.node).await;
@@ -235,14 +234,14 @@ impl SimMesh {
             let this = self.clone();
             spawn_local(async move {
                 this.pass(this.node, peer).await;
-                // Fails when nobody waits for it any more: the keep-alive will find out.
+                // Fails if the peer has stopped waiting, which the keep-alive detects.
                 let _ = confirm.send(());
             });
         }
         Ok(is_in_use)
     }
 
-    /// What TLS does: a way there and one back.
+    /// Simulates the TLS handshake with one round trip.
     async fn reach(&self, peer: NodeId) -> SimEndpoint {
         let mut pause = FIRST_RETRY;
         loop {
@@ -257,7 +256,7 @@ impl SimMesh {
         }
     }
 
-    /// One way on a connection, for as long as it takes.
+    /// Sends in one direction, retransmitting until it arrives.
     async fn pass(&self, from: NodeId, to: NodeId) {
         let mut pause = FIRST_RETRY;
         while !self.net.carry(from, to, true).await {
@@ -266,7 +265,7 @@ impl SimMesh {
         }
     }
 
-    /// The answerer's part.
+    /// Accepts an incoming connection.
     async fn answer(&self, connecting: ConnectAttempt, checker: &Checker) {
         let ConnectAttempt { hello, connection, answer, confirmation } = connecting;
         let from = hello.node;
@@ -274,7 +273,7 @@ impl SimMesh {
             let mut peers = self.endpoint.peers.lock();
             (peers.table.heard(from, &hello), peers.me.clone())
         };
-        // Nobody waits for it any more: then nobody confirms either.
+        // If the dialer has stopped waiting, it will not confirm either.
         let _ = answer.send(heard.map(|_| me));
         let Ok(attempt) = heard else { return };
         let confirmed = matches!(timeout(HANDSHAKE_DEADLINE, confirmation).await, Ok(Ok(())));
@@ -299,7 +298,7 @@ impl SimMesh {
         self.endpoint.changed.notify_waiters();
     }
 
-    /// A connection on which nothing has come for a while is given up.
+    /// Drops connections that have been idle for too long.
     async fn keep_alive(&self) {
         let idle = Duration::from_millis(u64::from(IDLE_MILLIS));
         let mut heard: BTreeMap<u64, Instant> = BTreeMap::new();

@@ -1,18 +1,17 @@
-//! Whole clusters in one process, over a simulated network, disks and clocks, under every fault that we can think of.
+//! Deterministic simulation of whole clusters in one process, with fault injection for the network, disks and clocks.
 //!
-//! The members, the agreement and openraft are the real ones, and so is what decides in a node's registry and path actors
-//! (`path::ClaimTracker`, `path::Core`, `path::TakeoverState`).
-//! What carries that out, actix's mailboxes, is not there: actix has a runtime and a clock
-//! of its own, which nobody could stop, nor play again. Media is an epoch that a reader takes or does not. Each node is
-//! a `LocalSet`, so that a crash ends all its tasks at once and a pause stops them all; time is tokio's paused clock,
-//! which jumps to the next timer when nobody has anything to do. All randomness comes from one seed: the same seed
-//! makes the same run, event for event.
+//! The members, the consensus layer and openraft are real, as is the decision logic of the registry and path actors
+//! (`path::ClaimTracker`, `path::Core`, `path::TakeoverState`). The actix mailboxes are omitted, because actix has its
+//! own runtime and clock, which cannot be paused or replayed. A media frame is just an epoch that a reader accepts or
+//! rejects. Each node is a `LocalSet`, so a crash or pause affects all its tasks at once. Time is tokio's paused clock,
+//! which jumps to the next timer when all tasks are idle. All randomness comes from one seed, so a seed reproduces its
+//! run exactly.
 //!
-//! While it runs, `Checker` sees every entry that any node applies, every answer that any client gets and every frame that
-//! any reader takes. At the end everything is healed, and the cluster must be well again within bounds.
+//! `Checker` observes every applied entry, client response and accepted frame. At the end all faults are healed, and
+//! the cluster must recover within a deadline.
 //!
-//! `WEFT_SEEDS=10000 cargo test --release -p weft-cluster simulation -- --nocapture` runs more seeds than the test command
-//! does; `WEFT_SEED=17` runs one and prints its events, and with `RUST_LOG=openraft=debug` what Raft does in between.
+//! `WEFT_SEEDS=10000 cargo test --release -p weft-cluster simulation -- --nocapture` runs more seeds than the default.
+//! `WEFT_SEED=17` runs one seed and prints its events; add `RUST_LOG=openraft=debug` for Raft's logs.
 
 mod checker;
 mod clients;

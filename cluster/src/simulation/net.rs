@@ -1,4 +1,4 @@
-//! The network: queues between nodes with delay, loss, repetition, disorder and partitions.
+//! A simulated network with delay, loss, duplication, reordering and partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,18 +16,18 @@ use weft_proto::wire::entry::NodeId;
 use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
 use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport};
 
-/// What happens to what is sent.
+/// The impairments applied to traffic.
 #[derive(Clone, Debug)]
 pub(super) struct NetConditions {
-    /// The least that a packet takes.
+    /// The minimum one-way delay.
     pub(super) delay: Duration,
-    /// How much more it may take.
+    /// The maximum additional delay.
     pub(super) jitter: Duration,
-    /// Of a hundred signals so many are lost; requests are sent again instead, which takes longer.
+    /// The percentage of signals lost. Requests are retransmitted instead, which delays them.
     pub(super) loss: u32,
-    /// Of a hundred signals so many come twice.
+    /// The percentage of signals delivered twice.
     pub(super) duplicates: u32,
-    /// Signals are lost altogether: heartbeats fail while everything else works.
+    /// Drops all signals, so heartbeats fail while everything else works.
     pub(super) deaf_to_signals: bool,
 }
 
@@ -38,7 +38,7 @@ impl Default for NetConditions {
     }
 }
 
-/// The network of all nodes. Clones are the same network.
+/// The network shared by all nodes. Clones share state.
 #[derive(Clone)]
 pub(super) struct Net {
     inner: Arc<Mutex<Inner>>,
@@ -47,10 +47,10 @@ pub(super) struct Net {
 struct Inner {
     rng: SmallRng,
     conditions: NetConditions,
-    /// From, to: nothing passes.
+    /// The blocked (from, to) pairs.
     partitions: BTreeSet<(NodeId, NodeId)>,
     endpoints: BTreeMap<NodeId, SimEndpoint>,
-    /// Numbers connections.
+    /// The last connection number.
     connections: u64,
 }
 
@@ -71,7 +71,7 @@ impl Net {
         self.inner.lock().conditions = conditions;
     }
 
-    /// Nothing passes in this direction from now on.
+    /// Blocks traffic in one direction.
     pub(super) fn wall(&self, from: NodeId, to: NodeId) {
         self.inner.lock().partitions.insert((from, to));
     }
@@ -82,14 +82,14 @@ impl Net {
         inner.conditions = NetConditions::default();
     }
 
-    /// A process listens.
+    /// Opens an endpoint for a process.
     pub(super) fn open(&self, node: NodeId, process: u64, incarnation: u64) -> EndpointReceivers {
         let (endpoint, receivers) = SimEndpoint::open(node, process, incarnation);
         self.inner.lock().endpoints.insert(node, endpoint);
         receivers
     }
 
-    /// A process is gone: whoever has a lifeline to it, and can reach its machine, sees it break.
+    /// Closes a dead process's endpoint. Connected peers that can reach its machine see their lifeline break.
     pub(super) fn close(&self, node: NodeId) {
         let mut inner = self.inner.lock();
         let Some(endpoint) = inner.endpoints.remove(&node) else { return };
@@ -102,7 +102,7 @@ impl Net {
         }
     }
 
-    /// The number of a new connection.
+    /// Allocates a connection number.
     pub(super) fn connection(&self) -> u64 {
         let mut inner = self.inner.lock();
         inner.connections += 1;
@@ -120,7 +120,7 @@ impl Net {
         !partitions.contains(&(one, other)) && !partitions.contains(&(other, one))
     }
 
-    /// How long a packet takes; `None` when it is lost.
+    /// A packet's transit time, or `None` if it is lost.
     fn transit_time(&self, from: NodeId, to: NodeId, reliable: bool) -> Option<Duration> {
         let mut inner = self.inner.lock();
         if inner.partitions.contains(&(from, to)) {
@@ -138,7 +138,7 @@ impl Net {
         (reliable || !conditions.deaf_to_signals).then_some(delay)
     }
 
-    /// Where a process is reached, and whose it is.
+    /// Finds a process's node and endpoint.
     pub(super) fn endpoint_of(&self, process: u64) -> Option<(NodeId, SimEndpoint)> {
         let inner = self.inner.lock();
         let found = inner.endpoints.iter().find(|(_, endpoint)| endpoint.process == process);
@@ -155,7 +155,7 @@ impl Net {
         inner.rng.random_range(0..100) < duplicates
     }
 
-    /// Takes something along one way. Whether it is walled off is looked at when it arrives, too.
+    /// Simulates a one-way trip and returns whether the packet arrives. Partitions are checked on arrival too.
     pub(super) async fn carry(&self, from: NodeId, to: NodeId, reliable: bool) -> bool {
         let Some(delay) = self.transit_time(from, to, reliable) else { return false };
         sleep(delay).await;
@@ -163,7 +163,7 @@ impl Net {
     }
 }
 
-/// A node's way into the network.
+/// A node's transport over the simulated network.
 #[derive(Clone)]
 pub(super) struct SimTransport {
     pub(super) node: NodeId,
@@ -171,7 +171,7 @@ pub(super) struct SimTransport {
 }
 
 impl SimTransport {
-    /// What this process does about its connections; none of one that is gone.
+    /// This process's connection manager, or `None` if the process is gone.
     pub(super) fn links(&self) -> Option<SimMesh> {
         Some(SimMesh { node: self.node, net: self.net.clone(), endpoint: self.net.endpoint(self.node)? })
     }
@@ -181,7 +181,7 @@ impl SimTransport {
         self.net.endpoint(self.node)?.connection(to)
     }
 
-    /// Where what is sent on a connection arrives, if that process still has it.
+    /// The remote endpoint of a connection, if that process still has it open.
     fn end(&self, to: NodeId, connection: u64) -> Option<SimEndpoint> {
         self.net.endpoint(to).filter(|endpoint| endpoint.connection(self.node) == Some(connection))
     }
@@ -192,7 +192,7 @@ impl SimTransport {
         if !self.net.carry(self.node, to, true).await {
             return stuck().await;
         }
-        // A connection ends with the process that it was made to, and nobody says so.
+        // A connection dies silently with the remote process.
         let Some(endpoint) = self.end(to, connection) else { return stuck().await };
         let (reply, answer) = oneshot::channel();
         if !endpoint.deliver(Incoming::Call { from: self.node, request, reply }) {

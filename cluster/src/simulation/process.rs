@@ -1,4 +1,4 @@
-//! A process: all tasks of one node, which can be stopped, resumed and killed together.
+//! A simulated process: all tasks of one node, which are stopped, resumed and killed together.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -29,7 +29,7 @@ struct Pausable {
 }
 
 impl Process {
-    /// Runs a future, and all that it spawns, as a process.
+    /// Runs a future and every task it spawns as one process.
     pub(super) fn start(main: impl Future<Output = ()> + 'static) -> Self {
         let local = LocalSet::new();
         local.spawn_local(main);

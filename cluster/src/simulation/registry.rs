@@ -1,6 +1,6 @@
-//! The registry of a node without actix: what it and the path actors do with the decisions of the real [`ClaimTracker`]
-//! and the real [`Core`]. What is left out is what carries media, and the mailboxes between them: a claim's answer, a
-//! session's end and a timer come in any order all the same, for each waits in a task of its own.
+//! A node's registry without actix. It executes the decisions of the real [`ClaimTracker`] and [`Core`] as the registry
+//! and path actors do, but has no media or mailboxes. Claim responses, session ends and timers still arrive in any
+//! order, because each waits in its own task.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::path::{ClaimTracker, Command, Core, Event, Identity, PathSettings, Re
 /// The registry of one process.
 #[derive(Default)]
 pub(super) struct SimRegistry {
-    /// Whose they are.
+    /// The node that this registry belongs to.
     node: Option<NodeId>,
     inner: Mutex<Inner>,
     pub(super) failover: Arc<Mutex<FailoverNode>>,
@@ -29,35 +29,35 @@ pub(super) struct SimRegistry {
 struct Inner {
     claim_tracker: ClaimTracker,
     live: BTreeMap<PathName, SimPath>,
-    /// The highest epoch of each path that was heard of here.
+    /// The highest epoch seen on this node for each path.
     heard: BTreeMap<PathName, Epoch>,
     next_session: u64,
     assigned: Vec<(PathName, Epoch)>,
 }
 
-/// A path that somebody uses.
+/// A path in use.
 struct SimPath {
     core: Core,
     epoch: Epoch,
-    /// Told to end, and still there.
+    /// Sessions that were told to end but are still attached.
     ended: BTreeSet<SessionId>,
     /// Sessions that are attached.
     sessions: BTreeSet<SessionId>,
 }
 
-/// What is left for the caller to do.
+/// Effects for the caller to apply.
 #[derive(Default)]
 pub(super) struct Effects {
-    /// The node does not serve the path any more.
+    /// The node no longer serves the path.
     pub(super) let_go: bool,
-    /// The core is to be told the time then.
+    /// When to send the core a timer event.
     pub(super) timer: Option<Now>,
 }
 
-/// How long readers are kept: short, for a run is short.
+/// The reader hold time, kept short because runs are short.
 const HOLD: Duration = Duration::from_millis(300);
 
-/// Half of the paths keep their publishers.
+/// Half of the paths do not allow publisher override.
 fn settings(path: &PathName) -> PathSettings {
     let keeps = path.as_str().bytes().last().is_some_and(|byte| byte % 2 == 1);
     PathSettings { override_publisher: !keeps, reader_hold: HOLD, ..PathSettings::default() }
@@ -68,17 +68,17 @@ impl SimRegistry {
         Self { node: Some(node), ..Self::default() }
     }
 
-    /// A publisher has come. Whether its claim may take the path from another node.
+    /// Registers a new publisher. Returns whether its claim may take the path from another node.
     pub(super) fn ask(&self, path: &PathName) -> bool {
         self.inner.lock().claim_tracker.ask(path, &settings(path))
     }
 
-    /// Its claim came to nothing.
+    /// Handles a failed claim.
     pub(super) fn refused(&self, path: &PathName) {
         self.inner.lock().claim_tracker.answered(path);
     }
 
-    /// Its claim was granted: the session, if the path takes it, and whether the epoch is one that was not known here.
+    /// Handles a granted claim. Returns the session, if the path accepts it, and whether the epoch is new to this node.
     pub(super) fn claimed(
         &self,
         path: &PathName,
@@ -89,13 +89,13 @@ impl SimRegistry {
     ) -> (Option<SessionId>, bool, Effects) {
         let mut inner = self.inner.lock();
         inner.claim_tracker.answered(path);
-        // A path that the node has kept needs no commit, and its epoch was told before.
+        // A path that the node still holds needs no commit, and its epoch was already reported.
         let is_new = inner.heard.get(path).is_none_or(|heard| *heard < epoch);
         let (id, todo) = inner.publish(path, epoch, who, now, checker);
         (id, is_new, todo)
     }
 
-    /// The cluster has given the node a path: its source is pulled here.
+    /// Starts pulling a source that the cluster assigned to the node.
     pub(super) fn pull(
         &self,
         path: &PathName,
@@ -106,14 +106,14 @@ impl SimRegistry {
         self.inner.lock().publish(path, epoch, PULLS, now, checker)
     }
 
-    /// The epoch under which a session publishes; `None` when it was told to end.
+    /// The epoch at which a session publishes, or `None` if it was told to end.
     pub(super) fn publishes(&self, path: &PathName, id: SessionId) -> Option<Epoch> {
         let inner = self.inner.lock();
         let live = inner.live.get(path)?;
         (live.sessions.contains(&id) && !live.ended.contains(&id)).then_some(live.epoch)
     }
 
-    /// A session has ended.
+    /// Handles the end of a session.
     pub(super) fn gone(&self, path: &PathName, id: SessionId, publishes: bool, now: Now, checker: &Checker) -> Effects {
         let mut inner = self.inner.lock();
         let Some(live) = inner.live.get_mut(path) else { return Effects::default() };
@@ -128,7 +128,7 @@ impl SimRegistry {
         todo
     }
 
-    /// Somebody wants to read.
+    /// Adds a reader.
     pub(super) fn subscribe(&self, path: &PathName, now: Now, checker: &Checker) -> (Option<SessionId>, Effects) {
         let mut inner = self.inner.lock();
         let id = inner.session();
@@ -139,19 +139,19 @@ impl SimRegistry {
         (attached.then_some(id), todo)
     }
 
-    /// The time that a path waited for has come.
+    /// Fires a path's timer.
     pub(super) fn timer(&self, path: &PathName, now: Now, checker: &Checker) -> Effects {
         let mut inner = self.inner.lock();
         if inner.live.contains_key(path) { inner.feed(path, Event::Timer, now, checker) } else { Effects::default() }
     }
 
-    /// What the cluster has given the node since the last time.
+    /// Takes the paths assigned to the node since the last call.
     pub(super) fn take_assigned(&self) -> Vec<(PathName, Epoch)> {
         std::mem::take(&mut self.inner.lock().assigned)
     }
 }
 
-/// Who pulls sources.
+/// The publisher id used for pulled sources.
 const PULLS: u64 = u64::MAX;
 
 impl SimPath {
@@ -185,13 +185,13 @@ impl Inner {
         (accepted.then_some(id), todo)
     }
 
-    /// A stream takes no lower epoch than it has, in whichever order it is told.
+    /// Keeps the highest epoch, regardless of arrival order.
     fn hear(&mut self, path: &PathName, epoch: Epoch) {
         let heard = self.heard.entry(path.clone()).or_default();
         *heard = epoch.max(*heard);
     }
 
-    /// Does what a path actor does with its core's commands.
+    /// Feeds an event to the core and executes its commands as a path actor would.
     fn feed(&mut self, path: &PathName, event: Event, now: Now, checker: &Checker) -> Effects {
         let mut todo = Effects::default();
         let Some(live) = self.live.get_mut(path) else { return todo };
@@ -247,7 +247,7 @@ impl OwnershipEvents for SimRegistry {
         }
         let mut inner = self.inner.lock();
         inner.hear(path, epoch);
-        // What is always pulled is never let go.
+        // Always-on sources are never released.
         if !sources().contains(path) {
             inner.assigned.push((path.clone(), epoch));
         }

@@ -1,4 +1,4 @@
-//! Many seeds, and rules broken on purpose.
+//! Runs many seeds, and verifies that deliberately broken invariants are detected.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,10 +10,10 @@ use super::checker::Coverage;
 use super::world::{Options, Report, run};
 use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
 
-/// Seeds of the test command.
+/// The default number of seeds.
 const SEEDS: u64 = 1000;
 
-/// What must have happened in some run, or the runs prove nothing.
+/// Events that must occur in at least one run for the coverage to be meaningful.
 const MUST_HAPPEN: &[&str] = &[
     "all killed at once",
     "bad weather",
@@ -71,7 +71,7 @@ const MUST_HAPPEN: &[&str] = &[
     "takeover: registrations",
 ];
 
-/// Runs seeds on all cores; stops at the first that breaks a rule.
+/// Runs seeds on all cores, stopping at the first violation.
 fn seeds(from: u64, count: u64, options: Options) -> Result<Coverage, (u64, Vec<String>)> {
     let next = AtomicU64::new(from);
     let coverage = Mutex::new(Coverage::new());
@@ -129,7 +129,7 @@ fn the_same_seed_makes_the_same_run() {
     assert_ne!(run(1, Options::default()).fingerprint, run(2, Options::default()).fingerprint);
 }
 
-/// Runs seeds until a rule is missed.
+/// Runs seeds until the checker reports a violation.
 fn is_missed(options: Options, prepare: impl Fn()) -> Vec<String> {
     prepare();
     (0..200)

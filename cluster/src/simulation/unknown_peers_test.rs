@@ -50,7 +50,7 @@ async fn add_member(world: &mut World) -> NodeId {
     node
 }
 
-/// Starts the first machine again. How long it takes to read in the log that `node` is a member.
+/// Restarts the first machine and returns how long it takes to learn from the log that `node` is a member.
 async fn time_to_catch_up(world: &mut World, node: NodeId) -> Duration {
     let (away, begun) = (world.machines[0].id, Instant::now());
     world.start(0);

@@ -28,7 +28,7 @@ use crate::mesh::PeerAddress;
 use crate::ownership::{ClaimError, MemberInfo, MemberState, NodeId, PublisherKind};
 use crate::raft::Disk;
 
-/// What is different from an ordinary run.
+/// Options that differ from a default run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Options {
     /// Prints every event.
@@ -48,7 +48,7 @@ impl Options {
     }
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub(super) struct Report {
     pub(super) violations: Vec<String>,
@@ -56,18 +56,18 @@ pub(super) struct Report {
     pub(super) fingerprint: (u64, u64),
 }
 
-/// A machine: its disk and its clock stay when its process goes.
+/// A machine. Its disk and clock outlive its process.
 pub(super) struct SimMachine {
     pub(super) id: NodeId,
     pub(super) disk: SimDisk,
     pub(super) wall_start: &'static AtomicI64,
     pub(super) process: Option<Process>,
     pub(super) stopped: bool,
-    /// Where the others were when the cluster was formed, or when it was let in.
+    /// The members' addresses when the cluster formed or this machine joined.
     pub(super) remembered: Vec<(NodeId, String)>,
-    /// It founds the cluster with these voters, unless it has done so.
+    /// If set, the machine founds the cluster with these voters, unless it already has.
     pub(super) founds: Option<BTreeSet<NodeId>>,
-    /// Of its latest process.
+    /// The failover state of its latest process.
     pub(super) failover: Arc<Mutex<FailoverNode>>,
     member: Rc<RefCell<Option<Member<SimTransport>>>>,
 }
@@ -83,7 +83,7 @@ pub(super) struct World {
     options: Options,
 }
 
-/// Where the wall clocks of the machines begin.
+/// The initial wall clock time of all machines.
 pub(super) const EPOCH_MICROS: i64 = 1_700_000_000_000_000;
 
 /// Runs a cluster for some simulated seconds under faults.
@@ -133,14 +133,14 @@ impl World {
         world
     }
 
-    /// One more machine, which does not run yet. Says which it is.
+    /// Adds a machine without starting it and returns its index.
     pub(super) fn add_machine(&mut self) -> usize {
         let id = NodeId(self.next_id);
         self.next_id += 1;
         let machine = SimMachine {
             id,
             disk: SimDisk::new(self.rng.random(), self.options.lying_disks),
-            // Leaked: clocks are copied everywhere, and a few bytes a run do not hurt.
+            // Leaked because clocks are `Copy`. It costs only a few bytes per run.
             wall_start: Box::leak(Box::new(AtomicI64::new(EPOCH_MICROS))),
             process: None,
             stopped: false,
@@ -239,7 +239,7 @@ impl World {
         }));
     }
 
-    /// Kills the process of a machine. What is not on its disk yet may be lost.
+    /// Kills a machine's process. Pending writes may be lost.
     pub(super) fn kill(&mut self, n: usize, lose: bool) {
         let machine = &mut self.machines[n];
         if machine.process.take().is_none() {
@@ -255,14 +255,14 @@ impl World {
         self.net.close(machine.id);
     }
 
-    /// A machine burns down.
+    /// Erases a machine's disk and bootstrap state.
     pub(super) fn forget(&mut self, n: usize) {
         self.machines[n].disk.wipe();
         self.machines[n].founds = None;
         self.machines[n].remembered.clear();
     }
 
-    /// The members whose processes run.
+    /// The members whose processes are running.
     pub(super) fn members(&self) -> impl Iterator<Item = Member<SimTransport>> + '_ {
         let running = self.machines.iter().filter(|machine| !machine.stopped);
         running.filter_map(|machine| machine.member.borrow().clone())
@@ -293,7 +293,7 @@ impl World {
         }
     }
 
-    /// Everybody has everything, and serves.
+    /// Checks that the cluster converges and serves all paths.
     async fn settles(&mut self) {
         for n in 0..self.machines.len() {
             self.let_in(self.machines[n].id).await;
@@ -301,14 +301,14 @@ impl World {
         self.wait_until("the cluster is well again", |world| world.is_well()).await;
         let Some(member) = self.members().next() else { return };
         for path in paths() {
-            // Clients take paths from each other all the time, but a claim is answered.
+            // Clients keep taking paths from each other, but every claim must get a response.
             if member.is_serving(&path) {
                 continue;
             }
             let floor = self.checker.floor();
             match member.claim(&path, PublisherKind::Pushed, true).await {
                 Ok(epoch) => self.checker.owns(floor, member.id(), &path, epoch),
-                // One of this node's own clients was there a moment later.
+                // A later claim from one of this node's clients superseded it.
                 Err(ClaimError::Owned(node)) if node == member.id() => {}
                 Err(error) => self.checker.violation(format_args!("{path} cannot be claimed after all: {error}")),
             }
@@ -323,7 +323,7 @@ impl World {
         .await;
     }
 
-    /// All members are up, all logs lead to the same, everybody who should vote does, and nobody who did counts any more.
+    /// Whether all members are up and agree on the leader and a complete voter set, with no change in progress.
     pub(super) fn is_well(&self) -> bool {
         let members: Vec<_> = self.members().collect();
         let Some(first) = members.first() else { return false };
@@ -375,7 +375,7 @@ impl World {
     }
 }
 
-/// The bound for being well again after everything is healed.
+/// The deadline for recovery after all faults are healed.
 pub(super) const WELL_WITHIN: Duration = Duration::from_secs(15);
 
 pub(super) fn facts(node: NodeId) -> MemberInfo {
