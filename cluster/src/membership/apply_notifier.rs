@@ -15,7 +15,7 @@ pub(super) struct ApplyNotifier {
     id: NodeId,
     /// The incarnation this process started with.
     incarnation: u64,
-    agreed: Mutex<AppliedChanges>,
+    changes: Mutex<AppliedChanges>,
     observer: Option<Arc<dyn Observer>>,
 }
 
@@ -40,9 +40,9 @@ impl AppliedChanges {
         self.paths.extend_from_slice(state.paths().changed());
         self.members |= matches!(entry, Entry::Join { .. } | Entry::Remove { .. } | Entry::NodeUp { .. });
         self.itself |= match entry {
-            Entry::NodeUp { node: told, .. } | Entry::NodeDown { node: told, .. } | Entry::Remove { node: told } => {
-                *told == node
-            }
+            Entry::NodeUp { node: subject, .. }
+            | Entry::NodeDown { node: subject, .. }
+            | Entry::Remove { node: subject } => *subject == node,
             _ => false,
         };
     }
@@ -50,12 +50,12 @@ impl AppliedChanges {
 
 impl ApplyNotifier {
     pub(super) fn new(id: NodeId, incarnation: u64, observer: Option<Arc<dyn Observer>>) -> Self {
-        Self { notify: Notify::new(), id, incarnation, agreed: Mutex::new(AppliedChanges::everything()), observer }
+        Self { notify: Notify::new(), id, incarnation, changes: Mutex::new(AppliedChanges::everything()), observer }
     }
 
     /// Takes the changes accumulated since the previous call.
     pub(super) fn take(&self) -> AppliedChanges {
-        std::mem::take(&mut *self.agreed.lock())
+        std::mem::take(&mut *self.changes.lock())
     }
 }
 
@@ -65,7 +65,7 @@ impl Observer for ApplyNotifier {
             observer.applied(index, entry, answer, state);
         }
         trace_failover((self.id, self.incarnation), index, entry, answer, state);
-        self.agreed.lock().add(self.id, entry, state);
+        self.changes.lock().add(self.id, entry, state);
         self.notify.notify_one();
     }
 
@@ -73,7 +73,7 @@ impl Observer for ApplyNotifier {
         if let Some(observer) = &self.observer {
             observer.installed(state);
         }
-        *self.agreed.lock() = AppliedChanges::everything();
+        *self.changes.lock() = AppliedChanges::everything();
         self.notify.notify_one();
     }
 }

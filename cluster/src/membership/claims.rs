@@ -39,7 +39,7 @@ impl<T: Transport> Member<T> {
         let deadline = tokio::time::Instant::now() + self.shared.timings.claim_timeout;
         loop {
             while self.is_coming_up() && tokio::time::Instant::now() < deadline {
-                tokio::time::sleep(COMING_UP).await;
+                tokio::time::sleep(UP_POLL_INTERVAL).await;
             }
             let id = {
                 let mut inner = self.shared.inner.lock();
@@ -79,7 +79,7 @@ impl<T: Transport> Member<T> {
             {
                 return Err(error);
             }
-            tokio::time::sleep(COMING_UP).await;
+            tokio::time::sleep(UP_POLL_INTERVAL).await;
         }
     }
 
@@ -102,7 +102,7 @@ impl<T: Transport> Member<T> {
         let deadline = tokio::time::Instant::now() + self.shared.timings.claim_timeout;
         // A node that was declared down must rejoin before it can stand by for a path it used to own.
         while self.is_coming_up() && tokio::time::Instant::now() < deadline {
-            tokio::time::sleep(COMING_UP).await;
+            tokio::time::sleep(UP_POLL_INTERVAL).await;
         }
         let id = {
             let mut inner = self.shared.inner.lock();
@@ -157,10 +157,10 @@ impl<T: Transport> Member<T> {
         let state = self.shared.consensus.state().read();
         let ownership = state.paths().get(path).filter(|known| known.owner_node() == Some(self.shared.id))?;
         let inner = self.shared.inner.lock();
-        let is_well = |claim: &ClaimId| {
+        let is_healthy = |claim: &ClaimId| {
             state.members().is_serving(claim.node) && inner.heartbeats.lives(claim.node, claim.incarnation, now)
         };
-        let next = ownership.standbys.iter().map(|standby| standby.claim).find(is_well)?;
+        let next = ownership.standbys.iter().map(|standby| standby.claim).find(is_healthy)?;
         Some((ownership.epoch, next))
     }
 
@@ -185,4 +185,4 @@ impl<T: Transport> Member<T> {
 }
 
 /// How often a claim checks whether its node is up again.
-const COMING_UP: Duration = Duration::from_millis(20);
+const UP_POLL_INTERVAL: Duration = Duration::from_millis(20);

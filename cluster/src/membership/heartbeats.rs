@@ -247,10 +247,10 @@ mod tests {
     }
 
     #[test]
-    fn who_says_goodbye_for_its_older_incarnation_is_no_second_process() {
+    fn goodbye_clears_duplicate_detection() {
         let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
         heartbeats.heard(OTHER, &beat(1, None), at(1000), 0);
-        assert!(heartbeats.older_lives(OTHER, 2, at(1010)), "an older one was heard a moment ago");
+        assert!(heartbeats.older_lives(OTHER, 2, at(1010)), "the older incarnation was heard from recently");
         heartbeats.cut(OTHER, 1);
         assert!(!heartbeats.older_lives(OTHER, 2, at(1010)));
         // A duplicate process would keep sending heartbeats.
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_shows_at_once() {
+    fn clock_step_is_detected_immediately() {
         let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
         let offsets = [(500, 1000), (1200, 2000), (9_001_000, 2000)].map(|(theirs, round_trip)| {
             heartbeats.measure(OTHER, &Echo { number: 1, wall_micros: 0, held_micros: 0 }, theirs, at(0), round_trip);

@@ -88,7 +88,7 @@ impl OwnershipHistory {
         self.paths.read().get(path).cloned()
     }
 
-    fn look(&self, path: &PathName, state: &State, reason: OwnerChangeReason) {
+    fn record_change(&self, path: &PathName, state: &State, reason: OwnerChangeReason) {
         let Some(ownership) = state.paths().get(path) else { return };
         let owner = ownership.owner_node();
         let mut paths = self.paths.write();
@@ -109,7 +109,7 @@ impl Observer for OwnershipHistory {
             }
             return;
         };
-        state.paths().changed().iter().for_each(|path| self.look(path, state, reason));
+        state.paths().changed().iter().for_each(|path| self.record_change(path, state, reason));
     }
 
     fn installed(&self, state: &State) {
@@ -123,7 +123,7 @@ mod tests {
     use crate::ownership::{ClaimId, MemberInfo};
 
     #[test]
-    fn the_last_change_and_what_ended_the_time_before_are_remembered() {
+    fn records_previous_owner_and_reason() {
         let (history, mut state) = (OwnershipHistory::new(Clock::start()), State::default());
         let path = PathName::new("cam").unwrap();
         let mut index = 0;

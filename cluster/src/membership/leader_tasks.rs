@@ -36,7 +36,7 @@ pub struct LeaderTasks {
     /// Idle paths that are due to be forgotten.
     forgotten: VecDeque<(PathName, Epoch)>,
     /// When idle paths were last scanned.
-    looked: Option<Now>,
+    last_scan: Option<Now>,
     /// Counts the claims this node has made on behalf of others.
     planned: u32,
     /// Assigns unowned sources to nodes.
@@ -50,10 +50,10 @@ pub struct LeaderTasks {
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// How often to scan for unowned paths. Scanning 100,000 paths takes 20 ms.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const IDLE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most paths forgotten per tick, because claims queue behind these entries.
-const FORGET_AT_ONCE: usize = 16;
+const FORGET_BATCH: usize = 16;
 
 /// The assumed load of one source, in the absence of measurements.
 pub(super) const SOURCE_COST: f64 = 0.01;
@@ -66,7 +66,7 @@ impl LeaderTasks {
             down_since: BTreeMap::new(),
             idle: BTreeMap::new(),
             forgotten: VecDeque::new(),
-            looked: None,
+            last_scan: None,
             planned: 0,
             placer: SourcePlacer::new(),
             #[cfg(debug_assertions)]
@@ -84,9 +84,9 @@ impl LeaderTasks {
         wall_micros: i64,
     ) -> Vec<LeaderAction> {
         // Followers track idle time too. With frequent elections, no leader would last long enough to forget a path.
-        if self.looked.is_none_or(|looked| now.since(looked) >= LOOK_EVERY) {
-            self.looked = Some(now);
-            self.look_for_idle(state, now);
+        if self.last_scan.is_none_or(|last_scan| now.since(last_scan) >= IDLE_SCAN_INTERVAL) {
+            self.last_scan = Some(now);
+            self.scan_idle(state, now);
         }
         if !raft_status.leads {
             self.down_since.clear();
@@ -170,10 +170,10 @@ impl LeaderTasks {
             match heartbeats.verdict(node, member.incarnation, &raft_status.voters, now) {
                 PeerHealth::Lives => {}
                 PeerHealth::Suspect => {
-                    let is_well = |claim: &ClaimId| {
+                    let is_healthy = |claim: &ClaimId| {
                         heartbeats.verdict(claim.node, claim.incarnation, &raft_status.voters, now) == PeerHealth::Lives
                     };
-                    actions.extend(promotions(state, node, is_well));
+                    actions.extend(promotions(state, node, is_healthy));
                 }
                 PeerHealth::Down => {
                     let plan = self.plan(state, node, raft_status.term);
@@ -217,11 +217,11 @@ impl LeaderTasks {
 
     /// Forgets paths that have long been unowned, so that one-off names do not accumulate.
     fn forget(&mut self) -> Vec<LeaderAction> {
-        let some = self.forgotten.len().min(FORGET_AT_ONCE);
+        let some = self.forgotten.len().min(FORGET_BATCH);
         self.forgotten.drain(..some).map(|(path, epoch)| LeaderAction::Propose(Entry::Forget { path, epoch })).collect()
     }
 
-    fn look_for_idle(&mut self, state: &State, now: Now) {
+    fn scan_idle(&mut self, state: &State, now: Now) {
         let is_idle = |path: &PathName, epoch: Epoch| {
             state.paths().get(path).is_some_and(|ownership| ownership.owner.is_none() && ownership.epoch == epoch)
         };
@@ -269,11 +269,11 @@ fn base(state: &State, wall_micros: i64) -> Option<LeaderAction> {
 fn promotions(
     state: &State,
     suspect: NodeId,
-    is_well: impl Fn(&ClaimId) -> bool,
+    is_healthy: impl Fn(&ClaimId) -> bool,
 ) -> impl Iterator<Item = LeaderAction> {
     state.paths().owned_by(suspect).filter_map(move |(path, ownership)| {
         let serving = ownership.standbys.iter().filter(|standby| state.members().is_serving(standby.claim.node));
-        let id = serving.map(|standby| standby.claim).find(&is_well)?;
+        let id = serving.map(|standby| standby.claim).find(&is_healthy)?;
         let promote = Entry::Promote { path: path.clone(), epoch: ownership.epoch, id };
         Some(LeaderAction::Propose(promote))
     })
@@ -300,7 +300,7 @@ mod tests {
     use crate::liveness::LivenessTimings;
 
     #[test]
-    fn a_path_without_an_owner_is_forgotten_however_often_leaders_change() {
+    fn idle_path_expires_despite_leader_changes() {
         let (mut state, path, node) = (State::default(), PathName::new("once").unwrap(), NodeId(1));
         state.apply(1, &Entry::Join { node, facts: MemberInfo::default(), token: None });
         state.apply(2, &Entry::NodeUp { node, incarnation: 1, facts: MemberInfo::default() });
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_alone_can_go_back_to_an_older_release() {
+    fn single_node_stays_at_lowest_level() {
         let mut state = State::default();
         let mut join = |index, node| {
             let facts = MemberInfo { level: levels().1, ..MemberInfo::default() };

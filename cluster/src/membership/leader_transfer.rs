@@ -10,10 +10,10 @@ use crate::mesh::Transport;
 use crate::ownership::MemberState;
 
 /// The timeout for the transfer, long enough for several elections.
-const WITHIN: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often to check whether this node is still the leader.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl<T: Transport> Member<T> {
     /// If this node is the leader, asks another voter to take over. Returns true once this node is not the leader.
@@ -22,10 +22,10 @@ impl<T: Transport> Member<T> {
         self.consensus().transfer(next).await;
         let gone = async {
             while self.consensus().raft_status().leads {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(WITHIN, gone).await.is_ok()
+        timeout(TRANSFER_TIMEOUT, gone).await.is_ok()
     }
 
     /// The live voter with the most complete log.

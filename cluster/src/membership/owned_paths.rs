@@ -54,7 +54,7 @@ pub(super) struct OwnedPaths {
     /// Anything may have changed.
     all_changed: bool,
     /// Paths that needed an action in the last reconciliation. Actions can fail, so these are checked again.
-    doubtful: BTreeSet<PathName>,
+    unsettled: BTreeSet<PathName>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,11 +171,11 @@ impl OwnedPaths {
     pub(super) fn granted_epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
         let owned_path = self.served.get(path)?;
         let epoch = owned_path.epoch?;
-        let is_its = match state.paths().get(path) {
+        let is_ours = match state.paths().get(path) {
             Some(known) if known.epoch >= epoch => known.owner.is_some_and(|owner| owner.claim == owned_path.claim),
             _ => true,
         };
-        is_its.then_some(epoch)
+        is_ours.then_some(epoch)
     }
 
     /// Whether the node serves the path, or is about to.
@@ -189,18 +189,18 @@ impl OwnedPaths {
         if std::mem::take(&mut self.all_changed) {
             let actions = self.look_at_all(view);
             self.served.iter_mut().for_each(|(path, owned_path)| owned_path.remember(path, view));
-            self.doubtful = actions.iter().map(|action| action.path().clone()).collect();
+            self.unsettled = actions.iter().map(|action| action.path().clone()).collect();
             return actions;
         }
-        let paths = if again { &std::mem::take(&mut self.doubtful) | &changed } else { changed };
+        let paths = if again { &std::mem::take(&mut self.unsettled) | &changed } else { changed };
         let mut actions = Vec::new();
         for path in &paths {
-            let found = self.look_at(path, view);
+            let found = self.reconcile_path(path, view);
             self.served.entry(path.clone()).and_modify(|owned_path| owned_path.remember(path, view));
             if found.is_some() {
-                self.doubtful.insert(path.clone());
+                self.unsettled.insert(path.clone());
             } else if !again {
-                self.doubtful.remove(path);
+                self.unsettled.remove(path);
             }
             actions.extend(found);
         }
@@ -211,17 +211,17 @@ impl OwnedPaths {
     pub(super) fn look_at_all(&self, view: ReconcileView<'_>) -> Vec<ReconcileAction> {
         let owned = view.state.paths().owned_by(view.node).map(|(path, _)| path);
         let unserved = owned.filter(|path| !self.served.contains_key(*path));
-        self.served.keys().chain(unserved).filter_map(|path| self.look_at(path, view)).collect()
+        self.served.keys().chain(unserved).filter_map(|path| self.reconcile_path(path, view)).collect()
     }
 
-    fn look_at(&self, path: &PathName, view: ReconcileView<'_>) -> Option<ReconcileAction> {
+    fn reconcile_path(&self, path: &PathName, view: ReconcileView<'_>) -> Option<ReconcileAction> {
         let ownership = view.state.paths().get(path);
         self.served.get(path).and_then(|owned_path| is_missing(path, owned_path, ownership, view)).or_else(|| {
             let ownership = ownership?;
             let owner = ownership.owner.filter(|owner| owner.claim.node == view.node)?;
             let is_served = self.served.get(path).is_some_and(|owned_path| owned_path.claim == owner.claim);
-            let is_its = owner.claim.incarnation == view.incarnation && !is_served;
-            is_its.then(|| ReconcileAction::Unserved(path.clone(), ownership.epoch, owner))
+            let is_ours = owner.claim.incarnation == view.incarnation && !is_served;
+            is_ours.then(|| ReconcileAction::Unserved(path.clone(), ownership.epoch, owner))
         })
     }
 }
@@ -284,7 +284,7 @@ mod tests {
 
     /// A claim is refused while the node is coming up, a second is granted, and then a retry of the first commits.
     #[test]
-    fn a_path_that_this_node_owns_by_another_claim_is_its_own() {
+    fn duplicate_own_claim_renews_path() {
         let (node, path) = (NodeId(1), PathName::new("cam").unwrap());
         let (mut state, mut index, mut owned_paths) = (State::default(), 0, OwnedPaths::default());
         let mut apply = |state: &mut State, entry: &Entry| {
@@ -299,9 +299,9 @@ mod tests {
         let early = owned_paths.begin(&path, PublisherKind::Pushed, node, 2);
         owned_paths.abandon(&path, early);
         let late = owned_paths.begin(&path, PublisherKind::Pushed, node, 2);
-        let EntryResponse::Owned(epoch) = apply(&mut state, &claim(late)) else { panic!("it is free") };
+        let EntryResponse::Owned(epoch) = apply(&mut state, &claim(late)) else { panic!("the path is unowned") };
         assert!(owned_paths.granted(&path, late, epoch));
-        let EntryResponse::Owned(higher) = apply(&mut state, &claim(early)) else { panic!("it is the node's") };
+        let EntryResponse::Owned(higher) = apply(&mut state, &claim(early)) else { panic!("the node owns the path") };
         owned_paths.note([path.clone()]);
         let view = ReconcileView { node, incarnation: 2, state: &state };
         let owner = state.paths().get(&path).and_then(|known| known.owner).unwrap();

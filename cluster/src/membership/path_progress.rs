@@ -14,14 +14,14 @@ use crate::mesh::{CallError, Transport};
 use crate::ownership::{MemberState, NodeId};
 
 /// The query timeout. The path's new publisher waits for it once.
-const ASK: Duration = Duration::from_millis(50);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The timeout for a member that is up but has not been heard from since this process started, and should connect soon.
 /// Without its response the path would restart, although its readers hold earlier data.
-const ACQUAINT: Duration = Duration::from_millis(250);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How often to retry while that member is not connected.
-const LOOK: Duration = Duration::from_millis(5);
+const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 impl<T: Transport> Member<T> {
     /// Queries all live nodes and those about to connect. Returns the furthest progress reported.
@@ -46,7 +46,7 @@ impl<T: Transport> Member<T> {
     }
 
     async fn ask_reached(&self, node: NodeId, path: &PathName) -> Result<Option<PathProgress>, CallError> {
-        match self.transport().call(node, ControlRequest::Reached(path.clone()), ASK).await? {
+        match self.transport().call(node, ControlRequest::Reached(path.clone()), QUERY_TIMEOUT).await? {
             ControlResponse::Reached(reached) => Ok(reached),
             _ => Ok(None),
         }
@@ -56,11 +56,11 @@ impl<T: Transport> Member<T> {
         let asking = async {
             loop {
                 match self.ask_reached(node, path).await {
-                    Err(CallError::Unreachable) => sleep(LOOK).await,
+                    Err(CallError::Unreachable) => sleep(RETRY_DELAY).await,
                     answer => return answer,
                 }
             }
         };
-        timeout_at(Instant::now() + ACQUAINT, asking).await.unwrap_or(Err(CallError::TimedOut))
+        timeout_at(Instant::now() + CONNECT_TIMEOUT, asking).await.unwrap_or(Err(CallError::TimedOut))
     }
 }

@@ -112,19 +112,19 @@ mod tests {
     }
 
     #[test]
-    fn one_member_confirms_and_a_majority_of_voters_rejects() {
+    fn one_member_confirms_majority_rejects() {
         assert_eq!(verdict([(1, NO), (2, NO), (4, YES)]), Confirmed);
         assert_eq!(verdict([(1, NO), (2, NO)]), Rejected);
         assert_eq!(verdict([(1, NO), (2, ControlResponse::Busy(())), (4, NO)]), Undecided(at(0)));
     }
 
     #[test]
-    fn beside_an_older_release_the_certificate_counts() {
+    fn certificate_suffices_with_older_release() {
         assert_eq!(verdict([(1, NO), (2, NO), (3, ControlResponse::Unsupported(()))]), Unverifiable);
     }
 
     #[test]
-    fn the_certificate_counts_only_after_an_unbroken_time_without_a_majority() {
+    fn certificate_suffices_after_sustained_outage() {
         let mut verdicts = PeerVerdicts::default();
         let admitted = [0, 20, 22, 24, 25, 26].map(|second| {
             verdicts.record(PEER, Undecided(at(second)), at(second));

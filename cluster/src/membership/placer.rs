@@ -35,10 +35,10 @@ const SETTLE: Duration = Duration::from_secs(2);
 
 /// A node that releases a source within this time cannot pull it: its configuration lacks the path, or its release is
 /// too old.
-const TRIED_FOR: Duration = Duration::from_secs(1);
+const TRIAL_PERIOD: Duration = Duration::from_secs(1);
 
 /// How long such a node is skipped for that source.
-const SPARED_FOR: Duration = Duration::from_secs(10);
+const DECLINE_COOLDOWN: Duration = Duration::from_secs(10);
 
 impl SourcePlacer {
     /// Creates a placer with no placements.
@@ -66,10 +66,10 @@ impl SourcePlacer {
         {
             return Vec::new();
         }
-        self.look_at_placed(state, now);
-        let nobodys = |path: &&PathName| state.paths().get(path).and_then(|known| known.owner_node()).is_none();
+        self.prune_placements(state, now);
+        let is_unowned = |path: &&PathName| state.paths().get(path).and_then(|known| known.owner_node()).is_none();
         let (tried, fresh): (Vec<&PathName>, Vec<&PathName>) =
-            wanted.iter().filter(nobodys).partition(|path| self.placed.contains_key(*path));
+            wanted.iter().filter(is_unowned).partition(|path| self.placed.contains_key(*path));
         let all = candidates(state, None);
         let sources: Vec<Source> = fresh.into_iter().map(source).collect();
         let mut found: Vec<_> = spread(&sources, &all, SOURCE_COST).into_iter().zip(sources).collect();
@@ -88,12 +88,12 @@ impl SourcePlacer {
     }
 
     /// Forgets placements that succeeded or expired.
-    fn look_at_placed(&mut self, state: &State, now: Now) {
+    fn prune_placements(&mut self, state: &State, now: Now) {
         self.placed.retain(|path, placed| {
             let owner = state.paths().get(path).and_then(|known| known.owner_node());
-            let is_kept = owner == Some(placed.node) && now.since(placed.at) >= TRIED_FOR;
+            let is_kept = owner == Some(placed.node) && now.since(placed.at) >= TRIAL_PERIOD;
             let is_same = state.members().get(placed.node).is_some_and(|it| it.incarnation == placed.incarnation);
-            !is_kept && is_same && now.since(placed.at) < SPARED_FOR
+            !is_kept && is_same && now.since(placed.at) < DECLINE_COOLDOWN
         });
     }
 
@@ -107,7 +107,7 @@ impl SourcePlacer {
     ) -> Option<Option<NodeId>> {
         let placed = self.placed.get(path)?;
         let serves = state.members().get(placed.node).is_some_and(crate::ownership::MemberRecord::is_serving);
-        if serves && now.since(placed.at) < TRIED_FOR {
+        if serves && now.since(placed.at) < TRIAL_PERIOD {
             return None;
         }
         let is_untried = |node| node != placed.node && !placed.declined.contains(&node);

@@ -40,7 +40,7 @@ fn take(state: &mut State, index: u64, placed: &[(PathName, NodeId, u64)]) {
 }
 
 #[test]
-fn sources_are_spread_over_the_nodes_each_once() {
+fn sources_are_spread_across_nodes() {
     let (mut placer, mut state, wanted) = (SourcePlacer::new(), state(3, 3), cams(300));
     let placed = placer.place(&state, &leads(3), &wanted, at(0));
     assert_eq!(placed.len(), 300);
@@ -48,13 +48,13 @@ fn sources_are_spread_over_the_nodes_each_once() {
         let share = placed.iter().filter(|(_, to, _)| *to == NodeId(node)).count();
         assert!((60..140).contains(&share), "{share} on one of three");
     }
-    assert_eq!(placer.place(&state, &leads(3), &wanted, at(50)), [], "they are on their way");
+    assert_eq!(placer.place(&state, &leads(3), &wanted, at(50)), [], "placements are in flight");
     take(&mut state, 100, &placed);
     assert_eq!(placer.place(&state, &leads(3), &wanted, at(5000)), []);
 }
 
 #[test]
-fn nodes_that_start_together_are_waited_for_but_not_for_ever() {
+fn waits_briefly_for_starting_nodes() {
     let (mut placer, wanted) = (SourcePlacer::new(), cams(30));
     assert_eq!(placer.place(&state(3, 1), &leads(3), &wanted, at(0)), []);
     assert_eq!(placer.place(&state(1, 1), &leads(3), &wanted, at(1000)), [], "two voters are not even members");
@@ -63,7 +63,7 @@ fn nodes_that_start_together_are_waited_for_but_not_for_ever() {
 }
 
 #[test]
-fn a_node_that_lets_a_source_go_at_once_is_not_given_it_again() {
+fn declining_node_is_skipped() {
     let (mut placer, mut state, wanted) = (SourcePlacer::new(), state(3, 3), cams(1));
     let first = placer.place(&state, &leads(3), &wanted, at(0));
     take(&mut state, 100, &first);
@@ -73,11 +73,11 @@ fn a_node_that_lets_a_source_go_at_once_is_not_given_it_again() {
     let second = placer.place(&state, &leads(3), &wanted, at(1000));
     assert!(second.len() == 1 && second[0].1 != first[0].1);
     let third = placer.place(&state, &leads(3), &wanted, at(2000));
-    assert!(third[0].1 != first[0].1 && third[0].1 != second[0].1, "two old nodes do not pass it back and forth");
+    assert!(third[0].1 != first[0].1 && third[0].1 != second[0].1, "the source must not bounce between two nodes");
 }
 
 #[test]
-fn a_source_that_was_kept_for_a_while_may_come_back_to_its_node() {
+fn source_can_return_to_previous_node() {
     let (mut placer, mut state, wanted) = (SourcePlacer::new(), state(1, 1), cams(1));
     let placed = placer.place(&state, &leads(1), &wanted, at(0));
     take(&mut state, 100, &placed);
@@ -89,7 +89,7 @@ fn a_source_that_was_kept_for_a_while_may_come_back_to_its_node() {
 }
 
 #[test]
-fn a_new_leader_reads_first_who_pulls_what() {
+fn new_leader_catches_up_before_placing() {
     let (mut placer, state, wanted) = (SourcePlacer::new(), state(3, 3), cams(3));
     let raft_status = |applied| RaftStatus { last: Some(7), applied: Some(applied), ..leads(3) };
     assert_eq!(placer.place(&state, &raft_status(6), &wanted, at(0)), []);
@@ -97,9 +97,9 @@ fn a_new_leader_reads_first_who_pulls_what() {
 }
 
 #[test]
-fn who_does_not_lead_places_nothing_and_forgets() {
+fn losing_leadership_clears_placements() {
     let (mut placer, state, wanted) = (SourcePlacer::new(), state(3, 3), cams(3));
     assert_eq!(placer.place(&state, &leads(3), &wanted, at(0)).len(), 3);
     assert_eq!(placer.place(&state, &RaftStatus { leads: false, ..leads(3) }, &wanted, at(50)), []);
-    assert_eq!(placer.place(&state, &leads(3), &wanted, at(100)).len(), 3, "what was lost with the other leader");
+    assert_eq!(placer.place(&state, &leads(3), &wanted, at(100)).len(), 3, "lost placements are repeated");
 }

@@ -27,11 +27,11 @@ struct PendingScale {
 }
 
 /// How long all samples must be higher before scaling up. A busy machine delays some round trips, but rarely all.
-const LONGER_AFTER: Duration = Duration::from_secs(1);
+const SCALE_UP_AFTER: Duration = Duration::from_secs(1);
 
 /// How long all samples must be lower before scaling down. Long timings only slow down failover, while short ones cause
 /// spurious elections.
-const SHORTER_AFTER: Duration = Duration::from_secs(10);
+const SCALE_DOWN_AFTER: Duration = Duration::from_secs(10);
 
 /// With 40 ms heartbeats this allows a round trip of one second, more than any terrestrial link needs.
 const FACTOR_MAX: u32 = 25;
@@ -56,8 +56,8 @@ impl RttScaler {
             PendingScale { factor, ..known }
         });
         self.other = Some(other);
-        let patience = if is_longer { LONGER_AFTER } else { SHORTER_AFTER };
-        if now.since(other.since) < patience {
+        let delay = if is_longer { SCALE_UP_AFTER } else { SCALE_DOWN_AFTER };
+        if now.since(other.since) < delay {
             return None;
         }
         self.other = None;
@@ -97,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn nodes_on_one_site_have_the_usual_timings() {
+    fn single_site_keeps_base_timings() {
         assert_eq!(changes(of(0, 1000).chain(of(40, 1000))), []);
         // An intermittently busy machine changes nothing.
         assert_eq!(changes((0..1000).map(|n| if n % 10 == 0 { 1 } else { 90 })), []);
     }
 
     #[test]
-    fn nodes_that_are_far_apart_have_longer_ones_after_a_second() {
+    fn scales_up_after_one_second() {
         assert_eq!(changes(of(41, 100)), [(1000, 2)]);
         assert_eq!(changes(of(300, 100)), [(1000, 8)]);
         assert_eq!(changes(of(60_000, 100)), [(1000, FACTOR_MAX)]);
@@ -113,14 +113,14 @@ mod tests {
     }
 
     #[test]
-    fn they_are_shortened_when_nothing_was_long_for_ten_seconds() {
+    fn scales_down_after_ten_seconds() {
         let back = of(300, 40).chain(of(1, 199)).chain(of(90, 1)).chain(of(1, 250));
         // The 90 ms sample limits the first reduction to 3. After another 10 s the factor drops to 1.
         assert_eq!(changes(back), [(1000, 8), (12_000, 3), (22_050, 1)]);
     }
 
     #[test]
-    fn who_has_no_measurement_changes_nothing() {
+    fn no_change_without_samples() {
         let mut distance = RttScaler::new(STEP);
         assert_eq!(distance.look(None, Now::from_micros(0)), None);
         assert_eq!(distance.reach(), STEP);

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn load_on_a_lan_is_not_distance() {
+    fn lan_load_does_not_inflate_timeout() {
         assert_eq!(timeout_ms([1, 90, 200, 60].repeat(8)), Some(6));
     }
 

@@ -37,9 +37,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_dead_give_way_and_only_to_who_has_their_name_and_address() {
+    fn dead_node_replaced_by_name_and_address() {
         let mut state = cluster(&[(1, "a", "a:1"), (2, "b", "b:1"), (3, "b", "b:1"), (4, "c", "b:1"), (5, "b", "d:1")]);
-        assert_eq!(replaced(&state).count(), 0, "both live: a person has to look at that");
+        assert_eq!(replaced(&state).count(), 0, "two live duplicates need an operator");
         state.apply(50, &Entry::NodeDown { node: NodeId(2), incarnation: 1, plan: vec![] });
         state.apply(51, &Entry::NodeDown { node: NodeId(5), incarnation: 1, plan: vec![] });
         assert_eq!(replaced(&state).collect::<Vec<_>>(), [Entry::Remove { node: NodeId(2) }]);

@@ -67,10 +67,10 @@ pub struct Cluster {
 }
 
 /// The startup timeout for a standalone node, which only needs a few disk writes.
-const ALONE_WITHIN: Duration = Duration::from_secs(10);
+const FOUND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for committing an operator's request.
-const AGREE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum number of node addresses in a token.
 const TOKEN_ADDRESSES: usize = 8;
@@ -178,7 +178,7 @@ impl Cluster {
             let micros = i64::try_from(valid_for.as_micros()).unwrap_or(i64::MAX);
             let expires_micros = member.wall().unix_micros().saturating_add(micros);
             let add = Entry::AddToken { hash: token.secret.hash(), expires_micros };
-            member.consensus().propose(add, AGREE).await.map(|_| Some(token))
+            member.consensus().propose(add, COMMIT_TIMEOUT).await.map(|_| Some(token))
         });
         asked.await.unwrap_or(Err(ProposeError::Stopped))
     }
@@ -285,7 +285,7 @@ async fn begin(config: ClusterConfig) -> Result<StartedMember, BootstrapError> {
     match joining {
         JoinMode::Found(base) if is_new => {
             let voters = VoterPlanner::first(member.id(), members.iter().map(|(node, _)| *node));
-            let founding = tokio::time::timeout(ALONE_WITHIN, member.found(base, &voters)).await;
+            let founding = tokio::time::timeout(FOUND_TIMEOUT, member.found(base, &voters)).await;
             founding.map_err(|_| StartError::Raft("cannot bootstrap the cluster".into()))??;
         }
         // A sole voter need not wait for an election timeout.

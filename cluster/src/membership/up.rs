@@ -32,13 +32,13 @@ enum OwnRecord {
 const DUPLICATE_AFTER: u32 = 5;
 
 /// The retry delay while the older process is alive.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// How long a removed node waits to leave the voter set. It may never see that change.
-const LEAVE_WITHIN: Duration = Duration::from_secs(5);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for one attempt.
-const ATTEMPT: Duration = Duration::from_secs(1);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<T: Transport> Member<T> {
     fn record(&self) -> OwnRecord {
@@ -78,7 +78,7 @@ impl<T: Transport> Member<T> {
         if votes && self.shared.consensus.state().read().base() > 0 {
             self.once(MemberTask::Up, |member| async move {
                 // A failure is retried on the next tick.
-                let _ = member.shared.consensus.propose(member.own_join(), ATTEMPT).await;
+                let _ = member.shared.consensus.propose(member.own_join(), ATTEMPT_TIMEOUT).await;
             });
         }
     }
@@ -88,7 +88,7 @@ impl<T: Transport> Member<T> {
         let now = self.shared.clock.now();
         let since = *self.shared.inner.lock().removed_since.get_or_insert(now);
         let votes = self.shared.consensus.raft_status().voters.contains(&self.shared.id);
-        if !votes || now.since(since) >= LEAVE_WITHIN {
+        if !votes || now.since(since) >= LEAVE_TIMEOUT {
             self.end(MemberExit::Removed);
         }
     }
@@ -105,23 +105,23 @@ impl<T: Transport> Member<T> {
 
     async fn come_up(&self) {
         // The local state may be stale while the log is replayed, so catch up first.
-        if self.shared.consensus.catch_up(ATTEMPT).await.is_err() {
+        if self.shared.consensus.catch_up(ATTEMPT_TIMEOUT).await.is_err() {
             return;
         }
-        if matches!(self.record(), OwnRecord::Down) && !self.begin_anew().await {
+        if matches!(self.record(), OwnRecord::Down) && !self.reincarnate().await {
             return;
         }
         let begun = self.shared.clock.now();
-        let patience = self.shared.timings.liveness.suspect_after * DUPLICATE_AFTER;
+        let grace_period = self.shared.timings.liveness.suspect_after * DUPLICATE_AFTER;
         while matches!(self.record(), OwnRecord::Older) {
             let incarnation = self.incarnation();
             let up = Entry::NodeUp { node: self.shared.id, incarnation, facts: self.shared.facts.clone() };
-            match self.shared.consensus.propose(up, ATTEMPT).await {
+            match self.shared.consensus.propose(up, ATTEMPT_TIMEOUT).await {
                 Ok((_, EntryResponse::Refused(EntryRefusal::OlderLives))) => {
-                    if self.shared.clock.now().since(begun) >= patience {
+                    if self.shared.clock.now().since(begun) >= grace_period {
                         return self.end(MemberExit::Duplicate);
                     }
-                    sleep(AGAIN).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
                 Ok((_, EntryResponse::Done)) => return info!(incarnation, "the node is up"),
@@ -133,7 +133,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Starts a new incarnation after this process was declared down and lost its paths.
-    async fn begin_anew(&self) -> bool {
+    async fn reincarnate(&self) -> bool {
         match self.shared.incarnations.next().await {
             Ok(incarnation) => {
                 warn!(incarnation, "the cluster declared this node down; rejoining");

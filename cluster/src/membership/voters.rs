@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_grows_to_three_and_to_five_and_no_further() {
+    fn voters_grow_to_three_then_five() {
         assert_eq!(TestLeader::of(1, [1]).next(0), None);
         assert_eq!(TestLeader::of(2, [1]).next(0), None, "two voters are no better than one");
         assert_eq!(TestLeader::of(3, [1]).next(0), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_voters_are_the_founder_and_as_many_others_as_make_an_odd_number() {
+    fn initial_voters_are_odd_and_include_founder() {
         let first = |count: u64| VoterPlanner::first(NodeId(2), (1..=count).map(NodeId));
         assert_eq!(first(0), nodes([2]));
         assert_eq!(first(2), nodes([2]));
@@ -205,12 +205,12 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_of_the_formation_stays_until_it_is_missed_for_long() {
+    fn absent_initial_voter_stays_until_timeout() {
         let mut leader = TestLeader::of(2, [1, 2, 9]);
         leader.learners = nodes([]);
-        assert_eq!(leader.next(0), None, "it is expected");
+        assert_eq!(leader.next(0), None, "the voter may still join");
         leader.down_since.insert(NodeId(9), Now::from_micros(0));
-        assert_eq!(leader.next(600), None, "nobody can take its place");
+        assert_eq!(leader.next(600), None, "no replacement is available");
         let mut leader = TestLeader { voters: nodes([1, 2, 9]), ..TestLeader::of(3, [1, 2]) };
         leader.learners = nodes([3]);
         leader.down_since.insert(NodeId(9), Now::from_micros(0));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_listens_first_and_votes_when_it_has_caught_up() {
+    fn learner_must_catch_up_before_voting() {
         let mut leader = TestLeader::of(3, [1]);
         leader.learners.remove(&NodeId(3));
         assert_eq!(leader.next(0), Some(MembershipChange::Listen(NodeId(3))));
@@ -229,18 +229,18 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_voter_is_replaced_when_it_has_been_dead_for_long_and_somebody_can() {
+    fn dead_voter_is_replaced_after_timeout() {
         let mut leader = TestLeader::of(4, [1, 2, 3]);
         leader.down_since.insert(NodeId(2), Now::from_micros(0));
         assert_eq!(leader.next(599), None);
         assert_eq!(leader.next(600), Some(MembershipChange::Vote(nodes([1, 3, 4]))));
         let mut alone = TestLeader::of(3, [1, 2, 3]);
         alone.down_since.insert(NodeId(2), Now::from_micros(0));
-        assert_eq!(alone.next(6000), None, "their number does not fall");
+        assert_eq!(alone.next(6000), None, "the voter set must not shrink");
     }
 
     #[test]
-    fn who_is_removed_votes_no_more_and_leaves() {
+    fn removed_voter_is_demoted_then_dropped() {
         let mut leader = TestLeader::of(4, [1, 2, 3]);
         leader.state.apply(100, &Entry::Remove { node: NodeId(2) });
         assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 3, 4]))));
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_a_dead_leader_began_is_ended() {
+    fn interrupted_voter_change_is_completed() {
         let mut leader = TestLeader::of(4, 1..=4);
         leader.changing_to = Some(nodes([1, 2, 4]));
         assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 2, 4]))));

@@ -16,7 +16,7 @@ use crate::storage::Storage;
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca.key";
 /// Additional CAs trusted during a key rotation.
-const ALSO: &str = "ca.also.pem";
+const EXTRA_AUTHORITIES: &str = "ca.also.pem";
 const CERTIFICATE: &str = "node.pem";
 const KEY: &str = "node.key";
 /// The latest certificate and key in one file. Written first, because the two separate files cannot be replaced
@@ -24,7 +24,7 @@ const KEY: &str = "node.key";
 const PAIR: &str = "node.pair";
 const MEMBERS: &str = "members";
 /// The key of a pending join request.
-const WAITING_KEY: &str = "join.key";
+const JOIN_KEY: &str = "join.key";
 
 /// A node's credentials and their storage.
 pub(in crate::membership) struct IdentityFiles {
@@ -137,7 +137,7 @@ impl IdentityFiles {
     pub(super) async fn trust_also(&self, authority: CaCertificate) -> Result<(), BootstrapError> {
         let mut others = also(self.storage.folder())?;
         others.push(authority);
-        write(&self.storage, ALSO, others.iter().map(CaCertificate::pem).collect()).await?;
+        write(&self.storage, EXTRA_AUTHORITIES, others.iter().map(CaCertificate::pem).collect()).await?;
         Ok(self.current.trust(self.current.authority(), &others)?)
     }
 
@@ -163,7 +163,7 @@ impl IdentityFiles {
 
     /// Stops trusting all CAs except the node's own.
     pub(super) async fn trust_nobody_else(&self) -> Result<(), BootstrapError> {
-        write(&self.storage, ALSO, String::new()).await?;
+        write(&self.storage, EXTRA_AUTHORITIES, String::new()).await?;
         Ok(self.current.trust(self.current.authority(), &[])?)
     }
 
@@ -177,7 +177,7 @@ impl IdentityFiles {
 
 /// Reads the additional trusted CAs.
 fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
-    match fs::read(folder.join(ALSO)) {
+    match fs::read(folder.join(EXTRA_AUTHORITIES)) {
         Ok(pem) => Ok(CaCertificate::all_from_pem(&pem)?),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(error.into()),
@@ -198,23 +198,23 @@ async fn keep(storage: &Storage, leaf: &Leaf) -> io::Result<()> {
 
 /// Reads the certificate and key from their separate files, falling back to the combined file.
 fn leaf(folder: &Path) -> Result<Leaf, BootstrapError> {
-    let of_two =
+    let from_separate_files =
         || Ok::<_, BootstrapError>(Leaf::from_pem(&fs::read(folder.join(CERTIFICATE))?, &fs::read(folder.join(KEY))?)?);
-    let of_one = || {
+    let from_pair_file = || {
         let pair = fs::read(folder.join(PAIR))?;
         Ok::<_, BootstrapError>(Leaf::from_pem(&pair, &pair)?)
     };
-    of_two().or_else(|error| of_one().map_err(|_| error))
+    from_separate_files().or_else(|error| from_pair_file().map_err(|_| error))
 }
 
 /// Loads or generates the key for a join request. It is persisted before the request is sent: a token admits only one
 /// key, and a node that crashes before reading the response must retry with that key.
 pub(super) async fn waiting_key(folder: &Path, storage: &Storage) -> Result<LeafKey, BootstrapError> {
-    match fs::read(folder.join(WAITING_KEY)) {
+    match fs::read(folder.join(JOIN_KEY)) {
         Ok(pem) => Ok(LeafKey::from_pem(&pem)?),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let key = LeafKey::draw()?;
-            write(storage, WAITING_KEY, key.pem()).await?;
+            write(storage, JOIN_KEY, key.pem()).await?;
             Ok(key)
         }
         Err(error) => Err(error.into()),
@@ -224,7 +224,7 @@ pub(super) async fn waiting_key(folder: &Path, storage: &Storage) -> Result<Leaf
 /// Removes the join key once it is stored with its certificate.
 pub(super) fn forget_waiting_key(folder: &Path) {
     // A leftover file is harmless.
-    let _ = fs::remove_file(folder.join(WAITING_KEY));
+    let _ = fs::remove_file(folder.join(JOIN_KEY));
 }
 
 /// Stores the members' addresses at join time. The node knows no other peers until it has read the log.

@@ -23,10 +23,10 @@ use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, join};
 use crate::storage::Storage;
 
 /// The interval between peer discovery rounds.
-const LOOK: Duration = Duration::from_millis(200);
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The delay between join attempts.
-const JOIN_AGAIN: Duration = Duration::from_millis(500);
+const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Derives the secret that bootstrap peers use to join an existing cluster. It differs from the CA seed, so it allows
 /// joining but not signing.
@@ -91,7 +91,7 @@ impl BootstrapOptions {
                     let asked = token.addresses.join(", ");
                     self.progress
                         .waits(&format!("trying to join through the nodes in the join token ({asked}): {error}"));
-                    sleep(JOIN_AGAIN).await;
+                    sleep(JOIN_RETRY_DELAY).await;
                 }
                 decided => return decided,
             }
@@ -138,7 +138,7 @@ impl BootstrapOptions {
         let key = LeafKey::draw()?;
         info!(expect, peers = peers.join(", "), "looking for bootstrap peers");
         loop {
-            let (seen, missing) = look(&mesh, peers).await;
+            let (seen, missing) = discover(&mesh, peers).await;
             let clustered = seen.iter().find(|(_, (_, cluster))| *cluster != ClusterId::NONE);
             if let Some((_, (address, _))) = clustered {
                 let token = invitation(secret, trusted, vec![address.clone()]);
@@ -170,9 +170,9 @@ impl BootstrapOptions {
                 let joining = JoinMode::Found(self.state.epoch_base);
                 return Ok(bootstrap(mesh, output, identity_files, formation_auth, joining).among(members));
             } else {
-                self.progress.waits(&waits_for(expect, &seen, &missing));
+                self.progress.waits(&describe_wait(expect, &seen, &missing));
             }
-            sleep(LOOK).await;
+            sleep(DISCOVERY_INTERVAL).await;
         }
     }
 }
@@ -185,7 +185,7 @@ fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
 }
 
 /// Probes the addresses. Returns the nodes found, including this one, and the addresses that failed, with the reason.
-async fn look(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
+async fn discover(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
     let asked = peers.iter().map(|address| async move { (address.clone(), mesh.acquaint(address).await) });
     let (mut seen, mut missing) = (DiscoveredPeers::new(), Vec::new());
     for (address, answer) in futures_util::future::join_all(asked).await {
@@ -198,7 +198,7 @@ async fn look(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, C
 }
 
 /// Describes which peers the node is waiting for.
-fn waits_for(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
+fn describe_wait(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
     let reason = |refusal: &ConnectionRefusal| match refusal {
         ConnectionRefusal::Certificate => {
             "has a different secret (`cluster.bootstrap.secretFile`) or different keys".to_owned()
@@ -222,19 +222,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_of_all_founds() {
+    fn lowest_id_is_the_only_founder() {
         let seen: DiscoveredPeers = [3, 5, 9].map(|id| (NodeId(id), (String::new(), ClusterId::NONE))).into();
         let founders = [3, 5, 9].into_iter().filter(|id| is_founder(NodeId(*id), &seen));
         assert_eq!(founders.collect::<Vec<_>>(), [3]);
     }
 
     #[test]
-    fn a_node_says_for_whom_it_waits() {
+    fn wait_message_lists_missing_peers() {
         let seen: DiscoveredPeers = [(NodeId(3), (String::new(), ClusterId::NONE))].into();
         let missing =
             [("b:1".to_owned(), ConnectionRefusal::Deadline), ("c:1".to_owned(), ConnectionRefusal::Certificate)];
         assert_eq!(
-            waits_for(3, &seen, &missing),
+            describe_wait(3, &seen, &missing),
             "1 of 3 nodes found; b:1 does not answer; c:1 has a different secret (`cluster.bootstrap.secretFile`) or \
              different keys"
         );

@@ -19,7 +19,7 @@ use crate::membership::transport::NodeTransport;
 use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
 
 /// The timeout for committing a join request. The joining node waits five seconds.
-const AGREE: Duration = Duration::from_secs(4);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl JoinServer {
     /// Serves join requests until the mesh ends.
@@ -32,9 +32,9 @@ impl JoinServer {
                     Some(event) => self.pass(event, &member),
                     None => return,
                 },
-                Some(asked) = joins.recv() => self.hear(asked, &member, cluster),
+                Some(asked) = joins.recv() => self.handle_join(asked, &member, cluster),
                 Some(notice) = notices.recv() => {
-                    complain(notice);
+                    log_alert(notice);
                     if matches!(notice, MeshAlert::Removed { .. }) {
                         member.was_removed();
                     }
@@ -74,7 +74,7 @@ impl JoinServer {
         }
     }
 
-    fn hear(&self, asked: IncomingJoin, member: &Member<NodeTransport>, cluster: ClusterId) {
+    fn handle_join(&self, asked: IncomingJoin, member: &Member<NodeTransport>, cluster: ClusterId) {
         let IncomingJoin { ask, from, reply } = asked;
         let now = member.wall();
         let Some(authority) = self.authority.get() else {
@@ -114,7 +114,7 @@ impl JoinServer {
                 Some(formation_auth) if formation_auth.counts(&authority).await => Some(formation_auth.hash()),
                 _ => None,
             };
-            let answer = match let_in(&member, request, formation_auth, now.unix_micros()).await {
+            let answer = match admit(&member, request, formation_auth, now.unix_micros()).await {
                 Ok(()) => {
                     info!(%node, %from, "join request accepted");
                     joined(&member, certificate)
@@ -129,7 +129,7 @@ impl JoinServer {
     }
 }
 
-async fn let_in(
+async fn admit(
     member: &Member<NodeTransport>,
     request: JoinRequest,
     formation_auth: Option<TokenHash>,
@@ -149,7 +149,7 @@ async fn let_in(
         return Err(JoinRefusal::NotNow);
     }
     let join = Entry::Join { node, facts: request.facts, token };
-    match member.consensus().propose(join, AGREE).await {
+    match member.consensus().propose(join, COMMIT_TIMEOUT).await {
         Ok((_, EntryResponse::Done)) => Ok(()),
         // A member lost its identity files. The token has already been validated. A member that still sends heartbeats
         // cannot have lost them.
@@ -169,7 +169,7 @@ async fn let_in(
 }
 
 /// Logs a mesh alert. A duplicate node id needs an operator to fix it.
-fn complain(notice: MeshAlert) {
+fn log_alert(notice: MeshAlert) {
     match notice {
         MeshAlert::Twin { address, incarnation } => {
             warn!(%address, incarnation, "another process has this node's id: was its data folder copied?");

@@ -19,10 +19,10 @@ use crate::membership::transport::NodeTransport;
 use crate::mesh::{Mesh, Transport};
 
 /// How often to check whether the CA key or a new certificate is needed.
-const LOOK: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The timeout for signing and CA key requests.
-const SIGN: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl IdentityFiles {
     /// Runs the maintenance loop until the mesh shuts down.
@@ -32,8 +32,8 @@ impl IdentityFiles {
         member: Member<NodeTransport>,
         mut rekey_sender: mpsc::Receiver<RekeyCommand>,
     ) {
-        let mut look = tokio::time::interval(LOOK);
-        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut check = tokio::time::interval(CHECK_INTERVAL);
+        check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut failed, mut pending) = (None, PendingRekey::default());
         loop {
             tokio::select! {
@@ -52,9 +52,9 @@ impl IdentityFiles {
                     let _ = reply.send(answer.map_or_else(refused, ControlResponse::Rekeyed));
                     continue;
                 }
-                _ = look.tick() => {}
+                _ = check.tick() => {}
             }
-            let error = self.look(&mesh, &member).await.err().map(|error| error.to_string());
+            let error = self.check(&mesh, &member).await.err().map(|error| error.to_string());
             if let Some(error) = &error
                 && failed != Some(error.clone())
             {
@@ -64,7 +64,7 @@ impl IdentityFiles {
         }
     }
 
-    async fn look(&mut self, mesh: &Mesh, member: &Member<NodeTransport>) -> Result<(), BootstrapError> {
+    async fn check(&mut self, mesh: &Mesh, member: &Member<NodeTransport>) -> Result<(), BootstrapError> {
         let raft_status = member.consensus().raft_status();
         let leader = raft_status.leader.filter(|leader| *leader != member.id());
         if self.authority.get().is_none()
@@ -93,14 +93,14 @@ impl IdentityFiles {
 }
 
 async fn authority_key(mesh: &Mesh, leader: Option<NodeId>) -> Option<String> {
-    match mesh.call(leader?, ControlRequest::AuthorityKey(()), SIGN).await {
+    match mesh.call(leader?, ControlRequest::AuthorityKey(()), REQUEST_TIMEOUT).await {
         Ok(ControlResponse::AuthorityKey(pem)) => Some(pem),
         _ => None,
     }
 }
 
 async fn sign(mesh: &Mesh, leader: NodeId, csr: Vec<u8>) -> Option<Vec<u8>> {
-    match mesh.call(leader, ControlRequest::Certificate(csr), SIGN).await {
+    match mesh.call(leader, ControlRequest::Certificate(csr), REQUEST_TIMEOUT).await {
         Ok(ControlResponse::Certificate(certificate)) => Some(certificate),
         _ => None,
     }

@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use tracing::{info, warn};
 
 /// Nothing is logged for this long, which covers a normal bootstrap.
-const QUIET: Duration = Duration::from_secs(3);
+const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// The minimum interval between identical log lines.
-const AGAIN: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A human-readable bootstrap status, for logs and status requests. Clones share state.
 #[derive(Clone, Debug, Default)]
@@ -26,13 +26,13 @@ struct ProgressMessage {
 impl BootstrapProgress {
     /// Describes what the node is waiting for.
     pub fn reason(&self) -> String {
-        let said = self.0.lock();
-        if said.reason.is_empty() { "this node is starting".to_owned() } else { said.reason.clone() }
+        let message = self.0.lock();
+        if message.reason.is_empty() { "this node is starting".to_owned() } else { message.reason.clone() }
     }
 
     /// Updates the reason for waiting. Logs it if the wait is long, and again when it changes.
     pub(super) fn waits(&self, reason: &str) {
-        if self.0.lock().is_news(reason, Instant::now()) {
+        if self.0.lock().should_log(reason, Instant::now()) {
             warn!("not in a cluster yet: {reason}");
         }
     }
@@ -45,15 +45,15 @@ impl BootstrapProgress {
 }
 
 impl ProgressMessage {
-    fn is_news(&mut self, reason: &str, now: Instant) -> bool {
+    fn should_log(&mut self, reason: &str, now: Instant) -> bool {
         reason.clone_into(&mut self.reason);
         let since = *self.since.get_or_insert(now);
-        let is_known = |(logged, at): &(String, Instant)| logged == reason && now.duration_since(*at) < AGAIN;
-        let is_news = now.duration_since(since) >= QUIET && !self.logged.as_ref().is_some_and(is_known);
-        if is_news {
+        let is_known = |(logged, at): &(String, Instant)| logged == reason && now.duration_since(*at) < REPEAT_INTERVAL;
+        let should_log = now.duration_since(since) >= QUIET_PERIOD && !self.logged.as_ref().is_some_and(is_known);
+        if should_log {
             self.logged = Some((reason.to_owned(), now));
         }
-        is_news
+        should_log
     }
 }
 
@@ -62,10 +62,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ordinary_start_says_nothing_and_a_long_one_each_thing_once_a_minute() {
-        let (mut said, start) = (ProgressMessage::default(), Instant::now());
+    fn progress_logging_is_rate_limited() {
+        let (mut message, start) = (ProgressMessage::default(), Instant::now());
         let mut lines = |reason: &str, from: u64, to: u64| {
-            (from..to).filter(|second| said.is_news(reason, start + Duration::from_secs(*second))).count()
+            (from..to).filter(|second| message.should_log(reason, start + Duration::from_secs(*second))).count()
         };
         assert_eq!(lines("b is not there", 0, 3), 0);
         assert_eq!(lines("b is not there", 3, 60), 1);

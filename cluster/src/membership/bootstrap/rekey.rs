@@ -22,7 +22,7 @@ use crate::mesh::Transport;
 use crate::ownership::MemberState;
 
 /// The timeout for one step on one member, which writes a few files.
-const STEP: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A rotation step for this node to perform.
 pub(in crate::membership) struct RekeyCommand {
@@ -101,8 +101,8 @@ impl Member<NodeTransport> {
                 Ok(request) => requests.push((node, authority.issue_for(node, &request, self.wall()).map_err(failed)?)),
                 Err(error) => {
                     // No node uses the new CA yet, so roll back on a best-effort basis.
-                    for (told, _) in requests {
-                        let _ = self.command(told, &own, Rekey::Finish).await;
+                    for (prepared, _) in requests {
+                        let _ = self.command(prepared, &own, Rekey::Finish).await;
                     }
                     return Err(error);
                 }
@@ -143,7 +143,7 @@ impl Member<NodeTransport> {
             let sent = own.send(RekeyCommand { step, reply }).await.is_ok();
             if sent { answer.await.ok() } else { None }
         } else {
-            self.transport().call(node, ControlRequest::Rekey(step), STEP).await.ok()
+            self.transport().call(node, ControlRequest::Rekey(step), STEP_TIMEOUT).await.ok()
         };
         if let Some(ControlResponse::Rekeyed(request)) = answer {
             return Ok(request);

@@ -20,7 +20,7 @@ use crate::ownership::MemberInfo;
 use crate::storage::Storage;
 
 /// The delay between renewal attempts.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl BootstrapOptions {
     /// Loads an existing member's identity files, renewing the certificate if necessary.
@@ -71,15 +71,15 @@ impl BootstrapOptions {
                 Some(leaf) => renew(&addresses, leaf, trusted).await,
                 None => self.join_again(invitation.as_ref(), storage, facts).await,
             };
-            if expired.is_some() && invitation.is_some() && answer.as_ref().is_err_and(|error| !is_passing(error)) {
+            if expired.is_some() && invitation.is_some() && answer.as_ref().is_err_and(|error| !is_transient(error)) {
                 // Older releases do not support renewal requests.
                 answer = self.join_again(invitation.as_ref(), storage, facts).await;
             }
             match answer {
-                Err(error) if is_passing(&error) => {
+                Err(error) if is_transient(&error) => {
                     self.progress
                         .waits(&format!("requesting a new certificate from {}: {error}", addresses.join(", ")));
-                    sleep(AGAIN).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 Err(error) => return Err(BootstrapError::Renewal(error)),
                 Ok(joined) => return Ok(joined),
@@ -118,7 +118,7 @@ pub async fn authorize(
 }
 
 /// Whether the error is transient.
-fn is_passing(error: &JoinError) -> bool {
+fn is_transient(error: &JoinError) -> bool {
     match error {
         JoinError::Unreachable(refusal) => *refusal != ConnectionRefusal::BadRequest,
         JoinError::Refused(refusal) => *refusal == JoinRefusal::NotNow,
