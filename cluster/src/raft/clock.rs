@@ -115,18 +115,18 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_clock_never_goes_back_and_its_times_come_later() {
+    async fn slowed_clock_is_monotonic_and_scaled() {
         let ms = Duration::from_millis;
         let start = RaftInstant::at_present();
         tokio::time::advance(ms(100)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(100));
         slow_down(8);
-        assert_eq!(RaftInstant::at_present() - start, ms(100), "a change of pace is no leap");
+        assert_eq!(RaftInstant::at_present() - start, ms(100), "rescaling must not move the clock");
         tokio::time::advance(ms(80)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(110));
         assert_eq!((start + ms(120)).in_the_world() - Instant::now(), ms(80));
         assert_eq!(stretch(ms(5)), ms(40));
-        assert_eq!(start.in_the_world(), Instant::now(), "what is past is now");
+        assert_eq!(start.in_the_world(), Instant::now(), "past deadlines map to now");
         slow_down(1);
         tokio::time::advance(ms(10)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(120));

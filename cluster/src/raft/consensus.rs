@@ -168,10 +168,10 @@ impl PartialSnapshot {
 }
 
 /// The retry delay while the leader is unknown.
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The timeout for one attempt at one node.
-const ATTEMPT: Duration = Duration::from_millis(1000);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1000);
 
 impl<T: Transport> Consensus<T> {
     /// Starts from the `image` returned by [`Disk::load`].
@@ -277,7 +277,7 @@ impl<T: Transport> Consensus<T> {
                     ProposeResponse::NotLeader(leader) => hint = leader,
                 }
                 if hint.is_none() {
-                    sleep(RETRY).await;
+                    sleep(RETRY_DELAY).await;
                 }
             }
         };
@@ -301,13 +301,13 @@ impl<T: Transport> Consensus<T> {
     async fn ask(&self, leader: NodeId, request: ControlRequest) -> Option<ControlResponse> {
         tokio::select! {
             biased;
-            answer = self.transport.call(leader, request, ATTEMPT) => answer.ok(),
-            () = self.turned_from(leader) => None,
+            answer = self.transport.call(leader, request, ATTEMPT_TIMEOUT) => answer.ok(),
+            () = self.leader_changed(leader) => None,
         }
     }
 
     /// Waits until the known leader changes to another node or to none.
-    async fn turned_from(&self, leader: NodeId) {
+    async fn leader_changed(&self, leader: NodeId) {
         let mut metrics = self.raft.server_metrics();
         let before = metrics.borrow_watched().current_leader;
         loop {
@@ -324,7 +324,7 @@ impl<T: Transport> Consensus<T> {
 
     async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
         let begun = Instant::now();
-        match tokio::time::timeout(ATTEMPT, self.raft.client_write(entry.clone())).await {
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.raft.client_write(entry.clone())).await {
             Ok(Ok(written)) => {
                 let (index, answer) = (written.log_id.index, written.data);
                 trace_commit(index, entry, answer, &self.state.read(), begun.elapsed());
@@ -351,7 +351,7 @@ impl<T: Transport> Consensus<T> {
                         return Ok(());
                     }
                     ReadIndex::At(None) => return Ok(()),
-                    ReadIndex::NotLeader(_) | ReadIndex::Unsure => sleep(RETRY).await,
+                    ReadIndex::NotLeader(_) | ReadIndex::Unsure => sleep(RETRY_DELAY).await,
                 }
             }
         };
@@ -368,7 +368,7 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn read_index_here(&self) -> Result<ReadIndex, ProposeError> {
-        match tokio::time::timeout(ATTEMPT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(Ok(read)) => Ok(ReadIndex::At(Some(read.log_id().index))),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 Ok(ReadIndex::NotLeader(forward.leader_id))
@@ -426,7 +426,7 @@ impl<T: Transport> Consensus<T> {
                 }
             }
         };
-        let _ = tokio::time::timeout(ATTEMPT, there).await;
+        let _ = tokio::time::timeout(ATTEMPT_TIMEOUT, there).await;
     }
 
     /// Shuts Raft down.
@@ -493,8 +493,8 @@ impl<T: Transport> Consensus<T> {
     async fn snapshot_part(&self, from: NodeId, part: wire::SnapshotPart) -> ControlResponse {
         let Some(bytes) = self.collect(from, &part) else { return ControlResponse::Unable(()) };
         let Some(bytes) = bytes else { return ControlResponse::SnapshotTaken(part.vote) };
-        let (said_at, members) = part.membership;
-        let Some(last_membership) = types::stored_membership(said_at, members) else {
+        let (membership_log_id, members) = part.membership;
+        let Some(last_membership) = types::stored_membership(membership_log_id, members) else {
             return ControlResponse::Unsupported(());
         };
         let meta = SnapshotMeta { last_log_id: part.last.map(types::log_id), last_membership };

@@ -40,17 +40,17 @@ pub(crate) struct RaftClient<T> {
 
 /// openraft suggests one heartbeat interval for every message, which is too short for a follower that writes many entries or
 /// needs a retransmission. This does not extend heartbeats: openraft itself abandons those after one interval.
-const PATIENCE: Duration = Duration::from_millis(500);
+const RPC_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// The multiplier for openraft's suggested timeout. It takes effect on high-latency links, where the result exceeds the
 /// minimum.
-const TIMES: u32 = 4;
+const RPC_TIMEOUT_FACTOR: u32 = 4;
 
 /// The timeout for one snapshot part, after which the whole snapshot is resent. It is short so that a lost part does
 /// not delay a follower once the link recovers. It doubles after each timeout, up to 32 s, enough for one part at 64
 /// kbit/s.
-const PART: Duration = Duration::from_secs(2);
-const LATE_MAX: u32 = 4;
+const PART_TIMEOUT: Duration = Duration::from_secs(2);
+const DOUBLINGS_MAX: u32 = 4;
 
 /// The lowest assumed disk speed in bytes per second. The last part is acknowledged only after the whole snapshot is
 /// written and decoded.
@@ -93,13 +93,13 @@ impl<T: Transport> RaftClient<T> {
     }
 
     async fn ask(&self, request: ControlRequest, option: &RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
-        match self.call(RPCTypes::Vote, request, patience(option)).await? {
+        match self.call(RPCTypes::Vote, request, rpc_timeout(option)).await? {
             ControlResponse::Voted(voted) => Ok(VoteResponse {
                 vote: types::vote(voted.vote),
                 vote_granted: voted.granted,
                 last_log_id: voted.last.map(types::log_id),
             }),
-            _ => Err(confused()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -119,24 +119,25 @@ impl<T: Transport> RaftClient<T> {
                 bytes: part.to_vec(),
             });
             offset += part.len() as u64;
-            let within = if offset == total { PART + Duration::from_secs(total / SLOWEST_DISK) } else { PART };
-            let within = within * (1 << self.late.min(LATE_MAX));
+            let within =
+                if offset == total { PART_TIMEOUT + Duration::from_secs(total / SLOWEST_DISK) } else { PART_TIMEOUT };
+            let within = within * (1 << self.late.min(DOUBLINGS_MAX));
             match self.call(RPCTypes::InstallSnapshot, request, stretch(within)).await? {
                 ControlResponse::SnapshotTaken(theirs) => answer = Some(types::vote(theirs)),
-                _ => return Err(confused()),
+                _ => return Err(unexpected_response()),
             }
             if answer.is_some_and(|theirs| theirs > vote) {
                 break;
             }
         }
         // A snapshot is never empty: it begins with its version.
-        answer.map(SnapshotResponse::new).ok_or_else(confused)
+        answer.map(SnapshotResponse::new).ok_or_else(unexpected_response)
     }
 }
 
 /// The timeout for messages other than snapshots.
-fn patience(option: &RPCOption) -> Duration {
-    stretch(option.hard_ttl() * TIMES).max(PATIENCE)
+fn rpc_timeout(option: &RPCOption) -> Duration {
+    stretch(option.hard_ttl() * RPC_TIMEOUT_FACTOR).max(RPC_TIMEOUT_MIN)
 }
 
 fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
@@ -144,7 +145,7 @@ fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
 }
 
 /// Treats a mismatched response as a network error.
-fn confused() -> RPCError<TypeConfig> {
+fn unexpected_response() -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(&AnyError::error("the response does not match the request")))
 }
 
@@ -173,7 +174,9 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        match self.call(RPCTypes::AppendEntries, ControlRequest::Append(append_to_wire(rpc)), patience(&option)).await?
+        match self
+            .call(RPCTypes::AppendEntries, ControlRequest::Append(append_to_wire(rpc)), rpc_timeout(&option))
+            .await?
         {
             ControlResponse::Appended(wire::AppendResponse::All) => Ok(AppendEntriesResponse::Success),
             ControlResponse::Appended(wire::AppendResponse::Upto(id)) => {
@@ -183,7 +186,7 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
             ControlResponse::Appended(wire::AppendResponse::HigherVote(vote)) => {
                 Ok(AppendEntriesResponse::HigherVote(types::vote(vote)))
             }
-            _ => Err(confused()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -226,10 +229,10 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
             to: *request.to_node_id(),
             last: request.last_log_id().copied().map(types::log_id_to_wire),
         };
-        match self.call(RPCTypes::TransferLeader, ControlRequest::Transfer(transfer), patience(&option)).await? {
+        match self.call(RPCTypes::TransferLeader, ControlRequest::Transfer(transfer), rpc_timeout(&option)).await? {
             // The next vote shows whether the transfer worked. A refusal here would only be logged.
             ControlResponse::Transferred(_) => Ok(Ok(())),
-            _ => Err(confused()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -294,16 +297,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_part_that_is_lost_does_not_keep_a_follower_waiting() {
-        assert_eq!(given(1000, 0).await, [PART]);
+    async fn snapshot_parts_have_short_timeouts() {
+        assert_eq!(given(1000, 0).await, [PART_TIMEOUT]);
         let many = given(crate::limits::SNAPSHOT_BYTES_MAX, 0).await;
         let (last, parts) = many.split_last().unwrap();
-        assert!(parts.iter().all(|within| *within == PART), "{parts:?}");
-        assert_eq!(*last, PART + Duration::from_secs(12), "time to bring 48 MiB to a slow disk");
+        assert!(parts.iter().all(|within| *within == PART_TIMEOUT), "{parts:?}");
+        assert_eq!(*last, PART_TIMEOUT + Duration::from_secs(12), "time to write 48 MiB to a slow disk");
     }
 
     #[tokio::test]
-    async fn a_slow_link_is_given_longer_with_each_attempt() {
-        assert_eq!(given(1000, 6).await, [1, 2, 4, 8, 16, 16, 16].map(|times| PART * times));
+    async fn snapshot_timeout_doubles_on_retry() {
+        assert_eq!(given(1000, 6).await, [1, 2, 4, 8, 16, 16, 16].map(|times| PART_TIMEOUT * times));
     }
 }

@@ -152,7 +152,7 @@ impl StateMachine {
 
 /// Whether the bytes are a valid snapshot that matches `meta`.
 pub(super) fn is_snapshot(bytes: &[u8], meta: &SnapshotMeta) -> bool {
-    read_snapshot(bytes).is_ok_and(|(told, _)| told == *meta)
+    read_snapshot(bytes).is_ok_and(|(stored_meta, _)| stored_meta == *meta)
 }
 
 pub(super) fn read_snapshot(bytes: &[u8]) -> io::Result<(SnapshotMeta, State)> {
@@ -165,10 +165,10 @@ pub(super) fn read_snapshot(bytes: &[u8]) -> io::Result<(SnapshotMeta, State)> {
         ));
     }
     let kept: SnapshotData = from_bytes(body).ok_or_else(damaged)?;
-    let (said_at, membership) = kept.membership;
+    let (membership_log_id, membership) = kept.membership;
     let meta = SnapshotMeta {
         last_log_id: kept.last.map(types::log_id),
-        last_membership: types::stored_membership(said_at, membership).ok_or_else(damaged)?,
+        last_membership: types::stored_membership(membership_log_id, membership).ok_or_else(damaged)?,
     };
     Ok((meta, from_bytes(&kept.state).ok_or_else(damaged)?))
 }
@@ -199,11 +199,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Vec<u8>) -> io::Result<()> {
         // The metadata inside the snapshot must match openraft's.
-        let (told, state) = read_snapshot(&snapshot)?;
-        if told != *meta {
+        let (stored_meta, state) = read_snapshot(&snapshot)?;
+        if stored_meta != *meta {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the Raft snapshot is not the expected one"));
         }
-        self.keep(told, snapshot).await?;
+        self.keep(stored_meta, snapshot).await?;
         *self.shared.state.write() = state;
         let mut inner = self.inner.write();
         inner.last = meta.last_log_id;

@@ -34,13 +34,13 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for DiskStoreBuil
 }
 
 #[test]
-fn the_log_and_the_machine_keep_the_librarys_rules() {
+fn storage_passes_openraft_suite() {
     use openraft::rt::AsyncRuntime;
     super::runtime::ControlRuntime::run(Suite::test_all(DiskStoreBuilder)).unwrap();
 }
 
 #[test]
-fn a_survivor_goes_on_alone_with_what_was_agreed_and_higher_epochs() {
+fn recovery_keeps_state_and_raises_epochs() {
     use weft_proto::id::{Epoch, PathName};
     use weft_proto::wire::raft as wire;
     use weft_proto::wire::to_bytes;
@@ -72,7 +72,7 @@ fn a_survivor_goes_on_alone_with_what_was_agreed_and_higher_epochs() {
 
     let (state, term, last) = everything(&disk.load().unwrap()).unwrap();
     assert_eq!((term, last, state.paths().get(&path).unwrap().epoch), (3, 6, Epoch(1005)));
-    assert!(read_backup(&backup(&state)).unwrap() == state, "no token was there to be left out");
+    assert!(read_backup(&backup(&state)).unwrap() == state, "the state has no tokens to omit");
     assert!(read_backup(b"something else").is_err());
     begin_alone(&disk, &state, (a, &facts), (term, last), 500).unwrap();
 
