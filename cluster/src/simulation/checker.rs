@@ -14,7 +14,7 @@ use crate::raft::Observer;
 /// Event counts, used to verify that the runs exercise every scenario.
 pub(super) type Coverage = BTreeMap<&'static str, u64>;
 
-#[expect(clippy::print_stderr, reason = "somebody asked for the events of one seed")]
+#[expect(clippy::print_stderr, reason = "verbose output for a single seed")]
 fn verbose(line: &str) {
     eprintln!("{line}");
 }
@@ -196,7 +196,7 @@ impl Checker {
                 (Some(known), EntryResponse::Done) if known != (*node, *request) => {
                     broken.push(format!("a token let in {known:?}, and then {node}"));
                 }
-                (Some(_), EntryResponse::Done) => *inner.coverage.entry("lost answers told again").or_default() += 1,
+                (Some(_), EntryResponse::Done) => *inner.coverage.entry("join responses repeated").or_default() += 1,
                 (Some(known), _) if known == (*node, *request) && !is_up => {
                     broken.push(format!("{node} was let in, and then refused: {answer}"));
                 }
@@ -238,7 +238,7 @@ impl Checker {
             (Entry::Claim { .. }, _) => "claims refused",
             (Entry::NodeDown { .. }, EntryResponse::Done) => "deaths",
             (Entry::NodeDown { .. }, _) => "deaths refused",
-            (Entry::NodeUp { incarnation: 2.., .. }, EntryResponse::Done) => "comebacks",
+            (Entry::NodeUp { incarnation: 2.., .. }, EntryResponse::Done) => "rejoins",
             (Entry::Release { .. }, EntryResponse::Done) => "releases",
             (Entry::Promote { .. }, EntryResponse::Owned(_)) => "promotions",
             (Entry::Remove { .. }, EntryResponse::Done) => "removals",

@@ -44,7 +44,7 @@ impl SimClients {
         let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(seed.rotate_left(17)));
         spawn_local(async move { clients.viewer(rng).await });
         let (clients, rng) = (self.clone(), SmallRng::seed_from_u64(!seed));
-        spawn_local(async move { clients.onlooker(rng).await });
+        spawn_local(async move { clients.admin_client(rng).await });
         let clients = self.clone();
         spawn_local(async move { clients.puller().await });
         FailoverDriver {
@@ -69,11 +69,12 @@ impl SimClients {
             let take_over = self.registry.ask(path);
             match self.member.claim(path, kind, take_over).await {
                 Ok(epoch) => {
-                    let (accepted, is_new, todo) = self.registry.claimed(path, epoch, who, self.now(), &self.checker);
+                    let (accepted, is_new, effects) =
+                        self.registry.claimed(path, epoch, who, self.now(), &self.checker);
                     if is_new {
                         self.checker.owns(floor, self.member.id(), path, epoch);
                     }
-                    self.carry_out(path, &todo);
+                    self.carry_out(path, &effects);
                     let until = Instant::now() + Duration::from_millis(rng.random_range(10..1500));
                     if let Some(id) = accepted {
                         self.publish(path, id, until).await;
@@ -94,16 +95,16 @@ impl SimClients {
     }
 
     /// Applies effects as the path actor and registry would.
-    fn carry_out(&self, path: &PathName, todo: &Effects) {
-        if todo.let_go {
+    fn carry_out(&self, path: &PathName, effects: &Effects) {
+        if effects.let_go {
             self.member.let_go(path);
         }
-        if let Some(at) = todo.timer {
+        if let Some(at) = effects.timer {
             let (this, path) = (self.clone(), path.clone());
             spawn_local(async move {
                 sleep(at.since(this.now())).await;
-                let todo = this.registry.timer(&path, this.now(), &this.checker);
-                this.carry_out(&path, &todo);
+                let effects = this.registry.timer(&path, this.now(), &this.checker);
+                this.carry_out(&path, &effects);
             });
         }
     }
@@ -114,12 +115,12 @@ impl SimClients {
         loop {
             sleep(Duration::from_millis(rng.random_range(1..300))).await;
             let path = &paths[rng.random_range(0..paths.len())];
-            let (attached, todo) = self.registry.subscribe(path, self.now(), &self.checker);
-            self.carry_out(path, &todo);
+            let (attached, effects) = self.registry.subscribe(path, self.now(), &self.checker);
+            self.carry_out(path, &effects);
             if let Some(id) = attached {
                 sleep(Duration::from_millis(rng.random_range(10..2000))).await;
-                let todo = self.registry.gone(path, id, false, self.now(), &self.checker);
-                self.carry_out(path, &todo);
+                let effects = self.registry.gone(path, id, false, self.now(), &self.checker);
+                self.carry_out(path, &effects);
             }
         }
     }
@@ -148,8 +149,8 @@ impl SimClients {
             self.send(path, epoch);
             sleep(Duration::from_millis(40)).await;
         }
-        let todo = self.registry.gone(path, id, true, self.now(), &self.checker);
-        self.carry_out(path, &todo);
+        let effects = self.registry.gone(path, id, true, self.now(), &self.checker);
+        self.carry_out(path, &effects);
     }
 
     /// Sends a frame to the readers on every node.
@@ -182,8 +183,8 @@ impl SimClients {
             sleep(Duration::from_millis(10)).await;
             for (path, epoch) in self.registry.take_assigned() {
                 self.checker.count("paths assigned");
-                let (accepted, todo) = self.registry.pull(&path, epoch, self.now(), &self.checker);
-                self.carry_out(&path, &todo);
+                let (accepted, effects) = self.registry.pull(&path, epoch, self.now(), &self.checker);
+                self.carry_out(&path, &effects);
                 let Some(id) = accepted else { continue };
                 let this = self.clone();
                 spawn_local(async move {
@@ -195,7 +196,7 @@ impl SimClients {
     }
 
     /// Performs linearizable reads and configuration writes.
-    async fn onlooker(&self, mut rng: SmallRng) {
+    async fn admin_client(&self, mut rng: SmallRng) {
         loop {
             sleep(Duration::from_millis(rng.random_range(50..800))).await;
             let floor = self.checker.floor();

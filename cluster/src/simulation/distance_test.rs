@@ -30,7 +30,7 @@ fn is_stable(seed: u64, rtt: Duration, jitter: Duration) -> bool {
         sleep(ADAPT).await;
         let before = terms_and_incarnations(world);
         sleep(OBSERVE).await;
-        is_stable = world.is_well() && terms_and_incarnations(world) == before;
+        is_stable = world.is_healthy() && terms_and_incarnations(world) == before;
     });
     assert!(report.violations.is_empty(), "{rtt:?} with jitter {jitter:?}: {:#?}", report.violations);
     is_stable

@@ -64,7 +64,7 @@ const FAULTS: [SimFault; 21] = [
 const MACHINES_MAX: usize = 6;
 
 /// The maximum number of attempts to transfer leadership to a new node.
-const HAND_OVERS: usize = 10;
+const TRANSFER_ATTEMPTS: usize = 10;
 
 /// Injects faults for a few seconds.
 pub(super) async fn storm(world: &mut World) {
@@ -73,7 +73,7 @@ pub(super) async fn storm(world: &mut World) {
         let calm = Duration::from_millis(world.rng.random_range(20..700));
         sleep(calm).await;
         let fault = FAULTS[world.rng.random_range(0..FAULTS.len())];
-        strike(world, fault).await;
+        inject(world, fault).await;
         revive(world);
     }
 }
@@ -95,7 +95,7 @@ fn revive(world: &mut World) {
     }
 }
 
-async fn strike(world: &mut World, fault: SimFault) {
+async fn inject(world: &mut World, fault: SimFault) {
     let count = world.machines.len();
     let n = world.rng.random_range(0..count);
     let lose = world.rng.random_range(0..2) == 0;
@@ -142,7 +142,7 @@ async fn strike(world: &mut World, fault: SimFault) {
             world.checker.count("clock jumps");
         }
         SimFault::FalseAlarm => {
-            world.net.set_conditions(NetConditions { deaf_to_signals: true, ..NetConditions::default() });
+            world.net.set_conditions(NetConditions { drop_signals: true, ..NetConditions::default() });
             world.checker.count("false alarms");
             sleep(Duration::from_millis(world.rng.random_range(100..1_200))).await;
             world.net.set_conditions(NetConditions::default());
@@ -186,14 +186,14 @@ fn part(world: &mut World, kind: SimFault, n: usize) {
     let cut: Vec<usize> = (0..ids.len()).filter(|_| world.rng.random_range(0..2) == 0).collect();
     for a in 0..ids.len() {
         for b in (0..ids.len()).filter(|b| *b != a) {
-            let walled = match kind {
+            let blocked = match kind {
                 SimFault::Isolate => a == n || b == n,
                 SimFault::Split => cut.contains(&a) != cut.contains(&b),
                 SimFault::OneWay => a == n,
                 // Every node reaches the bridge node, and otherwise only its own half.
                 _ => a != n && b != n && cut.contains(&a) != cut.contains(&b),
             };
-            if walled {
+            if blocked {
                 world.net.wall(ids[a], ids[b]);
             }
         }
@@ -213,17 +213,17 @@ fn conditions(world: &mut World) {
         jitter: ms(world.rng.random_range(0..40)),
         loss: world.rng.random_range(0..40),
         duplicates: world.rng.random_range(0..30),
-        deaf_to_signals: false,
+        drop_signals: false,
     };
     world.net.set_conditions(conditions);
-    world.checker.count("bad weather");
+    world.checker.count("degraded networks");
 }
 
 /// Destroys a machine and replaces it with one that has a new id.
 async fn replace(world: &mut World, n: usize) {
     // An operator would not remove a voter while others are down or unreachable.
     world.net.heal();
-    if !world.is_well() {
+    if !world.is_healthy() {
         return;
     }
     let old = world.machines[n].id;
@@ -237,7 +237,7 @@ async fn replace(world: &mut World, n: usize) {
         let mut leaders = world.members().map(|member| (member.id(), member.consensus().raft_status()));
         leaders.any(|(id, raft_status)| raft_status.leads && id != old && !raft_status.voters.contains(&old))
     };
-    world.wait_until("a removed voter votes no more", is_out).await;
+    world.wait_until("the removed node leaves the voter set", is_out).await;
     world.kill(n, true);
     world.forget(n);
     world.machines[n].id = NodeId(world.next_id);
@@ -252,7 +252,7 @@ async fn replace(world: &mut World, n: usize) {
 /// new node itself.
 async fn join_while_away(world: &mut World, n: usize, lose: bool) {
     world.net.heal();
-    if world.machines.len() >= MACHINES_MAX || !world.is_well() {
+    if world.machines.len() >= MACHINES_MAX || !world.is_healthy() {
         return;
     }
     let away = world.machines[n].id;
@@ -269,17 +269,17 @@ async fn join_while_away(world: &mut World, n: usize, lose: bool) {
     let votes = |world: &World| leader_status(world).is_some_and(|raft_status| raft_status.voters.contains(&new));
     world.wait_until("a newcomer votes", votes).await;
     // A leadership transfer can fail.
-    for _ in 0..HAND_OVERS {
+    for _ in 0..TRANSFER_ATTEMPTS {
         hand_over(world, newcomer).await;
         sleep(Duration::from_millis(200)).await;
         if leader(world) == Some(newcomer) {
-            world.checker.count("newcomers led when one came back");
+            world.checker.count("rejoins under an unknown leader");
             break;
         }
     }
     world.start(n);
     let knows = |world: &World| world.members().any(|member| member.id() == away && member.knows(new));
-    world.wait_until("one that was away hears of a newcomer", knows).await;
+    world.wait_until("the returning node learns of the new member", knows).await;
 }
 
 async fn snapshot(world: &World, n: usize) {

@@ -6,7 +6,7 @@ use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::net::SimTransport;
-use super::world::{EPOCH_MICROS, WELL_WITHIN, World, facts};
+use super::world::{EPOCH_MICROS, RECOVERY_TIMEOUT, World, facts};
 use crate::membership::{Member, VoterPlanner};
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId, PresentedToken, TokenHash};
 
@@ -27,7 +27,7 @@ impl World {
                 sleep(Duration::from_millis(self.rng.random_range(0..400))).await;
                 let lose = self.rng.random_range(0..2) == 0;
                 self.kill(0, lose);
-                self.checker.count("founders killed while they found");
+                self.checker.count("founders killed during bootstrap");
                 sleep(Duration::from_millis(self.rng.random_range(0..1_000))).await;
                 self.start(0);
             }
@@ -37,21 +37,21 @@ impl World {
         for id in ids {
             self.let_in(id).await;
         }
-        self.wait_until("the cluster forms", |world| world.is_well()).await;
+        self.wait_until("the cluster forms", |world| world.is_healthy()).await;
     }
 
     /// Kills the founder as soon as it is up. The others must continue without it.
     async fn lose_founder(&mut self) {
         let founder = self.machines[0].id;
         let is_up = |world: &Self| world.members().any(|member| member.id() == founder && member.is_up());
-        let deadline = Instant::now() + WELL_WITHIN;
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while !is_up(self) && Instant::now() < deadline {
             sleep(Duration::from_millis(1)).await;
         }
         self.kill(0, true);
-        self.checker.count("founders killed when they had founded");
+        self.checker.count("founders killed after bootstrap");
         let go_on = |world: &Self| world.members().any(|member| member.is_up() && member.id() != founder);
-        self.wait_until("the others go on without their founder", go_on).await;
+        self.wait_until("the others continue without the founder", go_on).await;
         self.start(0);
     }
 

@@ -282,7 +282,7 @@ impl SimMesh {
         match installed {
             Some((_, before)) => {
                 if peers.table.is_guest(from) {
-                    checker.count("met as a guest");
+                    checker.count("guest connections");
                 }
                 drop(peers);
                 if let Some(before) = before {

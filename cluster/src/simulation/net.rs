@@ -28,13 +28,13 @@ pub(super) struct NetConditions {
     /// The percentage of signals delivered twice.
     pub(super) duplicates: u32,
     /// Drops all signals, so heartbeats fail while everything else works.
-    pub(super) deaf_to_signals: bool,
+    pub(super) drop_signals: bool,
 }
 
 impl Default for NetConditions {
     fn default() -> Self {
         let (delay, jitter) = (Duration::from_micros(200), Duration::from_micros(500));
-        Self { delay, jitter, loss: 0, duplicates: 0, deaf_to_signals: false }
+        Self { delay, jitter, loss: 0, duplicates: 0, drop_signals: false }
     }
 }
 
@@ -135,7 +135,7 @@ impl Net {
             }
             delay += (delay * 2).max(Duration::from_millis(10));
         }
-        (reliable || !conditions.deaf_to_signals).then_some(delay)
+        (reliable || !conditions.drop_signals).then_some(delay)
     }
 
     /// Finds a process's node and endpoint.

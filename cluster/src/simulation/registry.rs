@@ -91,8 +91,8 @@ impl SimRegistry {
         inner.claim_tracker.answered(path);
         // A path that the node still holds needs no commit, and its epoch was already reported.
         let is_new = inner.heard.get(path).is_none_or(|heard| *heard < epoch);
-        let (id, todo) = inner.publish(path, epoch, who, now, checker);
-        (id, is_new, todo)
+        let (id, effects) = inner.publish(path, epoch, who, now, checker);
+        (id, is_new, effects)
     }
 
     /// Starts pulling a source that the cluster assigned to the node.
@@ -103,7 +103,7 @@ impl SimRegistry {
         now: Now,
         checker: &Checker,
     ) -> (Option<SessionId>, Effects) {
-        self.inner.lock().publish(path, epoch, PULLS, now, checker)
+        self.inner.lock().publish(path, epoch, SOURCE_PUBLISHER, now, checker)
     }
 
     /// The epoch at which a session publishes, or `None` if it was told to end.
@@ -120,12 +120,12 @@ impl SimRegistry {
         live.sessions.remove(&id);
         live.ended.remove(&id);
         let event = if publishes { Event::PublisherGone { id } } else { Event::ReaderGone { id } };
-        let mut todo = inner.feed(path, event, now, checker);
+        let mut effects = inner.feed(path, event, now, checker);
         let unpublished = inner.live.get(path).filter(|live| publishes && live.core.publisher().is_none());
         if unpublished.is_some() && inner.claim_tracker.lets_go_unpublished(path, false, &settings(path)) {
-            todo.let_go = true;
+            effects.let_go = true;
         }
-        todo
+        effects
     }
 
     /// Adds a reader.
@@ -134,9 +134,9 @@ impl SimRegistry {
         let id = inner.session();
         inner.live.entry(path.clone()).or_insert_with(|| SimPath::new(path));
         let event = Event::Subscribe { id, role: ReaderRole::Viewer, elsewhere: false };
-        let todo = inner.feed(path, event, now, checker);
+        let effects = inner.feed(path, event, now, checker);
         let attached = inner.live.get(path).is_some_and(|live| live.sessions.contains(&id));
-        (attached.then_some(id), todo)
+        (attached.then_some(id), effects)
     }
 
     /// Fires a path's timer.
@@ -152,7 +152,7 @@ impl SimRegistry {
 }
 
 /// The publisher id used for pulled sources.
-const PULLS: u64 = u64::MAX;
+const SOURCE_PUBLISHER: u64 = u64::MAX;
 
 impl SimPath {
     fn new(path: &PathName) -> Self {
@@ -178,23 +178,23 @@ impl Inner {
         let id = self.session();
         let live = self.live.entry(path.clone()).or_insert_with(|| SimPath::new(path));
         live.epoch = live.epoch.max(epoch);
-        self.hear(path, epoch);
+        self.record_epoch(path, epoch);
         let identity = Identity { user: who.to_string(), address: None };
-        let todo = self.feed(path, Event::Publish { id, identity, silent_for: Duration::ZERO }, now, checker);
+        let effects = self.feed(path, Event::Publish { id, identity, silent_for: Duration::ZERO }, now, checker);
         let accepted = self.live.get(path).is_some_and(|live| live.sessions.contains(&id));
-        (accepted.then_some(id), todo)
+        (accepted.then_some(id), effects)
     }
 
     /// Keeps the highest epoch, regardless of arrival order.
-    fn hear(&mut self, path: &PathName, epoch: Epoch) {
+    fn record_epoch(&mut self, path: &PathName, epoch: Epoch) {
         let heard = self.heard.entry(path.clone()).or_default();
         *heard = epoch.max(*heard);
     }
 
     /// Feeds an event to the core and executes its commands as a path actor would.
     fn feed(&mut self, path: &PathName, event: Event, now: Now, checker: &Checker) -> Effects {
-        let mut todo = Effects::default();
-        let Some(live) = self.live.get_mut(path) else { return todo };
+        let mut effects = Effects::default();
+        let Some(live) = self.live.get_mut(path) else { return effects };
         for command in live.core.handle(event, now) {
             match command {
                 Command::Accept(id) | Command::Attach(id) => drop(live.sessions.insert(id)),
@@ -204,25 +204,25 @@ impl Inner {
                 }
                 Command::RefusePublisher(_) => checker.count("publishers refused here"),
                 Command::EndReaders => {
-                    checker.count("readers held in vain");
+                    checker.count("reader holds expired");
                     live.sessions.clear();
                 }
-                Command::Arm(at) => todo.timer = Some(at),
+                Command::Arm(at) => effects.timer = Some(at),
                 Command::Close if live.sessions.is_empty() => {
-                    todo.let_go = self.claim_tracker.lets_go_closed(path);
+                    effects.let_go = self.claim_tracker.lets_go_closed(path);
                     self.live.remove(path);
-                    return todo;
+                    return effects;
                 }
                 _ => {}
             }
         }
-        todo
+        effects
     }
 }
 
 impl OwnershipEvents for SimRegistry {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
-        assert!(owner.is_none() || owner != self.node, "{path} is no other node's: {owner:?} has it");
+        assert!(owner.is_none() || owner != self.node, "{path} was reported lost to this node itself ({owner:?})");
         if *path == failover_path() {
             return self.failover.lock().lost();
         }
@@ -235,7 +235,7 @@ impl OwnershipEvents for SimRegistry {
 
     fn renewed(&self, path: &PathName, epoch: Epoch) {
         let mut inner = self.inner.lock();
-        inner.hear(path, epoch);
+        inner.record_epoch(path, epoch);
         if let Some(live) = inner.live.get_mut(path) {
             live.epoch = live.epoch.max(epoch);
         }
@@ -246,7 +246,7 @@ impl OwnershipEvents for SimRegistry {
             return self.failover.lock().has_standby();
         }
         let mut inner = self.inner.lock();
-        inner.hear(path, epoch);
+        inner.record_epoch(path, epoch);
         // Always-on sources are never released.
         if !sources().contains(path) {
             inner.assigned.push((path.clone(), epoch));

@@ -14,21 +14,21 @@ use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK
 const SEEDS: u64 = 1000;
 
 /// Events that must occur in at least one run for the coverage to be meaningful.
-const MUST_HAPPEN: &[&str] = &[
+const REQUIRED_COVERAGE: &[&str] = &[
     "all killed at once",
-    "bad weather",
+    "degraded networks",
     "bridges",
     "claims granted",
     "claims refused",
     "claims without quorum",
     "clock jumps",
-    "comebacks",
+    "rejoins",
     "configurations",
     "deaths",
     "deaths with a plan",
     "false alarms",
-    "founders killed when they had founded",
-    "founders killed while they found",
+    "founders killed after bootstrap",
+    "founders killed during bootstrap",
     "frames",
     "frames fenced off",
     "full disks",
@@ -38,11 +38,11 @@ const MUST_HAPPEN: &[&str] = &[
     "leaders killed",
     "late verdicts",
     "leadership handed over",
-    "lost answers told again",
+    "join responses repeated",
     "machines replaced",
     "tokens used twice",
-    "met as a guest",
-    "newcomers led when one came back",
+    "guest connections",
+    "rejoins under an unknown leader",
     "one-way partitions",
     "paths assigned",
     "paths reclaimed",
@@ -51,7 +51,7 @@ const MUST_HAPPEN: &[&str] = &[
     "publishers refused here",
     "publishers replaced",
     "publishers replaced here",
-    "readers held in vain",
+    "reader holds expired",
     "reads",
     "releases",
     "removals",
@@ -101,8 +101,8 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "what has happened is what the run proves")]
-fn the_rules_hold_under_every_fault() {
+#[expect(clippy::print_stdout, reason = "prints the coverage report")]
+fn invariants_hold_under_all_faults() {
     if let Some(seed) = number("WEFT_SEED") {
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
@@ -114,12 +114,12 @@ fn the_rules_hold_under_every_fault() {
     let coverage = seeds(from, count, Options::default())
         .unwrap_or_else(|(seed, violations)| panic!("WEFT_SEED={seed} breaks rules: {violations:#?}"));
     println!("{count} seeds in {:.0?}: {coverage:#?}", start.elapsed());
-    let missing: Vec<_> = MUST_HAPPEN.iter().filter(|what| !coverage.contains_key(**what)).collect();
+    let missing: Vec<_> = REQUIRED_COVERAGE.iter().filter(|what| !coverage.contains_key(**what)).collect();
     assert!(missing.is_empty(), "never happened: {missing:?}");
 }
 
 #[test]
-fn the_same_seed_makes_the_same_run() {
+fn same_seed_reproduces_run() {
     let fingerprints = |seed| (run(seed, Options::default()).fingerprint, run(seed, Options::default()).fingerprint);
     for seed in 0..5 {
         let (one, other) = fingerprints(seed);
@@ -130,44 +130,44 @@ fn the_same_seed_makes_the_same_run() {
 }
 
 /// Runs seeds until the checker reports a violation.
-fn is_missed(options: Options, prepare: impl Fn()) -> Vec<String> {
+fn first_violations(options: Options, prepare: impl Fn()) -> Vec<String> {
     prepare();
     (0..200)
         .map(|seed| run(seed, options))
         .map(|Report { violations, .. }| violations)
         .find(|found| !found.is_empty())
-        .unwrap_or_else(|| panic!("a broken rule was not missed in 200 runs"))
+        .unwrap_or_else(|| panic!("no violation detected in 200 runs"))
 }
 
 #[test]
-fn without_fencing_readers_go_back_in_time() {
-    let violations = is_missed(Options::default(), || NO_FENCING.set(true));
+fn detects_missing_fencing() {
+    let violations = first_violations(Options::default(), || NO_FENCING.set(true));
     assert!(violations.iter().any(|what| what.contains("a reader took")), "{violations:#?}");
 }
 
 #[test]
-fn without_the_incarnation_check_living_nodes_go_down() {
-    let violations = is_missed(Options::default(), || NO_INCARNATION_CHECK.set(true));
+fn detects_missing_incarnation_check() {
+    let violations = first_violations(Options::default(), || NO_INCARNATION_CHECK.set(true));
     assert!(violations.iter().any(|what| what.contains("another process is up")), "{violations:#?}");
 }
 
 #[test]
-fn without_guests_who_was_away_hears_of_no_newcomer() {
-    let violations = is_missed(Options::default(), || NO_GUESTS.set(true));
-    assert!(violations.iter().any(|what| what.contains("hears of a newcomer")), "{violations:#?}");
+fn detects_missing_guest_connections() {
+    let violations = first_violations(Options::default(), || NO_GUESTS.set(true));
+    assert!(violations.iter().any(|what| what.contains("learns of the new member")), "{violations:#?}");
 }
 
 #[test]
-fn without_demotion_two_nodes_publish_a_path() {
-    let violations = is_missed(Options::default(), || NO_DEMOTION.set(true));
+fn detects_missing_demotion() {
+    let violations = first_violations(Options::default(), || NO_DEMOTION.set(true));
     assert!(violations.iter().any(|what| what.contains("one publisher is active")), "{violations:#?}");
 }
 
 #[test]
-fn without_fsync_what_was_acknowledged_is_lost() {
+fn detects_missing_fsync() {
     let lying = Options { lying_disks: true, ..Options::default() };
     let mut found = BTreeMap::new();
-    for violation in is_missed(lying, || {}) {
+    for violation in first_violations(lying, || {}) {
         *found.entry(violation).or_insert(0) += 1;
     }
     assert!(!found.is_empty());

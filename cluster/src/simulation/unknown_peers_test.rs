@@ -59,7 +59,7 @@ async fn time_to_catch_up(world: &mut World, node: NodeId) -> Duration {
 }
 
 #[test]
-fn raft_answers_nothing_to_a_non_member() {
+fn raft_refuses_non_members() {
     in_a_cluster_of_three(async |world| {
         world.kill(2, false);
         let outsider = world.add_machine();
@@ -80,7 +80,7 @@ fn raft_answers_nothing_to_a_non_member() {
 }
 
 #[test]
-fn a_node_follows_an_unknown_leader_as_soon_as_a_member_confirms_it() {
+fn follows_unknown_leader_once_confirmed() {
     in_a_cluster_of_three(async |world| {
         world.kill(0, false);
         let new = add_member(world).await;
@@ -100,7 +100,7 @@ fn a_node_follows_an_unknown_leader_as_soon_as_a_member_confirms_it() {
 }
 
 #[test]
-fn a_node_catches_up_although_every_member_that_it_knew_is_gone() {
+fn catches_up_after_all_peers_replaced() {
     in_a_cluster_of_three(async |world| {
         world.kill(0, false);
         add_member(world).await;
@@ -111,7 +111,11 @@ fn a_node_catches_up_although_every_member_that_it_knew_is_gone() {
             sleep(4 * SECOND).await;
             let node = world.machines[machine].id;
             member.consensus().propose(Entry::Remove { node }, 3 * SECOND).await.expect("a quorum");
-            world.wait_until("it votes no more", |_| !member.consensus().raft_status().voters.contains(&node)).await;
+            world
+                .wait_until("the removed node leaves the voter set", |_| {
+                    !member.consensus().raft_status().voters.contains(&node)
+                })
+                .await;
             world.kill(machine, false);
         }
         time_to_catch_up(world, new).await;

@@ -220,7 +220,7 @@ impl World {
                 spawn_local(async move {
                     let base = u64::try_from(EPOCH_MICROS).unwrap_or_default();
                     if let Err(error) = founding.found(base, &voters).await {
-                        panic!("the cluster is not founded: {error}");
+                        panic!("cannot bootstrap the cluster: {error}");
                     }
                 });
             }
@@ -269,7 +269,7 @@ impl World {
     }
 
     fn heal(&mut self) {
-        self.checker.event("all is healed");
+        self.checker.event("all faults healed");
         self.net.heal();
         for n in 0..self.machines.len() {
             let machine = &mut self.machines[n];
@@ -298,7 +298,7 @@ impl World {
         for n in 0..self.machines.len() {
             self.let_in(self.machines[n].id).await;
         }
-        self.wait_until("the cluster is well again", |world| world.is_well()).await;
+        self.wait_until("the cluster recovers", |world| world.is_healthy()).await;
         let Some(member) = self.members().next() else { return };
         for path in paths() {
             // Clients keep taking paths from each other, but every claim must get a response.
@@ -310,13 +310,15 @@ impl World {
                 Ok(epoch) => self.checker.owns(floor, member.id(), &path, epoch),
                 // A later claim from one of this node's clients superseded it.
                 Err(ClaimError::Owned(node)) if node == member.id() => {}
-                Err(error) => self.checker.violation(format_args!("{path} cannot be claimed after all: {error}")),
+                Err(error) => self.checker.violation(format_args!("cannot claim {path} after recovery: {error}")),
             }
             member.let_go(&path);
         }
-        self.wait_until("every owner serves or lets go", |world| world.members().all(|member| member.is_settled()))
-            .await;
-        self.wait_until("each source is pulled by one", |world| {
+        self.wait_until("every owner serves or releases its paths", |world| {
+            world.members().all(|member| member.is_settled())
+        })
+        .await;
+        self.wait_until("each source is pulled by exactly one node", |world| {
             let pull = |source: &PathName| world.members().filter(|member| member.is_serving(source)).count();
             sources().iter().all(|source| pull(source) == 1)
         })
@@ -324,7 +326,7 @@ impl World {
     }
 
     /// Whether all members are up and agree on the leader and a complete voter set, with no change in progress.
-    pub(super) fn is_well(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         let members: Vec<_> = self.members().collect();
         let Some(first) = members.first() else { return false };
         let raft_status = first.consensus().raft_status();
@@ -347,7 +349,7 @@ impl World {
     }
 
     pub(super) async fn wait_until(&self, what: &str, is_so: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + WELL_WITHIN;
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while !is_so(self) {
             if Instant::now() > deadline {
                 let statuses: BTreeMap<_, _> = self
@@ -362,7 +364,7 @@ impl World {
                         .map(|(id, member)| (id, member.incarnation, member.state))
                         .collect::<Vec<_>>()
                 });
-                self.checker.violation(format_args!("not in {WELL_WITHIN:?}: {what}: {statuses:?} {members:?}"));
+                self.checker.violation(format_args!("not in {RECOVERY_TIMEOUT:?}: {what}: {statuses:?} {members:?}"));
                 return;
             }
             sleep(Duration::from_millis(20)).await;
@@ -376,7 +378,7 @@ impl World {
 }
 
 /// The deadline for recovery after all faults are healed.
-pub(super) const WELL_WITHIN: Duration = Duration::from_secs(15);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) fn facts(node: NodeId) -> MemberInfo {
     MemberInfo { name: format!("n{}", node.0), level: 1, ..MemberInfo::default() }
