@@ -11,15 +11,15 @@ use super::client::AuthorityClient;
 use super::{AcmeError, AcmeState, store};
 use crate::config::acme::AcmeConfig;
 
-/// As it is stored, and sent to other nodes. No `Debug`: it holds the key.
+/// An account as stored and sent to other nodes. No `Debug`, because it holds the key.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct StoredAccount {
     directory: String,
-    /// The contact address that the authority has.
+    /// The contact address registered with the authority.
     email: Option<String>,
     /// `AccountCredentials`, which cannot be cloned.
     credentials: Value,
-    /// Higher than that of the account that this one replaced.
+    /// Higher than the generation of the account that this one replaced.
     #[serde(default)]
     generation: u64,
 }
@@ -37,12 +37,12 @@ impl StoredAccount {
 }
 
 impl AcmeState {
-    /// This node's account, if it is at this authority.
+    /// Returns this node's account if it belongs to this authority.
     pub(super) fn account_at(&self, directory: &str) -> Option<StoredAccount> {
         self.account.borrow().clone().filter(|account| account.directory == directory)
     }
 
-    /// Takes over the best of other nodes' accounts, unless this node's own ranks as high.
+    /// Adopts the highest-ranked peer account if it outranks this node's.
     pub(super) async fn adopt_account(&self, config: &AcmeConfig, offered: Vec<&StoredAccount>) {
         let own = self.account_at(&config.directory);
         let best = offered.into_iter().max_by_key(|account| account.rank());

@@ -1,4 +1,4 @@
-//! An issued certificate, the time to renew it, and the certificates that a node signs itself.
+//! Issued certificates, their renewal time, and self-signed certificates.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -15,14 +15,14 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use super::AcmeError;
 use crate::config::acme::AcmeConfig;
 
-/// What was ordered, and from whom. Nodes that agree in it share one certificate.
+/// The authority and domains of an order. Nodes with equal specs share a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CertificateSpec {
     pub(super) directory: String,
     domains: Vec<String>,
 }
 
-/// As it is stored, and sent to other nodes. No `Debug`: it holds the key.
+/// A certificate as stored and sent to other nodes. No `Debug`, because it holds the key.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct IssuedCertificate {
     pub(super) spec: CertificateSpec,
@@ -45,7 +45,7 @@ impl IssuedCertificate {
         Ok(Arc::new(CertifiedKey::from_der(chain, key, &default_provider())?))
     }
 
-    /// The time until two thirds of its life are over; `None` when it is due.
+    /// The time until two thirds of the lifetime have passed, or `None` if renewal is due.
     pub(super) fn due_in(&self, now: SystemTime) -> Option<Duration> {
         let [from, until] = self.validity()?;
         (from + until.duration_since(from).ok()? * 2 / 3).duration_since(now).ok()
@@ -67,7 +67,7 @@ impl IssuedCertificate {
     }
 }
 
-/// A certificate that nobody trusts. With a key authorization it answers TLS-ALPN-01 (RFC 8737 section 3).
+/// Creates a self-signed certificate. With a key authorization, it answers TLS-ALPN-01 (RFC 8737 section 3).
 pub(super) fn self_signed(
     domains: Vec<String>,
     key_authorization: Option<&str>,
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stored_certificate_of_90_days_is_due_after_60() {
+    fn renewal_is_due_after_two_thirds() {
         let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
         (params.not_before, params.not_after) = (rcgen::date_time_ymd(1970, 1, 1), rcgen::date_time_ymd(1970, 4, 1));
         let stored = json!({

@@ -17,11 +17,11 @@ use crate::server::{Generation, ManagedCertificate, ServerError, Sockets};
 use crate::web::{self, HttpHandler, HttpOptions};
 use crate::worker::bind::BindError;
 
-/// The ways out for a user who may not bind port 80 or 443.
+/// Advice for a user who lacks permission to bind port 80 or 443.
 pub const PRIVILEGED_PORT_HINT: &str =
     "give the process CAP_NET_BIND_SERVICE, or set `acmeAddress` to a port above 1023 and forward this one to it";
 
-/// The sockets under a configuration; keeps those of `old` that fit.
+/// Binds the configured sockets, reusing those in `old` that still match.
 pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerError> {
     old.reopen(config.acme_declaration(), config, 1).map_err(|mut failure| {
         if let ServerError::Bind(BindError::Other { error, .. }) = &mut failure

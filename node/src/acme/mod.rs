@@ -43,7 +43,7 @@ pub struct AcmeService {
     renewal: Option<(AcmeConfig, JoinHandle<()>)>,
 }
 
-/// What a node has and wants. Other nodes ask for it.
+/// The node's certificate, account and renewal state, which peers can query.
 pub struct AcmeState {
     managed: Arc<ManagedCertificate>,
     store: AcmeStore,
@@ -53,7 +53,7 @@ pub struct AcmeState {
     wanted: RefCell<Option<(AcmeConfig, RenewalPhase)>>,
 }
 
-/// The certificate that ACME left in a data folder.
+/// Reads the ACME certificate stored in a data folder.
 pub fn stored_certificate(folder: &Path) -> Option<CertificateDer<'static>> {
     AcmeStore::in_folder(folder).read::<IssuedCertificate>(store::CERTIFICATE)?.leaf()
 }
@@ -76,12 +76,12 @@ impl AcmeService {
         Ok(Self { state, sockets, _generation: Generation::default(), renewal: None })
     }
 
-    /// What the other servers open their sockets from, so that they get the certificate.
+    /// Returns an empty socket set with the managed certificate, for the other servers to bind from.
     pub fn unbound(&self) -> Sockets {
         Sockets::unbound(self.state.managed.clone())
     }
 
-    /// For the queries of other nodes.
+    /// Returns the state that answers peer queries.
     pub fn state(&self) -> Rc<AcmeState> {
         self.state.clone()
     }
@@ -105,12 +105,12 @@ impl AcmeService {
         }
     }
 
-    /// Does all that can fail with another configuration.
+    /// Runs the fallible part of a reload.
     pub fn prepare(&self, config: &Config) -> Result<Sockets, ServerError> {
         listener::bind(config, &self.sockets)
     }
 
-    /// Goes on with what was prepared.
+    /// Applies a prepared reload.
     pub fn commit(&mut self, config: &Config, sockets: Sockets, cluster: &Cluster) {
         self.sockets = sockets;
         self.start(config, cluster);
@@ -173,7 +173,7 @@ impl AcmeState {
     }
 }
 
-/// Why there is no new certificate.
+/// An error while obtaining a certificate.
 #[derive(Debug, thiserror::Error)]
 enum AcmeError {
     #[error(transparent)]

@@ -12,7 +12,7 @@ use super::client::AuthorityClient;
 use super::{AcmeError, AcmeState};
 use crate::config::acme::AcmeConfig;
 
-/// How the authority is asked whether it has validated, and then whether it has signed.
+/// The polling policy for validation and issuance.
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(120));
 
 /// Places the order with the known account, or with a new one if there is none or the authority has lost it.
@@ -34,7 +34,7 @@ pub(super) async fn place(
     Ok(state.create_account(config, client).await?.new_order(&NewOrder::new(&names)).await?)
 }
 
-/// Answers the order's challenges, and has a new key certified.
+/// Completes the order's challenges and requests a certificate for a new key.
 pub(super) async fn complete(
     mut order: Order,
     state: &AcmeState,

@@ -1,6 +1,6 @@
-//! What nodes ask each other about certificates: JSON queries over the mesh, beside those of the API.
+//! Certificate queries between nodes, sent as JSON over the mesh like API queries.
 //!
-//! Challenges are pushed before the authority is told to validate, so a stranger's request never causes traffic between nodes.
+//! Challenges are pushed before validation starts, so an outside request never causes traffic between nodes.
 
 use std::time::Duration;
 
@@ -17,26 +17,26 @@ use super::{AcmeError, AcmeState};
 use crate::config::acme::AcmeConfig;
 use crate::server::ChallengeResponse;
 
-/// No client waits for these answers, so a busy node gets more time than for the API's.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// Longer than the API's timeout, because no client is waiting.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What one node asks another.
+/// A query from one node to another.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum AcmeQuery {
-    /// Answer this challenge.
+    /// Asks the peer to serve this challenge.
     AcmeChallenge { domain: String, key_authorization: String },
-    /// Do you have or want this certificate?
+    /// Asks whether the peer has or needs this certificate.
     AcmeCertificate(CertificateSpec),
 }
 
-/// What a node does about its certificate.
+/// A node's progress in renewing its certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum RenewalPhase {
-    /// It will order when that is due and its turn.
+    /// The node will order once renewal is due and it has its turn.
     Waiting,
-    /// It is talking to the authority.
+    /// An order is in progress.
     Ordering,
     /// Its order failed; others may try meanwhile.
     BackingOff,
@@ -89,7 +89,7 @@ impl AcmeState {
         }
     }
 
-    /// Has every node answer a challenge.
+    /// Installs a challenge response on every node.
     pub(super) async fn publish_challenge(
         &self,
         cluster: &Cluster,
@@ -114,7 +114,7 @@ impl AcmeState {
     }
 }
 
-/// What the other nodes say about a certificate, and whether all of them have answered.
+/// Returns the peers' reports on a certificate, and whether all peers responded.
 pub(super) async fn reports(cluster: &Cluster, spec: CertificateSpec) -> (Vec<(NodeId, CertificateReport)>, bool) {
     let QueryResponses { parts, missing } = ask(cluster, &AcmeQuery::AcmeCertificate(spec)).await;
     let report = |part: &NodeResponse| Some((part.node, serde_json::from_slice(&part.answer).ok()?));
@@ -123,5 +123,5 @@ pub(super) async fn reports(cluster: &Cluster, spec: CertificateSpec) -> (Vec<(N
 
 async fn ask(cluster: &Cluster, query: &AcmeQuery) -> QueryResponses {
     // Strings always serialize.
-    cluster.query_client().ask_all(&serde_json::to_vec(query).unwrap_or_default(), ANSWER_WITHIN).await
+    cluster.query_client().ask_all(&serde_json::to_vec(query).unwrap_or_default(), QUERY_TIMEOUT).await
 }

@@ -26,7 +26,7 @@ const RETRY_AFTER_MAX: u64 = 24 * HOUR;
 #[serde(rename_all = "camelCase")]
 pub(super) struct OrderHistory {
     pub(super) spec: CertificateSpec,
-    /// When orders failed that the authority had accepted.
+    /// The failure times of orders that the authority had accepted.
     failures: BTreeSet<u64>,
     /// The end of the latest `Retry-After`.
     not_before: u64,
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_after_binds_other_nodes_and_restarts() {
+    fn retry_after_survives_merge_and_restart() {
         let (mut refused, mut other) = (history(), history());
         refused.record_retry_after(Duration::from_secs(90), 0);
         other.merge(&refused, 0);

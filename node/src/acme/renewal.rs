@@ -1,6 +1,6 @@
 //! Keeps the certificate valid: takes a fresh one from another node, or orders one when it is this node's turn.
 //!
-//! Turns only spare the authority's rate limits. Two orders at once do no harm, so they need no quorum.
+//! Taking turns only conserves the authority's rate limits. Concurrent orders are harmless, so no quorum is needed.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
@@ -22,16 +22,16 @@ use crate::config::acme::AcmeConfig;
 const SLEEP_MAX: Duration = Duration::from_secs(600);
 
 /// How often the other nodes are asked while a certificate is due.
-const ASK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an order waits for silent nodes, which may be starting and have the certificate.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// An order usually takes seconds.
-const ORDER_WITHIN: Duration = Duration::from_secs(300);
+const ORDER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Updating the contact address takes three requests.
-const CONTACT_WITHIN: Duration = Duration::from_secs(30);
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// This node's pause after any failure grows fivefold between these. `rate_limit` adds pauses for the whole cluster.
 const RETRY_MIN: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ pub(super) async fn run(state: Rc<AcmeState>, config: AcmeConfig, cluster: Clust
         if due_in().is_some()
             && contact_due <= Instant::now()
             && let Err(error) =
-                timeout(CONTACT_WITHIN, state.update_contact(&config)).await.unwrap_or(Err(AcmeError::Timeout))
+                timeout(CONTACT_TIMEOUT, state.update_contact(&config)).await.unwrap_or(Err(AcmeError::Timeout))
         {
             warn!(retry_in = ?RETRY_MAX, "cannot send the new `acmeEmail` to the authority: {error}");
             contact_due = Instant::now() + RETRY_MAX;
@@ -65,12 +65,12 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
     let (mut retry_at, mut pause) = (began, RETRY_MIN);
     let mut was_limited = false;
     loop {
-        // While a cluster forms, those that this node knows are not all.
+        // While the cluster is forming, this node may not know all members.
         let knows_all = cluster.status().await.is_some_and(|status| !status.is_settling(cluster.id()));
         let (reports, have_answered) = peers::reports(cluster, CertificateSpec::of(config)).await;
         let history = learn_from_peers(state, config, &reports).await;
         let offered = reports.iter().filter_map(|(_, report)| report.issued.as_ref());
-        // Even one that is due is better than none while the authority is down.
+        // While the authority is down, even a certificate that is due for renewal is better than none.
         let own = state.issued_for(&CertificateSpec::of(config)).and_then(|own| own.expires());
         if let Some(better) = offered.max_by_key(|issued| issued.expires()).filter(|issued| issued.expires() > own)
             && adopt(state, better.clone(), "another node").await.is_ok()
@@ -82,7 +82,7 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
             warn!(?retry_in, "the next ACME order is postponed to stay within the authority's rate limits");
         }
         was_limited = limited_for.is_some();
-        // A rate limit binds all nodes alike, so this node keeps its turn and only one orders when the limit ends.
+        // Rate limits apply to all nodes, so this node keeps its turn and only one orders when the limit ends.
         let has_paused = retry_at <= Instant::now();
         state.set_phase(config, if has_paused { RenewalPhase::Waiting } else { RenewalPhase::BackingOff });
         let is_turn = !reports.iter().any(|(node, report)| goes_first(*node, report.phase, cluster.id()));
@@ -95,7 +95,7 @@ async fn renew(state: &AcmeState, config: &AcmeConfig, cluster: &Cluster) {
             (retry_at, pause, was_limited) = (Instant::now() + pause, RETRY_MAX.min(pause * 5), true);
             state.set_phase(config, RenewalPhase::BackingOff);
         }
-        sleep(ASK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -120,7 +120,7 @@ fn unix_millis() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
 }
 
-/// Whether another node orders instead of this one: it has begun, or it is able to and has the lower id.
+/// Whether another node orders first: it has already started, or it is ready and has a lower id.
 fn goes_first(other: NodeId, phase: Option<RenewalPhase>, this: NodeId) -> bool {
     match phase {
         Some(RenewalPhase::Ordering) => true,
@@ -138,9 +138,9 @@ async fn order_and_adopt(state: &AcmeState, config: &AcmeConfig, cluster: &Clust
         is_placed = true;
         adopt(state, order::complete(order, state, config, cluster).await?, "the authority").await
     };
-    let Err(error) = timeout(ORDER_WITHIN, attempt).await.unwrap_or(Err(AcmeError::Timeout)) else { return Ok(()) };
+    let Err(error) = timeout(ORDER_TIMEOUT, attempt).await.unwrap_or(Err(AcmeError::Timeout)) else { return Ok(()) };
     let record = |history: &mut OrderHistory| {
-        // An unreachable authority counts nothing, and is worth retrying sooner.
+        // Requests that never reached the authority do not count against its limits, so retry sooner.
         if is_placed {
             history.record_failure(unix_millis());
         }
@@ -152,7 +152,8 @@ async fn order_and_adopt(state: &AcmeState, config: &AcmeConfig, cluster: &Clust
     Err(error)
 }
 
-/// Serves and stores a certificate. One that is due is used too, but is an error, so that no order follows at once.
+/// Serves and stores a certificate. If it is already due, it is used but an error is returned, to prevent an immediate
+/// new order.
 async fn adopt(state: &AcmeState, issued: IssuedCertificate, from: &str) -> Result<(), AcmeError> {
     state.install(issued.clone())?;
     state.store.write(store::CERTIFICATE, &issued).await;
@@ -166,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_node_that_is_able_orders() {
+    fn lowest_ready_node_orders() {
         let phases = [Some(Ordering), Some(Waiting), Some(BackingOff), None];
         assert_eq!(phases.map(|phase| goes_first(NodeId(1), phase, NodeId(2))), [true, true, false, false]);
         assert_eq!(phases.map(|phase| goes_first(NodeId(3), phase, NodeId(2))), [true, false, false, false]);

@@ -14,10 +14,10 @@ pub(super) const ACCOUNT: &str = "acme-account.json";
 
 pub(super) const FAILURES: &str = "acme-failures.json";
 
-/// Chain and key are one file, so that a crash cannot part them.
+/// The chain and key share a file, so a crash cannot leave them mismatched.
 pub(super) const CERTIFICATE: &str = "acme-certificate.json";
 
-/// Failures are logged and stop nothing: what is lost can be ordered again.
+/// Errors are only logged, because anything lost can be ordered again.
 pub(super) struct AcmeStore {
     folder: PathBuf,
 }
