@@ -1,5 +1,4 @@
-//! Units of one rendition that have been read and whose time has not come, within bounds that all renditions of a source
-//! share.
+//! Buffers a rendition's units until they are due. All renditions of a source share one size limit.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,51 +11,51 @@ use weft_proto::media::Track;
 
 use crate::limits::{HLS_AHEAD_BYTES_MAX, HLS_AHEAD_MAX};
 
-/// What the renditions of a source have in common.
+/// State shared by the renditions of a source.
 #[derive(Debug, Default)]
 pub(super) struct PlayoutState {
-    /// Notified when something was put in a buffer.
+    /// Notified when a buffer receives data.
     pub(super) filled: Notify,
     bytes: Cell<usize>,
-    /// The last time read, in ticks of 90 kHz, where times wrap.
+    /// The latest timestamp in 90 kHz ticks, for formats whose timestamps wrap.
     pub(super) near: Cell<Option<i64>>,
-    /// There is much more than is to be kept from the live edge.
+    /// Playout has fallen well behind its target distance from the live edge.
     pub(super) is_behind: Cell<bool>,
-    /// All that there is was read, and more comes in parts of this duration: it is to be given out with no more delay.
+    /// Set to the part duration when the loader reaches the live edge, so that playout skips ahead.
     pub(super) edge: Cell<Option<Duration>>,
 }
 
-/// A unit that waits.
+/// A unit awaiting playout.
 #[derive(Debug)]
 pub(super) struct BufferedUnit {
     pub(super) taken: ElementaryUnit,
-    /// Its decoding time in microseconds.
+    /// The decode timestamp in microseconds.
     pub(super) micros: i64,
-    /// The run of times that it belongs to.
+    /// The discontinuity sequence number.
     pub(super) discontinuity: u64,
 }
 
 impl BufferedUnit {
-    /// What it takes: a unit may be of one byte.
+    /// The memory used, including overhead, because a payload may be a single byte.
     pub(super) fn bytes(&self) -> usize {
         self.taken.unit.payload.len() + size_of::<Self>()
     }
 }
 
-/// Units under one list of tracks.
+/// Units that share a track list.
 #[derive(Debug, Default)]
 pub(super) struct UnitBatch {
-    /// The tracks; `None` for those that are left out.
+    /// The tracks, with `None` for skipped ones.
     pub(super) tracks: Vec<Option<Track>>,
-    /// The units of each.
+    /// One queue per track.
     pub(super) queues: Vec<VecDeque<BufferedUnit>>,
-    /// Units before it were missed.
+    /// Units were skipped before this batch.
     pub(super) jumped: bool,
-    /// It was looked at.
+    /// Playout has applied the track list.
     pub(super) seen: bool,
 }
 
-/// What one rendition has read.
+/// The buffered units of one rendition.
 #[derive(Debug)]
 pub(super) struct PlayoutBuffer {
     shared: Rc<PlayoutState>,
@@ -73,14 +72,14 @@ impl PlayoutBuffer {
         &self.shared
     }
 
-    /// What follows is under this list of tracks.
+    /// Starts a batch with a new track list.
     pub(super) fn begin(&self, tracks: Vec<Option<Track>>, jumped: bool) {
         let queues = tracks.iter().map(|_| VecDeque::new()).collect();
         self.batches.borrow_mut().push_back(UnitBatch { tracks, queues, jumped, seen: false });
         self.shared.filled.notify_one();
     }
 
-    /// Puts a unit of the last list of tracks behind the others.
+    /// Appends a unit to the latest batch.
     pub(super) fn put(&self, buffered: BufferedUnit) {
         let mut batches = self.batches.borrow_mut();
         let queue = usize::from(buffered.taken.unit.track.0);
@@ -93,28 +92,27 @@ impl PlayoutBuffer {
         self.shared.filled.notify_one();
     }
 
-    /// Waits until there is room for more. A buffer that is empty always has some: one that is full must not keep
-    /// another one from what is waited for.
+    /// Waits for free capacity. An empty buffer always has capacity, so a full rendition cannot starve another.
     pub(super) async fn room(&self) {
         while !self.has_room() {
             self.taken.notified().await;
         }
     }
 
-    /// Whether there is.
+    /// Whether the buffer can accept more units.
     pub(super) fn has_room(&self) -> bool {
         self.is_empty() || self.shared.bytes.get() < HLS_AHEAD_BYTES_MAX && self.ahead() < HLS_AHEAD_MAX
     }
 
-    /// How long what is on it lasts.
+    /// The buffered duration.
     pub(super) fn ahead(&self) -> Duration {
         let batches = self.batches.borrow();
-        let heard = |queue: &VecDeque<BufferedUnit>| Some(queue.back()?.micros - queue.front()?.micros);
-        let spans = batches.iter().map(|batch| batch.queues.iter().filter_map(heard).max().unwrap_or(0));
+        let span = |queue: &VecDeque<BufferedUnit>| Some(queue.back()?.micros - queue.front()?.micros);
+        let spans = batches.iter().map(|batch| batch.queues.iter().filter_map(span).max().unwrap_or(0));
         Duration::from_micros(u64::try_from(spans.sum::<i64>()).unwrap_or(0))
     }
 
-    /// Looks at the first batch; one behind it comes when that is empty.
+    /// Calls `look` on the first batch, after dropping exhausted batches.
     pub(super) fn first<T>(&self, look: impl FnOnce(&mut UnitBatch) -> T) -> Option<T> {
         let mut batches = self.batches.borrow_mut();
         while batches.len() > 1 && batches[0].seen && batches[0].queues.iter().all(VecDeque::is_empty) {
@@ -123,7 +121,7 @@ impl PlayoutBuffer {
         batches.front_mut().map(look)
     }
 
-    /// Run and time of the first unit of a track's queue.
+    /// The discontinuity number and timestamp of a track's first unit.
     pub(super) fn head(&self, queue: usize) -> Option<(u64, i64)> {
         self.first(|batch| batch.queues.get(queue)?.front().map(|unit| (unit.discontinuity, unit.micros))).flatten()
     }
@@ -136,7 +134,7 @@ impl PlayoutBuffer {
         Some(buffered)
     }
 
-    /// Whether there is no unit on it.
+    /// Whether the buffer holds no units.
     pub(super) fn is_empty(&self) -> bool {
         self.batches.borrow().iter().all(|batch| batch.queues.iter().all(VecDeque::is_empty))
     }

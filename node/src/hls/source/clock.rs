@@ -1,65 +1,65 @@
-//! When units are due: segments come as bursts, and readers are to get them at the rate of their times. Pure.
+//! Paces units by their timestamps, because segments arrive in bursts. Performs no I/O.
 
 use std::time::Duration;
 
 use weft_proto::time::Now;
 
-/// Who is later than this is not caught up with: everything after it is as late.
-const LATE: Duration = Duration::from_millis(500);
+/// If a unit is later than this, the clock is re-anchored instead of catching up.
+const MAX_LATENESS: Duration = Duration::from_millis(500);
 
-/// How much faster time goes while much more is listed than is to be kept from the live edge, in percent.
-const HASTE_PERCENT: i64 = 5;
+/// The speed-up while catching up with the live edge.
+const CATCH_UP_PERCENT: i64 = 5;
 
-/// Ties the times of units to the clock.
+/// Maps timestamps to the local clock.
 #[derive(Debug, Default)]
 pub(super) struct PlayoutClock {
-    /// When, and the time of the unit that was due then.
+    /// An instant and the timestamp that was due at that instant.
     anchor: Option<(Now, i64)>,
-    is_hasty: bool,
-    /// What is before this time is due at once.
+    is_catching_up: bool,
+    /// Earlier timestamps are due immediately.
     passed: Option<i64>,
 }
 
 impl PlayoutClock {
-    /// When a unit of this time is due. The first one is due at once.
+    /// Returns when this timestamp is due. The first one is due immediately.
     pub(super) fn due(&mut self, micros: i64, now: Now) -> Now {
         let (at, from) = *self.anchor.get_or_insert((now, micros));
         if self.passed.is_some_and(|passed| micros < passed) {
             return now;
         }
         let due = moved(at, self.elapsed(micros.saturating_sub(from)));
-        if now.since(due) <= LATE {
+        if now.since(due) <= MAX_LATENESS {
             return due;
         }
         self.anchor = Some((now, micros));
         now
     }
 
-    /// The next unit is due at once.
+    /// Makes the next unit due immediately.
     pub(super) const fn reset(&mut self) {
         self.anchor = None;
         self.passed = None;
     }
 
-    /// A unit of this time is due now, and so are all before it.
+    /// Makes this timestamp and all earlier ones due now.
     pub(super) const fn skip_to(&mut self, micros: i64, now: Now) {
         self.anchor = Some((now, micros));
         self.passed = Some(micros);
     }
 
-    /// Whether what is behind is to be caught up with.
-    pub(super) fn set_hasty(&mut self, is_hasty: bool, now: Now) {
-        if let Some((at, from)) = self.anchor.filter(|_| self.is_hasty != is_hasty) {
+    /// Turns catch-up on or off.
+    pub(super) fn set_catching_up(&mut self, is_catching_up: bool, now: Now) {
+        if let Some((at, from)) = self.anchor.filter(|_| self.is_catching_up != is_catching_up) {
             let passed = now.micros() as i64 - at.micros() as i64;
-            let passed = if self.is_hasty { passed * (100 + HASTE_PERCENT) / 100 } else { passed };
+            let passed = if self.is_catching_up { passed * (100 + CATCH_UP_PERCENT) / 100 } else { passed };
             self.anchor = Some((now, from + passed));
         }
-        self.is_hasty = is_hasty;
+        self.is_catching_up = is_catching_up;
     }
 
-    /// How long a span of times takes.
+    /// Converts a media duration to real time.
     const fn elapsed(&self, micros: i64) -> i64 {
-        if self.is_hasty { (micros as i128 * 100 / (100 + HASTE_PERCENT) as i128) as i64 } else { micros }
+        if self.is_catching_up { (micros as i128 * 100 / (100 + CATCH_UP_PERCENT) as i128) as i64 } else { micros }
     }
 }
 
@@ -76,15 +76,15 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_spread_over_its_times() {
+    fn burst_is_paced() {
         let mut playout_clock = PlayoutClock::default();
         assert_eq!(playout_clock.due(7_000_000, at(0)), at(0));
         assert_eq!(playout_clock.due(7_040_000, at(0)), at(40));
-        assert_eq!(playout_clock.due(6_980_000, at(0)), Now::from_micros(9_980_000), "a little before");
+        assert_eq!(playout_clock.due(6_980_000, at(0)), Now::from_micros(9_980_000), "slightly early");
     }
 
     #[test]
-    fn who_is_late_stays_late_and_goes_on_evenly() {
+    fn late_unit_reanchors_clock() {
         let mut playout_clock = PlayoutClock::default();
         playout_clock.due(0, at(0));
         assert_eq!(playout_clock.due(1_000_000, at(1_400)), at(1_000), "a little late");
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_before_the_live_edge_comes_as_a_burst() {
+    fn skipped_units_are_due_immediately() {
         let mut playout_clock = PlayoutClock::default();
         playout_clock.due(0, at(0));
         playout_clock.skip_to(800_000, at(10));
@@ -101,18 +101,18 @@ mod tests {
             [40_000, 760_000, 800_000, 840_000].map(|micros| playout_clock.due(micros, at(10))),
             [at(10), at(10), at(10), at(50)]
         );
-        assert_eq!(playout_clock.due(1_000_000, at(1_000)), at(1_000), "and then as always: who is late stays late");
+        assert_eq!(playout_clock.due(1_000_000, at(1_000)), at(1_000), "a late unit still re-anchors the clock");
         assert_eq!(playout_clock.due(1_200_000, at(1_000)), at(1_200));
     }
 
     #[test]
-    fn what_is_behind_is_caught_up_with_slowly() {
+    fn catches_up_gradually() {
         let mut playout_clock = PlayoutClock::default();
         playout_clock.due(0, at(0));
-        playout_clock.set_hasty(true, at(1_000));
+        playout_clock.set_catching_up(true, at(1_000));
         assert_eq!(playout_clock.due(1_000_000, at(1_000)), at(1_000));
         assert_eq!(playout_clock.due(22_000_000, at(1_000)), at(21_000));
-        playout_clock.set_hasty(false, at(21_000));
+        playout_clock.set_catching_up(false, at(21_000));
         assert_eq!(playout_clock.due(23_000_000, at(21_000)), at(22_000));
     }
 }

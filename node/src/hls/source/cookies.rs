@@ -1,15 +1,15 @@
-//! Cookies of the servers of one source (RFC 6265), as much of them as sessions of HLS need: each goes back to the host that
-//! set it, or to the hosts of the domain that it names.
+//! A minimal cookie jar for HLS sessions (RFC 6265). Cookies are returned to the host that set them, or to hosts in
+//! their domain.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use url::Url;
 
-/// Cookies that are kept; the oldest goes. A source has one session, and load balancers add one or two.
+/// Beyond this, the oldest cookie is evicted. A source has one session cookie, and load balancers add one or two.
 const COOKIES_MAX: usize = 32;
 
-/// Bytes of a cookie, as browsers take them at the least (section 6.1).
+/// The cookie size that browsers must support (section 6.1).
 const COOKIE_BYTES_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(super) struct CookieJar(RefCell<VecDeque<Cookie>>);
 #[derive(Debug)]
 struct Cookie {
     host: String,
-    /// It is for all hosts below that one, too.
+    /// The cookie also applies to subdomains.
     is_for_domain: bool,
     encrypted: bool,
     name: String,
@@ -26,7 +26,7 @@ struct Cookie {
 }
 
 impl CookieJar {
-    /// Takes a `Set-Cookie` of an answer.
+    /// Stores the cookie from a `Set-Cookie` header.
     pub(super) fn set(&self, url: &Url, header: &str) {
         let mut parts = header.split(';');
         let Some((name, value)) = parts.next().and_then(|pair| pair.split_once('=')) else { return };
@@ -34,20 +34,23 @@ impl CookieJar {
         let Some(host) = url.host_str().filter(|_| !name.is_empty() && header.len() <= COOKIE_BYTES_MAX) else {
             return;
         };
-        // A domain without a dot would be a country's, or everybody's.
+        // A domain without a dot is a top-level domain.
         let domain = parts.clone().filter_map(|part| part.split_once('=')).find_map(|(name, value)| {
             let domain = value.trim().trim_start_matches('.').to_ascii_lowercase();
             (name.trim().eq_ignore_ascii_case("domain") && !domain.is_empty()).then_some(domain)
         });
-        if domain.as_deref().is_some_and(|domain| domain != host && !(domain.contains('.') && is_below(url, domain))) {
+        if domain
+            .as_deref()
+            .is_some_and(|domain| domain != host && !(domain.contains('.') && is_subdomain(url, domain)))
+        {
             return;
         }
         let (host, is_for_domain) = domain.map_or_else(|| (host.to_owned(), false), |domain| (domain, true));
-        let is_over = parts.clone().any(|part| part.trim().eq_ignore_ascii_case("max-age=0"));
+        let is_expired = parts.clone().any(|part| part.trim().eq_ignore_ascii_case("max-age=0"));
         let encrypted = parts.any(|part| part.trim().eq_ignore_ascii_case("secure"));
         let mut kept = self.0.borrow_mut();
         kept.retain(|cookie| cookie.host != host || cookie.name != name);
-        if is_over {
+        if is_expired {
             return;
         }
         if kept.len() == COOKIES_MAX {
@@ -56,14 +59,14 @@ impl CookieJar {
         kept.push_back(Cookie { host, is_for_domain, encrypted, name: name.to_owned(), value: value.to_owned() });
     }
 
-    /// The header `Cookie` of a request; `None` when there is nothing to say.
+    /// The `Cookie` header for a request, if any cookies match.
     pub(super) fn header(&self, url: &Url) -> Option<String> {
         let is_encrypted = url.scheme() == "https";
         let kept = self.0.borrow();
         let own = kept
             .iter()
             .filter(|cookie| {
-                url.host_str() == Some(&cookie.host) || cookie.is_for_domain && is_below(url, &cookie.host)
+                url.host_str() == Some(&cookie.host) || cookie.is_for_domain && is_subdomain(url, &cookie.host)
             })
             .filter(|cookie| is_encrypted || !cookie.encrypted)
             .map(|cookie| format!("{}={}", cookie.name, cookie.value));
@@ -72,8 +75,8 @@ impl CookieJar {
     }
 }
 
-/// Whether a host belongs to a domain (section 5.1.3). No address does.
-fn is_below(url: &Url, domain: &str) -> bool {
+/// Whether the host is a subdomain of `domain` (section 5.1.3). IP addresses never match.
+fn is_subdomain(url: &Url, domain: &str) -> bool {
     url.domain().and_then(|host| host.strip_suffix(domain)).is_some_and(|name| name.ends_with('.'))
 }
 
@@ -82,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cookies_go_back_to_where_they_come_from() {
+    fn cookies_are_scoped_to_host() {
         let url = |text: &str| Url::parse(text).unwrap();
         let cookies = CookieJar::default();
         cookies.set(&url("http://a/x"), "session=1; Path=/; HttpOnly");
@@ -98,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn cookies_of_a_domain_go_to_all_of_its_hosts() {
+    fn domain_cookies_match_subdomains() {
         let url = |text: &str| Url::parse(text).unwrap();
         let cookies = CookieJar::default();
         cookies.set(&url("http://a.example.test/x"), "pass=1; Domain=.Example.test; Path=/");
@@ -111,7 +114,7 @@ mod tests {
         ] {
             assert_eq!(cookies.header(&url(host)).as_deref(), cookie, "{host}");
         }
-        // Neither of another one's domain nor of all.
+        // Foreign and top-level domains are rejected.
         cookies.set(&url("http://a.example.test/x"), "other=1; Domain=example.org");
         cookies.set(&url("http://a.example.test/x"), "all=1; Domain=test");
         cookies.set(&url("http://127.0.0.1/x"), "address=1; Domain=0.0.1");

@@ -3,13 +3,13 @@
 use aws_lc_rs::cipher::{AES_128, DecryptionContext, StreamingDecryptingKey, UnboundCipherKey};
 use aws_lc_rs::iv::FixedLength;
 
-/// Bytes of a key, of a vector and of a block.
+/// The size of a key, an IV and a block, in bytes.
 const BLOCK: usize = 16;
 
-/// Decrypts one segment as it comes.
+/// Decrypts one segment incrementally.
 pub(super) struct Decryptor(StreamingDecryptingKey);
 
-/// It cannot be decrypted.
+/// Decryption failed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DecryptError;
 
@@ -20,7 +20,7 @@ impl Decryptor {
         StreamingDecryptingKey::cbc_pkcs7(key, vector).map(Self).map_err(|_| DecryptError)
     }
 
-    /// The next bytes.
+    /// Decrypts the next chunk.
     pub(super) fn update(&mut self, bytes: &[u8]) -> Result<Vec<u8>, DecryptError> {
         let mut plain = vec![0; bytes.len() + BLOCK];
         let written = self.0.update(bytes, &mut plain).map_err(|_| DecryptError)?.written().len();
@@ -28,7 +28,7 @@ impl Decryptor {
         Ok(plain)
     }
 
-    /// The last ones, without the padding.
+    /// Returns the final bytes, without padding.
     pub(super) fn finish(self) -> Result<Vec<u8>, DecryptError> {
         let mut plain = vec![0; BLOCK];
         let written = self.0.finish(&mut plain).map_err(|_| DecryptError)?.written().len();
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn segments_are_decrypted_in_any_portions() {
+    fn decrypts_any_chunk_size() {
         // openssl enc -aes-128-cbc -K 000102030405060708090a0b0c0d0e0f -iv 000000000000000000000000000000ff
         let key: Vec<u8> = (0..16).collect();
         let vector = 255u128.to_be_bytes();

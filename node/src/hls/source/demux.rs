@@ -1,26 +1,26 @@
-//! What segments hold: transport streams, bare sound, or fragments behind an initialisation segment.
+//! Demuxes segments: MPEG-TS, packed audio or fragmented MP4.
 
 use weft_proto::bitstream::ElementaryUnit;
 use weft_proto::media::Track;
 use weft_proto::mp4;
 use weft_proto::ts::{PackedAudioDemuxer, TsDemuxer};
 
-/// Takes segments of one kind apart.
+/// A demuxer for one segment format.
 #[derive(Debug, Default)]
 pub(super) enum SegmentDemuxer {
-    /// Nothing has come yet.
+    /// No data has arrived yet.
     #[default]
     Unknown,
     /// A transport stream.
     Ts(Box<TsDemuxer>),
-    /// Bare sound.
+    /// Packed audio.
     Packed(Box<PackedAudioDemuxer>),
     /// Fragmented MP4.
     Mp4(Box<mp4::Mp4Demuxer>),
 }
 
 impl SegmentDemuxer {
-    /// What follows an initialisation segment.
+    /// Creates a demuxer from an initialisation segment.
     pub(super) fn after(init: &[u8]) -> Result<Self, String> {
         let mut reader = Box::new(mp4::Mp4Demuxer::new());
         reader.push(init).map_err(|error| error.to_string())?;
@@ -32,7 +32,7 @@ impl SegmentDemuxer {
         Ok(Self::Mp4(reader))
     }
 
-    /// Takes the next bytes. `near`: times, in ticks of 90 kHz, of the renditions beside this one.
+    /// Feeds the next bytes. `near` is a recent 90 kHz timestamp from the other renditions, used for unwrapping.
     pub(super) fn push(&mut self, bytes: &[u8], near: Option<i64>) -> Result<(), String> {
         const SYNC: u8 = 0x47;
         if matches!(self, Self::Unknown) {
@@ -62,7 +62,7 @@ impl SegmentDemuxer {
         Ok(())
     }
 
-    /// The segment is over.
+    /// Ends the current segment.
     pub(super) fn flush(&mut self) {
         match self {
             Self::Unknown => {}
@@ -72,7 +72,7 @@ impl SegmentDemuxer {
         }
     }
 
-    /// The next unit, and the number of the list of tracks that it belongs to.
+    /// Returns the next unit and the generation of its track list.
     pub(super) fn take(&mut self) -> Option<(u32, ElementaryUnit)> {
         match self {
             Self::Unknown => None,
@@ -92,7 +92,7 @@ impl SegmentDemuxer {
         }
     }
 
-    /// Whether times have 33 bits, so that who reads several must know which ones are meant.
+    /// Whether timestamps wrap at 33 bits and must be unwrapped consistently across renditions.
     pub(super) const fn wraps(&self) -> bool {
         matches!(self, Self::Ts(_) | Self::Packed(_))
     }
@@ -107,7 +107,7 @@ impl SegmentDemuxer {
         }
     }
 
-    /// A stream that is left out, each once.
+    /// Returns the next unsupported stream. Each is reported once.
     pub(super) fn take_foreign(&mut self) -> Option<String> {
         match self {
             Self::Unknown | Self::Packed(_) => None,

@@ -1,4 +1,4 @@
-//! An HTTP client over the connection that all sources have to their servers: one kept connection a client.
+//! The HTTP client of HLS sources. Each client has one keep-alive connection.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -16,37 +16,37 @@ use super::cookies::CookieJar;
 use crate::source::http::{AGENT, HttpClientConnection, basic, broken, host};
 use crate::source::{PullContext, SourceEnd};
 
-/// Redirects that are followed for one resource, as Go's client of MediaMTX does it.
+/// The redirect limit per resource, matching MediaMTX's Go client.
 const REDIRECTS_MAX: usize = 10;
 
-/// What all requests of a source have in common.
+/// State shared by all requests of a source.
 #[derive(Debug)]
 pub(super) struct HttpContext {
-    /// For whom user and password are, and both as a header says them.
+    /// The `Authorization` header and the origin that it may be sent to.
     login: Option<(Origin, HeaderValue)>,
     cookies: CookieJar,
 }
 
 impl HttpContext {
-    /// The session of a source with this URL.
+    /// Creates the context for a source URL.
     pub(super) fn of(url: &Url) -> Self {
         let login = basic(url).map(|value| (url.origin(), value));
         Self { login, cookies: CookieJar::default() }
     }
 }
 
-/// Asks for one resource after the other.
+/// Requests resources sequentially.
 pub(super) struct Client {
     session: Rc<HttpContext>,
     connection: Option<HttpClientConnection>,
 }
 
-/// An answer whose body is still to be read.
+/// A response whose body has not been read yet.
 pub(super) struct StreamingResponse {
     body: Incoming,
     /// Set if the server ignored the byte range. The rest of the file is not read, so the connection ends with this response.
     whole_file: Option<(RangeCutter, Option<HttpClientConnection>)>,
-    /// Where it was found in the end.
+    /// The final URL after redirects.
     pub(super) url: Url,
 }
 
@@ -55,12 +55,12 @@ impl Client {
         Self { session, connection: None }
     }
 
-    /// What its requests have in common with those of others.
+    /// Returns the context shared with the source's other clients.
     pub(super) fn session(&self) -> Rc<HttpContext> {
         self.session.clone()
     }
 
-    /// All bytes of something small, and where it was found.
+    /// Downloads a small resource and returns its body and final URL.
     pub(super) async fn small(
         &mut self,
         pull: &PullContext,
@@ -73,7 +73,7 @@ impl Client {
         let mut all = BytesMut::new();
         while let Some(bytes) = answer.next(pull).await? {
             if all.len() + bytes.len() > bytes_max {
-                // What follows would have to be read before the next answer.
+                // The connection cannot be reused without draining the body.
                 self.connection = None;
                 return Err(SourceEnd::Server(format!("{what} has more than {bytes_max} bytes")));
             }
@@ -82,7 +82,7 @@ impl Client {
         Ok((all.freeze(), answer.url))
     }
 
-    /// Asks for a resource, and follows it where it has gone.
+    /// Requests a resource, following redirects.
     pub(super) async fn get(
         &mut self,
         pull: &PullContext,
@@ -92,7 +92,7 @@ impl Client {
     ) -> Result<StreamingResponse, SourceEnd> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let response = pull.step("no answer from the server", self.ask(pull, &url, range)).await?;
+            let response = pull.step("no answer from the server", self.send(pull, &url, range)).await?;
             let cookies = response.headers().get_all(SET_COOKIE).iter();
             cookies.filter_map(|cookie| cookie.to_str().ok()).for_each(|cookie| self.session.cookies.set(&url, cookie));
             let status = response.status();
@@ -108,7 +108,7 @@ impl Client {
                     let next = location.to_str().ok().and_then(|location| url.join(location).ok());
                     let next = next.filter(|next| matches!(next.scheme(), "http" | "https"));
                     url = next.ok_or_else(|| SourceEnd::Server(format!("invalid redirect for {what}")))?;
-                    // An answer with a body that nobody reads is in the way.
+                    // The unread body would block the connection.
                     self.connection = None;
                 }
                 (status, _) => {
@@ -120,7 +120,7 @@ impl Client {
         Err(SourceEnd::Server(format!("too many redirects for {what}")))
     }
 
-    async fn ask(
+    async fn send(
         &mut self,
         pull: &PullContext,
         url: &Url,
@@ -130,7 +130,7 @@ impl Client {
         if let Some(connection) =
             self.connection.as_mut().filter(|connection| connection.origin == origin && !connection.sender.is_closed())
         {
-            // A kept connection may have been closed meanwhile, and nobody knows before asking.
+            // The server may have closed the idle connection, which only shows on the next request.
             if connection.sender.ready().await.is_ok()
                 && let Ok(response) = connection.sender.send_request(self.session.request(url, range)?).await
             {
@@ -165,7 +165,7 @@ impl HttpContext {
 }
 
 impl StreamingResponse {
-    /// The next of the requested bytes.
+    /// Returns the next chunk of the requested bytes.
     pub(super) async fn next(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
         while !self.whole_file.as_ref().is_some_and(|(cutter, _)| cutter.is_complete()) {
             let chunk = self.next_chunk(pull).await?;
@@ -187,7 +187,7 @@ impl StreamingResponse {
                 match frame {
                     None => return Ok(None),
                     Some(Err(error)) => return Err(broken(error)),
-                    // Trailers say nothing that we want to know.
+                    // Ignore trailers.
                     Some(Ok(frame)) => {
                         if let Ok(data) = frame.into_data() {
                             return Ok(Some(data));

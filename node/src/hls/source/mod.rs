@@ -1,9 +1,8 @@
 //! HLS sources: streams that this node pulls from another server's playlists.
 //!
-//! [`http`] asks for bytes, [`preload`] for those that are not there yet; [`rendition`] follows one playlist and makes
-//! units of its segments; [`buffer`] holds these until their time has come; [`playout`] publishes them at the rate of
-//! their times, for segments come as bursts. What a playlist says and which segment comes next is decided in
-//! `proto::hls`. All of it is one task.
+//! [`http`] downloads resources, and [`preload`] requests hinted parts. [`rendition`] follows one playlist and demuxes
+//! its segments into [`buffer`]. Because segments arrive in bursts, [`playout`] paces the units by timestamp. Playlist
+//! parsing and segment selection are in `proto::hls`. Everything runs in one task.
 
 mod buffer;
 mod byte_range;
@@ -33,7 +32,7 @@ use http::{Client, HttpContext};
 use playout::Playout;
 use rendition::RenditionLoader;
 
-/// Pulls until it ends; says why it did.
+/// Pulls the source and returns the reason it ended.
 pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     match run(pull).await {
         Err(end) => end,
@@ -41,10 +40,10 @@ pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     }
 }
 
-/// A media playlist as it was read first.
+/// A media playlist as first loaded.
 struct InitialPlaylist {
     url: Url,
-    /// What URIs in it stand in relation to.
+    /// The base for relative URIs.
     base: Url,
     client: Client,
     playlist: Option<(RemoteMedia, Now)>,
@@ -73,7 +72,7 @@ async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
     play(pull, &mut publisher, renditions).await
 }
 
-/// Reads and publishes until there is nothing more. What was read before something failed is still published.
+/// Loads and publishes until the stream ends. After an error, buffered units are still published.
 async fn play(
     pull: &PullContext,
     publisher: &mut Playout<'_>,
@@ -95,7 +94,7 @@ async fn play(
     }
 }
 
-/// The media playlists that make the stream: the URL's own, or the best variant's and those of its sounds.
+/// Finds the media playlists: either the URL itself, or the best variant and its audio renditions.
 async fn find(pull: &PullContext, url: Url) -> Result<Vec<InitialPlaylist>, SourceEnd> {
     let session = Rc::new(HttpContext::of(&url));
     let mut client = Client::new(session.clone());
@@ -118,14 +117,14 @@ async fn find(pull: &PullContext, url: Url) -> Result<Vec<InitialPlaylist>, Sour
     for audio in multivariant.audio_of(best) {
         found.push(of(join(&audio.uri)?, Client::new(session.clone())));
     }
-    // Some list the same playlist as variant and as rendition.
+    // Some servers list the same playlist as both a variant and a rendition.
     let first = found[0].url.clone();
     let mut is_first = true;
     found.retain(|it| core::mem::take(&mut is_first) || it.url != first);
     Ok(found)
 }
 
-/// For the log.
+/// Formats the codecs for logging.
 fn labels(tracks: &Tracks) -> String {
     crate::source::labels(tracks)
 }

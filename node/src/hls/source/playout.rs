@@ -1,4 +1,4 @@
-//! Publishes what lies in the playout buffers, each unit when it is due.
+//! Publishes buffered units when they are due.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use super::labels;
 use super::timeline::{Timeline, TrackTiming};
 use crate::source::{PullContext, SourceEnd};
 
-/// Where nothing is due it is looked again after so long.
-const IDLE: Duration = Duration::from_secs(1);
+/// The polling interval while nothing is due.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Renditions begin with different segments: what comes so long before the first unit of the first one is left out.
+/// Renditions start at different segments. Units this far before the first rendition's first unit are dropped.
 const BEFORE_FIRST_MICROS: i64 = 500_000;
 
 /// The publishing half of a source.
@@ -27,12 +27,12 @@ pub(super) struct Playout<'a> {
     pull: &'a PullContext,
     shared: Rc<PlayoutState>,
     buffers: Vec<Rc<PlayoutBuffer>>,
-    /// Of each buffer, once it has told.
+    /// The tracks of each buffer, once known.
     renditions: Vec<Option<Vec<PlayoutTrack>>>,
     publication: Option<Publication>,
     timeline: Timeline,
     playout_clock: PlayoutClock,
-    /// The time of the first unit of all.
+    /// The timestamp of the very first unit.
     first_micros: Option<i64>,
 }
 
@@ -43,7 +43,7 @@ struct PlayoutTrack {
     timing: TrackTiming,
 }
 
-/// A unit that waits in a buffer.
+/// A unit at the head of a buffer.
 struct NextUnit {
     buffer: usize,
     queue: usize,
@@ -68,21 +68,22 @@ impl<'a> Playout<'a> {
         }
     }
 
-    /// Whether nothing is left to be published, or will not be: what the first rendition needs has not come.
+    /// Whether playout is finished, or cannot start because the first rendition delivered nothing.
     pub(super) fn is_done(&self) -> bool {
         self.first_micros.is_none() || self.buffers.iter().all(|buffer| buffer.is_empty())
     }
 
-    /// Publishes what is due; says when the next unit is. `is_all`: nothing more comes, so nothing is waited for.
+    /// Publishes due units and returns the next deadline. `is_all` means that input has ended, so missing renditions
+    /// are not awaited.
     pub(super) async fn release(&mut self, is_all: bool) -> Result<Now, SourceEnd> {
         let clock = self.pull.fabric.clock();
-        self.playout_clock.set_hasty(self.shared.is_behind.get(), clock.now());
+        self.playout_clock.set_catching_up(self.shared.is_behind.get(), clock.now());
         loop {
             for buffer in 0..self.buffers.len() {
-                self.look(buffer)?;
+                self.update_tracks(buffer)?;
             }
             if self.publication.is_none() && !self.begin(is_all).await? {
-                return Ok(clock.now().after(IDLE));
+                return Ok(clock.now().after(IDLE_INTERVAL));
             }
             self.skip_early();
             let now = clock.now();
@@ -90,15 +91,15 @@ impl<'a> Playout<'a> {
             let Some(head) = self.first(now) else { break };
             if head.due > now {
                 self.flush()?;
-                return Ok(head.due.min(now.after(IDLE)));
+                return Ok(head.due.min(now.after(IDLE_INTERVAL)));
             }
             self.push(&head)?;
         }
         self.flush()?;
-        Ok(clock.now().after(IDLE))
+        Ok(clock.now().after(IDLE_INTERVAL))
     }
 
-    /// Waits for what there is to be done.
+    /// Waits for the deadline, new units or a publisher event.
     pub(super) async fn wait(&mut self, due: Now) -> Result<(), SourceEnd> {
         let clock = self.pull.fabric.clock();
         let event = async {
@@ -118,13 +119,13 @@ impl<'a> Playout<'a> {
         }
     }
 
-    /// Takes up the list of tracks under which the first units of a buffer are.
-    fn look(&mut self, buffer: usize) -> Result<(), SourceEnd> {
-        let told = self.buffers[buffer].first(|batch| {
+    /// Applies the track list of a buffer's first batch.
+    fn update_tracks(&mut self, buffer: usize) -> Result<(), SourceEnd> {
+        let update = self.buffers[buffer].first(|batch| {
             let is_new = !core::mem::replace(&mut batch.seen, true);
             is_new.then(|| (batch.tracks.clone(), batch.jumped))
         });
-        let Some((tracks, jumped)) = told.flatten() else { return Ok(()) };
+        let Some((tracks, jumped)) = update.flatten() else { return Ok(()) };
         if jumped {
             self.playout_clock.reset();
         }
@@ -137,20 +138,20 @@ impl<'a> Playout<'a> {
                 if let (Some(publication), Some(id), Some(codec)) = (&mut self.publication, slot.id, codec)
                     && before.as_ref().map(|track| &track.codec) != Some(codec)
                 {
-                    // What an initialisation segment says need not come with the pictures.
+                    // Parameter sets from the initialisation segment may not be repeated in-band.
                     publication.set_codec(id, codec.clone()).map_err(replaced)?;
                 }
             }
             return Ok(());
         }
-        // Other tracks: this publication ends, and the readers wait for the next.
+        // The tracks changed: end this publication. Readers wait for the next one.
         self.publication = None;
         let slots = tracks.into_iter().map(|track| PlayoutTrack { track, id: None, timing: TrackTiming::default() });
         self.renditions[buffer] = Some(slots.collect());
         Ok(())
     }
 
-    /// Publishes the tracks of all renditions, once they have told; whether it did.
+    /// Starts publishing once all renditions have reported their tracks. Returns whether it started.
     async fn begin(&mut self, is_all: bool) -> Result<bool, SourceEnd> {
         if !is_all && self.renditions.iter().any(Option::is_none) {
             return Ok(false);
@@ -171,7 +172,7 @@ impl<'a> Playout<'a> {
         Ok(true)
     }
 
-    /// Leaves out what comes before the first unit of the first rendition.
+    /// Drops units that precede the first rendition's first unit.
     fn skip_early(&mut self) {
         self.first_micros = self.first_micros.or_else(|| first_micros(&self.buffers[0]));
         let Some(first) = self.first_micros else { return };
@@ -186,8 +187,8 @@ impl<'a> Playout<'a> {
         }
     }
 
-    /// Where parts follow, what was read so far is not given out at the rate of its times: that would keep all readers as far from
-    /// the live edge as the first key picture was.
+    /// In low-latency mode, releases the backlog immediately. Pacing it would keep readers as far behind live as the
+    /// first keyframe was.
     fn skip_to_edge(&mut self, now: Now) {
         let Some(part) = self.shared.edge.get() else { return };
         let mut edge = None::<i64>;
@@ -202,7 +203,7 @@ impl<'a> Playout<'a> {
                 });
                 shown.max()
             });
-            // All of them are waited for.
+            // Wait until every rendition has data.
             let Some(last) = last.flatten() else { return };
             edge = Some(edge.map_or(last, |edge| edge.min(last)));
         }
@@ -245,7 +246,7 @@ impl<'a> Playout<'a> {
             publication.set_codec(id, codec).map_err(replaced)?;
         }
         publication.push(unit);
-        self.timeline.gave(head.micros);
+        self.timeline.record_output(head.micros);
         Ok(())
     }
 
@@ -254,12 +255,12 @@ impl<'a> Playout<'a> {
     }
 }
 
-/// The first time in a buffer.
+/// The earliest timestamp in a buffer.
 fn first_micros(buffer: &PlayoutBuffer) -> Option<i64> {
     buffer.first(|batch| batch.queues.iter().filter_map(|queue| queue.front()).map(|unit| unit.micros).min()).flatten()
 }
 
-/// Whether a rendition's tracks are those of before, but for their parameters.
+/// Whether a rendition's tracks are unchanged, apart from their parameters.
 fn continues(slots: &[PlayoutTrack], tracks: &[Option<Track>]) -> bool {
     slots.len() == tracks.len()
         && slots.iter().zip(tracks).all(|(slot, track)| match (&slot.track, track) {

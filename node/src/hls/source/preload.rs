@@ -1,4 +1,4 @@
-//! Parts that are asked for before they are there, over a connection of their own (RFC 8216bis section 4.4.5.3).
+//! Requests hinted parts in advance on a separate connection (RFC 8216bis section 4.4.5.3).
 
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -11,15 +11,15 @@ use super::http::{Client, HttpContext};
 use crate::limits::HLS_PART_BYTES_MAX;
 use crate::source::{PullContext, SourceEnd};
 
-/// The last part that was asked for like that.
+/// Holds the most recently preloaded part.
 pub(super) struct PreloadHints {
     session: Rc<HttpContext>,
-    /// None while it is busy with what nobody waits for any more.
+    /// `None` while a request is in flight or after one was abandoned.
     client: Option<Client>,
     found: Option<(Resource, Bytes)>,
 }
 
-/// A part that is being waited for.
+/// A pending preload request.
 pub(super) struct PreloadRequest<'a> {
     answer: Option<Pin<Box<PreloadFuture<'a>>>>,
     hints: &'a mut PreloadHints,
@@ -29,12 +29,11 @@ pub(super) struct PreloadRequest<'a> {
 type PreloadFuture<'a> = dyn Future<Output = (Client, Result<(Bytes, Url), SourceEnd>)> + 'a;
 
 impl PreloadHints {
-    /// For a source with this session.
     pub(super) const fn new(session: Rc<HttpContext>) -> Self {
         Self { session, client: None, found: None }
     }
 
-    /// Asks for what a hint says.
+    /// Requests the hinted resource.
     pub(super) fn ask<'a>(&'a mut self, pull: &'a PullContext, url: Url, hint: &Resource) -> PreloadRequest<'a> {
         self.found = None;
         let mut client = self.client.take().unwrap_or_else(|| Client::new(self.session.clone()));
@@ -46,14 +45,14 @@ impl PreloadHints {
         PreloadRequest { answer: Some(answer), hints: self, resource: hint.clone() }
     }
 
-    /// What was found, if it is this.
+    /// Takes the preloaded part if it matches `resource`.
     pub(super) fn take(&mut self, resource: &Resource) -> Option<Bytes> {
         self.found.take().filter(|(found, _)| found == resource).map(|(_, bytes)| bytes)
     }
 }
 
 impl PreloadRequest<'_> {
-    /// Does something else meanwhile.
+    /// Drives the request while awaiting `other`.
     pub(super) async fn beside<T>(&mut self, other: impl Future<Output = T>) -> T {
         let mut other = pin!(other);
         tokio::select! {
@@ -64,7 +63,7 @@ impl PreloadRequest<'_> {
         other.await
     }
 
-    /// Waits for it. What cannot be had is asked for again when the playlist lists it.
+    /// Waits for the response. A failed part is requested again once the playlist lists it.
     pub(super) async fn finish(&mut self) {
         let Some(answer) = &mut self.answer else { return };
         let (client, found) = answer.await;

@@ -1,5 +1,4 @@
-//! Follows one playlist: reads segment after segment, or part after part, as far ahead as there is room, and makes units of
-//! them.
+//! Follows one playlist, downloading and demuxing its segments or parts while the buffer has capacity.
 
 mod playlist;
 mod prerequisites;
@@ -22,43 +21,43 @@ use super::http::Client;
 use super::preload::PreloadHints;
 use crate::source::{PullContext, SourceEnd};
 
-/// After what failed it is tried again.
-const AGAIN: Duration = Duration::from_millis(500);
+/// The delay before retrying a failed request.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Segments that may be missing one after the other.
+/// The number of consecutive segments that may fail.
 const FAILURES_MAX: u32 = 2;
 
-/// Segments in a row in which no track is found, before the others go on without.
-const UNTOLD_MAX: u32 = 3;
+/// After this many segments without tracks, the other renditions continue without this one.
+const TRACKLESS_MAX: u32 = 3;
 
-/// Bytes of units that wait for a track that the stream announces and of which nothing comes.
+/// The limit on data held back while waiting for an announced track.
 const HELD_BYTES_MAX: usize = 4 << 20;
 
-/// How often the end of what is read is taken for the live edge: what is listed when it is read first may have been there for
-/// the duration of a part, what was waited for is new.
-const LOOKS: u32 = 2;
+/// How many times playout skips to the live edge. The first playlist may be one part old; the result of a blocking
+/// reload is fresh.
+const EDGE_SKIPS: u32 = 2;
 
-/// Who reads parts and has so much more than one of them before it is due was held up, and makes good for that.
-const BEHIND: Duration = Duration::from_millis(700);
+/// In low-latency mode, playout catches up when it has buffered this much more than one part.
+const CATCH_UP_THRESHOLD: Duration = Duration::from_millis(700);
 
-/// One playlist and what comes of it.
+/// Loads one media playlist and its segments.
 pub(super) struct RenditionLoader<'a> {
     pull: &'a PullContext,
     client: Client,
     hints: PreloadHints,
-    /// Where the playlist is.
+    /// The current playlist URL.
     url: Url,
-    /// Where it was said to be: servers send from there to another address, which may not be good for ever.
+    /// The URL before redirects, kept because a redirect target may expire.
     first_url: Url,
-    /// What URIs in the playlist stand in relation to.
+    /// The base for relative URIs in the playlist.
     base: Url,
     buffer: Rc<PlayoutBuffer>,
     media: SegmentDemuxer,
-    /// How many tracks were told.
-    told: Option<usize>,
-    /// What was read last is a part, and a unit may go on in the next one.
+    /// The number of tracks announced to the buffer.
+    announced: Option<usize>,
+    /// The last download was a part, so a unit may continue in the next one.
     is_divided: bool,
-    /// Units of tracks that are not told yet.
+    /// Units held until their tracks are announced.
     held: Vec<BufferedUnit>,
     generation: u32,
     discontinuity: Option<u64>,
@@ -69,32 +68,32 @@ pub(super) struct RenditionLoader<'a> {
     key: Option<(Arc<EncryptionKey>, Bytes)>,
     /// The initialisation segment of the last segments.
     map: Option<(Arc<Resource>, Bytes)>,
-    /// That of the segments that are being read.
-    in_force: Option<Arc<Resource>>,
+    /// The initialisation segment that the demuxer is using.
+    active_map: Option<Arc<Resource>>,
     failures: u32,
     /// Segments without a track.
-    untold: u32,
+    trackless: u32,
     /// Tracks were found.
-    has_given: bool,
+    has_tracks: bool,
 }
 
-/// What the playlist says of the time at which pictures were taken.
+/// Maps timestamps to the capture time given by the playlist.
 #[derive(Clone, Copy, Debug)]
 struct ProgramDateTime {
     wall: WallClock,
-    /// Of which unit: its time in microseconds, once there is one.
+    /// The timestamp of the unit that `wall` refers to, in microseconds, once known.
     micros: Option<i64>,
 }
 
-/// What came of a segment.
+/// The result of loading a segment.
 enum LoadOutcome {
-    /// All of it; or it is left out.
+    /// The segment was loaded or skipped.
     Whole,
-    /// It was a part, and cannot be read; or not all of it.
+    /// A part failed to load, possibly after some of it was read.
     NoPart { partly: bool },
 }
 
-/// A segment could not be read, and whether something of it was.
+/// A segment failed to load. `partly` is set if some of it was read.
 struct SegmentError {
     end: SourceEnd,
     partly: bool,
@@ -111,13 +110,13 @@ impl<'a> RenditionLoader<'a> {
             pull,
             hints: PreloadHints::new(client.session()),
             client,
-            // Who was sent elsewhere stays there: it may be a session.
+            // Stay at the redirect target, which may identify a session.
             url: base.clone(),
             first_url: url,
             base,
             buffer,
             media: SegmentDemuxer::default(),
-            told: None,
+            announced: None,
             is_divided: false,
             held: Vec::new(),
             generation: 0,
@@ -127,10 +126,10 @@ impl<'a> RenditionLoader<'a> {
             date: None,
             key: None,
             map: None,
-            in_force: None,
+            active_map: None,
             failures: 0,
-            untold: 0,
-            has_given: false,
+            trackless: 0,
+            has_tracks: false,
         }
     }
 
@@ -142,7 +141,7 @@ impl<'a> RenditionLoader<'a> {
             Some((playlist, asked)) => tracker.take(playlist, asked, clock.now()),
             None => self.load(&mut tracker, None).await?,
         }
-        let mut looks = LOOKS;
+        let mut edge_skips = EDGE_SKIPS;
         loop {
             let distance = tracker.distance();
             if tracker.is_outdated(clock.now()) {
@@ -152,8 +151,8 @@ impl<'a> RenditionLoader<'a> {
             if !matches!(next, TrackerAction::Segment { .. })
                 && let Some(part) = tracker.part_target()
             {
-                self.at_edge(part, looks > 0);
-                looks = looks.saturating_sub(1);
+                self.at_edge(part, edge_skips > 0);
+                edge_skips = edge_skips.saturating_sub(1);
             }
             match next {
                 TrackerAction::End => return Ok(()),
@@ -173,7 +172,7 @@ impl<'a> RenditionLoader<'a> {
                     self.buffer.room().await;
                     self.jumped |= jumped;
                     if jumped {
-                        looks = LOOKS;
+                        edge_skips = EDGE_SKIPS;
                     }
                     if let LoadOutcome::NoPart { partly } = self.segment(&segment, is_part).await? {
                         tracker.leave_parts(partly);
@@ -187,10 +186,10 @@ impl<'a> RenditionLoader<'a> {
         }
     }
 
-    /// A playlist beside the first one of which nothing could be used is left out. One that has given something shall give it again: the
-    /// source begins anew.
+    /// Skips a secondary rendition that never produced tracks. If it did produce some, returns the error so that the
+    /// source restarts.
     pub(super) fn leave_out(&self, end: SourceEnd) -> Result<(), SourceEnd> {
-        if is_final(&end) || self.has_given {
+        if is_final(&end) || self.has_tracks {
             return Err(end);
         }
         let (path, url) = (&self.pull.path, self.first_url.path());
@@ -199,7 +198,7 @@ impl<'a> RenditionLoader<'a> {
         Ok(())
     }
 
-    /// Waits until the playlist may be asked for again.
+    /// Waits until the playlist may be reloaded.
     async fn pause(&self, tracker: &PlaylistTracker, until: Now) -> Result<(), SourceEnd> {
         let clock = self.pull.fabric.clock();
         if tracker.is_stalled(clock.now(), self.pull.read_timeout) {
@@ -209,19 +208,19 @@ impl<'a> RenditionLoader<'a> {
         Ok(())
     }
 
-    /// All that there is was read, and parts follow: from here on units are given out one part behind.
+    /// Handles reaching the live edge in low-latency mode: playout then stays one part behind.
     fn at_edge(&self, part: Duration, is_new: bool) {
         if is_new {
             self.buffer.shared().edge.set(Some(part));
         }
-        self.buffer.shared().is_behind.set(self.buffer.ahead() > part + BEHIND);
+        self.buffer.shared().is_behind.set(self.buffer.ahead() > part + CATCH_UP_THRESHOLD);
     }
 
-    /// Reads a segment. One that cannot be read is left out; several in a row are the end.
+    /// Loads a segment. A failed segment is skipped, but several in a row end the source.
     async fn segment(&mut self, segment: &MediaSegment, is_part: bool) -> Result<LoadOutcome, SourceEnd> {
         if segment.is_gap {
             self.jumped = true;
-            self.note_untold();
+            self.count_trackless();
             // There may be thousands of them.
             tokio::task::yield_now().await;
             return Ok(LoadOutcome::Whole);
@@ -230,7 +229,7 @@ impl<'a> RenditionLoader<'a> {
         if let Err(SegmentError { end, partly: false }) = &read
             && !is_final(end)
         {
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             read = self.read(segment, is_part).await;
         }
         let (path, number) = (&self.pull.path, segment.sequence);
@@ -292,13 +291,13 @@ impl<'a> RenditionLoader<'a> {
             self.push(&decryptor.finish().map_err(undecryptable)?).map_err(partly)?;
         }
         self.end(is_part);
-        if self.told.is_none() && !is_part {
-            self.note_untold();
+        if self.announced.is_none() && !is_part {
+            self.count_trackless();
         }
         Ok(())
     }
 
-    /// Gets ready for a segment: other times, or units that were missed, begin anew.
+    /// Prepares for a segment, resetting the demuxer after a discontinuity or skipped units.
     fn begin(&mut self, segment: &MediaSegment, map: Option<(bool, Bytes)>) -> Result<(), SourceEnd> {
         if core::mem::take(&mut self.is_divided) && self.number != Some(segment.sequence) {
             self.media.flush();
@@ -311,14 +310,14 @@ impl<'a> RenditionLoader<'a> {
                 Some((_, init)) => SegmentDemuxer::after(&init).map_err(SourceEnd::Server)?,
                 None => SegmentDemuxer::default(),
             };
-            self.told = None;
+            self.announced = None;
             self.held.clear();
             self.generation = 0;
             self.date = None;
-            // What an initialisation segment says is known before the first unit.
-            self.tell(false);
+            // An initialisation segment declares the tracks before the first unit.
+            self.announce_tracks(false);
         }
-        self.in_force = segment.map.clone();
+        self.active_map = segment.map.clone();
         if let Some(wall) = segment.date {
             self.date = Some(ProgramDateTime { wall, micros: None });
         }
@@ -333,7 +332,7 @@ impl<'a> RenditionLoader<'a> {
     }
 
     fn end(&mut self, is_part: bool) {
-        // Pictures of a transport stream may go on in the next part.
+        // An MPEG-TS frame may continue in the next part.
         self.is_divided = is_part && self.media.wraps();
         if !self.is_divided {
             self.media.flush();
@@ -349,46 +348,46 @@ impl<'a> RenditionLoader<'a> {
         }
     }
 
-    /// Puts in the buffer what has come.
+    /// Moves demuxed units to the buffer.
     fn drain(&mut self, is_over: bool) {
         while let Some((generation, taken)) = self.media.take() {
             if generation != self.generation {
-                // What waits to be told belongs to tracks that are no more.
+                // The held units belong to the previous track list.
                 self.held.clear();
-                (self.generation, self.told) = (generation, None);
+                (self.generation, self.announced) = (generation, None);
             }
             let buffered = self.store(taken);
-            if self.told.is_some() {
+            if self.announced.is_some() {
                 self.buffer.put(buffered);
             } else {
                 self.held.push(buffered);
             }
         }
-        // Who is silent for so long is not waited for.
+        // Stop waiting for a track that has been silent this long.
         let held = self.held.iter().map(BufferedUnit::bytes).sum::<usize>();
-        self.tell(is_over || held > HELD_BYTES_MAX);
+        self.announce_tracks(is_over || held > HELD_BYTES_MAX);
     }
 
-    /// A rendition in which there is nothing that can be carried must not keep the others waiting.
-    fn note_untold(&mut self) {
-        self.untold += 1;
-        if self.told.is_none() && self.untold == UNTOLD_MAX {
+    /// Counts a segment without tracks, so that an unusable rendition does not block the others.
+    fn count_trackless(&mut self) {
+        self.trackless += 1;
+        if self.announced.is_none() && self.trackless == TRACKLESS_MAX {
             warn!(path = %self.pull.path, source = "hlsSource", "no tracks found in a playlist");
             self.buffer.begin(Vec::new(), false);
         }
     }
 
-    /// Says which tracks there are, once all are known, or with what is known at the end of a segment.
-    fn tell(&mut self, is_over: bool) {
+    /// Announces the tracks once all are known, or the known ones at the end of a segment.
+    fn announce_tracks(&mut self, is_over: bool) {
         let tracks = self.media.tracks();
         let known = tracks.iter().flatten().count();
-        let is_told = self.told.is_some_and(|told| told >= known);
-        if is_told || known == 0 || known < tracks.len() && !is_over {
+        let is_announced = self.announced.is_some_and(|announced| announced >= known);
+        if is_announced || known == 0 || known < tracks.len() && !is_over {
             return;
         }
         self.buffer.begin(tracks, core::mem::take(&mut self.jumped));
-        self.told = Some(known);
-        self.has_given = true;
+        self.announced = Some(known);
+        self.has_tracks = true;
         self.held.drain(..).for_each(|buffered| self.buffer.put(buffered));
     }
 
@@ -411,7 +410,7 @@ impl<'a> RenditionLoader<'a> {
     }
 }
 
-/// Whether nothing is to be tried again.
+/// Whether the error rules out a retry.
 const fn is_final(end: &SourceEnd) -> bool {
     matches!(end, SourceEnd::Stopped)
 }

@@ -1,4 +1,4 @@
-//! Playlists that name other playlists (section 4.3.4), and which of those is taken.
+//! Multivariant playlists (section 4.3.4) and variant selection.
 
 use super::attributes::AttributeList;
 use super::{PlaylistError, tag};
@@ -7,29 +7,29 @@ use crate::limits::TRACKS_MAX;
 /// Variants and renditions of one programme.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RemoteMultivariant {
-    /// The variants, each the whole programme.
+    /// The variant streams.
     pub streams: Vec<RemoteVariant>,
-    /// Renditions of sound that have playlists of their own.
+    /// Audio renditions that have their own playlists.
     pub audio: Vec<AudioRendition>,
 }
 
 /// A variant (`EXT-X-STREAM-INF`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteVariant {
-    /// Its playlist.
+    /// The URI of the media playlist.
     pub uri: String,
-    /// Bits a second at most.
+    /// The peak bit rate in bits per second.
     pub bandwidth: u64,
-    /// The names of its codecs (RFC 6381), where it says them.
+    /// The codec names (RFC 6381), if listed.
     pub codecs: Vec<String>,
-    /// The group of sounds that belongs to it.
+    /// The variant's audio group.
     pub audio: Option<String>,
 }
 
-/// A rendition of sound (`EXT-X-MEDIA`) with a playlist of its own.
+/// An audio rendition (`EXT-X-MEDIA`) with its own playlist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AudioRendition {
-    /// Its playlist.
+    /// The URI of the media playlist.
     pub uri: String,
     /// The group to which it belongs.
     pub group: String,
@@ -41,12 +41,12 @@ const SUPPORTED: [&str; 20] = [
     "opus", "ac-3", "flac", "mp4v", "dvh1",
 ];
 
-/// Beginnings of names of subtitles: they stand beside the media and are passed over.
+/// Prefixes of subtitle codecs, which are ignored.
 const SUBTITLES: [&str; 3] = ["stpp", "wvtt", "tx3g"];
 
 impl RemoteMultivariant {
-    /// The variant that is taken: of those whose codecs are known, or not said, the one with the most bits. Where there is none, of those
-    /// of which something is known: the rest is left out.
+    /// Selects the highest-bandwidth variant whose codecs are all supported or unlisted. Falls back to variants with at
+    /// least one supported codec.
     pub fn best(&self) -> Option<&RemoteVariant> {
         let is_known = |name: &String| SUPPORTED.iter().any(|known| name.to_ascii_lowercase().starts_with(known));
         let rank = |stream: &RemoteVariant| {
@@ -56,11 +56,11 @@ impl RemoteMultivariant {
         };
         let usable =
             self.streams.iter().filter(|stream| stream.codecs.is_empty() || stream.codecs.iter().any(is_known));
-        // Of equal ones the first, as their author orders them.
+        // On a tie, keep the playlist's order.
         usable.reduce(|best, other| if rank(other) > rank(best) { other } else { best })
     }
 
-    /// The playlists of sound that belong to a variant.
+    /// Returns a variant's audio renditions.
     pub fn audio_of(&self, stream: &RemoteVariant) -> impl Iterator<Item = &AudioRendition> {
         let group = stream.audio.clone();
         self.audio.iter().filter(move |rendition| Some(&rendition.group) == group.as_ref())

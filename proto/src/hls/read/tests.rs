@@ -13,7 +13,7 @@ fn media(text: &str) -> RemoteMedia {
 }
 
 #[test]
-fn a_playlist_of_segments() {
+fn parses_media_playlist() {
     let playlist = media(
         "#EXTM3U\r\n#EXT-X-VERSION:7\r\n#EXT-X-TARGETDURATION:6\r\n#EXT-X-MEDIA-SEQUENCE:17\r\n\
          #EXT-X-DISCONTINUITY-SEQUENCE:3\r\n#EXT-X-MAP:URI=\"init.mp4\",BYTERANGE=\"800@10\"\r\n\
@@ -32,7 +32,7 @@ fn a_playlist_of_segments() {
 }
 
 #[test]
-fn keys_hold_until_the_next() {
+fn key_applies_until_replaced() {
     let playlist = media(
         "#EXTM3U\n#EXT-X-TARGETDURATION:2\n#EXTINF:2,\n0.ts\n#EXT-X-KEY:METHOD=AES-128,URI=\"k?a=1,2\",IV=0x10\n\
          #EXTINF:2,\n1.ts\n#EXTINF:2,\n2.ts\n#EXT-X-KEY:METHOD=SAMPLE-AES,URI=\"x\"\n#EXTINF:2,\n3.ts\n\
@@ -61,7 +61,7 @@ const MULTIVARIANT: &str = "#EXTM3U\n\
     #EXT-X-I-FRAME-STREAM-INF:BANDWIDTH=999999,URI=\"i.m3u8\"\n";
 
 #[test]
-fn the_best_variant_of_known_codecs_is_taken_with_its_sound() {
+fn selects_best_variant_and_audio() {
     let RemotePlaylist::Multivariant(playlist) = RemotePlaylist::parse(MULTIVARIANT.as_bytes()).unwrap() else {
         panic!("a multivariant playlist")
     };
@@ -73,7 +73,7 @@ fn the_best_variant_of_known_codecs_is_taken_with_its_sound() {
 }
 
 #[test]
-fn what_is_not_known_of_a_variant_is_left_out_where_there_is_no_other() {
+fn falls_back_to_partly_supported_variant() {
     let best = |variants: &[(&str, u32)]| {
         let lines = variants.iter().map(|(codecs, bandwidth)| {
             format!("#EXT-X-STREAM-INF:BANDWIDTH={bandwidth},CODECS=\"{codecs}\"\n{bandwidth}.m3u8\n")
@@ -84,8 +84,8 @@ fn what_is_not_known_of_a_variant_is_left_out_where_there_is_no_other() {
         };
         playlist.best().map(|stream| stream.bandwidth)
     };
-    assert_eq!(best(&[("avc1.64001f,mp4a.40.2,stpp.ttml.im1t", 9)]), Some(9), "subtitles are no hindrance");
-    assert_eq!(best(&[("avc1.64001f,ec-3", 9)]), Some(9), "the picture is better than nothing");
+    assert_eq!(best(&[("avc1.64001f,mp4a.40.2,stpp.ttml.im1t", 9)]), Some(9), "subtitles are ignored");
+    assert_eq!(best(&[("avc1.64001f,ec-3", 9)]), Some(9), "video alone is better than nothing");
     assert_eq!(best(&[("avc1.64001f,ec-3", 9), ("avc1.64001f,mp4a.40.2", 5)]), Some(5));
     assert_eq!(best(&[("dav1.1", 9)]), None);
     for codecs in ["avc1,mp4a", "AVC1.64001F", "H264,AAC", "avc3,fLaC"] {
@@ -94,7 +94,7 @@ fn what_is_not_known_of_a_variant_is_left_out_where_there_is_no_other() {
 }
 
 #[test]
-fn our_own_playlists_are_understood() {
+fn parses_low_latency_playlist() {
     let text = "#EXTM3U\n#EXT-X-VERSION:9\n#EXT-X-TARGETDURATION:1\n#EXT-X-PART-INF:PART-TARGET=0.2\n\
         #EXT-X-SERVER-CONTROL:CAN-BLOCK-RELOAD=YES,PART-HOLD-BACK=0.5\n#EXT-X-MEDIA-SEQUENCE:4\n\
         #EXT-X-MAP:URI=\"i.mp4\"\n#EXT-X-PART:DURATION=0.2,URI=\"p1.mp4\",INDEPENDENT=YES\n#EXTINF:1.00000,\ns4.mp4\n\
@@ -112,7 +112,7 @@ fn our_own_playlists_are_understood() {
 }
 
 #[test]
-fn parts_may_be_ranges_of_their_segment() {
+fn parses_part_byte_ranges() {
     let playlist = media(
         "#EXTM3U\n#EXT-X-TARGETDURATION:1\n#EXT-X-PART-INF:PART-TARGET=0.5\n\
          #EXT-X-PART:DURATION=0.5,URI=\"a.mp4\",BYTERANGE=\"100@0\",INDEPENDENT=YES\n\
@@ -133,8 +133,8 @@ fn parts_may_be_ranges_of_their_segment() {
 }
 
 #[test]
-fn a_playlist_of_sounds_without_variants_is_one_without_segments() {
-    // What ffmpeg 9 writes when it knows no bit rates.
+fn renditions_alone_yield_no_variant() {
+    // ffmpeg 9 writes this when the bit rates are unknown.
     let text = "#EXTM3U\n#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"a\",NAME=\"x\",URI=\"1.m3u8\"\n";
     let RemotePlaylist::Multivariant(playlist) = RemotePlaylist::parse(text.as_bytes()).unwrap() else {
         panic!("a multivariant playlist")
@@ -143,7 +143,7 @@ fn a_playlist_of_sounds_without_variants_is_one_without_segments() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn malformed_playlists_are_rejected() {
     let error = |text: &str| RemotePlaylist::parse(text.as_bytes()).unwrap_err();
     assert_eq!(error("<html>"), PlaylistError::NotOne);
     assert_eq!(RemotePlaylist::parse(&[0xff]).unwrap_err(), PlaylistError::NotText);
@@ -154,14 +154,14 @@ fn what_makes_no_sense_is_refused() {
     assert_eq!(error("#EXTM3U\n#EXT-X-PART:URI=\"a\"\n"), PlaylistError::Tag("EXT-X-PART"));
     assert_eq!(error("#EXTM3U\n#EXT-X-PART:DURATION=1,URI=\"a\",BYTERANGE=5\n"), PlaylistError::Tag("EXT-X-PART"));
     let last = format!("#EXTM3U\n#EXT-X-MEDIA-SEQUENCE:{}\n#EXT-X-GAP\na.ts\n#EXT-X-ENDLIST\n", u64::MAX);
-    assert_eq!(error(&last), PlaylistError::Tag("EXT-X-MEDIA-SEQUENCE"), "there is none after it");
+    assert_eq!(error(&last), PlaylistError::Tag("EXT-X-MEDIA-SEQUENCE"), "the next sequence number overflows");
     assert_eq!(error(&format!("#EXTM3U\n{}", "a\n".repeat(HLS_PLAYLIST_LINES_MAX + 1))), PlaylistError::TooLarge);
     assert_eq!(error(&format!("#EXTM3U\n{}", "a".repeat(HLS_PLAYLIST_URI_BYTES_MAX + 1))), PlaylistError::TooLarge);
 }
 
 proptest! {
     #[test]
-    fn any_text_is_read_or_refused(text in "(#EXT[A-Z-]{0,20}[:=\",@0-9a-z]{0,20}\n|[a-z]{0,9}\n){0,40}") {
+    fn arbitrary_text_never_panics(text in "(#EXT[A-Z-]{0,20}[:=\",@0-9a-z]{0,20}\n|[a-z]{0,9}\n){0,40}") {
         let _ = RemotePlaylist::parse(format!("#EXTM3U\n{text}").as_bytes());
     }
 }

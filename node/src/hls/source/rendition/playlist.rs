@@ -1,27 +1,27 @@
-//! How the playlist is asked for: at once, again, or so that the server answers when it has the next part.
+//! Playlist requests: initial loads, reloads and blocking reloads.
 
 use weft_proto::hls::{PlaylistTracker, RemotePlaylist, Resource};
 
 use super::super::preload::PreloadHints;
-use super::{AGAIN, RenditionLoader, is_final};
+use super::{RETRY_DELAY, RenditionLoader, is_final};
 use crate::limits::HLS_PLAYLIST_BYTES_MAX;
 use crate::source::SourceEnd;
 
 impl RenditionLoader<'_> {
-    /// Reads the playlist when it has this part.
+    /// Performs a blocking reload for this part.
     pub(super) async fn wait_for(
         &mut self,
         tracker: &mut PlaylistTracker,
         part: (u64, usize),
     ) -> Result<(), SourceEnd> {
         match self.load(tracker, Some(part)).await {
-            // Without waiting it may be had.
+            // A non-blocking reload may still work.
             Err(end) if !is_final(&end) => self.reload(tracker).await,
             loaded => loaded,
         }
     }
 
-    /// The same, asking for the part at the same time.
+    /// Like [`Self::wait_for`], but also preloads the hinted part.
     pub(super) async fn wait_with_hint(
         &mut self,
         tracker: &mut PlaylistTracker,
@@ -41,7 +41,7 @@ impl RenditionLoader<'_> {
         Ok(())
     }
 
-    /// Reads the playlist; `awaited`: when it has this part of this segment.
+    /// Loads the playlist. With `awaited`, the server blocks until it has that segment and part.
     pub(super) async fn load(
         &mut self,
         tracker: &mut PlaylistTracker,
@@ -65,19 +65,19 @@ impl RenditionLoader<'_> {
             return Err(SourceEnd::Server("a multivariant playlist refers to another multivariant playlist".into()));
         };
         self.base = base;
-        // One that was waited for is as new as it comes.
+        // A blocking reload is current as of its arrival.
         let asked = if awaited.is_some() { clock.now() } else { asked };
         tracker.take(playlist, asked, clock.now());
         Ok(())
     }
 
-    /// Reads the playlist again; what fails is tried again for as long as a server may be silent.
+    /// Reloads the playlist, retrying until the read timeout.
     pub(super) async fn reload(&mut self, tracker: &mut PlaylistTracker) -> Result<(), SourceEnd> {
         let begun = tokio::time::Instant::now();
         loop {
             match self.load(tracker, None).await {
                 Err(end) if is_final(&end) || begun.elapsed() >= self.pull.read_timeout => return Err(end),
-                Err(_) => tokio::time::sleep(AGAIN).await,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
                 Ok(()) => return Ok(()),
             }
         }

@@ -1,4 +1,4 @@
-//! What must be read before a segment: its initialisation segment and its key.
+//! Loads a segment's initialisation segment and key.
 
 use std::sync::Arc;
 
@@ -10,17 +10,17 @@ use super::{RenditionLoader, undecryptable};
 use crate::limits::HLS_MAP_BYTES_MAX;
 use crate::source::SourceEnd;
 
-/// Bytes of a key.
+/// The size of an AES-128 key.
 const KEY_BYTES: usize = 16;
 
 impl RenditionLoader<'_> {
-    /// The initialisation segment of a segment, and whether it is another one than that of the last.
+    /// Returns whether the initialisation segment has changed, and its contents.
     pub(super) async fn map(
         &mut self,
         map: &Arc<Resource>,
         segment: &MediaSegment,
     ) -> Result<(bool, Bytes), SourceEnd> {
-        let is_new = self.in_force.as_ref() != Some(map);
+        let is_new = self.active_map.as_ref() != Some(map);
         if let Some((_, bytes)) = self.map.as_ref().filter(|(known, _)| known == map) {
             return Ok((is_new, bytes.clone()));
         }
