@@ -1,3 +1,3 @@
-//! What comes in and has no protocol of its own any more: packets to units in the fabric.
+//! Protocol-independent ingest: converts packets to units for the fabric.
 
 pub mod rtp;

@@ -1,5 +1,4 @@
-//! The tracks of a publisher that sends RTP, whichever protocol its packets come over: packets in, units into the
-//! fabric.
+//! Depacketizes a publisher's RTP tracks into the fabric, regardless of transport.
 
 use std::time::Duration;
 
@@ -14,14 +13,14 @@ use weft_proto::time::{Now, WallClock};
 
 use crate::limits::ALIGN_UNITS_MAX;
 
-/// A track that is to be received.
+/// A track to receive.
 #[derive(Clone, Debug)]
 pub struct TrackSpec {
     /// The track.
     pub track: Track,
-    /// The payload type that its packets bear.
+    /// The RTP payload type.
     pub payload_type: u8,
-    /// How it is packed, where its codec has several ways.
+    /// Packetization parameters, for codecs that have them.
     pub format: PayloadFormat,
 }
 
@@ -32,40 +31,40 @@ pub struct RtpIngress {
     inputs: Vec<IngressTrack>,
     aligner: TrackAligner,
     held: Vec<UnalignedUnit>,
-    /// After a loss a track's units are left out until decoding may start again.
+    /// After a loss, drop the track's units until the next random access point.
     skips_losses: bool,
     last_media: Now,
 }
 
-/// A unit that waits until the tracks stand on one time axis.
+/// A unit held until the tracks are aligned.
 #[derive(Debug)]
 struct UnalignedUnit {
     track: TrackId,
     received: ReceivedUnit,
     arrived: Now,
-    /// Something of its track was lost just before it.
+    /// A loss on its track directly preceded this unit.
     lost_before: bool,
 }
 
-/// One track on its way in.
+/// The receive state of one track.
 #[derive(Debug)]
 struct IngressTrack {
     receiver: TrackReceiver,
     dts: DtsEstimator,
     report_ssrc: u32,
-    /// After a loss nothing is taken until decoding may start again.
+    /// Units are being dropped until the next random access point.
     skips: bool,
     /// Something was lost before the next unit.
     lost_next: bool,
-    /// A random access point has come since it was asked.
+    /// A random access point has arrived since the last check.
     random_access: bool,
-    /// Bytes of packets since the last unit was complete.
-    begun: usize,
+    /// Bytes received since the last complete unit.
+    partial_bytes: usize,
 }
 
 impl RtpIngress {
-    /// Begins. `wait`: how long packets that come out of order are waited for, and how many may come meanwhile
-    /// (see [`TrackReceiver::holding`]).
+    /// Creates an ingress. `wait` and `packets` limit the reorder buffer's delay and size (see
+    /// [`TrackReceiver::holding`]).
     pub fn new(publication: Publication, tracks: &[TrackSpec], (wait, packets): (Duration, usize), now: Now) -> Self {
         let input = |expected: &TrackSpec| IngressTrack {
             receiver: TrackReceiver::new(&expected.track, expected.payload_type, &expected.format, wait)
@@ -75,21 +74,21 @@ impl RtpIngress {
             skips: false,
             lost_next: false,
             random_access: false,
-            begun: 0,
+            partial_bytes: 0,
         };
         let inputs: Vec<IngressTrack> = tracks.iter().map(input).collect();
         let aligner = TrackAligner::new(inputs.iter().map(|input| input.receiver.rate()));
         Self { publication, inputs, aligner, held: Vec::new(), skips_losses: false, last_media: now }
     }
 
-    /// The same, leaving out what refers to what was lost.
+    /// Drops units that depend on lost data.
     #[must_use]
     pub const fn skipping_losses(mut self) -> Self {
         self.skips_losses = true;
         self
     }
 
-    /// The same where each track's reports come on a way of their own (see [`TrackReceiver::alone`]).
+    /// Assumes that each track has its own RTCP channel (see [`TrackReceiver::alone`]).
     #[must_use]
     pub fn reporting_apart(mut self) -> Self {
         self.inputs =
@@ -109,26 +108,26 @@ impl RtpIngress {
         &mut self.publication
     }
 
-    /// When the last packet came.
+    /// When the last packet arrived.
     pub const fn last_media(&self) -> Now {
         self.last_media
     }
 
-    /// What receives a track.
+    /// Returns a track's receiver.
     pub fn receiver(&self, track: TrackId) -> Option<&TrackReceiver> {
         Some(&self.inputs.get(usize::from(track.0))?.receiver)
     }
 
-    /// The source that reports on a track are sent as.
+    /// The SSRC used in receiver reports for a track.
     pub fn report_ssrc(&self, track: TrackId) -> u32 {
         self.inputs.get(usize::from(track.0)).map_or(0, |input| input.report_ssrc)
     }
 
-    /// Takes an RTP packet of a track. Units wait for [`Self::flush`].
+    /// Handles an RTP packet. Complete units are held until [`Self::flush`].
     pub fn rtp(&mut self, track: TrackId, bytes: Bytes, now: Now) -> PacketOutcome {
         let Some(input) = self.inputs.get_mut(usize::from(track.0)) else { return PacketOutcome::Foreign };
         self.last_media = now;
-        input.begun += bytes.len();
+        input.partial_bytes += bytes.len();
         let (first, held) = (self.held.len(), &mut self.held);
         let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived: now, lost_before: false });
         let verdict = input.receiver.rtp(bytes, now, hold);
@@ -136,34 +135,34 @@ impl RtpIngress {
         verdict
     }
 
-    /// Bytes that are held of units that are not complete, at most.
+    /// An upper bound on the bytes buffered for incomplete units.
     pub fn begun_bytes(&self) -> usize {
-        self.inputs.iter().map(|input| input.begun).sum()
+        self.inputs.iter().map(|input| input.partial_bytes).sum()
     }
 
-    /// Takes RTCP about a track; says whether its source left.
+    /// Handles a track's RTCP and returns whether the sender has left.
     pub fn rtcp(&mut self, track: TrackId, datagram: &[u8], now: Now) -> bool {
         self.last_media = now;
         self.inputs.get_mut(usize::from(track.0)).is_some_and(|input| input.receiver.rtcp(datagram, now))
     }
 
-    /// Whether a track's units are left out.
+    /// Whether a track's units are being dropped.
     pub fn skips(&self, track: TrackId) -> bool {
         self.inputs.get(usize::from(track.0)).is_some_and(|input| input.skips)
     }
 
-    /// Whether a random access point of a track has come since the last call.
+    /// Whether the track has had a random access point since the last call.
     pub fn take_random_access(&mut self, track: TrackId) -> bool {
         self.inputs.get_mut(usize::from(track.0)).is_some_and(|input| core::mem::take(&mut input.random_access))
     }
 
-    /// Hands what is ready to the readers.
+    /// Publishes the units that are ready.
     pub fn flush(&mut self, now: Now) -> Result<(), Replaced> {
         if self.held.is_empty() {
             return Ok(());
         }
         if !self.aligner.is_ready(now, self.publication.is_read()) && self.held.len() < ALIGN_UNITS_MAX {
-            return self.tell_parameters();
+            return self.publish_parameters();
         }
         let mut held = core::mem::take(&mut self.held);
         let mut before = now;
@@ -178,8 +177,8 @@ impl RtpIngress {
         self.publication.flush_arrived(before)
     }
 
-    /// What is known of the tracks is not held back: readers ask before they read.
-    fn tell_parameters(&mut self) -> Result<(), Replaced> {
+    /// Publishes codec parameters without waiting for alignment, because readers need them first.
+    fn publish_parameters(&mut self) -> Result<(), Replaced> {
         for UnalignedUnit { track, received, .. } in &mut self.held {
             if core::mem::take(&mut received.codec_changed) {
                 self.publication.set_codec(*track, self.inputs[usize::from(track.0)].receiver.codec().clone())?;
@@ -196,7 +195,7 @@ impl RtpIngress {
         reorder.into_iter().chain(align).min()
     }
 
-    /// Gives up waiting for what did not come.
+    /// Stops waiting for missing packets.
     pub fn handle_timeout(&mut self, now: Now) -> Result<(), Replaced> {
         for index in 0..self.inputs.len() {
             let (track, first, held) = (TrackId(index as u8), self.held.len(), &mut self.held);
@@ -218,7 +217,7 @@ impl RtpIngress {
         self.inputs.iter_mut().enumerate().filter_map(report).collect()
     }
 
-    /// For each track, the packet by which its receiver leaves (RFC 3550 section 6.6).
+    /// Returns an RTCP `BYE` for each track (RFC 3550 section 6.6).
     pub fn byes(&self) -> impl Iterator<Item = Bytes> {
         self.inputs.iter().map(|input| {
             let mut packet = Vec::new();
@@ -227,19 +226,18 @@ impl RtpIngress {
         })
     }
 
-    /// Jitter of all tracks, the mean, in ticks.
+    /// The mean jitter across tracks, in ticks.
     pub fn jitter(&self) -> f64 {
         let sum: f64 = self.inputs.iter().map(|input| f64::from(input.receiver.stats().jitter())).sum();
         sum / self.inputs.len().max(1) as f64
     }
 
-    /// Packets of all tracks that did not come.
+    /// The number of packets lost across all tracks.
     pub fn lost(&self) -> u64 {
         self.inputs.iter().map(|input| input.receiver.stats().lost().max(0)).sum::<i64>() as u64
     }
 
-    /// Notes where new units stand in time, before they are aligned, and what was lost before them. `first`: the first of the units
-    /// that came with what was lost.
+    /// Feeds new units' timestamps to the aligner and records losses. `first` is the index of the first new unit.
     fn settle(&mut self, id: TrackId, first: usize) {
         let input = &mut self.inputs[usize::from(id.0)];
         let receiver = &mut input.receiver;
@@ -258,14 +256,14 @@ impl RtpIngress {
         }
         let dropped = receiver.take_dropped();
         if dropped > 0 || self.held.len() > first {
-            input.begun = 0;
+            input.partial_bytes = 0;
         }
         if dropped > 0 {
             self.publication.lose(dropped);
         }
-        // Of units that are missing whole nothing is known but their packets.
+        // Units that were lost entirely show up only as lost packets.
         if receiver.take_lost() > 0 || dropped > 0 {
-            // What came in order had come before: all of this follows the loss.
+            // In-order units were emitted earlier, so all new units follow the loss.
             match self.held.get_mut(first) {
                 Some(next) => next.lost_before = true,
                 None => input.lost_next = true,

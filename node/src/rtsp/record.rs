@@ -16,7 +16,7 @@ use weft_proto::time::Now;
 use crate::ingress::rtp::{RtpIngress, TrackSpec};
 use crate::session::record::SessionCounters;
 
-/// How long packets that come out of order over UDP are waited for.
+/// How long to wait for reordered UDP packets.
 const REORDER_WAIT: Duration = Duration::from_millis(100);
 
 /// A session that publishes.
@@ -33,7 +33,7 @@ pub(super) fn tracks_of(media: &[MediaDescription], sections: &[usize]) -> Vec<T
 }
 
 impl Publisher {
-    /// Begins. `sections`: the media sections that were set up, ascending.
+    /// Creates a publisher. `sections` lists the media sections that were set up, in ascending order.
     pub(super) fn new(
         publication: Publication,
         media: &[MediaDescription],
@@ -59,17 +59,17 @@ impl Publisher {
         self.ingress.publication()
     }
 
-    /// Bytes that are held of units that are not complete.
+    /// The bytes buffered for incomplete units.
     pub(super) fn begun_bytes(&self) -> usize {
         self.ingress.begun_bytes()
     }
 
-    /// When the last packet came.
+    /// When the last packet arrived.
     pub(super) const fn last_media(&self) -> Now {
         self.ingress.last_media()
     }
 
-    /// Takes a packet of the media section. Units wait for [`Self::flush`].
+    /// Handles a packet for a media section. Complete units are held until [`Self::flush`].
     pub(super) fn packet(&mut self, section: usize, is_rtcp: bool, bytes: Bytes, now: Now) {
         let Some(index) = self.sections.iter().position(|known| *known == section) else { return };
         let (track, counters) = (TrackId(index as u8), &self.counters);
@@ -84,7 +84,7 @@ impl Publisher {
         SessionCounters::add(counter, 1);
     }
 
-    /// Hands what is ready to the readers.
+    /// Publishes the units that are ready.
     pub(super) fn flush(&mut self, now: Now) -> Result<(), Replaced> {
         self.ingress.flush(now)
     }
@@ -94,7 +94,7 @@ impl Publisher {
         self.ingress.next_timeout()
     }
 
-    /// Gives up waiting for what did not come.
+    /// Stops waiting for missing packets.
     pub(super) fn handle_timeout(&mut self, now: Now) -> Result<(), Replaced> {
         self.ingress.handle_timeout(now)
     }
@@ -110,7 +110,7 @@ impl Publisher {
         self.sections.iter().copied().zip(self.ingress.byes()).collect()
     }
 
-    /// Brings the API's figures of reception up to date.
+    /// Updates the reception statistics shown by the API.
     pub(super) fn count(&self) {
         self.counters.inbound_jitter.store(self.ingress.jitter().to_bits(), Ordering::Relaxed);
         self.counters.inbound_lost.store(self.ingress.lost(), Ordering::Relaxed);
@@ -127,7 +127,7 @@ fn expected(media: &MediaDescription) -> TrackSpec {
     TrackSpec { track: media.track.clone(), payload_type: media.payload_type, format }
 }
 
-/// The announced tracks as the fabric takes them.
+/// Converts the announced tracks for the fabric.
 pub(super) fn announced(media: &[MediaDescription], sections: &[usize]) -> Option<Tracks> {
     Tracks::new(tracks_of(media, sections)).ok()
 }

@@ -1,4 +1,4 @@
-//! Our own client: drives the machine over a connection, plain or encrypted, and takes media from it or over UDP.
+//! Weft's RTSP client. Drives the state machine over TCP or TLS, and receives interleaved or UDP media.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -22,25 +22,25 @@ use crate::source::http::AGENT;
 use crate::source::{PullContext, SourceEnd, connect, login};
 use crate::worker::tcp::{MaybeTlsStream, WriteQueue};
 
-/// Packets that come between two requests while a session is set up; more is dropped.
+/// The number of packets buffered during setup. Further packets are dropped.
 const EARLY_MAX: usize = 1024;
 
-/// How long an answer to OPTIONS is waited for: it is of use, but cameras play that have none.
+/// Some cameras never respond to OPTIONS but still play.
 const OPTIONS_WAIT: Duration = Duration::from_secs(3);
 
-/// Servers name timeouts that they do not keep to, and ways through address translation close.
-const KEEP_ALIVE_EVERY_MAX: Duration = Duration::from_secs(30);
+/// Servers do not always honour their advertised timeout, and NAT bindings expire.
+const KEEP_ALIVE_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// What is said when the way to the server takes too long.
+/// The message for a connection timeout.
 pub(super) const NO_CONNECTION: &str = "no connection";
 
-/// Pulls until it ends.
+/// Pulls the source until it ends.
 pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransport) -> AttemptResult {
     let encrypted = url.scheme() == "rtsps";
     let port = if encrypted { 322 } else { 554 };
     let socket = pull.step(NO_CONNECTION, connect(pull, url, port, encrypted)).await?;
     let mut client = Client::new(url, socket);
-    client.greet(pull).await?;
+    client.query_options(pull).await?;
     let describe = client.machine.describe();
     let answer = pull.step("no answer to DESCRIBE", client.ask(describe)).await?;
     let session = described(&answer.body)?;
@@ -57,7 +57,7 @@ pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransp
     Err(ingest::receive(pull, tracks, &mut PlaySession::new(client, datagrams)).await)
 }
 
-/// The description; one track of it at least is the server's to send.
+/// Parses the SDP, which must have at least one track that the server sends.
 pub(super) fn described(sdp: &[u8]) -> Result<SessionDescription, SourceEnd> {
     let session = weft_proto::sdp::parse(sdp).map_err(|error| SourceEnd::Server(error.to_string()))?;
     if session.sent().is_empty() {
@@ -96,8 +96,8 @@ impl Client {
         }
     }
 
-    /// Asks what the server can do. Some cannot even say that.
-    async fn greet(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
+    /// Queries the server's methods. Some servers do not support OPTIONS.
+    async fn query_options(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
         let options = self.machine.options();
         let asked = async {
             let answer = tokio::time::timeout(OPTIONS_WAIT, self.ask(options)).await;
@@ -110,7 +110,7 @@ impl Client {
                     methods.into_iter().any(|method| method.eq_ignore_ascii_case(Method::GetParameter.name()));
                 Ok(())
             }
-            // Asking on with a wrong password locks some cameras.
+            // Some cameras lock the account after repeated wrong passwords.
             Err(failed) if failed.status == Some(StatusCode::UNAUTHORIZED) && self.has_login => Err(failed),
             Err(failed) if failed.status.is_some() && failed.moved.is_none() => {
                 debug!(path = %pull.path, "{}", failed.end);
@@ -131,10 +131,10 @@ impl Client {
         }
     }
 
-    /// Half of the time that the server waits for a sign of life.
+    /// The next keep-alive deadline: half the session timeout from now.
     pub(super) fn keep_alive_at(&self) -> Instant {
         let every = self.machine.session_timeout().max(Duration::from_secs(2)) / 2;
-        Instant::now() + every.min(KEEP_ALIVE_EVERY_MAX)
+        Instant::now() + every.min(KEEP_ALIVE_INTERVAL_MAX)
     }
 
     pub(super) fn send(&mut self, request: &Request) {
@@ -143,7 +143,7 @@ impl Client {
         self.write_queue.push(bytes.into());
     }
 
-    /// Asks, with credentials where the server wants them. Anything but success is an error.
+    /// Sends a request, authenticating if challenged. Any unsuccessful status is an error.
     pub(super) async fn ask(&mut self, request: Request) -> Result<Response, AttemptError> {
         self.send(&request);
         loop {
@@ -173,7 +173,7 @@ impl Client {
         self.reader.next().map_err(|error| SourceEnd::Server(format!("the server does not speak RTSP: {error}")))
     }
 
-    /// Writes what waits and reads what is there, until something was read.
+    /// Writes queued data until some input has been read.
     pub(super) async fn exchange(&mut self) -> Result<(), SourceEnd> {
         let (write_queue, socket, reader) = (&mut self.write_queue, &mut self.socket, &mut self.reader);
         let read = poll_fn(|cx| {
@@ -185,7 +185,7 @@ impl Client {
         if read.await? == 0 { Err(SourceEnd::Closed) } else { Ok(()) }
     }
 
-    /// Servers may ask as well, and hang up when they hear nothing (RFC 2326 section 10).
+    /// Responds to a server request. Servers may disconnect if ignored (RFC 2326 section 10).
     pub(super) fn answer(&mut self, request: &Request) {
         let status = match request.method {
             Method::Other(_) => StatusCode::NOT_IMPLEMENTED,
@@ -206,8 +206,8 @@ impl Client {
     }
 
     pub(super) fn inbound(&self, channel: u8, bytes: Bytes) -> Option<InboundPacket> {
-        let is_its = |(channels, _): &&(Channels, usize)| channels.rtp == channel || channels.rtcp == channel;
-        let (channels, section) = self.channels.iter().find(is_its)?;
+        let has_channel = |(channels, _): &&(Channels, usize)| channels.rtp == channel || channels.rtcp == channel;
+        let (channels, section) = self.channels.iter().find(has_channel)?;
         Some(InboundPacket { section: *section, is_rtcp: channels.rtcp == channel, bytes })
     }
 }

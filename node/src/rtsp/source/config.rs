@@ -39,7 +39,7 @@ pub(in crate::rtsp) static KEYS: &[Key] = &[
 pub(super) struct Settings {
     pub(super) client: RtspClient,
     pub(super) transport: RtspSourceTransport,
-    /// Packets may come from other ports than the server has named.
+    /// Accept packets from ports that the server did not announce.
     pub(super) any_port: bool,
     /// The `Range` header; none for live.
     pub(super) range: Option<String>,
@@ -57,16 +57,16 @@ pub(super) enum RtspClient {
     Retina,
 }
 
-/// What RTP comes over.
+/// The values of `rtspTransport`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RtspSourceTransport {
-    /// The connection; where the server does not want that, UDP, and then a multicast group.
+    /// Try TCP, then UDP, then multicast.
     Automatic,
     /// UDP to this node.
     Udp,
     /// UDP to a multicast group.
     Multicast,
-    /// The connection.
+    /// Interleaved on the RTSP connection.
     Tcp,
 }
 
@@ -126,7 +126,7 @@ fn udp_ports(keys: &KeySet) -> Option<(u16, u16)> {
     (1.0 <= first && first < last && last <= 65535.0).then_some((first as u16, last as u16))
 }
 
-/// The header `Range` (RFC 2326 section 12.29); `Err` says what `rtspRangeStart` should be.
+/// Builds the `Range` header (RFC 2326 section 12.29). `Err` describes a valid `rtspRangeStart`.
 fn range(kind: &str, start: &str) -> Result<Option<String>, &'static str> {
     let seconds = || parse_duration(start).map(|start| start.as_secs_f64());
     match kind {
@@ -156,7 +156,7 @@ mod tests {
     use crate::config::{Config, LoadSource};
 
     #[test]
-    fn ranges_are_written_as_the_standard_says() {
+    fn formats_range_header() {
         assert_eq!(range("", "x"), Ok(None));
         assert_eq!(range("clock", "20230812T120000Z").unwrap().as_deref(), Some("clock=20230812T120000Z-"));
         assert_eq!(range("npt", "1m0.5s").unwrap().as_deref(), Some("npt=60.5-"));

@@ -1,4 +1,4 @@
-//! Why an attempt came to nothing, and whether another one may come to more.
+//! Classifies failed attempts to decide whether another backend may succeed.
 
 use std::io::ErrorKind;
 
@@ -11,11 +11,11 @@ use crate::source::SourceEnd;
 #[derive(Debug)]
 pub(super) struct AttemptError {
     pub(super) end: SourceEnd,
-    /// The status of the answer that it ended with.
+    /// The status of the final response.
     pub(super) status: Option<StatusCode>,
-    /// Where the server sends to.
+    /// The redirect target.
     pub(super) moved: Option<String>,
-    /// Media had come.
+    /// Media was received.
     pub(super) has_played: bool,
     /// It ended at SETUP or PLAY, so the transport may be the cause.
     pub(super) is_in_setup: bool,
@@ -28,7 +28,7 @@ impl From<SourceEnd> for AttemptError {
 }
 
 impl AttemptError {
-    /// A refusal, or another place to ask at. `has_login`: the URL has a user and a password.
+    /// An error response or a redirect. `has_login` is set if the URL contains credentials.
     pub(super) fn refused(method: &str, response: &Response, moved: Option<String>, has_login: bool) -> Self {
         let status = response.status;
         let hint = match status {
@@ -42,7 +42,7 @@ impl AttemptError {
         Self { end, status: Some(status), moved, has_played: false, is_in_setup: false }
     }
 
-    /// The server does not do what it was asked for over this transport (RFC 2326 section 11.3.14).
+    /// Whether the server rejected the transport (RFC 2326 section 11.3.14).
     pub(super) fn is_transport(&self) -> bool {
         self.status == Some(StatusCode::UNSUPPORTED_TRANSPORT)
     }
@@ -55,30 +55,30 @@ impl AttemptError {
     /// Whether another transport may work. Cameras refuse one with any status, by hanging up, or by not responding.
     pub(super) fn may_be_transport(&self) -> bool {
         let is_refused = self.status.is_some() || !matches!(self.end, SourceEnd::Server(_));
-        self.is_transport() || self.is_in_setup && is_refused && self.is_of_protocol()
+        self.is_transport() || self.is_in_setup && is_refused && self.is_protocol_error()
     }
 
     /// Whether this error, from a later attempt with `backend`, explains more than the `earlier` one.
     pub(super) fn supersedes(&self, earlier: &Self, backend: ClientBackend) -> bool {
         let got_further = backend == ClientBackend::Own(RtpTransport::Datagrams) && !self.may_be_transport();
-        earlier.is_transport() || !self.is_of_protocol() || got_further
+        earlier.is_transport() || !self.is_protocol_error() || got_further
     }
 
-    /// The server may know what was asked for by another URL.
+    /// Whether another form of the URL may work.
     pub(super) fn is_url(&self) -> bool {
-        // 459 and 460: the URL of a track where that of the session is wanted, and the other way round.
+        // 459 and 460: a track URL was used instead of the session URL, or vice versa.
         self.status.is_some_and(|status| matches!(status.code(), 400 | 404 | 451 | 459 | 460)) && self.moved.is_none()
     }
 
-    /// The server has refused this one thing, and goes on talking.
+    /// Whether the server rejected only this request, leaving the session usable.
     pub(super) fn is_refusal(&self) -> bool {
         self.status.is_some_and(|status| status != StatusCode::UNAUTHORIZED)
             && !self.is_transport()
             && self.moved.is_none()
     }
 
-    /// Whether it lay in how client and server speak: not in a password, the network, or what somebody here wants.
-    pub(super) fn is_of_protocol(&self) -> bool {
+    /// Whether this is a protocol error, as opposed to an authentication failure, a network error or a local stop.
+    pub(super) fn is_protocol_error(&self) -> bool {
         if self.has_played || self.moved.is_some() {
             return false;
         }
@@ -91,7 +91,7 @@ impl AttemptError {
             };
         }
         match &self.end {
-            // A server that hangs up or falls silent over a request does not like the request.
+            // Closing the connection or not responding counts as rejecting the request.
             SourceEnd::Server(_) | SourceEnd::Closed => true,
             SourceEnd::TimedOut(what) => *what != super::client::NO_CONNECTION,
             SourceEnd::Broken(error) => matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe),
@@ -99,12 +99,12 @@ impl AttemptError {
         }
     }
 
-    /// Whether this backend may come to more.
+    /// Whether `backend` is worth trying after this error.
     pub(super) fn wants(&self, backend: ClientBackend) -> bool {
         match backend {
             ClientBackend::Own(RtpTransport::Datagrams | RtpTransport::Group) => self.may_be_transport(),
             ClientBackend::Own(RtpTransport::Connection) | ClientBackend::Retina => {
-                self.is_of_protocol() && !self.is_transport()
+                self.is_protocol_error() && !self.is_transport()
             }
         }
     }
@@ -119,10 +119,10 @@ mod tests {
     }
 
     #[test]
-    fn a_second_opinion_is_asked_for_what_lies_in_the_protocol() {
-        let of_protocol =
+    fn protocol_errors_fall_back_to_retina() {
+        let protocol_errors =
             [answered(400), answered(500), SourceEnd::Closed.into(), SourceEnd::TimedOut("no media").into()];
-        assert!(of_protocol.iter().all(|failed| failed.wants(ClientBackend::Retina)));
+        assert!(protocol_errors.iter().all(|failed| failed.wants(ClientBackend::Retina)));
         let connect = SourceEnd::Connect { host: "h".into(), error: ErrorKind::TimedOut.into() };
         let others = [answered(401), answered(404), connect.into(), SourceEnd::Stopped.into()];
         assert!(!others.iter().any(|failed| failed.wants(ClientBackend::Retina)));
@@ -151,13 +151,13 @@ mod tests {
     }
 
     #[test]
-    fn a_password_that_is_missing_is_not_called_wrong() {
-        let said = |has_login| {
+    fn missing_password_has_its_own_hint() {
+        let message = |has_login| {
             AttemptError::refused("DESCRIBE", &Response::new(StatusCode::UNAUTHORIZED), None, has_login).end.to_string()
         };
-        assert_eq!(said(true), "the server answered DESCRIBE with 401 Unauthorized: wrong user or password");
+        assert_eq!(message(true), "the server answered DESCRIBE with 401 Unauthorized: wrong user or password");
         assert_eq!(
-            said(false),
+            message(false),
             "the server answered DESCRIBE with 401 Unauthorized: add a user and a password to the URL"
         );
     }

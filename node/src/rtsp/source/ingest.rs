@@ -1,4 +1,4 @@
-//! Packets of a source to units in the fabric, by the same [`Publisher`] as those of a publisher.
+//! Feeds a source's packets into the fabric through the [`Publisher`] that RTSP publishers use.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -27,20 +27,20 @@ pub(super) struct InboundPacket {
 
 /// Where packets come from.
 pub(super) trait PacketSource {
-    /// Waits for packets and adds all that are there. May be given up at any point and asked again.
+    /// Waits for packets and appends all available ones. Must be cancel-safe.
     async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd>;
 
     /// Sends receiver reports: media section and packet.
     fn report(&mut self, reports: Vec<(usize, Bytes)>);
 
-    /// Tells the server that it is over.
-    async fn say_goodbye(&mut self);
+    /// Ends the session at the server.
+    async fn teardown(&mut self);
 }
 
-/// How often it is looked how long a server has been silent.
+/// How often the read timeout is checked.
 const TICK: Duration = Duration::from_secs(1);
 
-/// What a session carries.
+/// The tracks of a session.
 pub(super) struct SessionTracks<'a> {
     pub(super) media: &'a [MediaDescription],
     pub(super) sections: &'a [usize],
@@ -48,7 +48,7 @@ pub(super) struct SessionTracks<'a> {
     pub(super) ordered: bool,
 }
 
-/// Publishes what comes until it ends; says why it did.
+/// Publishes incoming media and returns the reason it ended.
 pub(super) async fn receive(
     pull: &PullContext,
     tracks: SessionTracks<'_>,
@@ -63,7 +63,7 @@ pub(super) async fn receive(
         Ok(publication) => publication,
         Err(error) => return SourceEnd::Refused(error).into(),
     };
-    // Who agrees to everything and sends nothing does so every few seconds; when media comes again, that is said.
+    // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
     if !pull.record.is_troubled() {
         info!(path = %pull.path, source = pull.config.kind.name, tracks = labels, "source ready");
     }
@@ -72,13 +72,13 @@ pub(super) async fn receive(
     let mut recording = Publisher::new(publication, media, sections, ordered, counters.clone(), clock.now());
     let end = run(pull, &mut recording, feed).await;
     if !matches!(end, SourceEnd::Broken(_) | SourceEnd::Closed) {
-        let _ = tokio::time::timeout(LAST_WORDS, feed.say_goodbye()).await;
+        let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, feed.teardown()).await;
     }
     AttemptError { has_played: counters.inbound_packets.load(Ordering::Relaxed) > 0, ..end.into() }
 }
 
-/// Time for the last request.
-const LAST_WORDS: Duration = Duration::from_millis(300);
+/// The time allowed for sending TEARDOWN.
+const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(300);
 
 async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl PacketSource) -> SourceEnd {
     let clock = pull.fabric.clock();

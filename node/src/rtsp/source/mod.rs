@@ -23,17 +23,17 @@ use crate::source::{PullContext, SourceEnd};
 use config::{RtspClient, RtspSourceTransport, Settings};
 use error::AttemptError;
 
-/// What RTP comes over.
+/// The transport for RTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RtpTransport {
     Connection,
-    /// To ports of ours.
+    /// Unicast UDP.
     Datagrams,
-    /// To a multicast group.
+    /// Multicast UDP.
     Group,
 }
 
-/// How a server is spoken to.
+/// A client implementation and its transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ClientBackend {
     Own(RtpTransport),
@@ -51,7 +51,7 @@ impl fmt::Display for ClientBackend {
     }
 }
 
-/// All backends, as a source's record numbers them from 1 on.
+/// All backends. A source's status stores the index plus one.
 const BACKENDS: [ClientBackend; 4] = [
     ClientBackend::Own(RtpTransport::Connection),
     ClientBackend::Own(RtpTransport::Datagrams),
@@ -59,10 +59,10 @@ const BACKENDS: [ClientBackend; 4] = [
     ClientBackend::Retina,
 ];
 
-/// Servers that a source is sent to one after the other: platforms have one that knows the camera and one that has it.
+/// The redirect limit. Video platforms often redirect from a directory server to the one with the stream.
 const REDIRECTS_MAX: usize = 5;
 
-/// Pulls until it ends; says why it did.
+/// Pulls the source and returns the reason it ended.
 pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     let mut url = pull.url.clone();
     for _ in 0..=REDIRECTS_MAX {
@@ -80,7 +80,7 @@ pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
     SourceEnd::Server("too many redirects".into())
 }
 
-/// Whether a source may go where its server sends it.
+/// Checks that a redirect is allowed.
 fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
     let scheme = Url::parse(to).map(|to| to.scheme().to_owned()).unwrap_or_default();
     let problem = match (from.scheme(), scheme.as_str()) {
@@ -112,14 +112,14 @@ fn backends(settings: &Settings, url: &Url) -> Vec<ClientBackend> {
     }
 }
 
-/// Pulls by the backend that worked last, or else by the first that does.
+/// Pulls with the backend that last worked, or else tries each in turn.
 async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
     let backends = backends(&Settings::of(pull), url);
     let known =
         BACKENDS.get(usize::from(pull.record.backend()).wrapping_sub(1)).filter(|backend| backends.contains(backend));
     if let Some(backend) = known {
-        let failed = by(pull, url, *backend).await;
-        if !failed.is_of_protocol() {
+        let failed = pull_with(pull, url, *backend).await;
+        if !failed.is_protocol_error() {
             return failed;
         }
         pull.record.remember(0);
@@ -132,12 +132,12 @@ async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
         if let Some(failed) = &first {
             debug!(path = %pull.path, "{}; retrying {backend}", failed.end);
         }
-        let failed = by(pull, url, backend).await;
-        // What is said is what the first backend met, unless another one got further.
+        let failed = pull_with(pull, url, backend).await;
+        // Report the first backend's error unless a later one got further.
         if first.as_ref().is_none_or(|first| failed.supersedes(first, backend)) {
             first = Some(failed);
         }
-        if first.as_ref().is_some_and(|failed| !failed.is_of_protocol()) {
+        if first.as_ref().is_some_and(|failed| !failed.is_protocol_error()) {
             break;
         }
     }
@@ -146,7 +146,7 @@ async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
     })
 }
 
-async fn by(pull: &PullContext, url: &Url, backend: ClientBackend) -> AttemptError {
+async fn pull_with(pull: &PullContext, url: &Url, backend: ClientBackend) -> AttemptError {
     let Err(failed) = match backend {
         ClientBackend::Own(rtp_transport) => client::pull(pull, url, rtp_transport).await,
         ClientBackend::Retina => retina_session::pull(pull, url).await,
@@ -161,7 +161,7 @@ async fn by(pull: &PullContext, url: &Url, backend: ClientBackend) -> AttemptErr
     failed
 }
 
-/// What an attempt comes to: it ends only by failing.
+/// An attempt always ends with an error.
 type AttemptResult = Result<std::convert::Infallible, AttemptError>;
 
 #[cfg(test)]
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_encrypted_stays_so() {
+    fn redirect_cannot_drop_tls() {
         let may = |from: &str, to: &str| may_follow(&Url::parse(from).unwrap(), to).is_ok();
         assert!(may("rtsp://a/", "rtsp://b/") && may("rtsp://a/", "rtsps://b/") && may("rtsps://a/", "rtsps://b/"));
         assert!(!may("rtsps://a/", "rtsp://a/") && !may("rtsp://a/", "http://a/") && !may("rtsp://a/", "x"));

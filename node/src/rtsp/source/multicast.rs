@@ -1,4 +1,4 @@
-//! A multicast group that a camera sends to, and how it is joined.
+//! Joins the multicast group that a camera sends to.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -10,25 +10,23 @@ use weft_proto::rtsp::{Ports, Transport};
 use super::udp::adopt;
 use crate::source::SourceEnd;
 
-/// A group as the answer to `SETUP` says it (RFC 2326 section 12.39).
+/// A multicast group from a `SETUP` response (RFC 2326 section 12.39).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MulticastTarget {
-    /// Its address.
     pub(super) address: IpAddr,
-    /// Its ports.
     pub(super) ports: Ports,
-    /// How far reports go.
+    /// The TTL of receiver reports.
     pub(super) ttl: Option<u8>,
-    /// The address of the interface that it is joined on: that which the camera is reached by.
+    /// The address of the local interface that reaches the camera. The group is joined there.
     pub(super) local: IpAddr,
 }
 
 impl MulticastTarget {
-    /// The group of an answer.
+    /// Reads the group from a response's `Transport` header.
     pub(super) fn of(answer: &Transport, local: IpAddr) -> Result<Self, SourceEnd> {
         let address = answer.destination.as_deref().and_then(|address| address.parse::<IpAddr>().ok());
         let address = address.filter(is_for_media);
-        // Some say the ports of the group as those of the server.
+        // Some servers put the group's ports in `server_port`.
         let ports = answer.port.or(answer.server_port);
         let (Some(address), Some(ports)) = (address, ports) else {
             return Err(SourceEnd::Server("the server answered SETUP without a multicast group".into()));
@@ -36,7 +34,7 @@ impl MulticastTarget {
         Ok(Self { address, ports, ttl: answer.ttl, local: local.to_canonical() })
     }
 
-    /// Sockets for RTP and RTCP that hear the group.
+    /// Opens RTP and RTCP sockets and joins the group.
     pub(super) fn join(&self) -> io::Result<(UdpSocket, UdpSocket)> {
         Ok((self.socket(self.ports.rtp)?, self.socket(self.ports.rtcp)?))
     }
@@ -44,7 +42,7 @@ impl MulticastTarget {
     fn socket(&self, port: u16) -> io::Result<UdpSocket> {
         let socket =
             Socket::new(Domain::for_address(SocketAddr::new(self.address, port)), Type::DGRAM, Some(Protocol::UDP))?;
-        // Others on this machine may be in the group too; and bound to its address it hears nothing that is sent elsewhere.
+        // Other local processes may join too. Binding to the group address filters out unrelated traffic.
         socket.set_reuse_address(true)?;
         socket.bind(&SocketAddr::new(crate::sys::socket::multicast_bind_address(self.address), port).into())?;
         match (self.address, self.local) {
@@ -53,7 +51,7 @@ impl MulticastTarget {
                 socket.set_multicast_if_v4(&local)?;
                 self.ttl.map_or(Ok(()), |ttl| socket.set_multicast_ttl_v4(ttl.into()))?;
             }
-            // Where the system's routes lead: which interface an address of IPv6 is of, it does not say.
+            // An IPv6 address does not identify the interface here, so let the routing table decide.
             (IpAddr::V4(group), IpAddr::V6(_)) => socket.join_multicast_v4(&group, &std::net::Ipv4Addr::UNSPECIFIED)?,
             (IpAddr::V6(group), _) => {
                 socket.join_multicast_v6(&group, 0)?;
@@ -64,8 +62,7 @@ impl MulticastTarget {
     }
 }
 
-/// Whether a camera may name a group: not those that routers and machines of one wire use among themselves (RFC 5771 section 4,
-/// RFC 4291 section 2.7).
+/// Rejects groups reserved for link-local control traffic (RFC 5771 section 4, RFC 4291 section 2.7).
 fn is_for_media(group: &IpAddr) -> bool {
     match group {
         IpAddr::V4(group) => group.is_multicast() && group.octets()[..3] != [224, 0, 0],
@@ -73,7 +70,7 @@ fn is_for_media(group: &IpAddr) -> bool {
     }
 }
 
-/// Why a group could not be joined.
+/// Builds the error for a failed join.
 pub(super) fn failed(group: &MulticastTarget, error: &io::Error) -> SourceEnd {
     let MulticastTarget { address, ports, local, .. } = group;
     SourceEnd::Server(format!("cannot join multicast group {address}, ports {ports}, on {local}: {error}"))
@@ -89,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_is_what_the_server_says() {
+    fn parses_group_from_transport() {
         let known = group("RTP/AVP;multicast;destination=239.1.2.3;port=5000-5001;ttl=16").unwrap();
         assert_eq!((known.address, known.ttl), ([239, 1, 2, 3].into(), Some(16)));
         assert_eq!((known.ports, known.local), (Ports { rtp: 5000, rtcp: 5001 }, [192, 0, 2, 7].into()));

@@ -1,4 +1,4 @@
-//! A session of our own client that plays: packets in, signs of life and reports out.
+//! The playing state of Weft's client: receives packets, and sends keep-alives and reports.
 
 use std::future::poll_fn;
 
@@ -12,7 +12,7 @@ use super::ingest::{InboundPacket, PacketSource};
 use super::udp::UdpReceiver;
 use crate::source::SourceEnd;
 
-/// A session that plays.
+/// A playing session.
 pub(super) struct PlaySession {
     client: Client,
     datagrams: Option<UdpReceiver>,
@@ -24,8 +24,7 @@ impl PlaySession {
         Self { keep_alive_at: client.keep_alive_at(), client, datagrams }
     }
 
-    /// What has come inside the connection. Whether and how signs of life are answered ends nothing: while media comes, the
-    /// server is well.
+    /// Handles buffered messages. Failed keep-alives are not fatal as long as media arrives.
     fn take(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd> {
         inbound.extend(self.client.early.drain(..));
         while let Some(incoming) = self.client.next()? {
@@ -35,7 +34,7 @@ impl PlaySession {
                 RtspMessage::Response(response) => match self.client.machine.response(response) {
                     ClientEvent::Retry(again) => self.client.send(&again),
                     ClientEvent::Done(Method::GetParameter, response) if !response.status.is_success() => {
-                        // It says that it knows the method, and does not.
+                        // The server advertises the method but does not support it.
                         self.client.keeps_alive_by_parameter = false;
                     }
                     ClientEvent::Stray | ClientEvent::Done(..) => {}
@@ -89,11 +88,11 @@ impl PacketSource for PlaySession {
         }
     }
 
-    async fn say_goodbye(&mut self) {
+    async fn teardown(&mut self) {
         let teardown = self.client.machine.teardown();
         self.client.send(&teardown);
         let (write_queue, socket) = (&mut self.client.write_queue, &mut self.client.socket);
-        // Who does not take it sees the connection closed.
+        // If the write fails, the server still sees the connection close.
         let _ = poll_fn(|cx| write_queue.poll_drain(socket.writer(), cx)).await;
     }
 }

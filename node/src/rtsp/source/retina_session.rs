@@ -1,7 +1,7 @@
 //! Pulls plain RTSP over TCP with the crate `retina`.
 //!
-//! Its packets are taken as they are, so that every codec can come. It hands them out as slices only, so each is copied
-//! once; receiver reports it does not send.
+//! Raw packets are used so that every codec works. retina exposes them only as slices, so each is copied once. It does
+//! not send receiver reports.
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt};
@@ -18,12 +18,12 @@ use super::{AttemptError, AttemptResult};
 use crate::source::http::AGENT;
 use crate::source::{PullContext, SourceEnd, login};
 
-/// Packets that are taken at once at most: a keyframe of 8 Mbit/s at 25 pictures is 200.
+/// The maximum packets per batch. A keyframe at 8 Mbit/s and 25 fps has about 200.
 const BATCH_MAX: usize = 256;
 
-/// Pulls until it ends.
+/// Pulls the source until it ends.
 pub(super) async fn pull(pull: &PullContext, url: &Url) -> AttemptResult {
-    let (url, credentials) = apart(url);
+    let (url, credentials) = split_credentials(url);
     let has_login = credentials.is_some();
     let failed = |method: &str, error: &retina::Error| attempt_error(method, error, has_login);
     let options = SessionOptions::default().creds(credentials).user_agent(AGENT.to_owned());
@@ -36,7 +36,7 @@ pub(super) async fn pull(pull: &PullContext, url: &Url) -> AttemptResult {
         let set_up = async { session.setup(*section, tcp).await.map_err(|error| failed("SETUP", &error)) };
         pull.step("no answer to SETUP", set_up).await?;
     }
-    // Our own clocks follow RTP timestamps and reports; what PLAY says of them is wrong too often.
+    // Timing comes from RTP timestamps and sender reports, because the values in the PLAY response are often wrong.
     let play = PlayOptions::default()
         .initial_timestamp(InitialTimestampPolicy::Ignore)
         .initial_seq(InitialSequenceNumberPolicy::Ignore)
@@ -47,11 +47,11 @@ pub(super) async fn pull(pull: &PullContext, url: &Url) -> AttemptResult {
     Err(ingest::receive(pull, tracks, &mut RetinaSession(session)).await)
 }
 
-/// The URL without user and password, for those are never said but in answer to a challenge.
-fn apart(url: &Url) -> (Url, Option<Credentials>) {
+/// Splits the credentials from the URL. They are sent only in response to a challenge.
+fn split_credentials(url: &Url) -> (Url, Option<Credentials>) {
     let credentials = login(url).map(|(username, password)| Credentials { username, password });
     let mut bare = url.clone();
-    // Fails for URLs without a host only, and those are refused by the session.
+    // This fails only for URLs without a host, which the session rejects.
     let _ = bare.set_username("");
     let _ = bare.set_password(None);
     (bare, credentials)
@@ -64,7 +64,7 @@ fn attempt_error(method: &str, error: &retina::Error, has_login: bool) -> Attemp
     }
 }
 
-/// What `retina` says of the connection's addresses and positions stands in further lines.
+/// Keeps the first line of the error. The rest holds addresses and stream positions.
 fn broken(error: &retina::Error) -> SourceEnd {
     SourceEnd::Server(error.to_string().lines().next().unwrap_or_default().to_owned())
 }
@@ -88,11 +88,11 @@ impl PacketSource for RetinaSession {
     }
 
     fn report(&mut self, _: Vec<(usize, Bytes)>) {
-        // It has no way to send any.
+        // retina cannot send reports.
     }
 
-    async fn say_goodbye(&mut self) {
-        // That the connection is closed says it.
+    async fn teardown(&mut self) {
+        // Closing the connection ends the session.
     }
 }
 
@@ -110,10 +110,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn user_and_password_are_taken_out_of_the_url() {
-        let (url, credentials) = apart(&Url::parse("rtsp://me:p%40ss+w@host:554/cam?a=b").unwrap());
+    fn splits_credentials_from_url() {
+        let (url, credentials) = split_credentials(&Url::parse("rtsp://me:p%40ss+w@host:554/cam?a=b").unwrap());
         assert_eq!(url.as_str(), "rtsp://host:554/cam?a=b");
         assert_eq!(credentials.map(|known| (known.username, known.password)), Some(("me".into(), "p@ss+w".into())));
-        assert_eq!(apart(&url), (url.clone(), None));
+        assert_eq!(split_credentials(&url), (url.clone(), None));
     }
 }

@@ -1,4 +1,4 @@
-//! Sets the tracks of a description up, each over the transport that is wanted.
+//! Sends SETUP for each track of a description.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,8 +14,8 @@ use super::udp::UdpReceiver;
 use super::{AttemptError, RtpTransport};
 use crate::source::{PullContext, SourceEnd};
 
-/// Sets up all that the server sends; gives the sections that it really does. A picture must be had; a microphone that is
-/// described and switched off, or a channel of data, costs only itself.
+/// Sets up all tracks and returns the accepted sections. Video is required; a rejected audio or data track, such as a
+/// disabled microphone, is skipped.
 pub(super) async fn all(
     pull: &PullContext,
     client: &mut Client,
@@ -53,7 +53,7 @@ async fn one(
     rtp_transport: RtpTransport,
     datagrams: &mut Option<UdpReceiver>,
 ) -> Result<(), AttemptError> {
-    let Some(datagrams) = datagrams else { return inside(client, section, control).await };
+    let Some(datagrams) = datagrams else { return interleaved_track(client, section, control).await };
     let (local, server) = client.socket.addresses().map_err(SourceEnd::Broken)?;
     let mut offer = Transport { lower: LowerTransport::Udp, ..Transport::default() };
     if rtp_transport == RtpTransport::Group {
@@ -61,30 +61,31 @@ async fn one(
         let given = ask(client, control, &offer).await?.unwrap_or_default();
         return Ok(datagrams.join(section, MulticastTarget::of(&given, local.ip())?, senders(&given, server))?);
     }
-    // An even port and the next, for this track alone.
+    // Each track gets its own even/odd port pair.
     offer.client_port = Some(datagrams.bind(section, local.ip(), Settings::of(pull).udp_ports)?);
     let given = ask(client, control, &offer).await?.unwrap_or_default();
     Ok(datagrams.expect(senders(&given, server), given.server_port)?)
 }
 
-/// A track inside the connection.
-async fn inside(client: &mut Client, section: usize, control: &str) -> Result<(), AttemptError> {
+/// Sets up an interleaved track.
+async fn interleaved_track(client: &mut Client, section: usize, control: &str) -> Result<(), AttemptError> {
     let first = u8::try_from(client.channels.len() * 2).unwrap_or(u8::MAX - 1);
     let wanted = Channels { rtp: first, rtcp: first + 1 };
     let offer = Transport { lower: LowerTransport::Tcp, interleaved: Some(wanted), ..Transport::default() };
     let given = ask(client, control, &offer).await?;
     if given.as_ref().is_some_and(|given| given.lower == LowerTransport::Udp && given.server_port.is_some()) {
-        // It says yes and means UDP.
+        // The server accepted, but with a UDP transport.
         return Err(AttemptError::refused("SETUP", &Response::new(StatusCode::UNSUPPORTED_TRANSPORT), None, true));
     }
-    // RFC 2326 section 12.39 lets the server choose others. Who says nothing, or those of another track, uses what was asked for.
-    let is_free = |said: &Channels| client.channels.iter().all(|(taken, _)| taken.rtp != said.rtp);
+    // RFC 2326 section 12.39 lets the server choose other channels. If it names none, or ones in use, keep the
+    // requested ones.
+    let is_free = |announced: &Channels| client.channels.iter().all(|(taken, _)| taken.rtp != announced.rtp);
     let channels = given.and_then(|given| given.interleaved).filter(is_free).unwrap_or(wanted);
     client.channels.push((channels, section));
     Ok(())
 }
 
-/// Asks for a track by each URL that it may have; gives the transport that the server says, if it does.
+/// Tries each candidate URL of a track, and returns the server's transport, if any.
 async fn ask(client: &mut Client, control: &str, offer: &Transport) -> Result<Option<Transport>, AttemptError> {
     let mut first = None;
     for url in client.machine.track_urls(control) {
@@ -97,8 +98,8 @@ async fn ask(client: &mut Client, control: &str, offer: &Transport) -> Result<Op
     Err(first.unwrap_or_else(|| SourceEnd::Closed.into()))
 }
 
-/// Who may send the packets: whom the server names, and itself.
+/// The allowed senders: the announced source and the server itself.
 fn senders(given: &Transport, server: SocketAddr) -> [IpAddr; 2] {
-    let said = given.source.as_deref().and_then(|source| source.parse::<IpAddr>().ok());
-    [said.filter(|said| !said.is_unspecified()).unwrap_or_else(|| server.ip()), server.ip()]
+    let announced = given.source.as_deref().and_then(|source| source.parse::<IpAddr>().ok());
+    [announced.filter(|announced| !announced.is_unspecified()).unwrap_or_else(|| server.ip()), server.ip()]
 }

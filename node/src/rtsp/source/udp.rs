@@ -1,5 +1,4 @@
-//! The UDP ports of a source: a pair for each track, and who may send to them. Ports of its own, or those of a group that it
-//! joins.
+//! A source's UDP sockets: one unicast or multicast pair per track, with a sender filter.
 
 use std::future::poll_fn;
 use std::io;
@@ -15,22 +14,22 @@ use super::ingest::InboundPacket;
 use super::multicast::{self, MulticastTarget};
 use crate::source::SourceEnd;
 
-/// A datagram of Ethernet's size, and jumbo frames' (as in the server's own ports).
+/// Large enough for jumbo frames, like the server's own sockets.
 const DATAGRAM_BYTES_MAX: usize = 9216;
 
-/// Bytes of one chunk that datagrams are read into.
+/// The size of each chunk that datagrams are read into.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Receive buffer of each socket, where the system allows so much: a keyframe at once.
+/// The requested receive buffer size, large enough for a keyframe.
 const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 
-/// Packets that are taken at once at most, so that the connection is looked at in between.
+/// The maximum packets per batch, so that the RTSP connection is not starved.
 const BATCH_MAX: usize = 256;
 
-/// Ports that are tried before it is given up.
+/// The number of port pairs to try.
 const ATTEMPTS: u16 = 200;
 
-/// An empty packet and an empty report: they open the way back through address translation.
+/// An empty RTP packet and an empty report, for NAT hole punching.
 const EMPTY_PACKET: [u8; 12] = [0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
 
@@ -46,17 +45,17 @@ struct TrackSockets {
     rtp: UdpSocket,
     rtcp: UdpSocket,
     from: Option<SenderFilter>,
-    /// The group that they are of.
+    /// The multicast group, if any.
     group: Option<MulticastTarget>,
 }
 
-/// Who sends.
+/// The allowed senders of a track.
 #[derive(Clone, Copy)]
 struct SenderFilter {
-    /// As the server says it, and the server's own: behind address translation, or with several interfaces, cameras name one
-    /// that their packets do not come from.
+    /// The announced source and the server's address. Cameras behind NAT or with several interfaces may announce the
+    /// wrong one.
     addresses: [IpAddr; 2],
-    /// Unknown where the server does not say its ports.
+    /// `None` if the server did not announce its ports.
     ports: Option<Ports>,
 }
 
@@ -88,7 +87,7 @@ impl UdpReceiver {
         Err(SourceEnd::Server(format!("no pair of UDP ports is free between {first} and {last}")))
     }
 
-    /// Joins a group for a section, in which packets of this sender are taken. From which ports it sends nobody says.
+    /// Joins a group for a section and accepts packets from `from`. Source ports are not announced for multicast.
     pub(super) fn join(&mut self, section: usize, group: MulticastTarget, from: [IpAddr; 2]) -> Result<(), SourceEnd> {
         let (rtp, rtcp) = group.join().map_err(|error| multicast::failed(&group, &error))?;
         let from = Some(SenderFilter { addresses: from.map(|address| address.to_canonical()), ports: None });
@@ -96,7 +95,7 @@ impl UdpReceiver {
         Ok(())
     }
 
-    /// Who sends to the pair that was bound last.
+    /// Sets the allowed senders for the most recently bound pair.
     pub(super) fn expect(&mut self, from: [IpAddr; 2], ports: Option<Ports>) -> Result<(), SourceEnd> {
         if ports.is_none() && !self.any_port {
             let why =
@@ -109,11 +108,11 @@ impl UdpReceiver {
         Ok(())
     }
 
-    /// Opens the ways through address translation.
+    /// Opens NAT bindings to the server.
     pub(super) async fn punch_holes(&self) {
         for TrackSockets { rtp, rtcp, from, .. } in &self.pairs {
             if let Some(SenderFilter { addresses: [address, _], ports: Some(ports) }) = from {
-                // What is lost here costs no more than what is not sent.
+                // Hole punching is best effort.
                 let _ = rtp.send_to(&EMPTY_PACKET, (*address, ports.rtp)).await;
                 let _ = rtcp.send_to(&EMPTY_REPORT, (*address, ports.rtcp)).await;
             }
@@ -124,7 +123,7 @@ impl UdpReceiver {
     pub(super) fn report(&self, section: usize, packet: &[u8]) {
         let pair = self.pairs.iter().find(|pair| pair.section == section);
         let to = |TrackSockets { from, group, .. }: &TrackSockets| match (group, from) {
-            // The others of a group hear it too (RFC 3550 section 6.2).
+            // Reports go to the whole group (RFC 3550 section 6.2).
             (Some(group), _) => Some(SocketAddr::new(group.address, group.ports.rtcp)),
             (None, Some(SenderFilter { addresses: [address, _], ports: Some(ports) })) => {
                 Some(SocketAddr::new(*address, ports.rtcp))
@@ -137,7 +136,7 @@ impl UdpReceiver {
         }
     }
 
-    /// Waits for packets and adds what is there.
+    /// Waits for packets and appends all available ones.
     pub(super) async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) {
         poll_fn(|cx| self.poll_receive(cx, inbound)).await;
     }
@@ -148,7 +147,7 @@ impl UdpReceiver {
                 while inbound.len() < BATCH_MAX {
                     let received = poll_datagram(socket, &mut self.buffer, cx);
                     let Poll::Ready(received) = received else { break };
-                    // Errors are those of what was sent before: the server's port was closed for a moment.
+                    // Errors stem from earlier sends, when the server's port was briefly closed.
                     let Ok((sender, bytes)) = received else { continue };
                     if from.is_some_and(|from| from.is(sender, is_rtcp, self.any_port)) {
                         inbound.push(InboundPacket { section: *section, is_rtcp, bytes });
@@ -168,7 +167,7 @@ impl SenderFilter {
     }
 }
 
-/// One datagram, behind the last one in its chunk.
+/// Reads one datagram into the rest of the current chunk.
 fn poll_datagram(
     socket: &UdpSocket,
     buffer: &mut BytesMut,
@@ -187,9 +186,9 @@ fn socket(address: IpAddr, port: u16) -> io::Result<UdpSocket> {
     adopt(std::net::UdpSocket::bind((address, port))?)
 }
 
-/// A socket as media wants it.
+/// Configures a socket for receiving media.
 pub(super) fn adopt(socket: std::net::UdpSocket) -> io::Result<UdpSocket> {
-    // The system may grant less, and what it grants must do.
+    // The system may grant a smaller buffer.
     let _ = socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket)
@@ -200,7 +199,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn packets_of_strangers_are_not_taken() {
+    async fn unknown_senders_are_ignored() {
         let home: IpAddr = [127, 0, 0, 1].into();
         let mut datagrams = UdpReceiver::new(false);
         let ports = datagrams.bind(3, home, (32768, 60999)).unwrap();
