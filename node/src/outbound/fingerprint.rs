@@ -1,8 +1,9 @@
-//! The one certificate that a fingerprint names, whatever else it says. That the server has its key is proven as always.
+//! Certificate pinning by fingerprint. The certificate's contents are ignored, but the handshake signature is still
+//! verified.
 //!
-//! Cameras make their certificates themselves, and old ones as `openssl x509 -req` did it: X.509 version 1, keys of 1,024 bits.
-//! Who names the certificate has decided that already, so both are taken here and nowhere else. Proofs by short keys are
-//! known for TLS 1.2 and PKCS#1 only; a server that chose otherwise is to be asked again ([`PinningError::ShortKey`]).
+//! Old cameras generate X.509 version 1 certificates with 1,024-bit keys, as `openssl x509 -req` did. Both are accepted
+//! only here, because the user chose to trust the certificate. Short keys are supported only with TLS 1.2 and PKCS#1,
+//! so other handshakes must be retried ([`PinningError::ShortKey`]).
 
 use std::io;
 use std::sync::Arc;
@@ -17,11 +18,11 @@ use subtle::ConstantTimeEq;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::public_key::PublicKey;
 
-/// Believes the server with this certificate. `is_old`: asks for proofs that are known for short keys too.
-pub(super) fn config(hash: [u8; 32], is_old: bool) -> Result<ClientConfig, Error> {
+/// Builds a config that trusts only this certificate. `is_legacy` restricts it to schemes that support short keys.
+pub(super) fn config(hash: [u8; 32], is_legacy: bool) -> Result<ClientConfig, Error> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let verifier = Arc::new(FingerprintVerifier { hash, is_old, provider: provider.clone() });
-    let versions = if is_old { &[&rustls::version::TLS12][..] } else { rustls::DEFAULT_VERSIONS };
+    let verifier = Arc::new(FingerprintVerifier { hash, is_legacy, provider: provider.clone() });
+    let versions = if is_legacy { &[&rustls::version::TLS12][..] } else { rustls::DEFAULT_VERSIONS };
     let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions)?;
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
@@ -33,7 +34,7 @@ pub(super) fn of(certificate: &[u8]) -> [u8; 32] {
     hash
 }
 
-/// Why a handshake failed, if it was for the certificate.
+/// Extracts the pinning error from a failed handshake, if there is one.
 pub(super) fn refused(error: &io::Error) -> Option<&PinningError> {
     match error.get_ref()?.downcast_ref::<Error>()? {
         Error::InvalidCertificate(CertificateError::Other(OtherError(other))) => other.downcast_ref(),
@@ -41,21 +42,21 @@ pub(super) fn refused(error: &io::Error) -> Option<&PinningError> {
     }
 }
 
-/// Takes one certificate and no other.
+/// Accepts only the pinned certificate.
 #[derive(Debug)]
 struct FingerprintVerifier {
     hash: [u8; 32],
-    is_old: bool,
+    is_legacy: bool,
     provider: Arc<CryptoProvider>,
 }
 
-/// Why a certificate is not taken.
+/// The reason a certificate was rejected.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PinningError {
-    /// It is another one.
+    /// The fingerprint differs.
     #[error("the certificate has the fingerprint {}, which does not match", hex(.0))]
     OtherFingerprint([u8; 32]),
-    /// It may be the one, but the server chose a proof that is not known for keys as short as its own.
+    /// The server chose a signature scheme that is unsupported for its short key.
     #[error("the certificate's key is too short")]
     ShortKey,
 }
@@ -93,7 +94,7 @@ impl ServerCertVerifier for FingerprintVerifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         verify_tls12_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-            .or_else(|error| verify_old(message, certificate, signature, error))
+            .or_else(|error| verify_legacy(message, certificate, signature, error))
     }
 
     fn verify_tls13_signature(
@@ -104,22 +105,22 @@ impl ServerCertVerifier for FingerprintVerifier {
     ) -> Result<HandshakeSignatureValid, Error> {
         verify_tls13_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
             .or_else(|error| match signature.scheme {
-                // RFC 8446 section 4.2.3: not for handshakes of TLS 1.3.
+                // RFC 8446 section 4.2.3 forbids these in TLS 1.3 handshakes.
                 SignatureScheme::RSA_PKCS1_SHA256 | SignatureScheme::RSA_PKCS1_SHA512 => Err(error),
-                _ => verify_old(message, certificate, signature, error),
+                _ => verify_legacy(message, certificate, signature, error),
             })
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        if self.is_old {
+        if self.is_legacy {
             return vec![SignatureScheme::RSA_PKCS1_SHA256, SignatureScheme::RSA_PKCS1_SHA512];
         }
         self.provider.signature_verification_algorithms.supported_schemes()
     }
 }
 
-/// The proof of a certificate that rustls does not read, or whose key it finds too short.
-fn verify_old(
+/// Verifies a signature when rustls cannot parse the certificate or rejects its key as too short.
+fn verify_legacy(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
@@ -137,7 +138,7 @@ fn verify_old(
     }
 }
 
-/// Shorter keys are known to aws-lc for PKCS#1 only.
+/// aws-lc supports shorter keys only with PKCS#1.
 const RSA_BITS_MIN: usize = 2048;
 
 fn algorithm(scheme: SignatureScheme) -> Option<&'static dyn VerificationAlgorithm> {
@@ -188,7 +189,7 @@ mod tests {
         STANDARD.decode(text).unwrap()
     }
 
-    /// What a client says that wants this fingerprint.
+    /// Performs a handshake with this fingerprint pinned.
     async fn connect(hash: [u8; 32]) -> io::Result<()> {
         let key = any_supported_type(&PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(decoded(KEY)))).unwrap();
         let camera = FixedCertResolver(Arc::new(CertifiedKey::new(vec![decoded(CERTIFICATE).into()], key)));
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_certificate_of_version_1_is_taken_if_it_is_the_one() {
+    async fn accepts_pinned_v1_certificate() {
         let hash: [u8; 32] = digest::digest(&digest::SHA256, &decoded(CERTIFICATE)).as_ref().try_into().unwrap();
         connect(hash).await.unwrap();
         let error = connect([0; 32]).await.unwrap_err();

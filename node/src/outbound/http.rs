@@ -19,7 +19,7 @@ use url::{Origin, Position, Url};
 use super::tls::{self, TlsClientError, Trust};
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 
-/// What servers are told of who asks.
+/// The `User-Agent` of outgoing requests.
 pub const AGENT: &str = concat!("weft/", env!("CARGO_PKG_VERSION"));
 
 /// Sends requests from any thread that has a runtime.
@@ -37,16 +37,16 @@ struct IdleConnection {
     sender: SendRequest<Body>,
 }
 
-/// Why there is no response. No text contains the URL's credentials, path or query.
+/// A failed request. Messages never contain the URL's credentials, path or query.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpClientError {
-    /// The request's URI is not absolute, or of another scheme.
+    /// The URI is relative or has an unsupported scheme.
     #[error("not an http:// or https:// URL")]
     Url,
     /// The server cannot be reached.
     #[error("cannot connect to {host}: {error}")]
     Connect {
-        /// With its port.
+        /// The host and port.
         host: String,
         /// The cause.
         error: io::Error,
@@ -54,10 +54,10 @@ pub enum HttpClientError {
     /// The handshake failed.
     #[error(transparent)]
     Tls(#[from] TlsClientError),
-    /// The server broke off, or does not speak HTTP.
+    /// The server closed the connection or does not speak HTTP.
     #[error(transparent)]
     Http(#[from] hyper::Error),
-    /// The body is not complete within so many bytes.
+    /// The body is truncated or exceeds this many bytes.
     #[error("the response ended early or is longer than {0} bytes")]
     Body(usize),
 }
@@ -68,7 +68,7 @@ impl HttpClient {
         Self { trust, ..Self::default() }
     }
 
-    /// Errors about certificates name this key or flag as the way out.
+    /// Sets the key or flag that certificate errors suggest.
     pub const fn with_trust_setting(mut self, setting: &'static str) -> Self {
         self.trust_setting = Some(setting);
         self
@@ -157,7 +157,7 @@ async fn handshake(
     Ok(sender)
 }
 
-/// Open connections that wait for a request.
+/// The maximum number of idle connections.
 const IDLE_MAX: usize = 32;
 
 /// Below the shortest common keep-alive time (gunicorn's 2 s), so that no request meets a connection that is being closed.

@@ -13,25 +13,25 @@ use tokio_rustls::client::TlsStream;
 
 use super::fingerprint::{self, PinningError};
 
-/// Which certificate a server must have.
+/// How a server's certificate is verified.
 #[derive(Clone, Debug, Default)]
 pub enum Trust {
-    /// One that the system trusts.
+    /// Trust the system's roots.
     #[default]
     System,
-    /// The one with this SHA-256, whatever else it says.
+    /// Trust only the certificate with this SHA-256, regardless of its contents.
     Fingerprint([u8; 32]),
-    /// One that these authorities have issued.
+    /// Trust these authorities.
     Roots(Arc<RootCertStore>),
 }
 
 impl Trust {
-    /// This certificate and no other.
+    /// Pins this certificate.
     pub fn only(certificate: &[u8]) -> Self {
         Self::Fingerprint(fingerprint::of(certificate))
     }
 
-    /// Whatever certificate a server presents now. Only for an address of this machine.
+    /// Pins the certificate that a server currently presents. Use only for local addresses.
     pub async fn presented_at(address: SocketAddr) -> io::Result<Self> {
         // No certificate has this fingerprint, and the refusal names the one that was found.
         let connector = TlsConnector::from(pinned_config([0; 32], false).map_err(io::Error::other)?);
@@ -50,12 +50,12 @@ impl From<Option<[u8; 32]>> for Trust {
     }
 }
 
-/// A handshake failed; the text names the cause and the way out.
+/// A failed handshake. The message gives the cause and a remedy.
 #[derive(Debug, thiserror::Error)]
 #[error("TLS: {0}")]
 pub struct TlsClientError(String);
 
-/// For a server of this name.
+/// Returns a connector and the parsed server name.
 pub async fn connector(name: &str, trust: &Trust) -> Result<(TlsConnector, ServerName<'static>), TlsClientError> {
     let server = ServerName::try_from(name.trim_matches(['[', ']']).to_owned())
         .map_err(|_| TlsClientError(format!("{name} is not a valid server name")))?;
@@ -100,15 +100,15 @@ fn explain(error: &io::Error, setting: Option<&str>) -> String {
         }
         // A certificate from `openssl req -x509` is refused as `Other(CaUsedAsEndEntity)`.
         CertificateError::UnknownIssuer | CertificateError::Other(_) => {
-            let way_out = setting.map(|setting| format!("; set `{setting}` to accept it")).unwrap_or_default();
-            format!("invalid peer certificate: the system does not trust it{way_out}")
+            let hint = setting.map(|setting| format!("; set `{setting}` to accept it")).unwrap_or_default();
+            format!("invalid peer certificate: the system does not trust it{hint}")
         }
         _ => error.to_string(),
     }
 }
 
-fn pinned_config(hash: [u8; 32], is_old: bool) -> Result<Arc<ClientConfig>, TlsClientError> {
-    fingerprint::config(hash, is_old).map(Arc::new).map_err(|error| TlsClientError(error.to_string()))
+fn pinned_config(hash: [u8; 32], is_legacy: bool) -> Result<Arc<ClientConfig>, TlsClientError> {
+    fingerprint::config(hash, is_legacy).map(Arc::new).map_err(|error| TlsClientError(error.to_string()))
 }
 
 /// The system's certificates are read once, away from the workers. Without any, no server is trusted and the next call tries again.
