@@ -7,7 +7,7 @@ use crate::outbound;
 use crate::outbound::tls::{self, TlsClientError};
 use crate::worker::tcp::MaybeTlsStream;
 
-/// A connection to the host of a URL, encrypted where `encrypted` says so.
+/// Connects to a URL's host, with TLS if `encrypted` is set.
 pub async fn connect(pull: &PullContext, url: &Url, port: u16, encrypted: bool) -> Result<MaybeTlsStream, SourceEnd> {
     let name = url.host_str().ok_or_else(|| SourceEnd::Server("the URL has no host".into()))?;
     let port = url.port().unwrap_or(port);

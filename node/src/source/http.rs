@@ -1,4 +1,4 @@
-//! HTTP over the connection that all sources have to their servers: hyper on top of [`connect`](super::connect).
+//! HTTP for sources, using hyper on top of [`connect`](super::connect).
 
 use std::net::IpAddr;
 
@@ -17,9 +17,9 @@ use crate::worker::tcp::MaybeTlsStream;
 
 /// A connection to a server.
 pub struct HttpClientConnection {
-    /// To which.
+    /// The server's origin.
     pub origin: Origin,
-    /// This node's address on it.
+    /// The local address of the connection.
     pub local: IpAddr,
     /// Sends requests.
     pub sender: SendRequest<String>,
@@ -33,7 +33,7 @@ impl Drop for HttpClientConnection {
 }
 
 impl HttpClientConnection {
-    /// Connects to the server of a URL, encrypted where its scheme says so.
+    /// Connects to a URL's server, with TLS for `https`.
     pub async fn to(pull: &PullContext, url: &Url) -> Result<Self, SourceEnd> {
         let is_encrypted = url.scheme() == "https";
         let socket = connect(pull, url, if is_encrypted { 443 } else { 80 }, is_encrypted).await?;
@@ -60,20 +60,20 @@ pub fn host(url: &Url) -> String {
     url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
 }
 
-/// User and password of a URL as a header says them (RFC 7617), where it has any.
+/// Builds Basic credentials (RFC 7617) from a URL's user and password, if present.
 pub fn basic(url: &Url) -> Option<HeaderValue> {
     let (user, password) = login(url)?;
     secret(&format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))))
 }
 
-/// A header that is never written down.
+/// Builds a header value that is marked as sensitive.
 pub fn secret(text: &str) -> Option<HeaderValue> {
     let mut value = HeaderValue::try_from(text).ok()?;
     value.set_sensitive(true);
     Some(value)
 }
 
-/// What an error of hyper means for a source.
+/// Converts a hyper error.
 pub fn broken(error: hyper::Error) -> SourceEnd {
     SourceEnd::Broken(std::io::Error::other(error))
 }

@@ -1,8 +1,7 @@
-//! What all sources that this node pulls have in common: what they are told, how they end, and that they are tried again.
+//! Code shared by all pulled sources: context, end reasons and retries.
 //!
-//! A source runs on one worker, in one task, for as long as the node is to pull it. How it speaks to its server is its
-//! protocol's; [`keep`] is the loop around that. It is not here that is decided what is pulled: that is the cluster's, and
-//! `app` starts and ends the tasks.
+//! A source runs as one task on one worker. Each protocol implements a single attempt, and [`keep`] retries it. The
+//! cluster decides which sources to pull, and `app` starts and stops the tasks.
 
 mod connection;
 pub mod http;
@@ -25,42 +24,42 @@ pub use connection::connect;
 pub use registry::{SourceFailure, SourceRegistry, SourceStatus};
 pub use retry::keep;
 
-/// What is pulled, for which path.
+/// The context for pulling one path's source.
 pub struct PullContext {
     /// The path.
     pub path: PathName,
-    /// From where, with the user's name and password in it.
+    /// The source URL, including credentials.
     pub url: String,
-    /// By what rules.
+    /// The source's settings.
     pub config: SourceConfig,
-    /// A server that says nothing for so long is gone.
+    /// How long the server may be silent before the attempt fails.
     pub read_timeout: Duration,
     /// Where the media goes.
     pub fabric: Fabric,
     /// Cancelled when the source should stop.
     pub stop: CancellationToken,
-    /// What is known of it, and is to be known of it.
+    /// Status that persists across attempts.
     pub record: Arc<SourceStatus>,
 }
 
-/// Why a source gives no more media.
+/// The reason a source stopped delivering media.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceEnd {
-    /// It is not to be pulled any more.
+    /// The source is no longer needed.
     #[error("no longer needed on this node")]
     Stopped,
-    /// The fabric has ended it.
+    /// The fabric ended the publication.
     #[error("{}", .0.as_str())]
     Fabric(EndReason),
-    /// The fabric does not take it.
+    /// The fabric rejected the publication.
     #[error("{0}")]
     Refused(PublishError),
-    /// No connection.
+    /// Connecting failed.
     #[error("cannot connect to {host}: {error}")]
     Connect {
         /// Host and port.
         host: String,
-        /// Why not.
+        /// The cause.
         error: std::io::Error,
     },
     /// The connection broke.
@@ -69,10 +68,10 @@ pub enum SourceEnd {
     /// The server closed it.
     #[error("closed by the server")]
     Closed,
-    /// The server has said nothing for too long.
+    /// The server was silent for too long.
     #[error("timed out: {0}")]
     TimedOut(&'static str),
-    /// The server, or what it says, is not as it should be.
+    /// The server sent an error or an invalid response.
     #[error("{0}")]
     Server(String),
 }
@@ -84,7 +83,7 @@ impl PullContext {
         SessionInfo { kind: self.config.kind.name, id: String::new(), identity }
     }
 
-    /// Does a step that must not take longer than the server may be silent, or be stopped meanwhile.
+    /// Runs a step, failing on the read timeout or when the source is stopped.
     pub async fn step<T, E: From<SourceEnd>>(
         &self,
         what: &'static str,
@@ -100,14 +99,14 @@ impl PullContext {
     }
 }
 
-/// User and password of a URL, decoded; `None` where it has neither.
+/// Decodes a URL's user and password. Returns `None` if it has neither.
 pub fn login(url: &Url) -> Option<(String, String)> {
     let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let has_one = !url.username().is_empty() || url.password().is_some();
     has_one.then(|| (decoded(url.username()), decoded(url.password().unwrap_or_default())))
 }
 
-/// The codecs of these tracks, for people.
+/// Formats the tracks' codecs for display.
 pub fn labels(tracks: &Tracks) -> String {
     tracks.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", ")
 }

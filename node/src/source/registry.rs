@@ -1,5 +1,5 @@
-//! What this node knows of its sources beyond one connection: what is wrong with each now, for whoever owns the camera,
-//! and which client backend worked. The API reads it.
+//! Source state that outlives a connection: the current failure, which the API reports, and the client backend that
+//! worked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,34 +13,34 @@ use weft_proto::id::PathName;
 use super::retry::RetryLogThrottle;
 use super::{SourceEnd, login};
 
-/// Sources that are remembered while nobody pulls them: of regular expressions there can be any number. Each is some 500 bytes.
+/// The limit on idle entries, since regular expressions can match any number of paths. Each takes about 500 bytes.
 const IDLE_MAX: usize = 4096;
 
 /// All sources of a node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct SourceRegistry(Arc<Mutex<BTreeMap<PathName, Arc<SourceStatus>>>>);
 
-/// What is wrong with a source.
+/// A source's current failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceFailure {
-    /// In words, without passwords.
+    /// A readable message with passwords redacted.
     pub reason: String,
-    /// Since when it has not given media.
+    /// When the source stopped delivering media.
     pub since: SystemTime,
 }
 
-/// What is known of one source.
+/// The status of one source.
 #[derive(Debug)]
 pub struct SourceStatus {
     url: String,
     trouble: Mutex<Option<SourceFailure>>,
     pub(super) logged: Mutex<RetryLogThrottle>,
-    /// The backend that gave media last, as its protocol numbers them.
+    /// The backend that last delivered media. The numbering is protocol-specific.
     backend: AtomicU8,
 }
 
 impl SourceRegistry {
-    /// The record of a path's source: the one that there is, unless it is of another URL.
+    /// Returns the status of a path's source, replacing it if the URL has changed.
     pub fn record(&self, path: &PathName, url: &str) -> Arc<SourceStatus> {
         let mut records = self.0.lock();
         if let Some(known) = records.get(path).filter(|known| known.url == url) {
@@ -54,7 +54,7 @@ impl SourceRegistry {
         record
     }
 
-    /// What is wrong with a path's source, if anything is.
+    /// Returns the current failure of a path's source, if any.
     pub fn trouble(&self, path: &PathName) -> Option<SourceFailure> {
         self.0.lock().get(path)?.trouble.lock().clone()
     }
@@ -66,37 +66,37 @@ impl SourceStatus {
         Self { url: url.to_owned(), trouble, logged, backend: AtomicU8::new(0) }
     }
 
-    /// It has failed; gives the reason in words that may be shown.
+    /// Records a failure and returns its redacted message.
     pub fn fail(&self, end: &SourceEnd) -> String {
         let reason = without_secrets(&end.to_string(), &self.url);
         let mut trouble = self.trouble.lock();
         let since = trouble.as_ref().map_or_else(SystemTime::now, |before| before.since);
-        *trouble = Some(SourceFailure { reason: without_numbers(&reason), since });
+        *trouble = Some(SourceFailure { reason: without_errno(&reason), since });
         reason
     }
 
-    /// It gives media, or is not pulled any more.
-    pub fn mend(&self) {
+    /// Clears the failure when the source recovers or stops.
+    pub fn clear_failure(&self) {
         *self.trouble.lock() = None;
     }
 
-    /// Whether something is wrong with it.
+    /// Whether the source is failing.
     pub fn is_troubled(&self) -> bool {
         self.trouble.lock().is_some()
     }
 
-    /// The backend that gave media last; 0 while none has.
+    /// The backend that last delivered media, or 0 if none has.
     pub fn backend(&self) -> u8 {
         self.backend.load(Ordering::Relaxed)
     }
 
-    /// Remembers the backend that gave media; 0 forgets it.
+    /// Records the backend that delivered media. 0 clears it.
     pub fn remember(&self, backend: u8) {
         self.backend.store(backend, Ordering::Relaxed);
     }
 }
 
-/// Servers repeat URLs in what they answer, as they came or decoded.
+/// Redacts secrets, because servers echo URLs in their responses, either verbatim or decoded.
 fn without_secrets(text: &str, url: &str) -> String {
     let Ok(url) = Url::parse(url) else { return text.to_owned() };
     let raw = url.password().unwrap_or_default().to_owned();
@@ -104,13 +104,13 @@ fn without_secrets(text: &str, url: &str) -> String {
     let query = url.query().unwrap_or_default();
     let mut out = text.replace(query, &crate::text::redact_query(query));
     for secret in [raw, decoded] {
-        out = struck(&out, &secret);
+        out = redact(&out, &secret);
     }
     out
 }
 
-/// The text with a secret struck out where it stands alone: "1" is not to take the ones out of "401".
-fn struck(text: &str, secret: &str) -> String {
+/// Redacts a secret only where it is a whole word, so that the password "1" does not mangle "401".
+fn redact(text: &str, secret: &str) -> String {
     if secret.is_empty() {
         return text.to_owned();
     }
@@ -127,8 +127,8 @@ fn struck(text: &str, secret: &str) -> String {
     out + rest
 }
 
-/// The system's words without the numbers that only programmers know: " (os error 111)".
-fn without_numbers(text: &str) -> String {
+/// Removes the error number, such as " (os error 111)".
+fn without_errno(text: &str) -> String {
     match text.split_once(" (os error ") {
         Some((before, rest)) => before.to_owned() + rest.split_once(')').map_or("", |(_, after)| after),
         None => text.to_owned(),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_in_words_and_since_when_until_it_is_well() {
+    fn failure_is_reported_until_cleared() {
         let registry = SourceRegistry::default();
         let record = registry.record(&path(), "rtsp://h/a");
         assert_eq!(registry.trouble(&path()), None);
@@ -157,12 +157,12 @@ mod tests {
             registry.trouble(&path()),
             Some(SourceFailure { reason: "closed by the server".into(), since: first.since })
         );
-        record.mend();
+        record.clear_failure();
         assert_eq!(registry.trouble(&path()), None);
     }
 
     #[test]
-    fn a_source_is_remembered_until_its_url_changes() {
+    fn url_change_resets_status() {
         let registry = SourceRegistry::default();
         registry.record(&path(), "rtsp://h/a").remember(2);
         assert_eq!(registry.record(&path(), "rtsp://h/a").backend(), 2);
@@ -170,10 +170,10 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_struck_out_however_a_server_repeats_them() {
+    fn echoed_passwords_are_redacted() {
         let url = "rtsp://me:p%40ss@h/a";
-        let said = |text: &str| without_secrets(text, url);
-        assert_eq!(said("404 rtsp://me:p%40ss@h/a, or p@ss"), "404 rtsp://me:***@h/a, or ***");
+        let redacted = |text: &str| without_secrets(text, url);
+        assert_eq!(redacted("404 rtsp://me:p%40ss@h/a, or p@ss"), "404 rtsp://me:***@h/a, or ***");
         assert_eq!(
             without_secrets("401: user 0, password 01 or 0", "rtsp://me:0@h/"),
             "401: user ***, password 01 or ***"

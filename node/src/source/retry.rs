@@ -1,4 +1,4 @@
-//! Tries a source again and again, and says so without filling the log.
+//! Retries a source with backoff and throttled logging.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -9,27 +9,27 @@ use weft_cluster::PublishError;
 
 use super::{PullContext, SourceEnd};
 
-/// Pulls until it is enough. A source that fails is tried again, sooner than MediaMTX does it after 5 s.
+/// Pulls a source until it is stopped. Retries start sooner than MediaMTX's fixed 5 s.
 pub async fn keep(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> SourceEnd) {
     let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
     let mut backoff = Backoff::default();
     loop {
         let begun = Instant::now();
-        let end = watched(&pull, attempt(&pull)).await;
+        let end = watch_recovery(&pull, attempt(&pull)).await;
         if is_final(&end) {
-            pull.record.mend();
+            pull.record.clear_failure();
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
         let (pause, reason) = (backoff.next(begun.elapsed()), pull.record.fail(&end));
-        if pull.record.logged.lock().is_news(&reason, Instant::now()) {
+        if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
             warn!(%path, source = kind, "source failed: {reason}; retrying in {} s", pause.as_secs());
         }
         tokio::select! {
             biased;
             () = pull.stop.cancelled() => {
-                pull.record.mend();
+                pull.record.clear_failure();
                 info!(%path, source = kind, "source stopped");
                 return;
             }
@@ -38,8 +38,8 @@ pub async fn keep(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> Sour
     }
 }
 
-/// An attempt at a source that has failed before: notes when it gives media again, whichever protocol it is of.
-async fn watched(pull: &PullContext, attempt: impl Future<Output = SourceEnd>) -> SourceEnd {
+/// Runs an attempt and detects when a failing source delivers media again, regardless of protocol.
+async fn watch_recovery(pull: &PullContext, attempt: impl Future<Output = SourceEnd>) -> SourceEnd {
     let mut attempt = pin!(attempt);
     let received = || pull.fabric.describe(&pull.path).map_or(0, |path| path.inbound_bytes);
     let before = received();
@@ -47,12 +47,12 @@ async fn watched(pull: &PullContext, attempt: impl Future<Output = SourceEnd>) -
         tokio::select! {
             biased;
             end = &mut attempt => return end,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(RECOVERY_POLL_INTERVAL) => {}
         }
         let by_now = received();
         if by_now != 0 && by_now != before && pull.fabric.is_online_here(&pull.path) {
-            pull.record.mend();
-            if pull.record.logged.lock().is_well(Instant::now()) {
+            pull.record.clear_failure();
+            if pull.record.logged.lock().should_log_recovery(Instant::now()) {
                 info!(path = %pull.path, source = pull.config.kind.name, "source recovered");
             }
         }
@@ -60,10 +60,10 @@ async fn watched(pull: &PullContext, attempt: impl Future<Output = SourceEnd>) -
     attempt.await
 }
 
-/// How soon the API shows that a source is well again.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Bounds how long the API takes to show a recovery.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Whether nothing comes of another attempt.
+/// Whether retrying is pointless.
 const fn is_final(end: &SourceEnd) -> bool {
     matches!(
         end,
@@ -73,34 +73,34 @@ const fn is_final(end: &SourceEnd) -> bool {
     )
 }
 
-/// What the log has said of a source. Pure.
+/// Throttles a source's failure messages. Performs no I/O.
 ///
-/// A camera that is off would write 17,000 lines a day. So each reason is said once, and once an hour while it lasts.
+/// An offline camera would produce 17,000 lines a day, so each reason is logged at most once an hour.
 #[derive(Debug, Default)]
 pub(super) struct RetryLogThrottle {
-    /// Reasons, and when they were said last.
+    /// Each reason and when it was last logged.
     reasons: Vec<(String, Instant)>,
-    /// It was said that it fails, and not yet that it is well.
+    /// A failure has been logged, but no recovery yet.
     is_failing: bool,
-    well_since: Option<Instant>,
+    healthy_since: Option<Instant>,
 }
 
-/// How often a reason is said that lasts.
-const SAY_AGAIN: Duration = Duration::from_secs(3600);
+/// How often a persistent reason is logged.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Reasons of one source that are said in an hour. A server that finds new words each time says no more than that.
+/// The limit on distinct reasons per hour, for servers whose message differs every time.
 const REASONS_MAX: usize = 8;
 
-/// Who was well for so long fails anew; who fails sooner flaps.
-const FAILS_ANEW: Duration = Duration::from_secs(60);
+/// A failure after this much uptime is new. An earlier one counts as flapping.
+const FLAP_WINDOW: Duration = Duration::from_secs(60);
 
 impl RetryLogThrottle {
-    /// Whether a failure is to be said.
-    fn is_news(&mut self, reason: &str, now: Instant) -> bool {
-        if self.well_since.take().is_some_and(|since| now - since >= FAILS_ANEW) {
+    /// Whether to log this failure.
+    fn should_log_failure(&mut self, reason: &str, now: Instant) -> bool {
+        if self.healthy_since.take().is_some_and(|since| now - since >= FLAP_WINDOW) {
             self.reasons.clear();
         }
-        self.reasons.retain(|(_, said)| now - *said < SAY_AGAIN);
+        self.reasons.retain(|(_, logged_at)| now - *logged_at < REPEAT_INTERVAL);
         if self.reasons.len() == REASONS_MAX || self.reasons.iter().any(|(known, _)| known == reason) {
             return false;
         }
@@ -109,9 +109,9 @@ impl RetryLogThrottle {
         true
     }
 
-    /// Whether it is to be said that the source is well again.
-    fn is_well(&mut self, now: Instant) -> bool {
-        self.well_since = Some(now);
+    /// Records a recovery and returns whether to log it.
+    fn should_log_recovery(&mut self, now: Instant) -> bool {
+        self.healthy_since = Some(now);
         core::mem::take(&mut self.is_failing)
     }
 }
@@ -122,22 +122,22 @@ struct Backoff {
     failures: u32,
 }
 
-/// The first pause: what a server needs that has just dropped a connection.
-const FIRST: Duration = Duration::from_secs(1);
+/// The first delay, which gives a server time to recover from a dropped connection.
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
-/// The longest: cameras come back by themselves, and somebody waits for the picture.
-const LONGEST: Duration = Duration::from_secs(5);
+/// The longest delay. It is short because cameras recover on their own and viewers are waiting.
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// A source that gave media for so long has not failed before.
-const WAS_WELL: Duration = Duration::from_secs(10);
+/// An attempt that lasts this long resets the backoff.
+const BACKOFF_RESET: Duration = Duration::from_secs(10);
 
 impl Backoff {
-    /// The pause after an attempt that lasted so long.
+    /// Returns the delay after an attempt of the given duration.
     fn next(&mut self, lasted: Duration) -> Duration {
-        if lasted >= WAS_WELL {
+        if lasted >= BACKOFF_RESET {
             self.failures = 0;
         }
-        let pause = FIRST.saturating_mul(1 << self.failures.min(8)).min(LONGEST);
+        let pause = BACKOFF_MIN.saturating_mul(1 << self.failures.min(8)).min(BACKOFF_MAX);
         self.failures += 1;
         pause
     }
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_while_it_fails_and_begin_anew_when_it_was_well() {
+    fn backoff_grows_and_resets() {
         let mut backoff = Backoff::default();
         let mut after = |secs| backoff.next(Duration::from_secs(secs)).as_secs();
         assert_eq!([after(0), after(0), after(0), after(0), after(3)], [1, 2, 4, 5, 5]);
@@ -156,22 +156,24 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_is_off_for_a_day_is_said_to_be_24_times() {
+    fn persistent_failure_is_logged_hourly() {
         let (mut logged, start) = (RetryLogThrottle::default(), Instant::now());
-        let lines = (0..86_400).step_by(5).filter(|at| logged.is_news("off", start + Duration::from_secs(*at)));
+        let lines =
+            (0..86_400).step_by(5).filter(|at| logged.should_log_failure("off", start + Duration::from_secs(*at)));
         assert_eq!(lines.count(), 24);
-        let reasons = (0..1000).filter(|n| logged.is_news(&n.to_string(), start + Duration::from_secs(90_000)));
+        let reasons =
+            (0..1000).filter(|n| logged.should_log_failure(&n.to_string(), start + Duration::from_secs(90_000)));
         assert_eq!(reasons.count(), REASONS_MAX);
     }
 
     #[test]
-    fn that_it_is_well_again_is_said_once_and_that_it_fails_anew_too() {
+    fn flapping_is_not_logged() {
         let (mut logged, start) = (RetryLogThrottle::default(), Instant::now());
         let at = |secs| start + Duration::from_secs(secs);
-        assert!(logged.is_news("off", at(0)) && !logged.is_news("off", at(5)));
-        assert!(logged.is_well(at(10)) && !logged.is_well(at(11)));
-        assert!(!logged.is_news("off", at(20)), "it flaps");
-        assert!(!logged.is_well(at(25)), "nobody heard that it had failed");
-        assert!(logged.is_news("off", at(90)));
+        assert!(logged.should_log_failure("off", at(0)) && !logged.should_log_failure("off", at(5)));
+        assert!(logged.should_log_recovery(at(10)) && !logged.should_log_recovery(at(11)));
+        assert!(!logged.should_log_failure("off", at(20)), "it flaps");
+        assert!(!logged.should_log_recovery(at(25)), "the failure was not logged");
+        assert!(logged.should_log_failure("off", at(90)));
     }
 }
