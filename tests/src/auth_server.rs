@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::mock::MockServer;
 
-/// The password of all users. The endpoint knows one user for each action, who has its name.
+/// The password of all users. Each action has one user, named after the action.
 pub const PASSWORD: &str = "s3cret";
 
 /// Serves until dropped.
@@ -28,9 +28,9 @@ pub struct AuthServer {
 pub enum AuthBehaviour {
     /// It checks user and password, and serves its key.
     Normal,
-    /// It answers all with this status.
+    /// Responds to every request with this status.
     Status(u16),
-    /// It answers all with 200 and this body.
+    /// Responds to every request with 200 and this body.
     Body(&'static str),
     /// It never answers.
     Hang,
@@ -45,7 +45,7 @@ struct State {
 }
 
 impl AuthServer {
-    /// On a free port.
+    /// Starts the server on a free port.
     pub fn start() -> Self {
         let state = State { behaviour: AuthBehaviour::Normal, requests: Vec::new(), key: new_key(), key_id: 0 };
         let state = Arc::new(Mutex::new(state));
@@ -58,7 +58,7 @@ impl AuthServer {
         format!("http://{}/{route}", self.server.address())
     }
 
-    /// For requests from now on.
+    /// Sets the behaviour for subsequent requests.
     pub fn behave(&self, behaviour: AuthBehaviour) {
         lock(&self.state).behaviour = behaviour;
     }
@@ -86,7 +86,7 @@ impl AuthServer {
     }
 }
 
-/// The present as JWTs have it.
+/// The current time as a JWT timestamp.
 pub fn unix_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs()
 }

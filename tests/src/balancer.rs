@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
-/// Longest head of a request.
+/// The maximum size of a request head.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
 /// Listens until it is dropped.
@@ -18,7 +18,7 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// Before these nodes.
+    /// Starts a balancer in front of these nodes.
     pub fn before(nodes: &[SocketAddr]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address");
@@ -34,8 +34,8 @@ impl Balancer {
                 let at = turn % nodes.len();
                 own_counts[at].fetch_add(1, Ordering::Relaxed);
                 let node = nodes[at];
-                // Fails when one of the two goes away, as clients do.
-                thread::spawn(move || carry(client, node).ok());
+                // Errors only mean that one side disconnected.
+                thread::spawn(move || proxy(client, node).ok());
             }
         });
         Self { address, counts, ended }
@@ -55,13 +55,13 @@ impl Balancer {
 impl Drop for Balancer {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::Relaxed);
-        // Lets it see that.
+        // Wake the accept loop.
         let _ = TcpStream::connect(self.address);
     }
 }
 
-/// One request and its answer. The node is told to close behind it, so that the client's next request is another turn.
-fn carry(mut client: TcpStream, node: SocketAddr) -> io::Result<()> {
+/// Proxies one request. `Connection: close` makes the client's next request go to the next node.
+fn proxy(mut client: TcpStream, node: SocketAddr) -> io::Result<()> {
     client.set_nodelay(true)?;
     let mut head = Vec::new();
     while !head.windows(4).any(|four| four == b"\r\n\r\n") {

@@ -1,4 +1,4 @@
-//! Chromium or Firefox without a window, watching a page.
+//! Drives a page in headless Chromium or Firefox.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -10,29 +10,29 @@ use crate::process::Process;
 use crate::sys::Signal;
 use crate::{rust_files, tools, wait};
 
-/// A browser with one page. Dropped, it ends.
+/// A browser with one page. Exits on drop.
 #[derive(Debug)]
 pub struct Browser {
     process: Process,
     screenshot: PathBuf,
 }
 
-/// What a browser does on a page for WebRTC.
+/// The browser's role on a WebRTC page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It plays.
+    /// Plays the stream.
     Read,
-    /// It presses the button of a publisher page, and gives its own camera and microphone.
+    /// Clicks the publish button and shares the browser's camera and microphone.
     Publish,
-    /// A script in it publishes pictures that tell the time, and a tone.
+    /// Publishes a tone and video that encodes the current time.
     Clock,
-    /// A script in it publishes its camera in three layers.
+    /// Publishes the camera in three simulcast layers.
     Layers,
 }
 
 impl Role {
-    /// The script's word.
-    const fn word(self) -> &'static str {
+    /// The role's name in the script.
+    const fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
             Self::Publish => "publish",
@@ -50,19 +50,19 @@ impl Browser {
 
     /// Opens a page for WebRTC.
     pub fn open_webrtc(role: Role, url: &str, screenshot: &Path) -> Self {
-        Self::start(&["webrtc.mjs", role.word(), url], screenshot)
+        Self::start(&["webrtc.mjs", role.name(), url], screenshot)
     }
 
     /// Opens a page for WebRTC in Firefox.
     pub fn open_firefox(role: Role, url: &str, screenshot: &Path) -> Self {
         let firefox = tools::firefox();
         let more = [("WEFT_BROWSER", "firefox".as_ref()), ("WEFT_FIREFOX", firefox.as_os_str())];
-        Self::start_with(&["webrtc.mjs", role.word(), url], screenshot, &more)
+        Self::start_with(&["webrtc.mjs", role.name(), url], screenshot, &more)
     }
 
-    /// Opens a page that plays WebRTC behind a proxy that has the server below a path of its own.
+    /// Opens a WebRTC player behind a proxy that adds a path prefix.
     pub fn open_behind_proxy(url: &str, screenshot: &Path) -> Self {
-        Self::start_with(&["webrtc.mjs", Role::Read.word(), url], screenshot, &[("WEFT_PROXY", "1".as_ref())])
+        Self::start_with(&["webrtc.mjs", Role::Read.name(), url], screenshot, &[("WEFT_PROXY", "1".as_ref())])
     }
 
     /// Publishes as [`Role::Clock`], in this codec.
@@ -70,14 +70,15 @@ impl Browser {
         Self::start_with(&["webrtc.mjs", "clock", url], screenshot, &[("WEFT_VIDEO_CODEC", codec.as_ref())])
     }
 
-    /// A page for players of others, each with a name that `players-page.js` knows and a playlist. None of them is there yet.
+    /// Opens a page for third-party players, each given as a name from `players-page.js` and a playlist URL. Does not
+    /// start them.
     pub fn for_players(players: &[(&str, String)], screenshot: &Path) -> Self {
         let players: Vec<String> = players.iter().map(|(name, url)| format!("{name}={url}")).collect();
         let script: Vec<&str> = std::iter::once("players.mjs").chain(players.iter().map(String::as_str)).collect();
         Self::start(&script, screenshot)
     }
 
-    /// Opens its players, anew if they are there.
+    /// Starts or restarts the players.
     pub fn open_players(&self) {
         let opened = |state: &Value| state["opened"].as_u64();
         let before = opened(&self.wait_for("a page for players", 60, |state| opened(state).is_some()));
@@ -119,12 +120,12 @@ impl Browser {
         wait::until(&said, seconds, || self.state().filter(&is))
     }
 
-    /// Waits until pictures are sent. A browser may take long to begin, and nobody can ask for them before.
+    /// Waits until frames are being sent. The browser may start slowly, and readers cannot join before then.
     pub fn wait_sending(&self) {
         self.wait_for("pictures to be sent", 60, |state| state["frames"].as_f64().is_some_and(|frames| frames > 0.0));
     }
 
-    /// Pictures that came late so far do not count: a browser that starts has other things to do.
+    /// Resets the longest frame gap, because frames are often late while the browser starts.
     pub fn forget_gap(&self) {
         self.process.signal(Signal::User2);
         wait::until("the page to forget its gap", 15, || {
@@ -137,7 +138,7 @@ impl Browser {
         self.state().and_then(|state| state["frames"].as_u64()).unwrap_or(0)
     }
 
-    /// Takes a picture of the page; gives the file.
+    /// Takes a screenshot and returns its path.
     pub fn screenshot(&self) -> &Path {
         self.process.signal(Signal::User1);
         wait::until("a screenshot", 15, || self.process.log().contains("\"screenshot\":true").then_some(()));
@@ -147,7 +148,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Asked nicely it takes the processes and the folder of its own along.
+        // On SIGTERM, the script cleans up its child processes and profile folder.
         self.process.signal(Signal::Terminate);
         let limit = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while self.process.ended().is_none() && std::time::Instant::now() < limit {
@@ -161,14 +162,14 @@ fn tail(log: &str) -> String {
     lines[lines.len().saturating_sub(12)..].join("\n")
 }
 
-/// The file for the picture of a page, where it stays for people to look at.
+/// The path of a screenshot, which is kept for inspection.
 pub fn screenshot(name: &str) -> PathBuf {
     let folder = tools::target().join("screenshots");
     std::fs::create_dir_all(&folder).expect("make the folder of screenshots");
     folder.join(format!("{name}.png"))
 }
 
-/// A number of a page's state; 0 where it says none.
+/// Reads a number from a page's state, defaulting to 0.
 pub fn number(state: &Value, name: &str) -> f64 {
     state[name].as_f64().unwrap_or_default()
 }

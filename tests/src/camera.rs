@@ -1,7 +1,7 @@
-//! A server of RTSP over TCP that stands in for any number of cameras, one a path, and notes who reads from which and when.
+//! A mock RTSP server with one camera per path, which logs every read.
 //!
-//! Each camera sends a little sound, so that a test can have hundreds. The ones at [`ODD`] and [`SHY`] have the manners of
-//! others, and what is below [`MOVED`] is elsewhere.
+//! Each camera sends only low-rate audio, so a test can have hundreds. [`ODD`] and [`SHY`] imitate buggy cameras, and
+//! paths under [`MOVED`] redirect.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, UdpSocket};
@@ -15,15 +15,15 @@ use weft_proto::rtsp::{LowerTransport, MessageReader, Method, Ports, Response, R
 
 use crate::mock::{AccessGuard, AccessLog, MockServer};
 
-/// The cameras: who reads from them from PLAY on is a guest.
+/// The mock cameras. An access is logged from PLAY onwards.
 #[derive(Debug)]
 pub struct Cameras(MockServer);
 
-/// The path of a camera that describes a track that it does not have, leaves out header fields, speaks between its packets, never answers while it plays, and plays only to
-/// who answers it.
+/// A camera that describes a missing track, omits headers, sends junk between packets, ignores requests while playing,
+/// and sends media only after the client responds to its request.
 pub const ODD: &str = "odd";
 
-/// The path of a camera that hangs up when it is asked what it can do.
+/// A camera that disconnects on OPTIONS.
 pub const SHY: &str = "shy";
 
 /// The path of a camera that answers SETUP over TCP with 400, and plays over UDP.
@@ -32,36 +32,36 @@ pub const UDP_ONLY: &str = "udp-only";
 /// The path of a camera whose packets have another payload type than its SDP.
 pub const WRONG_TYPE: &str = "wrong-type";
 
-/// Below this path each camera sends its readers to the one without it.
+/// Paths with this prefix redirect to the path without it.
 pub const MOVED: &str = "moved/";
 
-/// User and password of who may read; anybody where there is none.
+/// The required user and password, if any.
 type Login = Option<(String, String)>;
 
 const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
      m=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
 
-/// The control of a track that is described and not to be had.
+/// The control URL of a track that is described but rejects SETUP.
 const REFUSED: &str = "trackID=1";
 
-/// Between two packets; each has so much sound.
-const EVERY: Duration = Duration::from_millis(100);
+/// The interval between packets, and the audio duration of each.
+const PACKET_INTERVAL: Duration = Duration::from_millis(100);
 const SAMPLES: usize = 800;
 
-/// How often a camera looks whether it is off.
-const LOOK: Duration = Duration::from_millis(20);
+/// How often a camera checks whether it was turned off.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 const SESSION: &str = "c0ffee";
 const REALM: &str = "camera";
 const NONCE: &str = "a0b1c2d3";
 
 impl Cameras {
-    /// Anybody may read.
+    /// Starts cameras without authentication.
     pub fn start() -> Self {
         Self::with(None)
     }
 
-    /// Only who proves, by Digest, to be this user.
+    /// Starts cameras that require Digest authentication.
     pub fn with_login(user: &str, password: &str) -> Self {
         Self::with(Some((user.to_owned(), password.to_owned())))
     }
@@ -73,7 +73,7 @@ impl Cameras {
         }))
     }
 
-    /// The URL of one of them.
+    /// The URL of a camera.
     pub fn url(&self, path: &str) -> String {
         format!("rtsp://{}/{path}", self.address())
     }
@@ -94,7 +94,7 @@ struct CameraSession {
     access_log: Arc<AccessLog>,
     reader: MessageReader,
     machine: ServerMachine,
-    /// While it reads.
+    /// Set while the client is playing.
     access: Option<AccessGuard>,
     sent: u32,
     send_at: Instant,
@@ -138,9 +138,10 @@ impl CameraSession {
         let mut chunk = [0; 4096];
         while self.access_log.is_on() {
             if self.access.is_some() && Instant::now() >= self.send_at {
-                self.send_sound()?;
+                self.send_audio()?;
             }
-            let wait = if self.access.is_some() { EVERY.min(self.send_at - Instant::now()) } else { LOOK };
+            let wait =
+                if self.access.is_some() { PACKET_INTERVAL.min(self.send_at - Instant::now()) } else { POLL_INTERVAL };
             self.stream.set_read_timeout(Some(wait.max(Duration::from_millis(1))))?;
             match self.stream.read(&mut chunk) {
                 Ok(0) => return Ok(()),
@@ -164,7 +165,7 @@ impl CameraSession {
         self.machine.path() == ODD
     }
 
-    /// Whether the connection goes on.
+    /// Handles a request and returns whether to keep the connection open.
     fn answer(&mut self, request: &weft_proto::rtsp::Request) -> io::Result<bool> {
         if self.is_odd() && self.access.is_some() && request.method != Method::Teardown {
             return Ok(true);
@@ -174,7 +175,7 @@ impl CameraSession {
         }
         let mut request = request.clone();
         if self.is_odd() && request.method == Method::Play {
-            // It has never said which session this is.
+            // The session id was never sent to the client.
             request.headers.set("Session", SESSION);
         }
         let (pending, outcome) = match self.machine.request(&request) {
@@ -242,12 +243,12 @@ impl CameraSession {
         self.send_at = Instant::now();
     }
 
-    fn send_sound(&mut self) -> io::Result<()> {
+    fn send_audio(&mut self) -> io::Result<()> {
         if self.is_odd() {
-            // Nothing, an empty report, and packets of ever another source.
+            // Send junk and an empty report. The SSRC also changes with every packet.
             self.stream.write_all(b"\0\0\0$\x01\0\0")?;
             if !self.is_answered {
-                self.send_at = Instant::now() + EVERY;
+                self.send_at = Instant::now() + PACKET_INTERVAL;
                 return Ok(());
             }
         }
@@ -264,7 +265,7 @@ impl CameraSession {
             packet[5] = 97;
         }
         self.sent += 1;
-        self.send_at = Instant::now() + EVERY;
+        self.send_at = Instant::now() + PACKET_INTERVAL;
         if self.udp.peer_addr().is_ok() {
             return self.udp.send(&packet[4..]).map(drop);
         }

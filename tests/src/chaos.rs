@@ -1,4 +1,4 @@
-//! `weft-chaos` in a folder of its own, which takes its results and the folders of its nodes.
+//! Runs `weft-chaos` in a temporary folder that holds its results and node data.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -41,12 +41,12 @@ impl ChaosTool {
         command
     }
 
-    /// Starts it with these words.
+    /// Starts the tool with these arguments.
     pub fn start(&self, line: &str) -> Process {
         Process::start("weft-chaos", self.command(line))
     }
 
-    /// Runs it to its end with this exit code, and gives what it printed.
+    /// Runs the tool, asserts its exit code and returns its output.
     pub fn expect(&self, code: i32, line: &str) -> String {
         let output = self.command(line).output().expect("run weft-chaos");
         let said = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
@@ -54,7 +54,7 @@ impl ChaosTool {
         said
     }
 
-    /// A file of its results.
+    /// Reads a result file.
     pub fn result(&self, name: &str) -> String {
         std::fs::read_to_string(self.file("chaos-results").join(name)).expect("the tool has written it")
     }

@@ -1,4 +1,4 @@
-//! Real clients as children: ffmpeg of two ages and GStreamer, publishing a file and recording what they read.
+//! Runs real clients, two ffmpeg versions and GStreamer, to publish files and record streams.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::urls::Urls;
 /// A client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Client {
-    /// ffmpeg as the distribution has it.
+    /// The distribution's ffmpeg.
     Ffmpeg,
     /// ffmpeg 9.
     Ffmpeg9,
@@ -32,15 +32,15 @@ pub enum Client {
 pub enum Transport {
     /// Inside the RTSP connection.
     Tcp,
-    /// Beside it.
+    /// RTSP with media over UDP.
     Udp,
     /// Inside an RTSPS connection.
     Tls,
-    /// To a group.
+    /// RTSP with multicast media.
     Multicast,
-    /// By RTMP.
+    /// RTMP.
     Rtmp,
-    /// By RTMP inside TLS.
+    /// RTMP over TLS.
     Rtmps,
 }
 
@@ -54,40 +54,39 @@ pub struct Capture {
 }
 
 impl Client {
-    /// Publishes `media` once, at its own pace.
+    /// Publishes `media` once, in real time.
     pub fn publish(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         self.publish_times(server, way, path, media, 0)
     }
 
-    /// Publishes `media` for as long as it can: over and over but for GStreamer, which may be through with it before the
-    /// test is.
+    /// Publishes `media` in a loop. GStreamer cannot loop, so it may finish before the test does.
     pub fn publish_on(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         self.publish_times(server, way, path, media, if self == Self::GStreamer { 0 } else { -1 })
     }
 
-    /// Panics when what was started by [`Self::publish_on`] has ended and should not have.
+    /// Panics if a publisher from [`Self::publish_on`] has exited unexpectedly.
     pub fn assert_published(self, publisher: &mut Process) {
         if self == Self::GStreamer { publisher.assert_well() } else { publisher.assert_running() }
     }
 
-    /// Publishes `media` over and over. Only ffmpeg can.
+    /// Publishes `media` in a loop. Requires ffmpeg.
     pub fn publish_for_ever(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         assert_ne!(self, Self::GStreamer, "GStreamer's command line does not repeat a file");
         self.publish_times(server, way, path, media, -1)
     }
 
-    fn publish_times(self, server: &dyn Urls, way: Transport, path: &str, media: Media, more_times: i32) -> Process {
+    fn publish_times(self, server: &dyn Urls, way: Transport, path: &str, media: Media, repeats: i32) -> Process {
         let url = way.url(server, path);
         let command = match self {
             Self::Ffmpeg | Self::Ffmpeg9 => {
                 let mut ffmpeg = self.ffmpeg();
-                ffmpeg.args(["-re", "-stream_loop", &more_times.to_string(), "-i"]).arg(media.nut());
+                ffmpeg.args(["-re", "-stream_loop", &repeats.to_string(), "-i"]).arg(media.nut());
                 // RTP for VP9 counts as experimental.
                 ffmpeg.args(["-c", "copy", "-strict", "experimental"]);
                 if way.is_rtmp() {
                     ffmpeg.args(["-f", "flv"]);
                 } else {
-                    ffmpeg.args(["-f", "rtsp", "-rtsp_transport", way.word()]);
+                    ffmpeg.args(["-f", "rtsp", "-rtsp_transport", way.ffmpeg_name()]);
                     if media.audio == Audio::Latm {
                         ffmpeg.args(["-rtpflags", "latm"]);
                     }
@@ -101,9 +100,9 @@ impl Client {
         Process::start(format!("{self:?} publishing {path}"), command)
     }
 
-    /// Reads `path` over HLS and records it. Only ffmpeg does.
+    /// Records `path` over HLS. Requires ffmpeg.
     pub fn capture_hls(self, server: &dyn Urls, path: &str) -> Capture {
-        assert_ne!(self, Self::GStreamer, "GStreamer's HLS reader cannot hand on what it reads unchanged");
+        assert_ne!(self, Self::GStreamer, "GStreamer's HLS reader cannot pass packets through unchanged");
         let folder = TempDir::new().expect("make a temporary folder");
         let mut ffmpeg = self.ffmpeg();
         ffmpeg.args(["-err_detect", "explode", "-i"]).arg(server.hls(path));
@@ -119,8 +118,8 @@ impl Client {
             Self::Ffmpeg | Self::Ffmpeg9 => {
                 let mut ffmpeg = self.ffmpeg();
                 match (way.is_rtmp(), self) {
-                    (false, _) => drop(ffmpeg.args(["-rtsp_transport", way.word()])),
-                    // Says what it can decode only when it is told to.
+                    (false, _) => drop(ffmpeg.args(["-rtsp_transport", way.ffmpeg_name()])),
+                    // ffmpeg advertises enhanced codecs only when asked to.
                     (true, Self::Ffmpeg9) => drop(ffmpeg.args(["-rtmp_enhanced_codecs", ENHANCED])),
                     (true, _) => {}
                 }
@@ -140,7 +139,7 @@ impl Client {
         command
     }
 
-    /// Since version 8 ffmpeg looks at certificates.
+    /// ffmpeg verifies certificates since version 8.
     fn trust(self, way: Transport) -> &'static [&'static str] {
         if self == Self::Ffmpeg9 && matches!(way, Transport::Tls | Transport::Rtmps) {
             &["-tls_verify", "0"]
@@ -165,8 +164,8 @@ impl Transport {
         matches!(self, Self::Rtmp | Self::Rtmps)
     }
 
-    /// ffmpeg's word.
-    fn word(self) -> &'static str {
+    /// The transport's name in ffmpeg.
+    fn ffmpeg_name(self) -> &'static str {
         match self {
             Self::Tcp | Self::Tls => "tcp",
             Self::Udp => "udp",
@@ -175,7 +174,7 @@ impl Transport {
         }
     }
 
-    /// GStreamer's word.
+    /// The transport's option in GStreamer.
     fn protocols(self) -> &'static str {
         match self {
             Self::Tcp | Self::Tls => "protocols=tcp",
@@ -187,7 +186,7 @@ impl Transport {
 }
 
 impl Capture {
-    /// What has been recorded so far.
+    /// Returns the packets recorded so far.
     pub fn recording(&self) -> Recording {
         match self.client {
             Client::Ffmpeg | Client::Ffmpeg9 => recording::from_ffmpeg(self.folder.path()),
@@ -195,7 +194,7 @@ impl Capture {
         }
     }
 
-    /// Waits until every track has so many seconds, ends the client and gives the recording.
+    /// Waits until every track has `seconds` of media, stops the client and returns the recording.
     pub fn finish(mut self, seconds: u32) -> Recording {
         let this = std::cell::RefCell::new(&mut self);
         let what = std::fmt::from_fn(|f| {
@@ -217,7 +216,7 @@ impl Capture {
     }
 }
 
-/// What `file` holds, as a client would record it.
+/// Reads `file` as a client would record it.
 pub fn contents(file: &Path) -> Recording {
     let folder = TempDir::new().expect("make a temporary folder");
     let mut ffmpeg = Command::new(tools::ffmpeg());
@@ -237,23 +236,22 @@ pub fn packets(file: &Path, kind: Kind) -> Vec<Packet> {
     recording::from_ffmpeg(folder.path()).track(kind).to_vec()
 }
 
-/// For each track, times and sizes of its packets into one file and the packets, unchanged, into another.
+/// Writes two files per track: packet timestamps and sizes, and the unmodified payloads.
 ///
-/// ffmpeg guesses decoding times, and where its guesses contradict the presentation times that it received it changes
-/// these, too. So it is given decoding times that contradict nothing. The files of packets bear made-up times only, for
-/// their muxer counts frames and refuses those whose true times are closer.
+/// ffmpeg guesses DTS values and alters any PTS that contradicts them, so it is given harmless DTS values. The payload
+/// files use synthetic timestamps, because their muxer counts frames and rejects closely spaced ones.
 fn record(ffmpeg: &mut Command, folder: &Path) {
     for kind in ["v", "a"] {
         record_track(ffmpeg, folder, kind);
     }
 }
 
-/// The same for one track, as ffmpeg names it: `v`, `a:1`. [`recording::track`] reads it.
+/// Records one track, given its stream specifier such as `v` or `a:1`. [`recording::track`] reads the result.
 pub fn record_track(ffmpeg: &mut Command, folder: &Path, track: &str) {
-    // Decoding times that only count keep ffmpeg from moving presentation times; sound it presents at its decoding time.
+    // A counter as DTS stops ffmpeg from shifting the video PTS. Audio is presented at its DTS.
     let times = if track.starts_with('v') { "setts=pts=PTS:dts=N-1000000" } else { "setts=pts=PTS:dts=PTS" };
     let (map, name) = (format!("0:{track}"), track.replace(':', "_"));
-    // ffmpeg before 6 does not tell keyframes of VP9 in RTP, and would wait for one for ever.
+    // ffmpeg before 6 does not detect VP9 keyframes in RTP, and would wait for one forever.
     ffmpeg.args(["-copyinkf", "-map", &map, "-c", "copy", "-bsf", times, "-flush_packets", "1"]);
     ffmpeg.args(["-f", "framecrc"]).arg(folder.join(format!("{name}.times")));
     ffmpeg.args(["-copyinkf", "-map", &map, "-c", "copy", "-bsf", "setts=ts=N", "-flush_packets", "1"]);
@@ -313,8 +311,8 @@ fn gst_capture(url: &str, way: Transport, media: Media, folder: &Path) -> Comman
         Audio::Ac3 => "rtpac3depay ! ac3parse",
         Audio::Flac => panic!("RTP has no format for FLAC"),
     };
-    // No jitter buffer's guess at the sender's clock: times as RTP has them. Which pad is whose is seen by what the depayloaders take: with
-    // filters of caps between them two pads that come at once are linked half each.
+    // Disable clock estimation in the jitter buffer to keep the RTP timestamps. Pads are matched by the depayloaders'
+    // caps, because with caps filters, two pads that appear at once each get partly linked.
     gst_launch(&format!(
         "rtspsrc name=s location={url} {} tls-validation-flags=0 buffer-mode=none latency=500 \
          s. ! {video} ! gdppay ! filesink buffer-mode=unbuffered location={} \
@@ -325,23 +323,23 @@ fn gst_capture(url: &str, way: Transport, media: Media, folder: &Path) -> Comman
     ))
 }
 
-/// The codecs of Enhanced RTMP that ffmpeg 9 can be told to ask for.
+/// The Enhanced RTMP codecs that ffmpeg 9 can request.
 pub(crate) const ENHANCED: &str = "hvc1,av01,vp09,Opus,fLaC,ac-3";
 
 /// Nanoseconds that GStreamer's muxer waits for a track that is late.
-const MUXER_WAITS: u64 = 2_000_000_000;
+const MUXER_LATENCY: u64 = 2_000_000_000;
 
-/// FLV as GStreamer has it knows no codec newer than AAC.
+/// GStreamer's FLV supports no codec newer than AAC.
 ///
-/// Its muxer waits for no track by itself: on a busy machine a picture overtakes the sound before it, and the sound is
-/// then given the picture's time.
+/// Its muxer does not wait for late tracks by default. On a busy machine, video then overtakes audio, which gets the
+/// video's timestamp.
 fn gst_publish_rtmp(url: &str, media: Media) -> Command {
     assert!(media.video == Video::H264 && media.audio == Audio::Aac, "GStreamer's FLV has H.264 in order, and AAC");
     gst_launch(&format!(
         "filesrc location={} ! matroskademux name=d \
          d.video_0 ! queue ! h264parse ! video/x-h264,stream-format=avc ! clocksync ! m. \
          d.audio_0 ! queue ! aacparse ! clocksync ! m. \
-         flvmux name=m streamable=true latency={MUXER_WAITS} ! rtmp2sink location={url} tls-validation-flags=0",
+         flvmux name=m streamable=true latency={MUXER_LATENCY} ! rtmp2sink location={url} tls-validation-flags=0",
         media.matroska().display()
     ))
 }

@@ -1,7 +1,7 @@
-//! Clusters of real processes on the loopback, that tests kill, stop, wipe, and cut off.
+//! Clusters of real processes on loopback, which tests can kill, stop, wipe and partition.
 //!
-//! Each cluster is watched by [`watch`] from its beginning: whatever a test does, no two nodes own a path under one epoch,
-//! and no node ever goes back to an older epoch. A violation fails the test at its end.
+//! A monitor checks two invariants throughout: no two nodes own a path in the same epoch, and no node returns to an
+//! older epoch. A violation fails the test when it ends.
 
 mod invariants;
 mod node;
@@ -25,30 +25,30 @@ use crate::numbered::NumberedPublisher;
 use crate::publisher::{Publisher, Refused};
 use crate::{failure, tools, wait};
 
-/// A cluster. Dropped, its processes are killed.
+/// A cluster. Its processes are killed on drop.
 #[derive(Debug)]
 pub struct Cluster {
-    /// Its nodes, by the order in which they were made.
+    /// The nodes, in creation order.
     pub nodes: Vec<Node>,
     watch: InvariantMonitor,
     folder: TempDir,
 }
 
-/// Seconds that a cluster may take to form, and a state to come.
+/// The timeout in seconds for forming a cluster or reaching a state.
 const SECONDS: u64 = 30;
 
-/// Between two looks where time is measured.
-const LOOK: Duration = Duration::from_millis(2);
+/// The polling interval for timed waits.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 impl Cluster {
-    /// Nodes with these labels that share a secret, when all are up.
+    /// Starts nodes with these labels and a shared secret, and waits until all are up.
     pub fn form(names: &[&str]) -> Self {
         Self::with(&names.iter().map(|name| Setup::new(name)).collect::<Vec<_>>())
     }
 
-    /// The same with settings of their own.
+    /// Like [`Self::form`], with per-node settings.
     pub fn with(setups: &[Setup]) -> Self {
-        // A port that was free may have been taken meanwhile, and only then is starting again allowed.
+        // Retry only if another process took one of the ports.
         for _ in 0..5 {
             let mut cluster = Self::begin_with(setups);
             if !cluster.port_was_taken() {
@@ -59,12 +59,12 @@ impl Cluster {
         panic!("no port stays free");
     }
 
-    /// Nodes with these labels that share a secret and have just begun to look for each other.
+    /// Starts nodes with these labels and a shared secret, without waiting for them.
     pub fn begin(names: &[&str]) -> Self {
         Self::begin_with(&names.iter().map(|name| Setup::new(name)).collect::<Vec<_>>())
     }
 
-    /// The same with settings of their own.
+    /// Like [`Self::begin`], with per-node settings.
     pub fn begin_with(setups: &[Setup]) -> Self {
         let folder = TempDir::new().expect("make a temporary folder");
         fs::write(folder.path().join("secret"), "a secret of thirty-two characters").expect("write a secret");
@@ -83,7 +83,7 @@ impl Cluster {
         self.folder.path().join("secret")
     }
 
-    /// Whether a node has ended, because a port of it was taken.
+    /// Whether a node exited because one of its ports was in use.
     fn port_was_taken(&mut self) -> bool {
         wait::until("the nodes' APIs", SECONDS, || {
             let ended = self.nodes.iter_mut().find_map(Node::ended);
@@ -91,7 +91,7 @@ impl Cluster {
                 assert!(log.contains("taken") || log.contains("in use"), "a node did not start; it said:\n{log}");
                 return Some(true);
             }
-            // Those that wait for others answer as well, and have not opened all ports yet.
+            // Nodes that are waiting for peers also respond, but have not opened all their ports yet.
             self.nodes.iter().all(|node| node.status().is_some()).then_some(false)
         })
     }
@@ -100,7 +100,7 @@ impl Cluster {
     pub fn move_all(&mut self) {
         for node in &mut self.nodes {
             node.kill();
-            node.moves();
+            node.change_mesh_port();
         }
         let peers: Vec<String> = self.nodes.iter().map(Node::peer).collect();
         for node in &mut self.nodes {
@@ -109,7 +109,7 @@ impl Cluster {
         }
     }
 
-    /// A node that is not there yet and shares no secret; to be started with a token.
+    /// Adds a stopped node without the secret. Start it with a join token.
     pub fn add(&mut self, setup: &Setup) -> usize {
         self.nodes.push(Node::new(setup, self.folder.path()));
         let node = self.nodes.last().expect("just pushed");
@@ -117,8 +117,8 @@ impl Cluster {
         self.nodes.len() - 1
     }
 
-    /// Waits until every running node sees every running one up, a leader, and as many voters as there should be: one that
-    /// has just founded a cluster is its only voter for a moment.
+    /// Waits until all running nodes see each other, a leader and the expected number of voters. The founder is briefly
+    /// the only voter.
     pub fn wait_formed(&mut self) {
         let running: Vec<String> =
             self.nodes.iter().filter(|node| node.is_running()).map(|node| node.name.clone()).collect();
@@ -131,39 +131,39 @@ impl Cluster {
                 })
             })
         });
-        // While voters change, the old ones decide as well, and one of them may have been alone: it must not die before all
-        // have read the end of it.
-        self.wait("all nodes to have read the same", |cluster| {
+        // During a membership change the old voters still count, and there may be only one. It must stay alive until
+        // all nodes have applied the change.
+        self.wait("all nodes to apply the same log", |cluster| {
             let running = cluster.nodes.iter().filter(|node| node.is_running());
             let logs: Vec<Option<Value>> = running.map(|node| Some(node.status()?["log"].clone())).collect();
             logs.iter().all(|log| log.as_ref().is_some_and(|log| log[0] == log[1]) && *log == logs[0])
         });
     }
 
-    /// Waits for a state. Panics with the logs of all nodes when it does not come.
+    /// Waits for a condition. On timeout, panics with the logs of all nodes.
     pub fn wait(&self, what: &str, state: impl Fn(&Self) -> bool) {
         self.wait_for(what, |cluster| state(cluster).then_some(()));
     }
 
-    /// The same for a state that says something.
+    /// Like [`Self::wait`], but returns a value.
     pub fn wait_for<T>(&self, what: &str, state: impl Fn(&Self) -> Option<T>) -> T {
         let what = fmt::from_fn(|f| write!(f, "{what}\n{}", Logs(self)));
         wait::until(what, SECONDS, || state(self))
     }
 
-    /// Waits, looking often, and says how long it took from `since`.
+    /// Polls rapidly for a condition and returns the time elapsed since `since`.
     pub fn measure(&self, what: &str, since: Instant, mut state: impl FnMut(&Self) -> bool) -> Duration {
         let what = fmt::from_fn(|f| write!(f, "{what}\n{}", Logs(self)));
-        wait::polling(LOOK, what, SECONDS, || state(self).then_some(()));
+        wait::polling(POLL_INTERVAL, what, SECONDS, || state(self).then_some(()));
         since.elapsed()
     }
 
-    /// Fails, with what all nodes said.
+    /// Panics with the logs of all nodes.
     pub fn fail(&self, what: &str) -> ! {
         panic!("{what}\n{}", Logs(self));
     }
 
-    /// Which node leads, as a majority's view says. Waits until there is one that runs.
+    /// Waits for a running leader and returns its index.
     pub fn leader(&self) -> usize {
         self.wait_for("a leader", |cluster| {
             let status = cluster.nodes.iter().filter(|node| node.is_running()).find_map(Node::status)?;
@@ -177,24 +177,24 @@ impl Cluster {
         owner_in(&self.nodes[at].get("/cluster/paths")?, path)
     }
 
-    /// Whether a path has no owner, as this node knows it. It must run.
+    /// Whether node `at`, which must be running, sees the path as unowned.
     pub fn is_nobodys(&self, at: usize, path: &str) -> bool {
         owner_in(&self.nodes[at].ask("/cluster/paths"), path).is_none_or(|(owner, _)| owner.is_none())
     }
 
-    /// The node that owns a path, as any that runs knows it.
+    /// The owner of a path, according to the first running node.
     pub fn owner_of(&self, path: &str) -> Option<usize> {
         let node = self.nodes.iter().find(|node| node.is_running())?;
         let (owner, _) = owner_in(&node.ask("/cluster/paths"), path)?;
         self.nodes.iter().position(|node| Some(&node.name) == owner.as_ref())
     }
 
-    /// Waits until a node owns a path, and says which.
+    /// Waits until a path has an owner and returns its index.
     pub fn wait_owned(&self, path: &str) -> usize {
         self.wait_for(&format!("somebody to own {path}"), |cluster| cluster.owner_of(path))
     }
 
-    /// Which life of each node this is, as one of them knows it: a node that was thought dead begins another.
+    /// Each node's incarnation, according to a running node. It increases when a node is presumed dead.
     pub fn incarnations(&self) -> BTreeMap<String, u64> {
         let node = self.nodes.iter().find(|node| node.is_running()).expect("a node runs");
         let status = node.ask("/cluster/status");
@@ -202,8 +202,8 @@ impl Cluster {
         nodes.filter_map(|node| Some((node["name"].as_str()?.to_owned(), node["incarnation"].as_u64()?))).collect()
     }
 
-    /// Fails unless it is so. What is true of nodes of which all hear is not asked of one that a busy machine kept from being heard:
-    /// it has begun another life since these were its nodes' incarnations.
+    /// Asserts `is_so`, unless an incarnation has changed since `lives`: a busy machine can make a healthy node appear
+    /// dead.
     pub fn assert_unless_missed(&self, lives: &BTreeMap<String, u64>, is_so: bool, what: &str) {
         if is_so {
             return;
@@ -212,33 +212,33 @@ impl Cluster {
         if lives.iter().all(|(name, life)| now.get(name) == Some(life)) {
             self.fail(what);
         }
-        tell(&format!("a node was thought dead meanwhile ({lives:?}, now {now:?}), so this is not known: {what}"));
+        tell(&format!("a node was presumed dead ({lives:?}, now {now:?}), so this was not checked: {what}"));
     }
 
-    /// Lets a node pull a path's source, as another one is told to see to.
+    /// Moves a path's source to `node`, sending the request to another node.
     pub fn move_to(&self, node: usize, path: &str) {
-        let wish = json!({"path": path, "node": self.nodes[node].name});
-        let answer = self.nodes[(node + 1) % self.nodes.len()].send("POST", "/cluster/paths/move", &wish);
+        let request = json!({"path": path, "node": self.nodes[node].name});
+        let answer = self.nodes[(node + 1) % self.nodes.len()].send("POST", "/cluster/paths/move", &request);
         assert_eq!(answer.status, 200, "{}", answer.body);
     }
 
-    /// Waits until one and no more takes each of these things.
+    /// Waits until each source has exactly one reader.
     pub fn wait_pulled(&self, server: &MockServer, names: &[String]) {
-        self.wait("each source to be pulled by one", |_| names.iter().all(|name| server.readers(name) == 1));
+        self.wait("each source to have one reader", |_| names.iter().all(|name| server.readers(name) == 1));
     }
 
-    /// Waits until all running nodes agree on the owner, and gives the epoch.
+    /// Waits until all running nodes agree on the owner, and returns the epoch.
     pub fn wait_owner(&self, path: &str, owner: Option<&str>) -> u64 {
         self.wait_for(&format!("{owner:?} to own {path}"), |cluster| {
             let running = cluster.nodes.iter().filter(|node| node.is_running());
-            // Who knows no such path says that nobody owns it; who says nothing does not agree.
+            // An unknown path counts as unowned. A missing response counts as disagreement.
             let owners = running.map(|node| Some(owner_in(&node.get("/cluster/paths")?, path).unwrap_or_default()));
             let owners: Vec<(Option<String>, u64)> = owners.collect::<Option<_>>()?;
             owners.iter().all(|(node, _)| node.as_deref() == owner).then(|| owners[0].1)
         })
     }
 
-    /// Waits until all running nodes know that a publisher on this one waits for its turn.
+    /// Waits until all running nodes know of a standby publisher on node `at`.
     pub fn wait_standby(&self, path: &str, at: usize) {
         let name = &self.nodes[at].name;
         self.wait("the standby to be registered", |cluster| {
@@ -250,7 +250,7 @@ impl Cluster {
         });
     }
 
-    /// Publishes frames that say whose they are, trying again while the cluster cannot agree. `path` may have a query.
+    /// Publishes numbered frames, retrying while the cluster is unavailable. `path` may have a query.
     pub fn publish_numbered(&self, at: usize, path: &str, who: u8) -> NumberedPublisher {
         let server = self.nodes[at].rtsp_address();
         wait::until(format!("{path} to be published"), SECONDS, || match NumberedPublisher::start(server, path, who) {
@@ -260,7 +260,7 @@ impl Cluster {
         })
     }
 
-    /// Publishes at a node, trying again while the node starts or the cluster cannot agree.
+    /// Publishes to a node, retrying while it starts or the cluster is unavailable.
     pub fn publish(&self, at: usize, path: &str) -> Publisher {
         let what = fmt::from_fn(|f| write!(f, "{path} to be published\n{}", Logs(self)));
         wait::until(what, SECONDS, || match self.try_publish(at, path) {
@@ -272,19 +272,19 @@ impl Cluster {
         })
     }
 
-    /// Asks once to publish at a node.
+    /// Makes one attempt to publish to a node.
     pub fn try_publish(&self, at: usize, path: &str) -> Result<Publisher, Refused> {
         let node = &self.nodes[at];
         node.inside(|| Publisher::start(node.rtsp_address(), path))
     }
 
-    /// Whether a node sees another one like that: `up`, `down`.
+    /// Whether node `by` sees node `of` in this state (`up` or `down`).
     pub fn sees(&self, by: usize, of: usize, state: &str) -> bool {
         let status = self.nodes[by].status();
         status.is_some_and(|status| state_of(&status, &self.nodes[of].name) == Some(state))
     }
 
-    /// Fails if anything was seen that must never be. Called at the end, too.
+    /// Fails if an invariant was violated. Also runs on drop.
     pub fn check(&self) {
         let seen = self.watch.violations();
         if !seen.is_empty() {
@@ -304,8 +304,7 @@ impl Drop for Cluster {
 }
 
 impl Cluster {
-    /// Leaves what the nodes of a test that failed have said beside its programs, for people to look at, in a folder of the
-    /// test or one in that.
+    /// Saves the nodes' logs under the target folder, in the test's folder or its subfolder `within`.
     #[expect(clippy::print_stdout, reason = "a test says where to look")]
     pub fn keep_logs(&self, within: &str) {
         let thread = std::thread::current();
@@ -313,12 +312,12 @@ impl Cluster {
         let kept = fs::create_dir_all(&folder).and_then(|()| {
             self.nodes.iter().try_for_each(|node| fs::write(folder.join(format!("{}.log", node.name)), node.log()))
         });
-        // A panic is on its way: all that can be done is to say so.
+        // The test may already be panicking, so only print the result.
         println!("logs of the nodes: {} ({kept:?})", folder.display());
     }
 }
 
-/// Who owns a path, and its epoch, in what a node says of all paths.
+/// Finds a path's owner and epoch in a `/cluster/paths` response.
 fn owner_in(paths: &Value, path: &str) -> Option<(Option<String>, u64)> {
     let found = paths.as_array()?.iter().find(|one| one["name"] == path)?;
     let epoch = found["epoch"].as_str()?.parse().ok()?;
@@ -335,12 +334,12 @@ fn voters(status: &Value) -> usize {
     nodes.iter().filter(|node| node["role"] != "learner").count()
 }
 
-/// What a status says of a node.
+/// Finds a node's state in a status response.
 pub fn state_of<'a>(status: &'a Value, name: &str) -> Option<&'a str> {
     status["nodes"].as_array()?.iter().find(|node| node["name"] == name)?["state"].as_str()
 }
 
-/// The end of what each node said.
+/// Displays the tail of each node's log.
 struct Logs<'a>(&'a Cluster);
 
 impl fmt::Display for Logs<'_> {

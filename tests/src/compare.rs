@@ -1,8 +1,8 @@
-//! Is what came out what went in?
+//! Compares received media with the original.
 //!
-//! Compared is the steady state: from the second keyframe that the reader received to the last but one packet. Every NAL
-//! unit, OBU or audio frame must be there, equal and in order, except those that transports may add or take away:
-//! delimiters, parameter sets, filler, padding, temporal delimiters. Times are compared after subtracting the first.
+//! The comparison runs from the reader's second keyframe to its second-to-last packet. Every NAL unit, OBU and audio
+//! frame must be present, identical and in order, except those that transports may add or remove: delimiters, parameter
+//! sets, filler and padding. Timestamps are compared relative to the first.
 
 use bytes::Bytes;
 use weft_proto::bitstream::aac::Adts;
@@ -14,16 +14,16 @@ use weft_proto::media::Kind;
 use crate::media::{Audio, Media, Video};
 use crate::recording::{Packet, Recording};
 
-/// What was found equal.
+/// The amount of media that matched.
 #[derive(Clone, Copy, Debug)]
 pub struct Equal {
     /// Access units of video.
     pub video: usize,
-    /// Frames of audio; bytes, where the codec has no frames.
+    /// Audio frames, or bytes for codecs without frames.
     pub audio: usize,
 }
 
-/// How far times may differ, in microseconds.
+/// The allowed timestamp error, in microseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Tolerance {
     /// Inside a track.
@@ -39,15 +39,15 @@ struct AccessUnit {
     frames: Vec<Bytes>,
 }
 
-/// A captured track and where it stands in the original.
+/// The position of a captured track in the original.
 struct Match {
     count: usize,
-    /// The first captured unit's time, here and there.
-    here: i64,
-    there: i64,
+    /// The first captured unit's timestamp in the capture and in the original.
+    captured_micros: i64,
+    original_micros: i64,
 }
 
-/// Compares a reader's recording with the original, or says what differs first.
+/// Compares a recording with the original and reports the first difference.
 pub fn compare(media: Media, original: &Recording, read: &Recording, within: Tolerance) -> Result<Equal, String> {
     let start = second_keyframe(media.video, &read.video).ok_or("the reader never received a second keyframe")?;
     let from = read.video[start].micros.ok_or("the second keyframe has no time")?;
@@ -63,14 +63,14 @@ pub fn compare(media: Media, original: &Recording, read: &Recording, within: Tol
         let original = units(media, Kind::Audio, &original.audio);
         match_track("audio", &original, &units(media, Kind::Audio, heard), within.track)?
     };
-    let drift = (video.here - video.there) - (audio.here - audio.there);
+    let drift = (video.captured_micros - video.original_micros) - (audio.captured_micros - audio.original_micros);
     if drift.abs() > within.offset {
         return Err(format!("video moved {drift} µs against audio"));
     }
     Ok(Equal { video: video.count, audio: audio.count })
 }
 
-/// The last packet may have been cut when the client was told to end.
+/// The last packet may have been truncated when the client stopped.
 fn without_last(packets: &[Packet]) -> &[Packet] {
     &packets[..packets.len().saturating_sub(1)]
 }
@@ -93,17 +93,17 @@ fn units(media: Media, kind: Kind, packets: &[Packet]) -> Vec<AccessUnit> {
     all.filter(|access| !access.frames.is_empty()).collect()
 }
 
-/// A unit of one track, and when.
+/// A unit and its timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timed {
-    /// What must arrive of it.
+    /// The bytes that must be preserved.
     pub bytes: Vec<u8>,
-    /// When to present it, in microseconds of whoever says it.
+    /// The presentation time in microseconds, on the producer's timeline.
     pub micros: i64,
 }
 
 impl Timed {
-    /// A packet of H.264 or AAC, of a track as ffmpeg names it: `v`, `a:1`.
+    /// Converts an H.264 or AAC packet. `track` is an ffmpeg stream specifier such as `v` or `a:1`.
     ///
     /// # Panics
     /// When the packet has no time.
@@ -114,16 +114,16 @@ impl Timed {
     }
 }
 
-/// Every unit read is the one sent, none is missing between them, and its time is right against the first.
+/// Checks that `read` is a contiguous run of `sent` with the same relative timestamps.
 ///
 /// # Errors
-/// Says what is not so.
+/// Describes the first mismatch.
 pub fn match_run(sent: &[Timed], read: &[Timed], tolerance_micros: i64) -> Result<(), String> {
     let first = read.first().ok_or("nothing was read")?;
     let at = sent.iter().position(|unit| unit.bytes == first.bytes).ok_or("the first unit was never sent")?;
     for (index, (got, sent_now)) in read.iter().zip(&sent[at..]).enumerate() {
         if got.bytes != sent_now.bytes {
-            return Err(format!("unit {index} after number {at} is another one"));
+            return Err(format!("unit {index} after number {at} differs"));
         }
         let drift = (got.micros - first.micros) - (sent_now.micros - sent[at].micros);
         if drift.abs() > tolerance_micros {
@@ -133,12 +133,12 @@ pub fn match_run(sent: &[Timed], read: &[Timed], tolerance_micros: i64) -> Resul
     Ok(())
 }
 
-/// What must arrive of an access unit, in one piece.
+/// Concatenates the parts of an access unit that must be preserved.
 pub fn essence(video: Video, data: &Bytes) -> Vec<u8> {
     video_frames(video, data).concat()
 }
 
-/// What must arrive of an access unit.
+/// Returns the parts of an access unit that must be preserved.
 fn video_frames(video: Video, data: &Bytes) -> Vec<Bytes> {
     use obu::{PADDING, SEQUENCE_HEADER, TEMPORAL_DELIMITER};
     match video {
@@ -157,13 +157,13 @@ fn video_frames(video: Video, data: &Bytes) -> Vec<Bytes> {
     }
 }
 
-/// NAL units of a packet, behind lengths or start codes, without trailing zeros.
+/// Splits a length-prefixed or Annex B packet into NAL units, without trailing zeros.
 fn nal_units(data: &Bytes) -> impl Iterator<Item = Bytes> {
     let units = length_prefixed(data).unwrap_or_else(|| split_annex_b(data).collect());
     units.into_iter().map(|nal| nal.slice(..trimmed(&nal).len())).filter(|nal| !nal.is_empty())
 }
 
-/// `None` unless lengths of four bytes lead exactly to the end. A start code is a length that does not.
+/// Returns `None` unless the four-byte lengths add up to the packet's size, which rules out start codes.
 fn length_prefixed(data: &Bytes) -> Option<Vec<Bytes>> {
     let (mut rest, mut units) = (data.clone(), Vec::new());
     while !rest.is_empty() {
@@ -209,20 +209,20 @@ fn match_track(name: &str, original: &[AccessUnit], read: &[AccessUnit], within:
                 elsewhere(original, at + index, got)
             ));
         }
-        let (Some(here), Some(there)) = (got.micros, sent.micros) else {
+        let (Some(captured_micros), Some(original_micros)) = (got.micros, sent.micros) else {
             return Err(format!("{name}: unit {index} has no time"));
         };
-        let (first_here, first_there) = *base.get_or_insert((here, there));
-        let drift = (here - first_here) - (there - first_there);
+        let (first_captured, first_original) = *base.get_or_insert((captured_micros, original_micros));
+        let drift = (captured_micros - first_captured) - (original_micros - first_original);
         if drift.abs() > within {
             return Err(format!("{name}: unit {index} is {drift} µs late against the first"));
         }
     }
-    let (here, there) = base.ok_or_else(|| format!("{name}: nothing to compare"))?;
-    Ok(Match { count: read.len(), here, there })
+    let (captured_micros, original_micros) = base.ok_or_else(|| format!("{name}: nothing to compare"))?;
+    Ok(Match { count: read.len(), captured_micros, original_micros })
 }
 
-/// G.711 has no frames: the samples must go on, however they are cut.
+/// G.711 has no frames, so compare samples regardless of packet boundaries.
 fn match_samples(original: &[Packet], read: &[Packet], within: i64) -> Result<Match, String> {
     const RATE: i64 = 8000;
     const NEEDLE: usize = 80;
@@ -246,8 +246,8 @@ fn match_samples(original: &[Packet], read: &[Packet], within: i64) -> Result<Ma
         }
         done += packet.data.len();
     }
-    let there = original[0].micros.ok_or("the original has no times")? + time(at);
-    Ok(Match { count: got.len(), here: first, there })
+    let original_micros = original[0].micros.ok_or("the original has no times")? + time(at);
+    Ok(Match { count: got.len(), captured_micros: first, original_micros })
 }
 
 fn describe(frames: &[Bytes]) -> String {

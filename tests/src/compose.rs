@@ -1,6 +1,6 @@
-//! The cluster of `deploy/compose` in containers, for tests that kill some.
+//! Runs the `deploy/compose` cluster in containers.
 //!
-//! Needs a container engine that answers, an image, and a Compose: `tests/docker` has them and runs these tests.
+//! Requires a container engine, an image and Compose. `tests/docker` provides them and runs these tests.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,8 +13,8 @@ use crate::rust_files::root;
 use crate::urls::Urls;
 use crate::{http, tools, wait};
 
-/// A project of Compose. Dropped, its containers, networks and volumes are removed; `tests/docker` removes what is left when
-/// the test is ended from outside.
+/// A Compose project. Its containers, networks and volumes are removed on drop, or by `tests/docker` if the test is
+/// killed.
 #[derive(Debug)]
 pub struct Project {
     /// `docker compose`, or `docker-compose`.
@@ -24,7 +24,7 @@ pub struct Project {
     folder: TempDir,
 }
 
-/// A container of it.
+/// One of the project's containers.
 #[derive(Clone, Copy, Debug)]
 pub struct Container<'a> {
     project: &'a Project,
@@ -32,11 +32,11 @@ pub struct Container<'a> {
     pub service: &'static str,
 }
 
-/// Seconds that a state of containers may take to come.
+/// The timeout in seconds for reaching a state.
 const SECONDS: u64 = 30;
 
 impl Project {
-    /// What `deploy/compose/README.md` tells a user to do before the first start.
+    /// Performs the setup steps from `deploy/compose/README.md`.
     pub fn prepare() -> Self {
         let set =
             |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: tests/docker sets it"));
@@ -52,17 +52,17 @@ impl Project {
             std::fs::copy(root().join("deploy/compose").join(file), here.join(file)).expect("copy a file");
         }
         std::fs::write(secrets.join("cluster.key"), "a secret of thirty-two characters").expect("write a secret");
-        // Nobody but the owner gets into the temporary folder; the containers' user gets the files themselves.
+        // The temporary folder stays private, but the container user must be able to read the files.
         tools::run(Command::new("chmod").args(["-R", "a+rX"]).arg(&here));
         project
     }
 
-    /// As Compose knows it.
+    /// The project's name in Compose.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// As deep as in the repository, which the file names as what the image is built from.
+    /// Mirrors the repository layout, because the file's build context is a relative path.
     fn home(&self) -> PathBuf {
         self.folder.path().join("deploy/compose")
     }
@@ -74,12 +74,12 @@ impl Project {
         command
     }
 
-    /// Runs a command of Compose, and gives what it printed.
+    /// Runs a Compose command and returns its output.
     pub fn run(&self, arguments: &[&str]) -> String {
         self.run_with(arguments, &[])
     }
 
-    /// The same with more variables.
+    /// Like [`Self::run`], with extra environment variables.
     pub fn run_with(&self, arguments: &[&str], variables: &[(&str, &str)]) -> String {
         tools::run(self.command().args(arguments).envs(variables.iter().copied()))
     }
@@ -89,19 +89,19 @@ impl Project {
         Container { project: self, service }
     }
 
-    /// Waits for a state. Panics with what the containers said when it does not come.
+    /// Waits for a state. On timeout, panics with the containers' logs.
     pub fn wait<T>(&self, what: &str, state: impl FnMut() -> Option<T>) -> T {
         let what = std::fmt::from_fn(|f| write!(f, "{what}\n{}", self.logs()));
         wait::until(what, SECONDS, state)
     }
 
-    /// The end of what the containers said.
+    /// The tail of the containers' logs.
     pub fn logs(&self) -> String {
         let output = self.command().args(["--profile", "more", "logs", "--no-color", "--tail", "60"]).output();
         output.map_or_else(|error| error.to_string(), |output| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Stops and removes everything, and says what is left of it: nothing.
+    /// Removes everything and lists any leftovers.
     pub fn remove(&self) -> String {
         self.assert_no_panic();
         self.run(&["--profile", "more", "down", "--volumes", "--timeout", "10"]);
@@ -124,7 +124,7 @@ impl Drop for Project {
         if std::thread::panicking() {
             self.assert_no_panic();
         }
-        // Whatever the test has left.
+        // Remove anything that the test left behind.
         let _ = self.command().args(["--profile", "more", "down", "--volumes", "--timeout", "0"]).output();
     }
 }
@@ -134,18 +134,18 @@ fn docker(arguments: &[&str]) -> String {
 }
 
 impl Container<'_> {
-    /// Where a port of it is opened on this machine.
+    /// The host address of a published port.
     pub fn port(&self, inside: u16) -> SocketAddr {
         let said = docker(&["port", &self.id(), &inside.to_string()]);
         said.trim().parse().unwrap_or_else(|error| panic!("port {inside} of {}: {error}: {said:?}", self.service))
     }
 
-    /// What Docker says of it, under a key of `docker inspect`: `.State.Health.Status`.
+    /// Reads a `docker inspect` key such as `.State.Health.Status`.
     pub fn inspect(&self, key: &str) -> String {
         docker(&["inspect", "--format", &format!("{{{{{key}}}}}"), &self.id()]).trim().to_owned()
     }
 
-    /// Docker's name for it. Compose takes a second of a busy machine for each question; Docker does not.
+    /// The container id. Queries Docker directly, because each Compose call takes a second on a busy machine.
     fn id(&self) -> String {
         let label = |key: &str, value: &str| format!("label=com.docker.compose.{key}={value}");
         let (project, service) = (label("project", &self.project.name), label("service", self.service));
@@ -164,7 +164,7 @@ impl Container<'_> {
         command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"))
     }
 
-    /// What the cluster looks like from it: the names of nodes that are up, in order.
+    /// The sorted names of the nodes that this node sees as up.
     pub fn nodes_up(&self) -> Vec<String> {
         let output = self.weft(&["cluster", "status", "--json"]);
         let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
@@ -175,7 +175,7 @@ impl Container<'_> {
         names
     }
 
-    /// Whether its node says that it is ready, through the opened port.
+    /// Whether the node reports ready on its published port.
     pub fn is_ready(&self, api: SocketAddr) -> bool {
         http::get(api, "/ready").is_ok_and(|answer| answer.status == 200)
     }

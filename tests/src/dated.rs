@@ -1,7 +1,7 @@
-//! A publisher whose pictures tell when they were taken: how far behind live a viewer is can be read from what it shows.
+//! A publisher that draws the capture time into each frame, so that a viewer's latency can be read from the screen.
 //!
-//! One ffmpeg encodes into a pipe, another sends what comes out of it to the server. So the first can stop for a while, or go on in
-//! another size, and the server still has the same publisher.
+//! One ffmpeg encodes into a pipe and another sends the result. The encoder can therefore pause or change resolution
+//! while the publisher stays connected.
 
 use std::fs::{File, OpenOptions};
 use std::process::Command;
@@ -19,7 +19,7 @@ use crate::tools;
 pub struct Dated {
     encoder: Option<Process>,
     _sender: Process,
-    /// The pipe has somebody who writes, whoever comes and goes: else it would be at its end.
+    /// Keeps the pipe open for writing, so the sender sees no EOF between encoders.
     _pipe: File,
     folder: TempDir,
     begun: Instant,
@@ -28,23 +28,23 @@ pub struct Dated {
 /// Width and height of a picture.
 pub type Size = (u32, u32);
 
-/// The usual one.
+/// The default size.
 pub const SMALL: Size = (320, 180);
 
-/// Pictures a second, and from one keyframe to the next.
+/// The frame rate, and the GOP length in frames.
 const RATE: u32 = 15;
 
 /// The width of a cell, in pixels of [`SMALL`].
 const CELL: u32 = 24;
 
-/// Bits of the time that a picture tells. `tests/browser/players-page.js` reads them.
+/// The number of timestamp bits per frame. `tests/browser/players-page.js` reads them.
 const BITS: u32 = 11;
 
-/// Steps a second in which they count.
+/// Timestamp ticks per second.
 const STEPS: u32 = 20;
 
-/// Of ffmpeg's `select`: when no frame has come for over 0.8 s, it drops as much of the stream. Variable 0 is the clock at the frame
-/// before, and 1 the stream's time at which it goes on.
+/// An ffmpeg `select` expression that drops as much media as was missed in a stall of over 0.8 s. Variable 0 is the
+/// wall time of the previous frame, and variable 1 is the stream time at which to resume.
 const ON_TIME: &str = "'if(n*gt(time(0)-ld(0),0.8),st(1,t+time(0)-ld(0)));st(0,time(0));gte(t,ld(1))'";
 
 impl Dated {
@@ -66,12 +66,12 @@ impl Dated {
         new
     }
 
-    /// No more pictures and no more sound, but the server has its publisher still.
+    /// Stops video and audio but keeps the publisher connected.
     pub fn pause(&mut self) {
         self.encoder = None;
     }
 
-    /// The encoder hangs, and drops what it has missed. It goes on in the middle of its group of pictures.
+    /// Freezes the encoder. It drops the missed frames and resumes mid-GOP.
     pub fn hang(&self, time: Duration) {
         let encoder = self.encoder.as_ref().expect("an encoder that runs");
         encoder.signal(Signal::Stop);
@@ -79,7 +79,7 @@ impl Dated {
         encoder.signal(Signal::Continue);
     }
 
-    /// Goes on where the time has got to, in this size.
+    /// Resumes at the current time with this resolution.
     pub fn go_on(&mut self, (width, height): Size) {
         self.pause();
         let (small_width, small_height) = SMALL;
@@ -101,13 +101,13 @@ impl Dated {
     }
 }
 
-/// A filter that draws the time into a picture: a white cell, a black one, then one for each bit, the lowest first. They are in Gray
-/// code: each is drawn a little later than the one before, and a step that comes between changes no more than one of them.
+/// A filter that draws the time: a white cell, a black cell, then one cell per bit, lowest first. Gray code is used
+/// because the cells are drawn one after another, and a tick in between then changes at most one.
 fn clock() -> String {
     let cell = |at: u32, when: &str| format!(",drawbox={}:0:{CELL}:{CELL}:white:fill{when}", at * CELL);
     let now = format!("floor(time(0)*{STEPS})");
     let bit = |bit: u32| match bit + 1 {
-        // The last one goes round with the count.
+        // The top bit wraps with the counter.
         BITS => format!("floor({now}/{})", 1 << bit),
         next => format!("floor(({now}+{})/{})", 1 << bit, 1 << next),
     };

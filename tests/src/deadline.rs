@@ -1,12 +1,12 @@
-//! The last limit of a test.
+//! A hard time limit for a test.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-/// Ends the whole test process when a test outlives its limit; dropped at the end of the test, it does nothing.
+/// Exits the test process if the test exceeds its limit. Dropping it cancels the limit.
 #[derive(Debug)]
 #[must_use]
-pub struct Deadline(#[expect(dead_code, reason = "dropping it is the sign")] Sender<()>);
+pub struct Deadline(#[expect(dead_code, reason = "dropping it cancels the deadline")] Sender<()>);
 
 impl Deadline {
     /// Gives the running test `seconds` to end. Its children die with it.

@@ -1,4 +1,4 @@
-//! What ffmpeg decodes of a URL: that a stream is not only carried but can be seen and heard.
+//! Checks with ffmpeg that a stream can be decoded.
 
 use std::process::Command;
 
@@ -6,10 +6,9 @@ use crate::clients::ENHANCED;
 use crate::process::Process;
 use crate::tools;
 
-/// Lets ffmpeg 9 read a URL of RTSP, RTMP or HLS until it has decoded so many pictures and frames of sound.
+/// Reads an RTSP, RTMP or HLS URL with ffmpeg 9 until it has decoded this many video and audio frames.
 ///
-/// It is not told to end after so many pictures: who joins is given a group of them at once and sound from now on, so all of
-/// them may come before any sound.
+/// ffmpeg's own frame limit is not used: a new reader gets a whole GOP at once, possibly before any audio.
 pub fn wait(url: &str, pictures: usize, sounds: usize) {
     let mut ffmpeg = Command::new(tools::ffmpeg9());
     ffmpeg.args(["-hide_banner", "-loglevel", "error", "-nostdin"]);
@@ -20,11 +19,11 @@ pub fn wait(url: &str, pictures: usize, sounds: usize) {
     }
     ffmpeg.args(["-i", url, "-flush_packets", "1", "-f", "framecrc", "-"]);
     let mut process = Process::start(format!("ffmpeg decoding {url}"), ffmpeg);
-    let wanted = format!("{pictures} pictures and {sounds} frames of sound");
+    let wanted = format!("{pictures} video and {sounds} audio frames");
     process.wait_said(wanted, 40, |log| frames(log, "video") >= pictures && frames(log, "audio") >= sounds);
 }
 
-/// Frames of a kind. A line is the number of the stream, times, size and checksum; heads begin with `#` and say what a number is.
+/// Counts the frames of a kind. Each line starts with a stream index, and `#` header lines map indices to kinds.
 fn frames(log: &str, kind: &str) -> usize {
     let stream = log.lines().find_map(|line| line.strip_prefix("#media_type ")?.strip_suffix(kind)?.strip_suffix(": "));
     let is_of = |line: &&str| line.split(',').next().map(str::trim) == stream;

@@ -1,4 +1,4 @@
-//! A picture and a tone from ffmpeg, where the test does not care for the exact bytes.
+//! Publishes a test pattern and a tone with ffmpeg, for tests that do not compare bytes.
 
 use std::process::Command;
 
@@ -11,21 +11,21 @@ pub fn publish(server: &Server, path: &str, gop_seconds: u32) -> Process {
     publish_rtsp(server, path, gop_seconds, "tcp")
 }
 
-/// The same over `udp`, or `tcp`.
+/// Like [`publish`], over `udp` or `tcp`.
 pub fn publish_rtsp(server: &Server, path: &str, gop_seconds: u32, transport: &str) -> Process {
     let mut ffmpeg = encoder(gop_seconds);
     ffmpeg.args(["-f", "rtsp", "-rtsp_transport", transport]).arg(server.rtsp(path));
     Process::start(format!("ffmpeg publishing {path}"), ffmpeg)
 }
 
-/// The same, over TCP, with a keyframe every second and Opus.
+/// Like [`publish`], with Opus and a keyframe every second.
 pub fn publish_opus(server: &Server, path: &str) -> Process {
     let mut ffmpeg = encoder(1);
     ffmpeg.args(["-c:a", "libopus", "-f", "rtsp", "-rtsp_transport", "tcp"]).arg(server.rtsp(path));
     Process::start(format!("ffmpeg publishing {path}"), ffmpeg)
 }
 
-/// Publishes a tone alone in this codec of ffmpeg's, over RTSP; on two channels at 48 kHz, else on one.
+/// Publishes only a tone over RTSP with this ffmpeg codec: stereo at 48 kHz, otherwise mono.
 pub fn publish_sound(server: &Server, path: &str, codec: &str, hertz: u32) -> Process {
     let mut ffmpeg = Command::new(tools::ffmpeg());
     ffmpeg.args(["-hide_banner", "-loglevel", "error", "-nostdin", "-re"]);
@@ -36,21 +36,21 @@ pub fn publish_sound(server: &Server, path: &str, codec: &str, hertz: u32) -> Pr
     Process::start(format!("ffmpeg publishing {path}"), ffmpeg)
 }
 
-/// A picture and AAC over RTMP.
+/// Publishes H.264 and AAC over RTMP.
 pub fn publish_rtmp(server: &Server, path: &str, gop_seconds: u32) -> Process {
     let mut ffmpeg = encoder(gop_seconds);
     ffmpeg.args(["-f", "flv"]).arg(server.rtmp(path));
     Process::start(format!("ffmpeg publishing {path}"), ffmpeg)
 }
 
-/// The same to any address of RTMP.
+/// Like [`publish_rtmp`], to any RTMP URL.
 pub fn publish_rtmp_to(url: &str) -> Process {
     let mut ffmpeg = encoder(1);
     ffmpeg.args(["-f", "flv"]).arg(url);
     Process::start(format!("ffmpeg publishing {url}"), ffmpeg)
 }
 
-/// The same over RTSP, with a keyframe every 2 s for so long, and every 12 s from then on.
+/// Publishes over RTSP with a keyframe every 2 s for `short_seconds`, and every 12 s afterwards.
 pub fn publish_growing(server: &Server, path: &str, short_seconds: u32) -> Process {
     let mut ffmpeg = encoder(1_000);
     let groups = short_seconds / 2;

@@ -1,11 +1,11 @@
-//! Times that were measured, and what they come to.
+//! Statistics for measured durations.
 
 use std::time::Duration;
 
-/// Of fewer times the median is not known: one that is too long may be the machine's.
-const ENOUGH: usize = 5;
+/// With fewer samples, a high median may be due to a slow machine.
+const SAMPLES_MIN: usize = 5;
 
-/// Times of one kind.
+/// A named series of durations.
 #[derive(Clone, Debug)]
 pub struct Figures {
     name: String,
@@ -13,17 +13,17 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// None yet.
+    /// Creates an empty series.
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), times: Vec::new() }
     }
 
-    /// One more.
+    /// Adds a sample.
     pub fn add(&mut self, time: Duration) {
         self.times.push(time);
     }
 
-    /// The time that this part of all did not exceed, by nearest rank.
+    /// The nearest-rank percentile, for `part` between 0 and 1.
     pub fn percentile(&self, part: f64) -> Duration {
         let mut sorted = self.times.clone();
         sorted.sort_unstable();
@@ -31,23 +31,23 @@ impl Figures {
         sorted.get(rank - 1).or(sorted.last()).copied().unwrap_or_default()
     }
 
-    /// Whether half of them took longer than this, and more of them may show that it was the machine.
+    /// Whether the median exceeds `longest`, but there are too few samples to be sure.
     pub fn is_in_doubt(&self, longest: Duration) -> bool {
-        self.times.len() < ENOUGH && self.percentile(0.5) > longest
+        self.times.len() < SAMPLES_MIN && self.percentile(0.5) > longest
     }
 
-    /// The number of the run that adds the next one; `None` when there are as many as wanted and their median is not in doubt.
+    /// The next run's number, or `None` once there are enough samples and the median is conclusive.
     pub fn next_run(&self, wanted: usize, longest: Duration) -> Option<usize> {
         let run = self.times.len();
         (run < wanted || self.is_in_doubt(longest)).then_some(run)
     }
 
-    /// Prints them.
+    /// Prints the percentiles.
     pub fn print(&self) {
         self.print_with("");
     }
 
-    /// Prints them, and more.
+    /// Prints the percentiles, followed by `more`.
     #[expect(clippy::print_stdout, reason = "figures are for people")]
     pub fn print_with(&self, more: &str) {
         let [p50, p95, p99, max] = [0.5, 0.95, 0.99, 1.0].map(|part| self.percentile(part).as_secs_f64() * 1e3);
@@ -55,7 +55,7 @@ impl Figures {
         println!("{name}: p50 {p50:.1} p95 {p95:.1} p99 {p99:.1} max {max:.1} ms, {} runs {more}", times.len());
     }
 
-    /// Fails when half of them took longer than this.
+    /// Fails if the median exceeds `longest`.
     pub fn assert_median(&self, longest: Duration) {
         let median = self.percentile(0.5);
         crate::assert_timing!(
@@ -67,13 +67,13 @@ impl Figures {
     }
 }
 
-/// How often a quick operation is timed: `WEFT_SAMPLES`, or so often.
+/// The sample count for quick operations: `WEFT_SAMPLES`, or else `otherwise`.
 pub fn samples(otherwise: usize) -> usize {
     std::env::var("WEFT_SAMPLES").ok().and_then(|count| count.parse().ok()).unwrap_or(otherwise)
 }
 
-/// The least time of as many runs as are needed to stay below a limit, three at most: a machine that stalls makes one of them longer
-/// and none shorter.
+/// Runs up to three times, until a run is below `limit`, and returns the shortest. Machine stalls can only lengthen a
+/// run.
 pub fn least_of_three(limit: Duration, mut run: impl FnMut() -> Duration) -> Duration {
     let mut least = run();
     for _ in 1..3 {
@@ -84,7 +84,7 @@ pub fn least_of_three(limit: Duration, mut run: impl FnMut() -> Duration) -> Dur
     least
 }
 
-/// Says what was measured.
+/// Prints a measurement.
 #[expect(clippy::print_stdout, reason = "figures are for people")]
 pub fn tell(figure: &str) {
     println!("{figure}");
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_median_is_in_doubt_while_it_is_too_long_and_of_few() {
+    fn high_median_needs_more_samples() {
         let (mut figures, longest) = (Figures::new("of a test"), Duration::from_secs(1));
         assert_eq!(figures.next_run(1, longest), Some(0));
         for run in 1..5 {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_of_three_is_looked_for_while_it_is_needed() {
+    fn least_of_three_stops_early() {
         let least = |times: &[u64]| {
             let mut times = times.iter().copied().map(Duration::from_secs);
             least_of_three(Duration::from_secs(2), || times.next().expect("no more runs than needed")).as_secs()

@@ -1,4 +1,4 @@
-//! Clients that send without end, and never read what they are answered.
+//! Clients that send continuously and never read responses.
 
 use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -17,21 +17,21 @@ pub struct Flood {
 #[derive(Debug)]
 struct FloodConnection {
     stream: TcpStream,
-    /// Bytes of the text that have left, modulo its length where it is repeated.
+    /// The number of bytes sent.
     at: usize,
-    /// Nothing more leaves, since then.
+    /// When writes started to block.
     stuck: Option<Instant>,
     ended: bool,
 }
 
-/// A server that takes nothing for so long has had enough.
-const ENOUGH: Duration = Duration::from_millis(700);
+/// A connection that blocks for this long is considered stalled.
+const STALL_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// What one client may send: with many of them as much as the memory of a machine.
+/// The limit per client. Many clients together could exhaust a machine's memory.
 const BYTES_MAX: usize = 16 << 20;
 
 impl Flood {
-    /// Connects; each may have been prepared by `prepare`, which says something and reads the answer.
+    /// Opens the connections, calling `prepare` on each for any initial exchange.
     pub fn connect(server: SocketAddr, clients: usize, mut prepare: impl FnMut(usize, &mut TcpStream)) -> Self {
         let connect = |number| {
             let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("make a socket");
@@ -49,14 +49,14 @@ impl Flood {
         flood
     }
 
-    /// Goes on with a connection that somebody else has made.
+    /// Adds an existing connection.
     pub fn take(&mut self, stream: TcpStream) {
         stream.set_nonblocking(true).expect("write without waiting");
         self.clients.push(FloodConnection { stream, at: 0, stuck: None, ended: false });
     }
 
-    /// Sends `text` from all of them, again and again where it `repeats`, until the server takes no more of it. Gives the most memory that
-    /// the process had meanwhile.
+    /// Sends `text` on all connections, in a loop if `repeats` is set, until the server stops reading. Returns the
+    /// server's peak memory.
     pub fn pour(&mut self, text: &[u8], repeats: bool, server: &Process) -> u64 {
         let mut most = server.memory();
         let mut rounds = 0;
@@ -82,7 +82,7 @@ impl Flood {
 impl FloodConnection {
     fn is_done(&self, text: &[u8], repeats: bool) -> bool {
         let most = if repeats { BYTES_MAX } else { text.len() };
-        self.ended || self.at >= most || self.stuck.is_some_and(|since| since.elapsed() > ENOUGH)
+        self.ended || self.at >= most || self.stuck.is_some_and(|since| since.elapsed() > STALL_TIMEOUT)
     }
 
     fn pour(&mut self, text: &[u8], repeats: bool) {

@@ -1,5 +1,5 @@
-//! A viewer of HLS that believes nothing: it reads playlists and everything they name, and holds both against the rules of
-//! RFC 8216bis. Written from the document, not from the server.
+//! A strict HLS viewer that checks playlists and their media against RFC 8216bis. It is written from the specification,
+//! independently of the server.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use crate::http;
 
-/// Contents by name, shared by all viewers of a server: a name has one content, whoever asks and whenever.
+/// Downloads by name, shared by all viewers of a server. A name must always have the same content.
 pub type Contents = Arc<Mutex<HashMap<String, Vec<u8>>>>;
 
-/// A media playlist, as it is written.
+/// A parsed media playlist.
 #[derive(Clone, Debug, Default)]
 pub struct Playlist {
     /// `EXT-X-TARGETDURATION`.
@@ -28,7 +28,7 @@ pub struct Playlist {
     pub control: HashMap<String, String>,
     /// Segments that are complete.
     pub segments: Vec<Segment>,
-    /// Parts of the one that is not.
+    /// The parts of the incomplete segment.
     pub parts: Vec<Part>,
     /// The part that comes next.
     pub hint: Option<String>,
@@ -47,9 +47,9 @@ pub struct Segment {
     pub duration: f64,
     /// `EXT-X-PROGRAM-DATE-TIME`, milliseconds of the day.
     pub date: Option<u64>,
-    /// `EXT-X-DISCONTINUITY` stands before it.
+    /// Whether `EXT-X-DISCONTINUITY` precedes it.
     pub discontinuity: bool,
-    /// So many of them: each counts (section 6.2.1).
+    /// The number of those tags. Each one counts (section 6.2.1).
     pub discontinuities: u64,
     /// `EXT-X-GAP`.
     pub gap: bool,
@@ -84,7 +84,7 @@ fn attributes(text: &str) -> HashMap<String, String> {
 }
 
 impl Playlist {
-    /// Reads a playlist. Panics where it is none.
+    /// Parses a playlist. Panics if it is invalid.
     pub fn parse(text: &str) -> Self {
         assert!(text.starts_with("#EXTM3U\n"), "no playlist: {text}");
         let mut list = Self::default();
@@ -154,31 +154,30 @@ pub struct Viewer {
     pub parts: usize,
     /// Discontinuities seen.
     pub discontinuities: usize,
-    /// Segments seen that decoding cannot begin with, where parts say it.
+    /// Segments whose first part is not independent.
     pub dependent: usize,
-    /// It asks several nodes in turn, of which one may be behind another by what media takes from node to node: then it asks
-    /// again.
+    /// Requests go to several nodes, which may lag by the relay delay. Stale playlists are then requested again.
     pub asks_several_nodes: bool,
-    /// How often that was so.
+    /// The number of times a playlist was stale.
     pub behind: usize,
-    /// It knows no parts, and asks for a playlist without waiting for anything.
-    knows_no_parts: bool,
-    /// Its node was cut off: what others have made meanwhile under the same numbers may be a gap here.
+    /// The viewer ignores parts and does not use blocking reloads.
+    ignores_parts: bool,
+    /// The node was partitioned, so segments that other nodes produced may be gaps here.
     may_have_gaps: bool,
-    /// What was new since [`Self::take_fresh`], in order.
+    /// The downloads since the last [`Self::take_fresh`], in order.
     fresh: Vec<Vec<u8>>,
 }
 
-/// How long one node may be behind another, whatever else the machine does meanwhile.
-const HOP: Duration = Duration::from_millis(500);
+/// How long one node may lag behind another, even on a busy machine.
+const LAG_MAX: Duration = Duration::from_millis(500);
 
 impl Viewer {
-    /// Asks for the multivariant playlist and takes its first media playlist. Waits until there is one.
+    /// Waits for the multivariant playlist and selects its first media playlist.
     pub fn join(server: SocketAddr, path: &str, contents: &Contents) -> Self {
         let index = format!("/{path}/index.m3u8");
         let first = http::fetch(server, "GET", &index, "", 30).expect("an answer");
         assert_eq!(first.status, 302, "{}", first.head);
-        let second = format!("/{path}/{}", first.header("location").expect("a place to go"));
+        let second = format!("/{path}/{}", first.header("location").expect("a Location header"));
         let multivariant = http::fetch(server, "GET", &second, "", 30).expect("an answer");
         assert_eq!(multivariant.status, 200, "{}: {}", multivariant.head, multivariant.text());
         let text = multivariant.text();
@@ -199,39 +198,39 @@ impl Viewer {
             dependent: 0,
             asks_several_nodes: false,
             behind: 0,
-            knows_no_parts: false,
+            ignores_parts: false,
             may_have_gaps: false,
             fresh: Vec::new(),
         }
     }
 
-    /// The same, as a player that knows no parts.
+    /// Acts as a player without low-latency support.
     #[must_use]
     pub const fn without_parts(mut self) -> Self {
-        self.knows_no_parts = true;
+        self.ignores_parts = true;
         self
     }
 
-    /// The same, at a node that is to be cut off from the others.
+    /// Allows gaps, for a node that will be partitioned.
     #[must_use]
     pub const fn with_gaps(mut self) -> Self {
         self.may_have_gaps = true;
         self
     }
 
-    /// What was loaded for the first time since the last call: parts and segments, in the order of their media. Parts come again
-    /// with their segment.
+    /// Returns the parts and segments downloaded since the last call, in media order. Segments repeat their parts'
+    /// media.
     pub fn take_fresh(&mut self) -> Vec<Vec<u8>> {
         std::mem::take(&mut self.fresh)
     }
 
-    /// The same, over a balancer.
+    /// Tolerates lag between nodes behind a balancer.
     pub const fn over_several_nodes(mut self) -> Self {
         self.asks_several_nodes = true;
         self
     }
 
-    /// Whether a playlist that nothing was waited for says less than the one before.
+    /// Whether a non-blocking reload returned an older playlist than the previous one.
     fn is_behind(&self, list: &Playlist) -> bool {
         let end = |list: &Playlist| list.sequence + list.segments.len() as u64;
         self.last.as_ref().is_some_and(|last| last.part_target.is_none() && end(list) < end(last))
@@ -242,10 +241,10 @@ impl Viewer {
         http::fetch(self.server, "GET", &path, "", 60).unwrap_or_else(|error| panic!("{path}: {error}"))
     }
 
-    /// Loads the playlist anew, waiting for what is new, and checks it and everything that it names for the first time.
+    /// Waits for a playlist update, then checks the playlist and any new media.
     pub fn step(&mut self) {
         let wait = match &self.last {
-            Some(last) if last.part_target.is_some() && !self.knows_no_parts => {
+            Some(last) if last.part_target.is_some() && !self.ignores_parts => {
                 let (number, part) = (last.sequence + (last.segments.len()) as u64, last.parts.len());
                 format!("&_HLS_msn={number}&_HLS_part={part}")
             }
@@ -260,7 +259,7 @@ impl Viewer {
         let is_behind =
             |answer: &http::BinaryAnswer| answer.status == 200 && self.is_behind(&Playlist::parse(&answer.text()));
         let was_behind = self.asks_several_nodes && is_behind(&answer);
-        while was_behind && is_behind(&answer) && begun.elapsed() < HOP {
+        while was_behind && is_behind(&answer) && begun.elapsed() < LAG_MAX {
             answer = self.get(&self.playlist, &wait);
         }
         self.behind += usize::from(was_behind);
@@ -272,7 +271,7 @@ impl Viewer {
         self.last = Some(list);
     }
 
-    /// Asks for a delta update and checks that it is the end of the last playlist.
+    /// Requests a delta update and checks that it matches the end of the last playlist.
     pub fn check_delta(&self) {
         let answer = self.get(&self.playlist, "&_HLS_skip=YES");
         let delta = Playlist::parse(&answer.text());
@@ -285,20 +284,20 @@ impl Viewer {
         }
     }
 
-    /// The rules that a playlist shows by itself, and against the one before.
+    /// Checks a playlist on its own and against the previous one.
     fn check(&mut self, list: &Playlist, text: &str) {
         assert!(!list.segments.is_empty(), "a playlist without segments:\n{text}");
         if let Some(last) = &self.last {
-            // Section 6.2.2: it only goes forward, and says the same of what it said before.
+            // Section 6.2.2: the playlist only advances, and existing entries do not change.
             assert!(list.sequence >= last.sequence, "went back from {} to {}", last.sequence, list.sequence);
             assert!(
                 list.sequence <= last.sequence + last.segments.len() as u64 + 1,
-                "from {} to {}: a hole in the run",
+                "from {} to {}: segments were skipped",
                 last.sequence,
                 list.sequence
             );
             assert_eq!(list.target, last.target, "the target duration must not change");
-            // The same section: nothing is removed that leaves less than three target durations.
+            // Section 6.2.2: removing segments must leave at least three target durations.
             let length: f64 = list.segments.iter().map(|segment| segment.duration).sum();
             let long = length >= 3.0 * list.target as f64;
             assert!(list.sequence == last.sequence || long, "{length} s left of {} s each:\n{text}", list.target);
@@ -342,17 +341,17 @@ impl Viewer {
         assert!((sum - segment.duration).abs() < 0.001, "parts of {sum} s in a segment of {} s", segment.duration);
     }
 
-    /// Where there is no discontinuity a segment begins when the one before ends.
+    /// Without a discontinuity, each segment must start when the previous one ends.
     fn check_dates(&self, list: &Playlist) {
         for pair in list.segments.windows(2).filter(|pair| !pair[1].discontinuity) {
             let (Some(first), Some(second)) = (pair[0].date, pair[1].date) else { panic!("segments without date") };
-            // At midnight the day begins anew.
+            // The time of day wraps at midnight.
             let Some(between) = second.checked_sub(first) else { continue };
             assert!((between as f64 - pair[0].duration * 1_000.0).abs() < 2.0, "{pair:?}");
         }
     }
 
-    /// Loads what is new, and some of what is not. The parts of a segment are the segment.
+    /// Downloads new media and checks that each segment equals its concatenated parts.
     fn load(&mut self, list: &Playlist) {
         let before = self.last.as_ref();
         for segment in &list.segments {
@@ -370,13 +369,13 @@ impl Viewer {
             } else {
                 assert!(whole.len().is_multiple_of(188) && whole[0] == 0x47, "{}", segment.uri);
             }
-            if !segment.parts.is_empty() && !self.knows_no_parts {
+            if !segment.parts.is_empty() && !self.ignores_parts {
                 let parts: Vec<Vec<u8>> = segment.parts.iter().map(|part| self.content(&part.uri)).collect();
                 assert!(parts.concat() == whole, "the parts of {} are not the segment", segment.uri);
             }
             self.fresh.push(whole);
         }
-        for part in list.parts.iter().filter(|_| !self.knows_no_parts) {
+        for part in list.parts.iter().filter(|_| !self.ignores_parts) {
             let is_new = before.is_none_or(|last| last.parts.iter().all(|known| known.uri != part.uri));
             if is_new {
                 self.parts += 1;
@@ -386,7 +385,7 @@ impl Viewer {
         }
     }
 
-    /// The content of a name, which must be what anybody got before.
+    /// Downloads a URI and checks that it matches earlier downloads.
     fn content(&self, uri: &str) -> Vec<u8> {
         let answer = self.get(uri, "");
         assert_eq!(answer.status, 200, "{uri}: {}", answer.text());
@@ -398,7 +397,7 @@ impl Viewer {
     }
 }
 
-/// A name without the session behind it.
+/// Strips the session query from a URI.
 fn bare(uri: &str) -> &str {
     uri.split('?').next().unwrap_or(uri)
 }

@@ -1,4 +1,4 @@
-//! As much of an HTTP client as the API needs.
+//! A minimal HTTP client for API tests.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The status code.
@@ -18,18 +18,18 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The body as JSON. Panics when it is none.
+    /// Parses the body as JSON. Panics if it is invalid.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {}", self.body))
     }
 }
 
-/// Asks for `path`.
+/// Sends a GET request.
 pub fn get(server: SocketAddr, path: &str) -> io::Result<Answer> {
     ask("GET", server, path)
 }
 
-/// Posts nothing to `path`.
+/// Sends a POST request with an empty body.
 pub fn post(server: SocketAddr, path: &str) -> io::Result<Answer> {
     ask("POST", server, path)
 }
@@ -47,12 +47,12 @@ fn ask(method: &str, server: SocketAddr, path: &str) -> io::Result<Answer> {
     parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no HTTP answer"))
 }
 
-/// Sends JSON, or nothing, and waits so long for the answer.
+/// Sends a request with an optional JSON body, and waits up to `limit` for the response.
 pub fn send(method: &str, server: SocketAddr, path: &str, body: &str, limit: Duration) -> io::Result<Answer> {
     send_with(method, server, path, "", body, limit)
 }
 
-/// The same with more lines in the head.
+/// Like [`send`], with extra header lines.
 pub fn send_with(
     method: &str,
     server: SocketAddr,
@@ -74,7 +74,7 @@ pub fn send_with(
     parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "no HTTP answer"))
 }
 
-/// An answer of bytes.
+/// An HTTP response with a binary body.
 #[derive(Clone, Debug)]
 pub struct BinaryAnswer {
     /// The status code.
@@ -100,7 +100,7 @@ impl BinaryAnswer {
     }
 }
 
-/// Asks for `path` with more header lines and takes whatever bytes come, which may be up to `seconds` later.
+/// Sends a request with extra header lines, and waits up to `seconds` for the response.
 pub fn fetch(server: SocketAddr, method: &str, path: &str, headers: &str, seconds: u64) -> io::Result<BinaryAnswer> {
     let mut stream = TcpStream::connect_timeout(&server, Duration::from_secs(5))?;
     stream.set_read_timeout(Some(Duration::from_secs(seconds)))?;

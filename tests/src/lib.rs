@@ -4,9 +4,9 @@
 //! it back, and hands what they wrote to [`compare`]. Where a client's own buffering would hide what is measured, the
 //! small reader of [`rtsp`] stands in.
 //!
-//! Three rules keep the tests honest. They wait for states, never for time ([`wait`]). Every wait has a limit, and every
-//! test a last one ([`deadline`]). A tool that is missing is a failure that names it, never a skipped test ([`tools`]).
-//! Only a failure that is marked as timing gets a second try ([`failure`]).
+//! Tests wait for states, never for a fixed time ([`wait`]). Every wait has a timeout, and every test has a
+//! [`deadline`]. A missing tool fails the test instead of skipping it ([`tools`]). Only failures marked as timing are
+//! retried ([`failure`]).
 //!
 //! Everything is loopback, and everything a test starts ends with it: a child dies with the thread that started it.
 

@@ -1,4 +1,4 @@
-//! How soon readers who join get a picture, and how far behind live they stand.
+//! Measures new readers' time to first frame and their latency.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -6,21 +6,21 @@ use std::time::{Duration, Instant};
 use crate::rtsp::Arrival;
 use crate::{rtmp, rtsp};
 
-/// Seconds within which a picture comes.
+/// The timeout for a frame, in seconds.
 const SECONDS: u64 = 5;
 
 /// For how long a reader is watched.
 const SPAN: Duration = Duration::from_secs(2);
 
-/// Who joins together. A stall of the machine makes some of them late; a server that makes its readers wait does so with all.
+/// The number of readers that join together. A machine stall delays some of them, but a slow server delays all.
 const PLAYERS: usize = 5;
 
-/// A reader of pictures.
+/// A reader of video frames.
 pub trait VideoReader: Send {
-    /// When it asked for the path.
+    /// When the reader requested the path.
     fn asked(&self) -> Instant;
 
-    /// The next picture within so many seconds.
+    /// Waits up to `seconds` for the next frame.
     fn picture(&mut self, seconds: u64) -> Arrival;
 }
 
@@ -44,16 +44,16 @@ impl VideoReader for rtmp::Player {
     }
 }
 
-/// What came of readers who joined one after the other in the same group of pictures.
+/// The results of readers that joined within one GOP.
 #[derive(Clone, Copy, Debug)]
 pub struct Joined {
-    /// The time that the quickest of them waited for its first picture.
+    /// The shortest time to first frame.
     pub waited: Duration,
-    /// How far the nearest of them stands behind live.
+    /// The lowest latency.
     pub behind: Duration,
 }
 
-/// Readers who start like that join. Each of them begins with a random access point.
+/// Starts several readers and checks that each begins with a random access point.
 pub fn join<V: VideoReader>(start: impl Fn() -> V) -> Joined {
     let players: Vec<(V, Arrival)> = (0..PLAYERS)
         .map(|_| {
@@ -67,14 +67,14 @@ pub fn join<V: VideoReader>(start: impl Fn() -> V) -> Joined {
     let behind = thread::scope(|scope| {
         let watch = |(mut player, first): (V, Arrival)| scope.spawn(move || behind_live(&mut player, &first));
         let watched: Vec<_> = players.into_iter().map(watch).collect();
-        let each = watched.into_iter().map(|thread| thread.join().expect("it gets pictures"));
+        let each = watched.into_iter().map(|thread| thread.join().expect("the reader receives frames"));
         each.min().expect("some have joined")
     });
     Joined { waited, behind }
 }
 
-/// How far a player that showed this picture when it arrived stands behind live: pictures come in real time, so it is the newest
-/// one's distance to it in their own time, against the time that passed since.
+/// The latency of a player that displayed `first` on arrival: the media time up to the newest frame, minus the real
+/// time elapsed.
 pub fn behind_live(player: &mut impl VideoReader, first: &Arrival) -> Duration {
     let end = Instant::now() + SPAN;
     let mut newest = player.picture(SECONDS);
@@ -85,8 +85,8 @@ pub fn behind_live(player: &mut impl VideoReader, first: &Arrival) -> Duration {
     shown_at.saturating_duration_since(newest.at)
 }
 
-/// A reader that stopped reads on: what lay in buffers comes first, then a random access point, from which on it is live. Says how
-/// far it is behind that.
+/// Resumes a stalled reader, which gets buffered frames and then skips to a random access point. Returns its latency
+/// from there.
 pub fn read_on(player: &mut impl VideoReader) -> Duration {
     let mut previous = player.picture(SECONDS);
     let first = loop {
@@ -96,17 +96,17 @@ pub fn read_on(player: &mut impl VideoReader) -> Duration {
         }
         previous = next;
     };
-    assert!(first.random_access, "it goes on at a random access point");
+    assert!(first.random_access, "the reader resumes at a random access point");
     behind_live(player, &first)
 }
 
-/// Reads pictures for eight seconds. None is missing for long.
+/// Reads eight seconds of video and asserts that there are no long gaps.
 pub fn read_without_holes(player: &mut impl VideoReader) {
     let mut last = player.picture(SECONDS);
     for _ in 0..200 {
         let next = player.picture(SECONDS);
         let step = next.micros - last.micros;
-        assert!((1..=400_000).contains(&step), "a hole of {step} µs at the reader that reads");
+        assert!((1..=400_000).contains(&step), "a gap of {step} µs at the active reader");
         last = next;
     }
 }

@@ -1,4 +1,4 @@
-//! What is published: files that ffmpeg makes once, and that no two frames of are alike.
+//! Test media, generated once by ffmpeg. Every frame is unique.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -10,9 +10,9 @@ use crate::tools;
 /// Video codecs that clients can send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Video {
-    /// H.264 without frames out of order.
+    /// H.264 without B-frames.
     H264,
-    /// H.264 with two frames out of order between others.
+    /// H.264 with two consecutive B-frames.
     H264Reordered,
     /// H.265.
     H265,
@@ -29,7 +29,7 @@ pub enum Video {
 pub enum Audio {
     /// AAC.
     Aac,
-    /// AAC in the way of LATM (RFC 6416).
+    /// AAC in LATM (RFC 6416).
     Latm,
     /// Opus.
     Opus,
@@ -62,7 +62,7 @@ pub const FRAME_RATE: u32 = 25;
 /// Length of all files. A test reads a few seconds out of the middle.
 const SECONDS: u32 = 40;
 
-/// Above this rate the picture is larger and full of noise, so that the encoder has something to spend bits on.
+/// Above this rate, the video is larger and noisy so that the encoder reaches the bit rate.
 const NOISY_KILOBITS: u32 = 1_000;
 
 impl Media {
@@ -71,28 +71,28 @@ impl Media {
         Self { video, audio, group_seconds: 1, kilobits: 300 }
     }
 
-    /// The same with so many seconds between keyframes.
+    /// Sets the keyframe interval.
     #[must_use]
     pub const fn with_group_seconds(mut self, seconds: u32) -> Self {
         self.group_seconds = seconds;
         self
     }
 
-    /// The same with another bit rate.
+    /// Sets the bit rate.
     #[must_use]
     pub const fn with_kilobits(mut self, kilobits: u32) -> Self {
         self.kilobits = kilobits;
         self
     }
 
-    /// The file for ffmpeg, made if it is not there yet.
+    /// The NUT file for ffmpeg, generated on first use.
     pub fn nut(&self) -> PathBuf {
         cached(&format!("{self}.nut"), |file| {
             tools::run(Command::new(tools::ffmpeg()).args(self.encoding()).args(["-f", "nut"]).arg(file));
         })
     }
 
-    /// The same for GStreamer, which does not read the other container. Times are rounded to milliseconds in it.
+    /// The Matroska file for GStreamer, which cannot read NUT. Timestamps are rounded to milliseconds.
     pub fn matroska(&self) -> PathBuf {
         let from = self.nut();
         cached(&format!("{self}.mkv"), |file| {
@@ -108,7 +108,7 @@ impl Media {
             if *kilobits > NOISY_KILOBITS { ("640x480", ",noise=alls=60:allf=t") } else { ("320x240", "") };
         let (group, rate) = (group_seconds * FRAME_RATE, format!("{kilobits}k"));
         let picture = format!("testsrc2=size={size}:rate={FRAME_RATE}:duration={SECONDS}{noise}");
-        // Noise, since of a tone many frames would be the same.
+        // Use noise, because a tone would produce identical frames.
         let sound = format!("anoisesrc=amplitude=0.2:seed=7:sample_rate=48000:duration={SECONDS}");
         let mut all = QUIET.join(" ");
         all += &format!(" -f lavfi -i {picture} -f lavfi -i {sound} -map 0 -map 1 -flags +bitexact -ac 1");
@@ -143,10 +143,10 @@ impl fmt::Display for Media {
     }
 }
 
-/// What every ffmpeg is told first.
+/// Arguments common to all ffmpeg runs.
 pub const QUIET: &[&str] = &["-hide_banner", "-nostdin", "-loglevel", "warning", "-y"];
 
-/// `target/test-media/NAME`, made by `make` if it is not there. Made beside and moved, so that nobody sees half of it.
+/// Returns `target/test-media/NAME`, creating it atomically with `make` if needed.
 fn cached(name: &str, make: impl FnOnce(&Path)) -> PathBuf {
     let folder = tools::target().join("test-media");
     let file = folder.join(name);
@@ -155,11 +155,12 @@ fn cached(name: &str, make: impl FnOnce(&Path)) -> PathBuf {
     let lock = std::fs::File::create(folder.join(format!("{name}.lock"))).expect("make a lock file");
     lock.lock().expect("lock a file");
     if !file.is_file() {
-        let beside = tempfile::Builder::new().tempfile_in(&folder).expect("make a file beside").into_temp_path();
-        make(&beside);
-        std::fs::rename(&beside, &file).expect("move a finished file");
-        // It is elsewhere now; there is nothing left to remove.
-        let _ = beside.keep();
+        let temporary =
+            tempfile::Builder::new().tempfile_in(&folder).expect("create a temporary file").into_temp_path();
+        make(&temporary);
+        std::fs::rename(&temporary, &file).expect("move a finished file");
+        // The file was renamed, so there is nothing to remove.
+        let _ = temporary.keep();
     }
     file
 }

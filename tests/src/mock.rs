@@ -1,4 +1,4 @@
-//! A TCP server that stands in for servers of others: it can be turned off and on again, and notes who takes what and when.
+//! A TCP server for mocking third-party servers. It logs accesses and can be turned off and on.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The server. Dropped, it is gone.
+/// A mock server. Stops on drop.
 #[derive(Debug)]
 pub struct MockServer {
     address: SocketAddr,
@@ -24,11 +24,11 @@ pub struct AccessLog {
 /// A client's use of a path.
 #[derive(Clone, Debug)]
 pub struct Access {
-    /// What.
+    /// The requested path.
     pub path: String,
-    /// Since when.
+    /// When the access started.
     pub from: Instant,
-    /// Until when, if it is over.
+    /// When the access ended, if it has.
     pub until: Option<Instant>,
 }
 
@@ -40,7 +40,7 @@ pub struct AccessGuard {
 }
 
 impl MockServer {
-    /// Serves each connection with this, in a thread of its own.
+    /// Runs `serve` for each connection on its own thread.
     pub fn start(serve: impl Fn(TcpStream, &Arc<AccessLog>) -> io::Result<()> + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind to any port");
         let address = listener.local_addr().expect("a bound socket has an address");
@@ -53,39 +53,39 @@ impl MockServer {
                     return;
                 }
                 let (serve, access_log, stream) = (serve.clone(), all.clone(), stream.expect("accept"));
-                // Who hangs up in the middle is no failure of a test.
+                // A client disconnect is not a test failure.
                 std::thread::spawn(move || drop(serve(stream, &access_log)));
             }
         });
         Self { address, access_log, over }
     }
 
-    /// Where it is.
+    /// The listening address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// All who have come so far.
+    /// All accesses so far.
     pub fn accesses(&self) -> Vec<Access> {
         self.access_log.accesses.lock().expect("no thread panics").clone()
     }
 
-    /// Who has taken one thing.
+    /// All accesses to a path.
     pub fn accesses_of(&self, path: &str) -> Vec<Access> {
         self.accesses().into_iter().filter(|access| access.path == path).collect()
     }
 
-    /// How many take it now.
+    /// The number of current readers of a path.
     pub fn readers(&self, path: &str) -> usize {
         self.accesses_of(path).iter().filter(|access| access.until.is_none()).count()
     }
 
-    /// The longest time for which two have taken the same thing.
+    /// The longest time that two clients read the same path at once.
     pub fn longest_overlap(&self) -> Duration {
         self.longest_overlap_of(|_| true)
     }
 
-    /// The same where the second of them has come since then.
+    /// Like [`Self::longest_overlap`], but only where the second access started after `since`.
     pub fn longest_overlap_since(&self, since: Instant) -> Duration {
         self.longest_overlap_of(|access| access.from >= since)
     }
@@ -103,12 +103,12 @@ impl MockServer {
         accesses.iter().enumerate().filter(|(_, access)| counts(access)).map(overlap).max().unwrap_or_default()
     }
 
-    /// Drops all and takes nobody.
+    /// Drops all clients and refuses new ones.
     pub fn turn_off(&self) {
         self.access_log.on.store(false, Ordering::Release);
     }
 
-    /// Takes everybody again.
+    /// Accepts clients again.
     pub fn turn_on(&self) {
         self.access_log.on.store(true, Ordering::Release);
     }
@@ -124,12 +124,12 @@ impl Drop for MockServer {
 }
 
 impl AccessLog {
-    /// Whether anybody is served.
+    /// Whether the server is turned on.
     pub fn is_on(&self) -> bool {
         self.on.load(Ordering::Acquire)
     }
 
-    /// Somebody begins to take this.
+    /// Logs the start of an access.
     pub fn begin(self: &Arc<Self>, path: &str) -> AccessGuard {
         let mut accesses = self.accesses.lock().expect("no thread panics");
         accesses.push(Access { path: path.to_owned(), from: Instant::now(), until: None });

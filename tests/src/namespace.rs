@@ -1,4 +1,4 @@
-//! A network of a test's own: a namespace with nothing but a loopback interface that carries multicast.
+//! Runs a test in a private network namespace that has only a multicast-capable loopback interface.
 
 use std::process::Command;
 
@@ -9,8 +9,8 @@ const INSIDE: &str = "WEFT_TEST_NAMESPACE";
 
 /// Runs `test`, the body of the calling test, in a network namespace of its own, in a process of its own.
 ///
-/// Multicast leaves the machine by its default route, which a test must not do; here the loopback is all there is.
-/// Panics, with what the inner run said, when that fails; what it said otherwise is said on.
+/// Otherwise multicast would leave the machine by its default route. The inner run's output is forwarded, and its
+/// failure fails the test.
 #[expect(clippy::print_stdout, reason = "figures are for people")]
 pub fn alone(test: impl FnOnce()) {
     if std::env::var_os(INSIDE).is_some() {

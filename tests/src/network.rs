@@ -1,7 +1,7 @@
-//! Machines of a test's own: a network namespace for each, with an interface that ends at a switch.
+//! Simulated machines: one network namespace each, connected by a bridge.
 //!
-//! All of it lives inside the namespace of [`crate::namespace::alone`]: nothing has a name outside, and the kernel clears it
-//! away with the processes that hold it. A partition is another switch: packets do not arrive, and nobody is told.
+//! Everything lives inside [`crate::namespace::alone`], and the kernel cleans it up when its processes exit. A
+//! partition moves machines to a second bridge, so packets are silently dropped.
 
 use std::net::Ipv4Addr;
 use std::process::Command;
@@ -11,13 +11,13 @@ use crate::process::Process;
 use crate::sys::NetworkNamespace;
 use crate::tools;
 
-/// A network of some machines. Dropped, it is gone.
+/// A network of machines. Removed on drop.
 #[derive(Debug)]
 pub struct Network {
     machines: Vec<Arc<Machine>>,
 }
 
-/// One machine of it.
+/// A machine on the network.
 #[derive(Debug)]
 pub struct Machine {
     number: usize,
@@ -30,7 +30,7 @@ fn ip(arguments: &str) {
 }
 
 impl Network {
-    /// So many machines that all reach each other. In a namespace of the test's own.
+    /// Creates `count` connected machines. Must run in the test's own namespace.
     pub fn of(count: usize) -> Self {
         for switch in ["left", "right"] {
             ip(&format!("link add {switch} type bridge"));
@@ -46,7 +46,7 @@ impl Network {
         self.machines[number].clone()
     }
 
-    /// These reach each other and nobody else, and the others each other.
+    /// Partitions the machines in `right` from the rest.
     pub fn split(&self, right: &[usize]) {
         for machine in &self.machines {
             let switch = if right.contains(&machine.number) { "right" } else { "left" };
@@ -54,12 +54,12 @@ impl Network {
         }
     }
 
-    /// The cable of a machine is pulled out.
+    /// Takes a machine's link down.
     pub fn unplug(&self, number: usize) {
         ip(&format!("link set port{number} down"));
     }
 
-    /// All reach each other.
+    /// Reconnects all machines.
     pub fn heal(&self) {
         self.split(&[]);
         self.machines.iter().for_each(|machine| ip(&format!("link set port{} up", machine.number)));
@@ -71,7 +71,7 @@ impl Machine {
         let mut command = Command::new("unshare");
         command.args(["--net", "--", "sleep", "infinity"]);
         let holder = Process::start(format!("machine {number}"), command);
-        // It is a namespace of its own as soon as `unshare` has done its part.
+        // Wait for `unshare` to create the namespace.
         let namespace = crate::wait::until("a namespace", 10, || NetworkNamespace::unshared_by(holder.pid()));
         let machine = Self { number, namespace, holder };
         ip(&format!("link add port{number} type veth peer name mesh netns {}", machine.holder.pid()));
@@ -83,12 +83,12 @@ impl Machine {
         machine
     }
 
-    /// Where the others find it.
+    /// The machine's IP address.
     pub fn address(&self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, u8::try_from(self.number + 1).expect("few machines"))
     }
 
-    /// Does something on that machine: sockets that are opened there, and processes that are started, belong to it.
+    /// Runs `work` on this machine. Sockets and processes that it creates stay there.
     pub fn inside<R>(&self, work: impl FnOnce() -> R) -> R {
         let home = NetworkNamespace::current();
         self.namespace.enter();
@@ -97,7 +97,7 @@ impl Machine {
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    /// This thread is on that machine from now on.
+    /// Moves the current thread to this machine permanently.
     pub fn stay(&self) {
         self.namespace.enter();
     }

@@ -1,7 +1,7 @@
-//! A publisher whose frames say who sent them and which they are, and a reader that checks what it gets.
+//! A publisher that stamps frames with its id and a frame number, and a reader that checks them.
 //!
-//! All publishers of a process count the frames of one clock, as encoders of one camera would: so a frame that nobody got can be
-//! told from one that came from another publisher.
+//! All publishers in a process share one frame clock, like encoders of one camera. This distinguishes a lost frame from
+//! one that another publisher delivered.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -18,11 +18,11 @@ const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\
      a=fmtp:96 packetization-mode=1;sprop-parameter-sets=Z0LADNkBQZ+fARAAAAMAEAAAAwMg8UKkgA==,aMuDyyA=\r\n\
      a=control:trackID=0\r\n";
 
-/// Between two frames, and from one random access point to the next.
-const EVERY: Duration = Duration::from_millis(40);
+/// The frame interval, and the GOP length in frames.
+const FRAME_INTERVAL: Duration = Duration::from_millis(40);
 const GROUP: u32 = 25;
 
-/// Bytes of a frame behind its head.
+/// The padding after a frame's header, in bytes.
 const PADDING: usize = 700;
 
 /// When frame 0 was due.
@@ -40,7 +40,7 @@ struct State {
     stop: AtomicBool,
     silent: AtomicBool,
     ended: AtomicBool,
-    /// The number after that of the last frame.
+    /// The number of the next frame.
     next: AtomicU32,
 }
 
@@ -57,7 +57,7 @@ impl NumberedPublisher {
         Ok(Self { state, thread: Some(thread) })
     }
 
-    /// Sends nothing from now on, and stays connected.
+    /// Stops sending but stays connected.
     pub fn fall_silent(&self) {
         self.state.silent.store(true, Ordering::Release);
     }
@@ -67,7 +67,7 @@ impl NumberedPublisher {
         self.state.silent.store(false, Ordering::Release);
     }
 
-    /// Whether the server still takes what is sent.
+    /// Whether the publisher is still connected.
     pub fn is_going(&self) -> bool {
         !self.state.ended.load(Ordering::Acquire)
     }
@@ -87,26 +87,26 @@ impl Drop for NumberedPublisher {
     }
 }
 
-/// Seven bits a byte with the highest set: no start code can come about.
+/// Encodes seven bits per byte with the top bit set, to avoid start codes.
 fn stamp(who: u8, number: u32) -> [u8; 6] {
     let part = |shift: u32| 0x80 | (number >> shift & 0x7f) as u8;
     [0x80 | who, part(28), part(21), part(14), part(7), part(0)]
 }
 
 fn send(mut connection: Connection, state: &State, who: u8) {
-    let first = u32::try_from(CLOCK.elapsed().as_millis() / EVERY.as_millis()).expect("few frames") + 1;
-    let mut next = *CLOCK + EVERY * first;
+    let first = u32::try_from(CLOCK.elapsed().as_millis() / FRAME_INTERVAL.as_millis()).expect("few frames") + 1;
+    let mut next = *CLOCK + FRAME_INTERVAL * first;
     for number in first.. {
         while Instant::now() < next {
             if state.stop.load(Ordering::Acquire) || connection.frame(next).is_err() {
                 return;
             }
         }
-        next += EVERY;
+        next += FRAME_INTERVAL;
         if state.stop.load(Ordering::Acquire) {
             return;
         }
-        // A silent one's clock goes on, as an encoder's does whose network is gone.
+        // The clock keeps running while silent, like that of an encoder that has lost its network.
         if state.silent.load(Ordering::Acquire) {
             continue;
         }
@@ -131,28 +131,28 @@ fn send(mut connection: Connection, state: &State, who: u8) {
 
 /// When a frame was due to be sent.
 pub fn due(number: u32) -> Instant {
-    *CLOCK + EVERY * number
+    *CLOCK + FRAME_INTERVAL * number
 }
 
-/// Who sent a frame, and which it is.
+/// Returns a frame's publisher id and number.
 pub fn number(arrival: &Arrival) -> (u8, u32) {
     number_in(&arrival.bytes).expect("a frame of ours")
 }
 
-/// The same of a NAL unit with a slice of ours.
+/// Like [`number`], for a slice NAL unit.
 pub(crate) fn number_in(nal: &[u8]) -> Option<(u8, u32)> {
     let bytes = nal.get(3..9)?;
     let number = bytes[1..].iter().fold(0, |number, byte| number << 7 | u32::from(byte & 0x7f));
     Some((bytes[0] & 0x7f, number))
 }
 
-/// A reader that holds the server to what readers may rely on over changes of publishers: it is never cut off, time goes
-/// forward, no two publishers are interleaved, and each begins with a random access point.
+/// A reader that checks the guarantees across publisher changes: it stays connected, timestamps increase, publishers
+/// are not interleaved, and each starts with a random access point.
 #[derive(Debug)]
 pub struct StrictReader {
     player: Player,
     last: Option<(Arrival, u8, u32)>,
-    /// Publishers of before: none of their frames may come again until they publish again.
+    /// Each new publisher and the gap before its first frame.
     changes: Vec<(u8, Duration)>,
     /// The longest time without a frame.
     longest: Duration,
@@ -165,7 +165,7 @@ impl StrictReader {
         Self { player, last: None, changes: Vec::new(), longest: Duration::ZERO }
     }
 
-    /// Reads until so many frames of this publisher have come since the call, or fails after half a minute.
+    /// Reads `frames` frames from this publisher. Fails after 30 s.
     pub fn read_from(&mut self, who: u8, frames: usize) -> Result<(), String> {
         let limit = Instant::now() + Duration::from_secs(30);
         let mut seen = 0;
@@ -176,7 +176,7 @@ impl StrictReader {
         Ok(())
     }
 
-    /// Reads for so long, for what must not come.
+    /// Reads for `time`, checking for violations.
     pub fn read_for(&mut self, time: Duration) -> Result<(), String> {
         let limit = Instant::now() + time;
         while Instant::now() < limit {
@@ -189,7 +189,7 @@ impl StrictReader {
         Ok(())
     }
 
-    /// The changes of publishers since the last call: to whom, and how long the reader got nothing.
+    /// Returns the publisher changes since the last call, each with its gap.
     pub fn take_changes(&mut self) -> Vec<(u8, Duration)> {
         std::mem::take(&mut self.changes)
     }
@@ -202,7 +202,7 @@ impl StrictReader {
     fn next(&mut self, limit: Instant) -> Result<(u8, u32), String> {
         match self.player.next(limit) {
             Ok(Some(arrival)) => self.take(arrival),
-            Ok(None) => Err("the reader gets nothing any more".to_owned()),
+            Ok(None) => Err("the reader has stopped receiving frames".to_owned()),
             Err(error) => Err(format!("the reader was cut off: {error}")),
         }
     }

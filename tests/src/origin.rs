@@ -1,4 +1,4 @@
-//! An HTTP server that stands in for any origin of HLS: it serves a folder that ffmpeg's muxer writes into.
+//! A mock HLS origin that serves a folder written by ffmpeg's muxer.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -19,7 +19,7 @@ use crate::{http, tools};
 /// Files with this in their path are always sent whole.
 pub const IGNORES_RANGE: &str = "norange";
 
-/// The server and its folder. Dropped, both are gone. A connection is a guest of what it asks for first: of its playlist.
+/// The server and its folder, both removed on drop. Each connection is logged under its first request, the playlist.
 #[derive(Debug)]
 pub struct Origin {
     server: MockServer,
@@ -30,13 +30,13 @@ pub struct Origin {
 #[derive(Debug)]
 struct State {
     folder: PathBuf,
-    /// The header that requests must have; anybody may ask where there is none.
+    /// The required `Authorization` header, if any.
     login: Option<String>,
-    /// Where everything is taken from, instead of the folder.
-    behind: Option<SocketAddr>,
-    /// Names with this in them are not found.
+    /// An upstream server to proxy to instead of serving the folder.
+    upstream: Option<SocketAddr>,
+    /// Names containing this string return 404.
     denied: Mutex<Option<String>>,
-    /// What was asked for, in order.
+    /// The request targets, in order.
     asked: Mutex<Vec<String>>,
 }
 
@@ -49,27 +49,27 @@ impl Deref for Origin {
 }
 
 impl Origin {
-    /// Anybody may ask.
+    /// Starts an origin without authentication.
     pub fn start() -> Self {
         Self::with(None, None)
     }
 
-    /// One that passes on what this server has.
+    /// Starts an origin that proxies to `server`.
     pub fn in_front_of(server: SocketAddr) -> Self {
         Self::with(None, Some(server))
     }
 
-    /// Only who says this user and password.
+    /// Starts an origin that requires this `user:password`.
     pub fn with_login(login: &str) -> Self {
         Self::with(Some(format!("Basic {}", STANDARD.encode(login))), None)
     }
 
-    fn with(login: Option<String>, behind: Option<SocketAddr>) -> Self {
+    fn with(login: Option<String>, upstream: Option<SocketAddr>) -> Self {
         let folder = TempDir::new().expect("make a temporary folder");
         let state = Arc::new(State {
             folder: folder.path().into(),
             login,
-            behind,
+            upstream,
             denied: Mutex::default(),
             asked: Mutex::default(),
         });
@@ -78,12 +78,12 @@ impl Origin {
         Self { server, folder, state }
     }
 
-    /// Where a file is.
+    /// The URL of a file.
     pub fn url(&self, name: &str) -> String {
         format!("http://{}/{name}", self.address())
     }
 
-    /// The same with user and password.
+    /// The URL of a file, with credentials.
     pub fn url_for(&self, login: &str, name: &str) -> String {
         format!("http://{login}@{}/{name}", self.address())
     }
@@ -93,22 +93,22 @@ impl Origin {
         self.folder.path().join(name)
     }
 
-    /// From now on whatever has this in its name is not found.
+    /// Returns 404 from now on for names that contain `part`.
     pub fn deny(&self, part: &str) {
         *self.state.denied.lock().expect("no thread panics") = Some(part.to_owned());
     }
 
-    /// What was asked for so far.
+    /// The request targets so far.
     pub fn asked(&self) -> Vec<String> {
         self.state.asked.lock().expect("no thread panics").clone()
     }
 
-    /// Lets ffmpeg write `media` for ever, as fast as it plays, with these options of its muxer; `~` is a space in a word.
+    /// Has ffmpeg mux `media` in a real-time loop with these muxer options. `~` stands for a space within an option.
     pub fn mux(&self, media: Media, options: &str) -> Process {
         self.write(&["-re", "-stream_loop", "-1"], media, options)
     }
 
-    /// The same, once and as fast as it can.
+    /// Like [`Self::mux`], but once and at full speed.
     pub fn mux_once(&self, media: Media, options: &str) {
         let mut process = self.write(&[], media, options);
         process.wait(30);
@@ -128,7 +128,7 @@ impl Origin {
 fn serve(stream: &TcpStream, state: &State, access_log: &Arc<AccessLog>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut lines = BufReader::new(stream).lines();
-    let mut stay = None;
+    let mut access = None;
     loop {
         let Some(request) = lines.next().transpose()? else { return Ok(()) };
         let mut headers = Vec::new();
@@ -149,7 +149,7 @@ fn serve(stream: &TcpStream, state: &State, access_log: &Arc<AccessLog>) -> io::
             })
         };
         let target = request.split(' ').nth(1).unwrap_or_default().trim_start_matches('/').to_owned();
-        stay.get_or_insert_with(|| access_log.begin(&target));
+        access.get_or_insert_with(|| access_log.begin(&target));
         state.asked.lock().expect("no thread panics").push(target.clone());
         let range = header("range");
         let (status, more, body) = answer(state, &target, header("authorization").as_deref(), range.as_deref());
@@ -170,8 +170,8 @@ fn answer(state: &State, target: &str, login: Option<&str>, range: Option<&str>)
     if let Some(name) = name.strip_prefix("moved/") {
         return ("302 Found".into(), format!("Location: /{name}\r\n"), Vec::new());
     }
-    if let Some(behind) = state.behind {
-        return pass_on(behind, target).unwrap_or_else(|_| bare("502 Bad Gateway"));
+    if let Some(upstream) = state.upstream {
+        return proxy(upstream, target).unwrap_or_else(|_| bare("502 Bad Gateway"));
     }
     let Ok(file) = std::fs::read(state.folder.join(name)) else { return bare("404 Not Found") };
     let range = range.filter(|_| !name.contains(IGNORES_RANGE));
@@ -183,8 +183,8 @@ fn answer(state: &State, target: &str, login: Option<&str>, range: Option<&str>)
     }
 }
 
-/// What another server answers, with what leads on to it.
-fn pass_on(server: SocketAddr, target: &str) -> io::Result<(String, String, Vec<u8>)> {
+/// Proxies a request, preserving `Location`.
+fn proxy(server: SocketAddr, target: &str) -> io::Result<(String, String, Vec<u8>)> {
     let answer = http::fetch(server, "GET", &format!("/{target}"), "", 30)?;
     let location = answer.header("location").map(|to| format!("Location: {to}\r\n")).unwrap_or_default();
     Ok((format!("{} Passed On", answer.status), location, answer.body))

@@ -3,8 +3,7 @@
 //! The ports are divided into slots, and a process gives out only those of slots that it holds. It holds a slot by binding the
 //! slot's first port, so tests keep apart under any runner, even those of two runs, and a killed test leaves no lock behind.
 //!
-//! They lie below those that the kernel gives to whoever asks for any: a node that is away for a minute has its ports when it comes
-//! back, however many connections others have opened meanwhile.
+//! The range is below the ephemeral ports, so outgoing connections cannot take a stopped node's ports.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::RandomState;
@@ -13,7 +12,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::Mutex;
 
-/// Linux gives from 32,768 on (`net.ipv4.ip_local_port_range`); below 10,000 are the ports of known services.
+/// Linux's ephemeral ports start at 32,768 (`net.ipv4.ip_local_port_range`). Well-known services are below 10,000.
 const FIRST: u16 = 10_000;
 const COUNT: u16 = 22_000;
 
@@ -29,7 +28,7 @@ static HELD: Mutex<Slots> = Mutex::new(Slots::new());
 /// The slots of one process.
 struct Slots {
     locks: VecDeque<UdpSocket>,
-    /// What is left of the newest.
+    /// The unused ports of the newest slot.
     unused: Range<u16>,
 }
 
@@ -38,7 +37,7 @@ impl Slots {
         Self { locks: VecDeque::new(), unused: 0..0 }
     }
 
-    /// The first of `step` ports that were not given yet; a multiple of `step`.
+    /// Allocates `step` consecutive ports and returns the first, a multiple of `step`.
     fn next(&mut self, step: u16) -> u16 {
         if self.unused.start.next_multiple_of(step) + step > self.unused.end {
             self.take_another();
@@ -73,7 +72,7 @@ pub fn tcp() -> u16 {
     (0..COUNT).map(|_| next(1)).find(is_tcp_free).expect("one of 22,000 TCP ports is free")
 }
 
-/// A port that is free for both, and the next one for UDP: a node's control and relays.
+/// A port that is free for TCP and UDP, with the next free for UDP, for a node's control and relay traffic.
 pub fn tcp_and_udp() -> u16 {
     let free = |port: &u16| is_tcp_free(port) && is_udp_free(port) && is_udp_free(&(port + 1));
     (0..COUNT).map(|_| next(2)).find(free).expect("two neighbouring ports are free")
@@ -105,7 +104,7 @@ mod tests {
     use super::Slots;
 
     #[test]
-    fn no_port_is_given_twice_whoever_asks() {
+    fn ports_are_never_shared() {
         let mut holders: Vec<Slots> = (0..20).map(|_| Slots::new()).collect();
         let mut given = BTreeSet::new();
         for step in [1, 2].repeat(50) {

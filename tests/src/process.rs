@@ -1,4 +1,4 @@
-//! Children: clients and servers that end with their test.
+//! Child processes that end with their test.
 
 use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::sys::Signal;
 use crate::{failure, sys, wait};
 
-/// Bytes kept of what a child says.
+/// The limit on captured output per child.
 const LOG_BYTES_MAX: usize = 4 << 20;
 
 /// Lines of each child's output that a failed test shows.
@@ -22,7 +22,7 @@ const DRAIN_MAX: Duration = Duration::from_millis(300);
 /// Name and output of the children of this process, for a test that hangs.
 static LOGS: Mutex<Vec<(String, Weak<Mutex<String>>)>> = Mutex::new(Vec::new());
 
-/// A running child. Dropped, it is killed by its own pid and awaited, and fails the test if it has reported a panic.
+/// A running child. On drop, it is killed and reaped, and fails the test if it has reported a panic.
 #[derive(Debug)]
 pub struct Process {
     name: String,
@@ -63,7 +63,7 @@ impl Process {
         self.child.id()
     }
 
-    /// What it has said so far.
+    /// The output so far.
     pub fn log(&self) -> String {
         self.log.lock().expect("no listener panics").clone()
     }
@@ -78,14 +78,14 @@ impl Process {
         sys::signal(&self.child, signal);
     }
 
-    /// Waits for its end. Panics, with what it said, when it goes on.
+    /// Waits for the child to exit. On timeout, panics with its output.
     pub fn wait(&mut self, seconds: u64) -> ExitStatus {
         let (name, log) = (self.name.clone(), self.log.clone());
         let said = std::fmt::from_fn(|f| write!(f, "{name} to end; it said:\n{}", log.lock().expect("kept")));
         wait::until(&said, seconds, || self.ended())
     }
 
-    /// Waits until it has said enough. Panics, with what it said, when it ends or the time is over before.
+    /// Waits until the output satisfies `is_enough`. Panics with the output if the child exits or time runs out.
     pub fn wait_said(&mut self, what: impl Display, seconds: u64, is_enough: impl Fn(&str) -> bool) {
         let (name, log) = (self.name.clone(), self.log.clone());
         let said = std::fmt::from_fn(|f| write!(f, "{what}; {name} said:\n{}", log.lock().expect("kept")));
@@ -98,21 +98,21 @@ impl Process {
         });
     }
 
-    /// Panics, with what it said, when it has ended.
+    /// Panics with the output if the child has exited.
     pub fn assert_running(&mut self) {
         if let Some(status) = self.ended() {
             panic!("{} ended with {status}; it said:\n{}", self.name, self.log());
         }
     }
 
-    /// Panics, with what it said, when it has ended otherwise than well: what plays a file may be through with it.
+    /// Panics with the output if the child has failed. A clean exit is fine, as at the end of a file.
     pub fn assert_well(&mut self) {
         if self.ended().is_some_and(|status| !status.success()) {
             self.assert_running();
         }
     }
 
-    /// Time that it has had on processors.
+    /// The CPU time used.
     pub fn processor_time(&self) -> Duration {
         sys::processor_time(self.pid()).unwrap_or_else(|| panic!("{} has no processor time: it is gone", self.name))
     }

@@ -1,4 +1,4 @@
-//! A publisher of a little sound over RTSP, so cheap that a test can have a thousand.
+//! A low-rate RTSP audio publisher, cheap enough to run a thousand in one test.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,16 +29,16 @@ struct State {
 const SDP: &str = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 0.0.0.0\r\nt=0 0\r\n\
      m=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
 
-/// Between two packets; each has so much sound.
-const EVERY: Duration = Duration::from_millis(20);
+/// The interval between packets, and the audio duration of each.
+const PACKET_INTERVAL: Duration = Duration::from_millis(20);
 const SAMPLES: usize = 160;
 
-/// Why a publisher is not taken.
+/// The reason publishing failed.
 #[derive(Debug)]
 pub enum Refused {
-    /// The server says so.
+    /// The server responded with this status.
     Status(u16),
-    /// The connection.
+    /// The connection failed.
     Io(io::Error),
 }
 
@@ -49,7 +49,7 @@ impl From<io::Error> for Refused {
 }
 
 impl Publisher {
-    /// Asks to publish, and does so when the server agrees.
+    /// Connects and starts publishing.
     pub fn start(server: SocketAddr, path: &str) -> Result<Self, Refused> {
         let connection = claim(server, path)?;
         let state = Arc::new(State::default());
@@ -61,7 +61,7 @@ impl Publisher {
         Ok(Self { state, thread: Some(thread) })
     }
 
-    /// Whether the server still takes what is sent.
+    /// Whether the publisher is still connected.
     pub fn is_going(&self) -> bool {
         !self.state.ended.load(Ordering::Acquire)
     }
@@ -76,17 +76,17 @@ impl Drop for Publisher {
     }
 }
 
-/// Everything up to the first packet. The connection, dropped, lets go of the path.
+/// Claims a path without sending media. Dropping the connection releases it.
 pub fn claim(server: SocketAddr, path: &str) -> Result<Connection, Refused> {
     claim_timed(server, path).map(|(connection, _)| connection)
 }
 
-/// The same, and how long the last step took, at which the path is claimed.
+/// Like [`claim`], but also returns the duration of RECORD, which claims the path.
 pub fn claim_timed(server: SocketAddr, path: &str) -> Result<(Connection, Duration), Refused> {
     claim_with(server, path, SDP)
 }
 
-/// The same for the one track that a description has.
+/// Like [`claim_timed`], with a custom single-track SDP.
 pub fn claim_with(server: SocketAddr, path: &str, sdp: &'static str) -> Result<(Connection, Duration), Refused> {
     let uri = format!("rtsp://{server}/{path}");
     let mut connection = Connection::open(server, &uri, None)?;
@@ -123,8 +123,8 @@ fn send(mut connection: Connection, stop: &AtomicBool) {
         let sequence = u16::try_from(number & 0xffff).expect("masked");
         packet[6..8].copy_from_slice(&sequence.to_be_bytes());
         packet[8..12].copy_from_slice(&number.wrapping_mul(SAMPLES as u32).to_be_bytes());
-        // What the server says meanwhile is read while waiting for the next packet's time; its end is an error.
-        if connection.send_bytes(&packet).is_err() || connection.frame(Instant::now() + EVERY).is_err() {
+        // Read from the server while waiting for the next packet, to detect a disconnect.
+        if connection.send_bytes(&packet).is_err() || connection.frame(Instant::now() + PACKET_INTERVAL).is_err() {
             return;
         }
     }

@@ -1,4 +1,4 @@
-//! Holds what readers get of paths that a node pulls against what their source was made of.
+//! Compares pulled paths with their source media.
 
 use crate::clients::Client::{Ffmpeg, Ffmpeg9};
 use crate::clients::Transport::Tcp;
@@ -7,14 +7,13 @@ use crate::compare::{Tolerance, compare};
 use crate::media::{Media, Video};
 use crate::server::Server;
 
-/// What RTSP itself may lose of times.
+/// The timestamp error that RTSP itself may introduce.
 pub const WITHIN: Tolerance = Tolerance { track: 1_000, offset: 1_000 };
 
 /// Seconds that each reader records.
 const SECONDS: u32 = 5;
 
-/// Reads these paths at once, each of which shows `media`; waits for them first. Panics with all that differ by more than what
-/// is said of them.
+/// Waits for these paths, reads them concurrently, and asserts that each matches `media` within its tolerance.
 pub fn assert_unaltered(node: &Server, media: Media, paths: &[(&str, Tolerance)]) {
     paths.iter().for_each(|(path, _)| node.wait_ready(path));
     let original = contents(&media.nut());

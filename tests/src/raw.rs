@@ -1,4 +1,4 @@
-//! Bytes of any kind to the RTSP port, and what comes back.
+//! Sends arbitrary bytes to the RTSP port and collects the responses.
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 
-/// A connection whose bytes the test makes itself.
+/// A raw TCP connection.
 #[derive(Debug)]
 pub struct Raw(TcpStream);
 
-/// How a connection went on after what was sent.
+/// The server's reaction to the bytes sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reaction {
     /// The statuses of all responses, in order.
     pub statuses: Vec<u16>,
     /// The server closed the connection.
     pub closed: bool,
-    /// All that came, as text.
+    /// Everything received, as text.
     pub text: String,
 }
 
@@ -40,7 +40,7 @@ impl Raw {
         let _ = self.0.write_all(bytes);
     }
 
-    /// Says that nothing more will come.
+    /// Shuts down the write side.
     pub fn end(&self) {
         let _ = self.0.shutdown(std::net::Shutdown::Write);
     }
@@ -66,7 +66,7 @@ impl Raw {
         Reaction { statuses: count(&bytes), closed, text: String::from_utf8_lossy(&bytes).into_owned() }
     }
 
-    /// Sends a request and gives the status of its response; 0 when there is none.
+    /// Sends a request and returns the response's status (0 if there is none) and text.
     pub fn ask(&mut self, request: &str) -> (u16, String) {
         self.send(request.as_bytes());
         let reaction = self.reaction(1, Duration::from_secs(5));

@@ -1,4 +1,4 @@
-//! Clients of WebRTC that are no browsers: aiortc, and the WHIP muxer of ffmpeg 9.
+//! Non-browser WebRTC clients: aiortc and ffmpeg 9's WHIP muxer.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use crate::process::Process;
 use crate::sys::Signal;
 use crate::{rust_files, tools, wait};
 
-/// aiortc, publishing or playing. Dropped, it is killed.
+/// An aiortc publisher or player. Killed on drop.
 #[derive(Debug)]
 pub struct Aiortc {
     /// The process.
@@ -21,7 +21,7 @@ impl Aiortc {
         Self::start(&["publish", whip, "--video", video, "--audio", audio])
     }
 
-    /// Publishes moving bars to a WHIP endpoint, and a track of sound of which nothing comes.
+    /// Publishes moving bars to a WHIP endpoint, with an audio track that sends nothing.
     pub fn publish_silent(whip: &str) -> Self {
         Self::start(&["publish", whip, "--video", "h264", "--silent"])
     }
@@ -31,12 +31,12 @@ impl Aiortc {
         Self::start(&["read", whep])
     }
 
-    /// Plays a WHEP endpoint, and says every three seconds that it has lost pictures of H.264 for good.
+    /// Plays a WHEP endpoint and requests an H.264 keyframe every three seconds.
     pub fn read_with_wishes(whep: &str) -> Self {
         Self::start(&["read", whep, "--wish"])
     }
 
-    /// Waits until so many of its wishes for a keyframe were granted: the milliseconds from each to the first packet of one.
+    /// Waits for `count` keyframe requests to be served, and returns each delay to the first packet in milliseconds.
     pub fn wait_wishes(&self, count: usize, seconds: u64) -> Vec<f64> {
         let of = |said: &Value| -> Vec<f64> {
             said["wishes"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect()
@@ -50,7 +50,7 @@ impl Aiortc {
         Self { process: Process::start(format!("aiortc {}", arguments.join(" ")), python) }
     }
 
-    /// Waits for what it says of itself to be so.
+    /// Waits for a status report that satisfies `is`.
     pub fn wait_for(&self, what: &str, seconds: u64, is: impl Fn(&Value) -> bool) -> Value {
         let said = std::fmt::from_fn(|f| write!(f, "{what}; aiortc said:\n{}", tail(&self.process.log())));
         wait::until(&said, seconds, || {
@@ -59,9 +59,9 @@ impl Aiortc {
         })
     }
 
-    /// Waits until it has been sent, and decoded, so many pictures that are not black, and sound that is not silence.
+    /// Waits until the client has decoded `frames` non-black frames and audible audio.
     pub fn wait_played(&self, frames: u64, seconds: u64) -> Value {
-        self.wait_for("pictures and sound", seconds, |said| {
+        self.wait_for("video and audio", seconds, |said| {
             let above = |name: &str, least: f64| said[name].as_f64().is_some_and(|value| value > least);
             said["frames"].as_u64() >= Some(frames)
                 && above("sounds", 20.0)
@@ -70,7 +70,7 @@ impl Aiortc {
         })
     }
 
-    /// Asks it to end, and waits: it tells the server.
+    /// Stops the client gracefully, so that it notifies the server.
     pub fn leave(mut self) {
         self.process.signal(Signal::Terminate);
         self.process.wait(10);

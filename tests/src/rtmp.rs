@@ -1,4 +1,4 @@
-//! A small RTMP client that says what it is told and notes when each unit arrives.
+//! A minimal scriptable RTMP client that records when each unit arrives.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -17,7 +17,7 @@ use crate::rtsp::Arrival;
 /// Bytes of C1, S1, C2 and S2 (RTMP 1.0 section 5.2).
 const HANDSHAKE_BYTES: usize = 1536;
 
-/// The size of chunks before another is set.
+/// The default chunk size.
 const CHUNK_BYTES: usize = 128;
 
 /// A connection that speaks RTMP.
@@ -41,7 +41,7 @@ pub struct Player {
     pub asked: Instant,
 }
 
-/// Shakes hands and is left alone with the socket.
+/// Performs only the handshake.
 pub fn shake_hands(socket: &Socket) -> io::Result<()> {
     let mut hello = vec![0; 1 + HANDSHAKE_BYTES];
     hello[0] = 3;
@@ -51,7 +51,7 @@ pub fn shake_hands(socket: &Socket) -> io::Result<()> {
     (&*socket).write_all(&answer[1..1 + HANDSHAKE_BYTES])
 }
 
-/// Connects. `receive_bytes` bounds the kernel's buffer, so that a reader that stops is soon felt.
+/// Connects. `receive_bytes` limits the kernel's buffer, so a stalled reader causes backpressure quickly.
 pub fn connect(server: SocketAddr, own: Ipv4Addr, receive_bytes: Option<usize>) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     if let Some(bytes) = receive_bytes {
@@ -64,7 +64,7 @@ pub fn connect(server: SocketAddr, own: Ipv4Addr, receive_bytes: Option<usize>) 
     Ok(socket)
 }
 
-/// A message in chunks of the first size, each with the right header.
+/// Splits a message into chunks of the default size.
 pub fn chunked(message: &OutboundMessage, timestamp: u32) -> Vec<u8> {
     let OutboundMessage { kind, stream_id, payload } = message;
     let id = if matches!(*kind, kind::AUDIO | kind::VIDEO) { kind - 4 } else { 3 };
@@ -83,7 +83,7 @@ pub fn chunked(message: &OutboundMessage, timestamp: u32) -> Vec<u8> {
 }
 
 impl Connection {
-    /// Connects and asks to publish or play `path`, whose last part is the key. Says that it understands every codec.
+    /// Connects and requests to publish or play `path`, whose last part is the stream key. Advertises all codecs.
     pub fn open(server: SocketAddr, path: &str, publish: bool, receive_bytes: Option<usize>) -> io::Result<Self> {
         let socket = connect(server, Ipv4Addr::LOCALHOST, receive_bytes)?;
         shake_hands(&socket)?;
@@ -101,7 +101,7 @@ impl Connection {
         (&self.socket).write_all(&chunked(message, timestamp))
     }
 
-    /// The connection itself, for who goes on by hand.
+    /// Clones the socket for raw access.
     pub fn stream(&self) -> std::net::TcpStream {
         self.socket.try_clone().expect("the same socket").into()
     }
@@ -131,7 +131,7 @@ impl Connection {
         }
     }
 
-    /// Waits until the server agrees; gives the message stream, or the code with which it refuses.
+    /// Waits for the server to accept. Returns the message stream id, or the rejection code.
     pub fn begun(&mut self) -> Result<u32, String> {
         let limit = Instant::now() + Duration::from_secs(10);
         loop {
@@ -145,7 +145,7 @@ impl Connection {
         }
     }
 
-    /// Whether something came before `limit`.
+    /// Returns whether data arrived before `limit`.
     fn read(&mut self, limit: Instant) -> io::Result<bool> {
         let left = limit.saturating_duration_since(Instant::now());
         if left.is_zero() {
@@ -171,7 +171,7 @@ impl Player {
         Self::start_with(server, path, None)
     }
 
-    /// The same with a bounded receive buffer.
+    /// Like [`Self::start`], with a limited receive buffer.
     pub fn start_with(server: SocketAddr, path: &str, receive_bytes: Option<usize>) -> Self {
         let asked = Instant::now();
         let mut connection = Connection::open(server, path, false, receive_bytes).expect("connect");
@@ -189,7 +189,7 @@ impl Player {
                 }
                 let track = tracks.get(received.unit.track).expect("a known track").clone();
                 let bytes = received.unit.payload.frames().fold(BytesMut::new(), |mut all, frame| {
-                    if !is_set(&track.codec, frame.get(0).unwrap_or(0)) {
+                    if !is_parameter_set(&track.codec, frame.get(0).unwrap_or(0)) {
                         all.extend_from_slice(&frame.to_bytes());
                     }
                     all
@@ -216,12 +216,12 @@ impl Player {
         }
     }
 
-    /// What the stream says of its pictures (HDR) since the last call, by track: AMF0.
+    /// The AMF0 video metadata (HDR) received since the last call, per track.
     pub fn metadata(&mut self) -> Vec<Bytes> {
         self.receiver.take_metadata().into_iter().flatten().map(|(_, values)| values).collect()
     }
 
-    /// The next unit of video within so many seconds.
+    /// Waits up to `seconds` for the next video unit.
     pub fn video(&mut self, seconds: u64) -> Arrival {
         let limit = Instant::now() + Duration::from_secs(seconds);
         loop {
@@ -233,7 +233,7 @@ impl Player {
     }
 }
 
-fn is_set(codec: &Codec, header: u8) -> bool {
+fn is_parameter_set(codec: &Codec, header: u8) -> bool {
     match codec {
         Codec::H264(_) => matches!(header & 0x1f, 7 | 8),
         Codec::H265(_) => (32..=34).contains(&(header >> 1 & 0x3f)),
@@ -241,7 +241,7 @@ fn is_set(codec: &Codec, header: u8) -> bool {
     }
 }
 
-/// A message of media.
+/// Builds a media message.
 pub fn media(kind: u8, stream_id: u32, payload: impl Into<Bytes>) -> OutboundMessage {
     OutboundMessage { kind, stream_id, payload: payload.into() }
 }

@@ -1,4 +1,4 @@
-//! A small reader over TCP that notes when each unit arrives: what a player would see, without a player's buffers.
+//! A minimal, unbuffered RTSP reader over TCP that records when each unit arrives.
 
 mod udp;
 
@@ -46,20 +46,20 @@ struct PlayerTrack {
 /// A unit as it arrived.
 #[derive(Clone, Debug)]
 pub struct Arrival {
-    /// Of which kind of track.
+    /// The kind of its track.
     pub kind: Kind,
-    /// Its time in the track's clock, made microseconds.
+    /// The timestamp, converted to microseconds.
     pub micros: i64,
     /// Decoding may start here.
     pub random_access: bool,
-    /// Its bytes without the parameter sets, which each random access point gets anew.
+    /// The payload without parameter sets, which are repeated at each random access point.
     pub bytes: Bytes,
     /// When its last packet arrived.
     pub at: Instant,
 }
 
 impl Arrival {
-    /// Of a unit on a track of this kind and clock rate.
+    /// Converts a unit from a track of this kind and clock rate.
     fn of(unit: &ReceivedUnit, kind: Kind, rate: ClockRate, at: Instant) -> Self {
         let bytes = unit.payload.frames().last().map(|frame| frame.slices().concat().into());
         let (micros, random_access) = (rate.to_micros(unit.ticks), unit.random_access);
@@ -67,11 +67,11 @@ impl Arrival {
     }
 }
 
-/// Seconds a response may take.
+/// The response timeout.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(10);
 
 impl Connection {
-    /// Connects. `receive_bytes` bounds the kernel's buffer, so that a reader that stops is soon felt.
+    /// Connects. `receive_bytes` limits the kernel's buffer, so a stalled reader causes backpressure quickly.
     pub fn open(server: SocketAddr, uri: &str, receive_bytes: Option<usize>) -> io::Result<Self> {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
         if let Some(bytes) = receive_bytes {
@@ -130,7 +130,7 @@ impl Connection {
         }
     }
 
-    /// What the server asks; `None` when it asks nothing in time.
+    /// The server's next request, or `None` on timeout.
     pub fn asked(&mut self, limit: Instant) -> io::Result<Option<Request>> {
         loop {
             match self.next(limit)? {
@@ -144,12 +144,12 @@ impl Connection {
     /// Panics unless the server tears this session down, and then closes the connection.
     pub fn assert_torn_down(&mut self) {
         let limit = Instant::now() + RESPONSE_LIMIT;
-        let request = self.asked(limit).expect("a word before the close").expect("a request in time");
+        let request = self.asked(limit).expect("a request before the connection closes").expect("a request in time");
         assert_eq!((&request.method, request.headers.get("Session")), (&Method::Teardown, self.session()));
         assert!(self.asked(limit).is_err(), "the connection stays open");
     }
 
-    /// Sends bytes as they are. What the server does not take within a few seconds is an error.
+    /// Sends raw bytes. Fails if the write blocks for several seconds.
     pub fn send_bytes(&self, bytes: &[u8]) -> io::Result<()> {
         (&self.socket).write_all(bytes)
     }
@@ -183,12 +183,12 @@ impl Connection {
 }
 
 impl Player {
-    /// Connects, asks for all tracks and starts.
+    /// Connects, sets up all tracks and starts playing.
     pub fn start(server: SocketAddr, uri: &str) -> Self {
         Self::start_with(server, uri, None)
     }
 
-    /// The same with a bound on the kernel's buffer.
+    /// Like [`Self::start`], with a limited receive buffer.
     pub fn start_with(server: SocketAddr, uri: &str, receive_bytes: Option<usize>) -> Self {
         let mut connection = Connection::open(server, uri, receive_bytes).expect("connect to RTSP");
         let asked = Instant::now();
@@ -251,14 +251,14 @@ impl Player {
         }
     }
 
-    /// Sends a request and says its status.
+    /// Sends a keep-alive and returns the response's status.
     pub fn keep_alive(&mut self) -> u16 {
         let response = self.connection.ask(ClientMachine::keep_alive).expect("a response to GET_PARAMETER");
         response.status.code()
     }
 }
 
-/// What can be said about a method that no machine would send now.
+/// Formats a raw request, for cases that the state machine would not send.
 pub fn request(method: &Method, uri: &str, cseq: u32, more: &str) -> String {
     format!("{} {uri} RTSP/1.0\r\nCSeq: {cseq}\r\n{more}\r\n", method.name())
 }

@@ -1,4 +1,4 @@
-//! The project's own source as the house rules look at it.
+//! Loads the project's source files for the style checks.
 
 use std::path::{Path, PathBuf};
 
@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 pub struct RustFile {
     /// Relative to the workspace.
     pub path: PathBuf,
-    /// Lines up to the tests at its end, with their numbers, comments taken away.
+    /// The numbered lines before the test module, without comments.
     pub code: Vec<(usize, String)>,
-    /// Lines up to the tests at its end, comments and blank lines included.
+    /// The number of lines before the test module, including comments and blank lines.
     pub production_lines: usize,
 }
 
 /// The workspace's root.
 pub fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests stand in the workspace")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests crate is in the workspace")
 }
 
 /// All files of a folder of the workspace that are compiled into the product, in order.
@@ -37,7 +37,7 @@ fn collect(folder: &Path, into: &mut Vec<PathBuf>) {
     }
 }
 
-/// Files that only `cfg(test)` compiles, by their names.
+/// Recognizes test-only files by name.
 fn is_test(path: &Path) -> bool {
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     ["tests", "testing", "golden"].contains(&stem)
@@ -49,7 +49,7 @@ fn is_test(path: &Path) -> bool {
 fn read(path: &Path) -> RustFile {
     let text = std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let lines: Vec<&str> = text.lines().collect();
-    // Tests stand at the end, in a module of their own.
+    // Tests are in a module at the end of the file.
     let tests = lines.windows(2).position(|pair| {
         pair[0].trim() == "#[cfg(test)]"
             && pair[1].trim_start().starts_with("mod ")
@@ -61,7 +61,7 @@ fn read(path: &Path) -> RustFile {
     RustFile { path, code, production_lines: lines.len() }
 }
 
-/// The line up to `//`, unless that stands in a text.
+/// Strips a `//` comment, unless it is inside a string.
 fn uncommented(line: &str) -> &str {
     let mut starts = line.match_indices("//").map(|(at, _)| at);
     let comment = starts.find(|at| line[..*at].matches('"').count().is_multiple_of(2));

@@ -1,4 +1,4 @@
-//! A server of a test's own.
+//! A standalone server for one test.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::process::Process;
 use crate::sys::Signal;
 use crate::{http, ports, tools, wait};
 
-/// A running node with RTSP, RTMP, both encrypted too, HLS, WebRTC and the API on free ports. Dropped, it is killed.
+/// A running node with RTSP(S), RTMP(S), HLS, WebRTC and the API on free ports. Killed on drop.
 #[derive(Debug)]
 pub struct Server {
     /// The process.
@@ -31,17 +31,17 @@ pub struct Ports {
     pub rtsp: u16,
     /// RTSPS.
     pub rtsps: u16,
-    /// RTP; RTCP has the next.
+    /// RTP. RTCP uses the next port.
     pub rtp: u16,
-    /// Encrypted RTP; RTCP has the next.
+    /// SRTP. SRTCP uses the next port.
     pub srtp: u16,
-    /// Multicast RTP; RTCP has the next.
+    /// Multicast RTP. RTCP uses the next port.
     pub multicast: u16,
     /// HLS.
     pub hls: u16,
-    /// HTTP of WebRTC.
+    /// WebRTC signalling.
     pub webrtc: u16,
-    /// Media of WebRTC.
+    /// WebRTC media.
     pub ice: u16,
     /// RTMP.
     pub rtmp: u16,
@@ -51,11 +51,11 @@ pub struct Ports {
     pub api: u16,
 }
 
-/// Seconds a node may take to answer.
+/// The startup timeout in seconds.
 const START_SECONDS: u64 = 15;
 
 impl Ports {
-    /// Free ones.
+    /// Allocates free ports.
     pub fn free() -> Self {
         Self {
             rtsp: ports::tcp(),
@@ -106,14 +106,14 @@ impl Server {
         Self::with_paths(more, "")
     }
 
-    /// The same, and with more lines of YAML among its paths.
+    /// Like [`Self::with`], with extra YAML under `paths`.
     pub fn with_paths(more: &str, paths: &str) -> Self {
         Self::configured(|ports| ports.configuration(more) + paths)
     }
 
-    /// A node with a configuration that is made of its ports.
+    /// Starts a node with a configuration built from its ports.
     pub fn configured(configuration: impl Fn(&Ports) -> String) -> Self {
-        // A port that was free may have been taken meanwhile, and only then is starting again allowed.
+        // Retry only if another process took one of the ports.
         for _ in 0..5 {
             let folder = TempDir::new().expect("make a temporary folder");
             certificate(folder.path());
@@ -136,13 +136,13 @@ impl Server {
             }
             let listening = std::net::TcpStream::connect(self.rtsp_address()).is_ok();
             let is_ok = |path| self.try_api(path).is_ok_and(|answer| answer.status == 200);
-            // The first needs no token, and by its answer there is one.
+            // `/health` needs no token, and once it responds, the token file exists.
             let answers = is_ok("/health") && is_ok("/v3/paths/list");
             (listening && answers).then_some(true)
         })
     }
 
-    /// Kills it, and starts it again where it was.
+    /// Kills the server and restarts it with the same folder and ports.
     pub fn kill_and_start(&mut self) {
         self.process.signal(Signal::Kill);
         self.process.wait(10);
@@ -151,7 +151,7 @@ impl Server {
         assert!(self.is_up(), "the server did not start again; it said:\n{}", self.process.log());
     }
 
-    /// Replaces its configuration, as an editor does: the new file takes the old one's name.
+    /// Replaces the configuration file by renaming, as editors do.
     pub fn rewrite(&self, configuration: &str) {
         let (new, file) = (self.folder.path().join("weft.yml.new"), self.folder.path().join("weft.yml"));
         std::fs::write(&new, configuration).expect("write the configuration");
@@ -176,12 +176,12 @@ impl Server {
         Sha256::digest(der).iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// The address of RTSP.
+    /// The RTSP address.
     pub fn rtsp_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.ports.rtsp))
     }
 
-    /// The address of RTMP.
+    /// The RTMP address.
     pub fn rtmp_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.ports.rtmp))
     }
@@ -211,7 +211,7 @@ impl Server {
         format!("rtsps://127.0.0.1:{}/{path}", self.ports.rtsps)
     }
 
-    /// The address of HLS.
+    /// The HLS address.
     pub fn hls_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.ports.hls))
     }
@@ -231,37 +231,37 @@ impl Server {
         SocketAddr::from(([127, 0, 0, 1], self.ports.ice))
     }
 
-    /// The root of its pages for WebRTC, without a slash at the end.
+    /// The WebRTC base URL, without a trailing slash.
     pub fn webrtc(&self) -> String {
         format!("http://127.0.0.1:{}", self.ports.webrtc)
     }
 
-    /// What the API says.
+    /// Sends a GET request to the API.
     pub fn api(&self, path: &str) -> http::Answer {
         self.try_api(path).unwrap_or_else(|error| {
             panic!("{path}: {error}; the server said:\n{}", self.process.log());
         })
     }
 
-    /// Asks with the token in the data folder, which is good whatever the users are.
+    /// Uses the token from the data folder, which works regardless of the configured users.
     fn try_api(&self, path: &str) -> std::io::Result<http::Answer> {
         let token = std::fs::read_to_string(self.folder().join("data/api.token")).unwrap_or_default();
         let header = format!("Authorization: Bearer {}\r\n", token.trim());
         http::send_with("GET", self.api_address(), path, &header, "", Duration::from_secs(5))
     }
 
-    /// What the API says about a path, if it exists.
+    /// Fetches a path from the API, if it exists.
     pub fn path(&self, name: &str) -> Option<Value> {
         let answer = self.api(&format!("/v3/paths/get/{name}"));
         (answer.status == 200).then(|| answer.json())
     }
 
-    /// Whether anybody publishes, pulls or reads a path: one that is configured is listed all the same.
+    /// Whether a path is being published, pulled or read. Configured paths are listed even when idle.
     pub fn is_alive(&self, name: &str) -> bool {
         self.path(name).is_some_and(|path| path["node"] != "")
     }
 
-    /// What the API says of each session of WebRTC.
+    /// Lists the WebRTC sessions.
     pub fn webrtc_sessions(&self) -> Vec<Value> {
         self.api("/v3/webrtcsessions/list").json()["items"].as_array().cloned().unwrap_or_default()
     }
@@ -273,7 +273,7 @@ impl Server {
         });
     }
 
-    /// Waits until a path has so many readers.
+    /// Waits until a path has `count` readers.
     pub fn wait_readers(&self, path: &str, count: usize) {
         wait::until(format_args!("{path} to have {count} readers"), 20, || {
             (self.path(path)?["readers"].as_array()?.len() == count).then_some(())
@@ -288,7 +288,7 @@ impl Server {
         });
     }
 
-    /// Asks it to end and says how it did, and how long that took.
+    /// Sends SIGTERM and returns the exit status and the shutdown time.
     pub fn terminate(&mut self) -> (ExitStatus, Duration) {
         let asked = Instant::now();
         self.process.signal(Signal::Terminate);
@@ -297,7 +297,7 @@ impl Server {
     }
 }
 
-/// Starts a node in `folder`, which gets the configuration, and does not wait.
+/// Writes the configuration to `folder` and starts a node there, without waiting.
 pub fn launch(folder: &Path, configuration: &str) -> Process {
     std::fs::write(folder.join("weft.yml"), configuration).expect("write the configuration");
     let mut command = Command::new(tools::weft());

@@ -61,10 +61,10 @@ pub(crate) fn kill_with_parent(command: &mut Command) {
 /// User and system time of a process; `None` if it is gone.
 pub(crate) fn processor_time(pid: u32) -> Option<Duration> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // Behind the name, which is anything in brackets, `utime` and `stime` are the 12th and 13th field.
+    // `utime` and `stime` are the 12th and 13th fields after the parenthesized name, which may contain anything.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let ticks = fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?;
-    // SAFETY: asks for a number.
+    // SAFETY: `sysconf` takes an integer and touches no memory.
     let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
     Some(Duration::from_secs_f64(ticks as f64 / ticks_per_second as f64))
 }
@@ -81,7 +81,7 @@ pub fn link_folder(target: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Resu
     std::os::unix::fs::symlink(target, link)
 }
 
-/// `unshare`, to be given its namespaces and a program, which is root inside them.
+/// Builds an `unshare` command whose program runs as root. The caller adds the namespaces and the program.
 pub(crate) fn unshare() -> Command {
     let mut command = Command::new("unshare");
     // An ordinary user needs a user namespace for that. Root needs none, and inside a changed root folder gets none.
@@ -104,12 +104,12 @@ pub(crate) struct NetworkNamespace(File);
 impl NetworkNamespace {
     const CURRENT: &str = "/proc/thread-self/ns/net";
 
-    /// The one that this thread is in.
+    /// The current thread's namespace.
     pub(crate) fn current() -> Self {
         Self(File::open(Self::CURRENT).expect("a thread has a network namespace"))
     }
 
-    /// That of a process, once it differs from this thread's.
+    /// A process's namespace, once it differs from this thread's.
     pub(crate) fn unshared_by(pid: u32) -> Option<Self> {
         let path = format!("/proc/{pid}/ns/net");
         let differs = std::fs::read_link(&path).ok()? != std::fs::read_link(Self::CURRENT).ok()?;

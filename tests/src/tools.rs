@@ -1,9 +1,9 @@
-//! Where the programs are. One that is missing is a failure that names it.
+//! Locates external programs. A missing program fails the test with its name.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The server under test: `WEFT_BIN`, else the `weft` that stands beside the running test.
+/// The server under test: `WEFT_BIN`, or else the `weft` built with the running test.
 pub fn weft() -> PathBuf {
     std::env::var_os("WEFT_BIN").map_or_else(
         || {
@@ -15,7 +15,7 @@ pub fn weft() -> PathBuf {
     )
 }
 
-/// The load generator: the `weft-chaos` that stands beside the running test.
+/// The `weft-chaos` built with the running test.
 pub fn chaos() -> PathBuf {
     let built = profile().join("weft-chaos");
     assert!(built.is_file(), "{} is missing: build weft-chaos first (`tests/run` does)", built.display());
@@ -24,13 +24,13 @@ pub fn chaos() -> PathBuf {
 
 /// Cargo's target folder.
 pub fn target() -> PathBuf {
-    profile().parent().expect("profiles stand in the target folder").to_owned()
+    profile().parent().expect("profiles are in the target folder").to_owned()
 }
 
 /// The folder of the profile that the running test was built with.
 fn profile() -> PathBuf {
     let test = std::env::current_exe().expect("a test knows its own file");
-    test.parent().and_then(Path::parent).expect("tests stand in target/<profile>/deps").to_owned()
+    test.parent().and_then(Path::parent).expect("tests are in target/<profile>/deps").to_owned()
 }
 
 /// Debian's ffmpeg: `WEFT_FFMPEG`, else the one in `PATH`.
@@ -38,7 +38,7 @@ pub fn ffmpeg() -> PathBuf {
     named("WEFT_FFMPEG", "ffmpeg", "apt-get install ffmpeg")
 }
 
-/// What tells of streams; it comes with ffmpeg.
+/// ffprobe: `WEFT_FFPROBE`, else the one in `PATH`.
 pub fn ffprobe() -> PathBuf {
     named("WEFT_FFPROBE", "ffprobe", "apt-get install ffmpeg")
 }
@@ -92,7 +92,7 @@ fn named(variable: &str, name: &str, install: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("{name} is missing: {install}"))
 }
 
-/// Runs a command to its end and gives what it printed; panics when it fails.
+/// Runs a command and returns its output. Panics if it fails.
 pub fn run(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let said = String::from_utf8_lossy(&output.stderr);

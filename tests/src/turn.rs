@@ -1,4 +1,4 @@
-//! A STUN and TURN server that is not ours: coturn.
+//! Runs coturn as a third-party STUN and TURN server.
 
 use std::process::Command;
 
@@ -8,12 +8,12 @@ use crate::process::Process;
 use crate::sys::Signal;
 use crate::{ports, tools, wait};
 
-/// The user that it lets in, and the password.
+/// The TURN user.
 pub const USER: &str = "camera";
-/// See [`USER`].
+/// The password of [`USER`].
 pub const PASSWORD: &str = "the camera's";
 
-/// coturn on a free port of the loopback. Dropped, it is killed.
+/// coturn on a free loopback port. Killed on drop.
 #[derive(Debug)]
 pub struct Turn {
     process: Process,
@@ -30,13 +30,13 @@ impl Turn {
         turn
     }
 
-    /// Kills it; whoever asks is told nothing.
+    /// Kills the server, so that requests go unanswered.
     pub fn kill(&mut self) {
         self.process.signal(Signal::Kill);
         self.process.wait(10);
     }
 
-    /// Starts it again where it was.
+    /// Restarts the server on the same port.
     pub fn start_again(&mut self) {
         self.process = launch(self.port, &self.folder);
         self.wait();
@@ -54,17 +54,17 @@ impl Turn {
         self.port
     }
 
-    /// What it has said.
+    /// The server's output.
     pub fn log(&self) -> String {
         self.process.log()
     }
 
-    /// An entry of `webrtcICEServers2`: it as a STUN server.
+    /// A `webrtcICEServers2` entry for STUN.
     pub fn stun(&self) -> String {
         format!("{{url: 'stun:127.0.0.1:{}'}}", self.port)
     }
 
-    /// The same as a TURN server, with more behind its URL and with this password.
+    /// A `webrtcICEServers2` entry for TURN, with `more` appended to the URL.
     pub fn turn(&self, more: &str, password: &str) -> String {
         format!("{{url: 'turn:127.0.0.1:{}{more}', username: {USER}, password: \"{password}\"}}", self.port)
     }

@@ -1,27 +1,27 @@
-//! Where the paths of a node are.
+//! The URLs of a node's paths.
 
 use crate::cluster::Node;
 use crate::server::Server;
 
-/// Somewhere that clients go to.
+/// A server that clients can connect to.
 pub trait Urls {
     /// The URL of a path over RTSP.
     fn rtsp(&self, path: &str) -> String;
-    /// The same inside TLS.
+    /// The URL of a path over RTSPS.
     fn rtsps(&self, path: &str) -> String;
     /// The URL of a path over RTMP.
     fn rtmp(&self, path: &str) -> String;
-    /// The same inside TLS.
+    /// The URL of a path over RTMPS.
     fn rtmps(&self, path: &str) -> String;
     /// The URL of a path's playlist.
     fn hls(&self, path: &str) -> String;
-    /// The root of the pages for WebRTC, without a slash at the end.
+    /// The WebRTC base URL, without a trailing slash.
     fn webrtc(&self) -> String;
-    /// Where a path is read over WebRTC.
+    /// The WHEP URL of a path.
     fn whep(&self, path: &str) -> String {
         format!("{}/{path}/whep", self.webrtc())
     }
-    /// Where a path is published over WebRTC.
+    /// The WHIP URL of a path.
     fn whip(&self, path: &str) -> String {
         format!("{}/{path}/whip", self.webrtc())
     }

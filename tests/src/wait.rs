@@ -9,17 +9,17 @@ use std::time::{Duration, Instant};
 use crate::assert_timing;
 
 /// How often a state is checked.
-const EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a wait continues after its limit.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
 
 /// Polls until `state` returns something. Panics, naming `what`, if that takes more than `seconds`.
 pub fn until<T>(what: impl Display, seconds: u64, state: impl FnMut() -> Option<T>) -> T {
-    polling(EVERY, what, seconds, state)
+    polling(POLL_INTERVAL, what, seconds, state)
 }
 
-/// The same with another interval.
+/// Like [`until`], with a custom interval.
 pub fn polling<T>(every: Duration, what: impl Display, seconds: u64, state: impl FnMut() -> Option<T>) -> T {
     with_grace(every, what, [Duration::from_secs(seconds), GRACE], state)
 }
@@ -51,13 +51,14 @@ mod tests {
     #[test]
     fn late_state_is_a_timing_failure() {
         let mut states = [None, Some(())].into_iter();
-        let message = panic_message(|| with_grace(EVERY, "x", [Duration::ZERO, GRACE], || states.next().flatten()));
+        let message =
+            panic_message(|| with_grace(POLL_INTERVAL, "x", [Duration::ZERO, GRACE], || states.next().flatten()));
         assert!(message.starts_with(TIMING), "{message}");
     }
 
     #[test]
     fn missing_state_is_a_real_failure() {
-        let message = panic_message(|| with_grace(EVERY, "x", [Duration::ZERO, EVERY], || None));
+        let message = panic_message(|| with_grace(POLL_INTERVAL, "x", [Duration::ZERO, POLL_INTERVAL], || None));
         assert!(message.starts_with("after "), "{message}");
     }
 }

@@ -1,4 +1,4 @@
-//! Looks at all nodes all the time, for what must never be.
+//! Continuously polls all nodes for invariant violations.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,8 +10,8 @@ use std::time::Duration;
 use super::Node;
 use super::node::get;
 
-/// Between two looks at a node.
-const EVERY: Duration = Duration::from_millis(25);
+/// The interval between polls of a node.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 #[derive(Debug)]
 pub(super) struct InvariantMonitor {
@@ -27,7 +27,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Observations {
-    /// Who owned a path under an epoch.
+    /// The owner of each path in each epoch.
     owners: BTreeMap<(String, u64), String>,
     violations: Vec<String>,
 }
@@ -66,13 +66,13 @@ fn follow(shared: &Shared, name: &str, api: SocketAddr, lives: &AtomicU64) {
     let mut last: BTreeMap<String, u64> = BTreeMap::new();
     let mut life = 0;
     while !shared.stop.load(Ordering::Acquire) {
-        std::thread::sleep(EVERY);
+        std::thread::sleep(POLL_INTERVAL);
         let before = lives.load(Ordering::Acquire);
         let Some(paths) = get(api, "/cluster/paths") else { continue };
         if lives.load(Ordering::Acquire) != before {
             continue;
         }
-        // A process that has just begun knows less than the one before did, until it has heard from the others.
+        // A restarted process may report older epochs until it has caught up.
         if before != life {
             last.clear();
             life = before;

@@ -17,7 +17,7 @@ use crate::process::Process;
 use crate::sys::Signal;
 use crate::{http, ports, sys, tools, wait};
 
-/// What a node is to be.
+/// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Setup {
     name: String,
@@ -48,70 +48,70 @@ impl Setup {
         }
     }
 
-    /// On a machine of its own.
+    /// Runs the node on a simulated machine.
     #[must_use]
     pub fn on(mut self, machine: Arc<Machine>) -> Self {
         self.machine = Some(machine);
         self
     }
 
-    /// With a data folder on a disk of its own, so large, which is new at each start and which only the node sees.
+    /// Puts the data folder on a private tmpfs of this size, which is recreated at each start.
     #[must_use]
     pub const fn on_small_disk(mut self, megabytes: u32) -> Self {
         self.disk_megabytes = Some(megabytes);
         self
     }
 
-    /// With HLS, WebRTC, and RTSP over UDP, too.
+    /// Also enables HLS, WebRTC and RTSP over UDP.
     #[must_use]
     pub const fn with_all_protocols(mut self) -> Self {
         self.all_protocols = true;
         self
     }
 
-    /// In a zone.
+    /// Sets the zone.
     #[must_use]
     pub fn in_zone(mut self, zone: &str) -> Self {
         self.zone = format!("  zone: {zone}\n");
         self
     }
 
-    /// With another line in its `cluster` section.
+    /// Adds a line to the `cluster` section.
     #[must_use]
     pub fn in_cluster(mut self, line: &str) -> Self {
         self.zone += &format!("  {line}\n");
         self
     }
 
-    /// Under a name that clients are told.
+    /// Sets the host name advertised to clients.
     #[must_use]
     pub fn known_as(mut self, host: &str) -> Self {
         self.zone += &format!("  publicHost: '{host}'\n");
         self
     }
 
-    /// With so many workers instead of one.
+    /// Sets the number of workers. The default is one.
     #[must_use]
     pub const fn with_workers(mut self, workers: usize) -> Self {
         self.workers = workers;
         self
     }
 
-    /// With a path and what is configured for it.
+    /// Adds a path with these keys.
     #[must_use]
     pub fn with_path(mut self, name: &str, keys: &str) -> Self {
         self.paths += &format!("  {name}: {{{keys}}}\n");
         self
     }
 
-    /// With an environment variable.
+    /// Sets an environment variable.
     #[must_use]
     pub fn with_variable(mut self, name: &str, value: &str) -> Self {
         self.variables.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// With more lines of YAML.
+    /// Appends lines of YAML.
     #[must_use]
     pub fn with(mut self, more: &str) -> Self {
         self.more += more;
@@ -120,7 +120,7 @@ impl Setup {
     }
 }
 
-/// A node, which may run.
+/// A running or stopped node.
 #[derive(Debug)]
 pub struct Node {
     /// Its label.
@@ -146,15 +146,15 @@ pub struct Node {
     lives: Arc<AtomicU64>,
 }
 
-/// How long an answer may take. A node without a quorum takes a moment before it gives its own view.
-const ANSWER: Duration = Duration::from_millis(1500);
+/// The response timeout. A node without a quorum takes a moment to fall back to its local view.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Seconds after which a node that runs has answered, however busy the machine is.
-const ASK_SECONDS: u64 = 15;
+/// The timeout in seconds for retried requests, long enough for a busy machine.
+const RETRY_SECONDS: u64 = 15;
 
 impl Node {
     pub(super) fn new(setup: &Setup, base: &Path) -> Self {
-        // Nodes of the same label may follow each other.
+        // A label may be reused by a later node.
         let folder = tempfile::Builder::new().prefix(&setup.name).tempdir_in(base).expect("make a folder").keep();
         Self {
             name: setup.name.clone(),
@@ -179,13 +179,13 @@ impl Node {
         }
     }
 
-    /// Where others dial it.
+    /// The node's mesh address.
     pub fn peer(&self) -> String {
         let host = self.machine.as_ref().map_or(Ipv4Addr::LOCALHOST, |machine| machine.address());
         format!("{host}:{}", self.mesh)
     }
 
-    /// Does something on its machine, where its clients are.
+    /// Runs `work` on the node's machine.
     pub fn inside<R>(&self, work: impl FnOnce() -> R) -> R {
         match &self.machine {
             Some(machine) => machine.inside(work),
@@ -197,8 +197,8 @@ impl Node {
         self.machine.clone()
     }
 
-    /// At its next start its place in the cluster is another one.
-    pub(super) fn moves(&mut self) {
+    /// Picks a new mesh port for the next start.
+    pub(super) fn change_mesh_port(&mut self) {
         self.mesh = ports::tcp_and_udp();
     }
 
@@ -223,7 +223,7 @@ impl Node {
         self.folder.join("data")
     }
 
-    /// `weft` with its configuration and folder, to be given arguments.
+    /// Builds a `weft` command with the node's configuration and folder.
     pub fn command(&self) -> Command {
         std::fs::write(self.folder.join("weft.yml"), self.configuration()).expect("write the configuration");
         let mut command = match self.disk_megabytes {
@@ -257,40 +257,40 @@ impl Node {
     pub fn fill_free_space(&self) {
         let file = std::fs::File::options().append(true).create(true).open(self.filler());
         let mut file = file.expect("make a file on the small disk");
-        // Smaller and smaller pieces, for the last one does not fit as a whole.
+        // Use ever smaller writes to fill the last bytes.
         for bytes in [1 << 20, 1 << 12, 1] {
             let piece = vec![0; bytes];
             while file.write_all(&piece).is_ok() {}
         }
     }
 
-    /// Makes room on it again.
+    /// Frees the space again.
     pub fn free_disk(&self) {
         std::fs::remove_file(self.filler()).expect("the small disk was filled");
     }
 
-    /// A file on its small disk, as others see it.
+    /// The path of the filler file from outside the node's mount namespace.
     fn filler(&self) -> PathBuf {
         let pid = self.process.as_ref().expect("the node runs").pid();
         sys::path_in_mounts_of(pid, &self.data().join("filler"))
     }
 
-    /// From its next start on it acts as the next release, which knows one level more. Only a debug build can.
+    /// Makes the node act as the next release, one level higher, from its next start. Requires a debug build.
     pub fn upgrade(&mut self) {
         self.is_upgraded = true;
     }
 
-    /// From its next start on it is this release again.
+    /// Reverts to the current release from the next start.
     pub fn downgrade(&mut self) {
         self.is_upgraded = false;
     }
 
-    /// Starts it, and does not wait. In the test's own thread: it dies with that.
+    /// Starts the node without waiting. It is killed when the calling thread exits.
     pub fn start(&mut self) {
         self.start_with(&[]);
     }
 
-    /// The same with more arguments.
+    /// Like [`Self::start`], with extra arguments.
     pub fn start_with(&mut self, arguments: &[&str]) {
         self.end();
         let mut command = self.command();
@@ -307,24 +307,24 @@ impl Node {
         }
     }
 
-    /// `kill -9`. Says when.
+    /// Sends SIGKILL and returns when it was sent.
     pub fn kill(&mut self) -> Instant {
         let at = Instant::now();
         self.end();
         at
     }
 
-    /// Stops it where it is. Says when.
+    /// Sends SIGSTOP and returns when it was sent.
     pub fn freeze(&self) -> Instant {
         self.signal(Signal::Stop)
     }
 
-    /// It goes on.
+    /// Sends SIGCONT and returns when it was sent.
     pub fn thaw(&self) -> Instant {
         self.signal(Signal::Continue)
     }
 
-    /// Asks it to end, and waits.
+    /// Sends SIGTERM and waits for the node to exit.
     pub fn terminate(&mut self) {
         self.signal(Signal::Terminate);
         if let Some(process) = &mut self.process {
@@ -338,7 +338,7 @@ impl Node {
         Instant::now()
     }
 
-    /// Deletes its data. It must not run.
+    /// Deletes the node's data. The node must be stopped.
     pub fn wipe(&self) {
         assert!(self.process.is_none(), "{} runs", self.name);
         std::fs::remove_dir_all(self.data()).expect("delete the data folder");
@@ -349,34 +349,34 @@ impl Node {
         self.process.is_some()
     }
 
-    /// What it said, if it has ended by itself.
+    /// Returns the log if the node has exited on its own.
     pub fn ended(&mut self) -> Option<String> {
         self.process.as_mut()?.ended()?;
         Some(self.log())
     }
 
-    /// What it has said in all its lives.
+    /// The log of all runs of this node.
     pub fn log(&self) -> String {
         let now = self.process.as_ref().map(Process::log).unwrap_or_default();
         format!("{}{now}", self.past)
     }
 
-    /// The address of RTSP.
+    /// The RTSP address.
     pub fn rtsp_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.rtsp))
     }
 
-    /// The address of RTMP.
+    /// The RTMP address.
     pub fn rtmp_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.rtmp))
     }
 
-    /// The address of HLS, which it must have been given.
+    /// The HLS address. Requires [`Setup::with_all_protocols`].
     pub fn hls_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").hls))
     }
 
-    /// The address of WebRTC's HTTP server, which it must have been given.
+    /// The WebRTC HTTP address. Requires [`Setup::with_all_protocols`].
     pub fn webrtc_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").webrtc))
     }
@@ -390,21 +390,21 @@ impl Node {
         self.lives.clone()
     }
 
-    /// What it says, if it answers in time and well.
+    /// Fetches JSON from the API. Returns `None` on a timeout or an error.
     pub fn get(&self, path: &str) -> Option<Value> {
         self.inside(|| get(self.api_address(), path))
     }
 
-    /// What it says. It must run: an answer that does not come in time is asked for again.
+    /// Like [`Self::get`], but retries until the node responds.
     pub fn ask(&self, path: &str) -> Value {
-        wait::until(self.words_of(path), ASK_SECONDS, || self.get(path))
+        wait::until(self.wait_message(path), RETRY_SECONDS, || self.get(path))
     }
 
-    fn words_of(&self, path: &str) -> impl std::fmt::Display {
+    fn wait_message(&self, path: &str) -> impl std::fmt::Display {
         std::fmt::from_fn(move |f| write!(f, "{} to answer {path}; it said:\n{}", self.name, self.log()))
     }
 
-    /// Sends it something.
+    /// Sends a JSON request to the API.
     pub fn send(&self, method: &str, path: &str, body: &Value) -> http::Answer {
         let limit = Duration::from_secs(10);
         let answer = self.inside(|| http::send(method, self.api_address(), path, &body.to_string(), limit));
@@ -416,46 +416,46 @@ impl Node {
         self.get("/cluster/status")
     }
 
-    /// What it says of its readiness.
+    /// The status code of `/ready`.
     pub fn ready(&self) -> Option<u16> {
         self.answer("/ready").map(|answer| answer.status)
     }
 
-    /// What it answers, if it does in time.
+    /// Sends a GET request and returns the response, if it arrives in time.
     pub fn answer(&self, path: &str) -> Option<http::Answer> {
-        self.inside(|| http::send("GET", self.api_address(), path, "", ANSWER)).ok()
+        self.inside(|| http::send("GET", self.api_address(), path, "", RESPONSE_TIMEOUT)).ok()
     }
 
-    /// The same, asked for again when no answer comes in time.
+    /// Like [`Self::ready`], but retries until the node responds.
     pub fn ask_ready(&self) -> u16 {
-        wait::until(self.words_of("/ready"), ASK_SECONDS, || self.ready())
+        wait::until(self.wait_message("/ready"), RETRY_SECONDS, || self.ready())
     }
 
-    /// A token for one node.
+    /// Creates a join token for one node.
     pub fn token(&self, seconds: u64) -> String {
         let answer = self.send("POST", "/cluster/tokens", &json!({"validForSeconds": seconds}));
         assert_eq!(answer.status, 200, "{}", answer.body);
         answer.json()["token"].as_str().expect("a token").to_owned()
     }
 
-    /// Nothing passes between it and this peer (a label, or `*`), both ways, until [`Self::heal`] or a minute is over.
+    /// Blocks all traffic to and from `peer` (a label, or `*`) for a minute or until [`Self::heal`].
     pub fn cut_off(&self, peer: &str) {
         let fault = json!({"peer": peer, "partition": true, "durationSeconds": 60});
         self.inject(&fault);
     }
 
-    /// All that it sends to other nodes takes so long, until [`Self::heal`] or five minutes are over.
+    /// Delays outgoing mesh traffic for five minutes or until [`Self::heal`].
     pub fn delay(&self, milliseconds: u64) {
         let fault = json!({"peer": "*", "direction": "out", "delayMs": milliseconds, "durationSeconds": 300});
         self.inject(&fault);
     }
 
-    /// Each write to its disk takes so long, until [`Self::heal`] or five minutes are over.
+    /// Delays each disk write for five minutes or until [`Self::heal`].
     pub fn slow_disk(&self, milliseconds: u64) {
         self.inject(&json!({"peer": "*", "plane": "disk", "delayMs": milliseconds, "durationSeconds": 300}));
     }
 
-    /// So many bits a second pass from this peer to it, until [`Self::heal`] or ten minutes are over.
+    /// Limits the bandwidth from `peer` for ten minutes or until [`Self::heal`].
     pub fn narrow(&self, peer: &str, bits_per_second: u64) {
         let bandwidth = json!({"bitsPerSecond": bits_per_second, "queueBytes": 64_000});
         let fault = json!({"peer": peer, "direction": "in", "bandwidth": bandwidth, "durationSeconds": 600});
@@ -467,13 +467,13 @@ impl Node {
         assert_eq!(answer.status, 200, "{}", answer.body);
     }
 
-    /// Ends its faults.
+    /// Removes all injected faults.
     pub fn heal(&self) {
         assert_eq!(self.send("DELETE", "/cluster/faults", &Value::Null).status, 204);
     }
 }
 
 pub(super) fn get(api: SocketAddr, path: &str) -> Option<Value> {
-    let answer = http::send("GET", api, path, "", ANSWER).ok().filter(|answer| answer.status == 200)?;
+    let answer = http::send("GET", api, path, "", RESPONSE_TIMEOUT).ok().filter(|answer| answer.status == 200)?;
     serde_json::from_str(&answer.body).ok()
 }

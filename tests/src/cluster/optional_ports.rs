@@ -1,26 +1,26 @@
-//! Ports of the protocols that a node of a cluster has only when a test wants them.
+//! Ports for the protocols that cluster tests enable on demand.
 
 use crate::ports;
 
-/// Ports of HLS, of WebRTC, and of RTSP's media over UDP.
+/// Ports for HLS, WebRTC and RTSP over UDP.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OptionalPorts {
     pub(super) hls: u16,
-    /// HTTP of WebRTC.
+    /// WebRTC signalling.
     pub(super) webrtc: u16,
-    /// Media of WebRTC.
+    /// WebRTC media.
     ice: u16,
-    /// RTP; RTCP has the next.
+    /// RTP. RTCP uses the next port.
     rtp: u16,
 }
 
 impl OptionalPorts {
-    /// On free ports.
+    /// Allocates free ports.
     pub(super) fn free() -> Self {
         Self { hls: ports::tcp(), webrtc: ports::tcp(), ice: ports::udp(), rtp: ports::udp_pair() }
     }
 
-    /// What opens them, over what the file says.
+    /// Environment variables that enable these protocols, overriding the file.
     pub(super) fn variables(self) -> [(&'static str, String); 10] {
         let at = |port: u16| format!("127.0.0.1:{port}");
         [

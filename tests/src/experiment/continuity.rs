@@ -1,4 +1,4 @@
-//! What a reader may rely on while nodes die, held against what it got. Pure: times come with the units.
+//! Checks that a reader's stream stays continuous while nodes fail. Performs no I/O.
 
 use std::time::{Duration, Instant};
 
@@ -9,49 +9,49 @@ pub(super) struct ReceivedUnit {
     pub at: Instant,
     /// Its publisher.
     pub who: u8,
-    /// Which frame of the camera it is.
+    /// The frame number.
     pub number: u32,
-    /// When it is to be shown.
+    /// The presentation time.
     pub micros: i64,
-    /// Decoding may start here; `None` where the protocol does not say so.
+    /// Whether decoding can start here, or `None` if the protocol does not signal it.
     pub random_access: Option<bool>,
 }
 
-/// The notes of one reader.
+/// Tracks the units of one reader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ContinuityChecker {
     last: Option<ReceivedUnit>,
-    /// The highest number of all publishers.
+    /// The highest frame number from any publisher.
     highest: u32,
     since_mark: Continuity,
 }
 
-/// What came of it since the last mark.
+/// A reader's results since the last mark.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Continuity {
-    /// Units.
+    /// The number of units received.
     pub units: usize,
-    /// The longest time without one; it may have begun before the mark.
+    /// The longest gap between units. It may have started before the mark.
     pub gap: Duration,
-    /// Frames that came from no publisher, while later ones did.
+    /// The number of frames that no publisher delivered.
     pub lost: u32,
-    /// To whom the path changed, in order.
+    /// The publishers that took over, in order.
     pub changes: Vec<u8>,
     /// Units since the last of these changes.
     pub units_since_change: usize,
-    /// What must never be: times or numbers that go back, publishers that begin with what depends on others.
+    /// Violations: timestamps or frame numbers going backwards, or a publisher starting without a keyframe.
     pub broken: Vec<String>,
 }
 
 impl ContinuityChecker {
-    /// Takes note of a unit.
+    /// Records a unit.
     pub(super) fn note(&mut self, seen: ReceivedUnit) {
         let verdict = &mut self.since_mark;
         verdict.units += 1;
         verdict.units_since_change += 1;
         if let Some(last) = self.last {
             verdict.gap = verdict.gap.max(seen.at.duration_since(last.at));
-            // Equal is where a session holds a time that would be earlier.
+            // Timestamps can be equal when a session clamps one that would go backwards.
             if seen.micros < last.micros {
                 let (from, to) = ((last.who, last.number), (seen.who, seen.number));
                 let back = last.micros - seen.micros;
@@ -74,17 +74,17 @@ impl ContinuityChecker {
         self.last = Some(seen);
     }
 
-    /// Whose unit came last.
+    /// The publisher of the latest unit.
     pub(super) fn who(&self) -> Option<u8> {
         self.last.map(|seen| seen.who)
     }
 
-    /// What came since the last mark is forgotten.
+    /// Resets the results.
     pub(super) fn mark(&mut self) {
         self.since_mark = Continuity::default();
     }
 
-    /// What came since the last mark.
+    /// The results since the last mark.
     pub(super) const fn verdict(&self) -> &Continuity {
         &self.since_mark
     }
@@ -104,9 +104,9 @@ mod tests {
     }
 
     #[test]
-    fn holes_and_gaps_are_counted_over_publishers() {
+    fn counts_losses_across_publishers() {
         let begun = Instant::now();
-        // What the second repeats of the first is no loss, and what neither has brought is.
+        // Frames repeated by the second publisher are not losses. Frames that neither sent are.
         let verdict =
             judged(begun, &[(0, 1, 10, 0), (40, 1, 12, 1), (300, 2, 11, 2), (340, 2, 12, 3), (380, 2, 14, 4)]);
         assert_eq!((verdict.lost, verdict.gap.as_millis(), verdict.units), (2, 260, 5));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_back_is_seen() {
+    fn detects_backward_steps() {
         let begun = Instant::now();
         assert_eq!(judged(begun, &[(0, 1, 10, 5), (1, 1, 11, 4)]).broken.len(), 1);
         assert_eq!(judged(begun, &[(0, 1, 10, 5), (1, 1, 11, 5)]).broken.len(), 0);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_may_have_begun_before_the_mark() {
+    fn gap_can_span_mark() {
         let (begun, mut checker) = (Instant::now(), ContinuityChecker::default());
         let unit = |ms: u64, number| ReceivedUnit {
             at: begun + Duration::from_millis(ms),

@@ -1,18 +1,18 @@
-//! The samples of fragments with one track (ISO/IEC 14496-12 section 8.8): when each is shown, and its slice.
+//! Extracts presentation times and slices from single-track MP4 fragments (ISO/IEC 14496-12 section 8.8).
 
-/// Bytes of a box's size and kind.
+/// The size of a box header.
 const HEAD: usize = 8;
 
 /// A sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Sample<'a> {
-    /// When it is to be shown, in the track's clock.
+    /// The presentation time in the track's timescale.
     pub ticks: u64,
     /// Its first NAL unit that is a slice (ITU-T H.264 section 7.4.1), without its length.
     pub slice: &'a [u8],
 }
 
-/// All samples, in order. Panics where these are no fragments as our server writes them.
+/// Returns all samples in order. Panics unless the fragments have the layout that Weft writes.
 pub(super) fn samples(mut bytes: &[u8]) -> Vec<Sample<'_>> {
     let mut samples = Vec::new();
     while !bytes.is_empty() {
@@ -30,7 +30,7 @@ fn word(bytes: &[u8], at: usize) -> u32 {
     u32::from_be_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
-/// Kind, content and whole size.
+/// Returns the first box's type, content and total size.
 fn first_box(bytes: &[u8]) -> (&[u8], &[u8], usize) {
     let size = word(bytes, 0) as usize;
     (&bytes[4..HEAD], &bytes[HEAD..size], size)
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn each_sample_has_its_time_and_slice() {
+    fn extracts_times_and_slices() {
         let data: &[u8] = &[0, 0, 0, 1, 0x67, 0, 0, 0, 2, 0x65, 7, 0, 0, 0, 2, 0x41, 8];
         let fragment = |offset: u32| {
             let words = [0x0100_0f01, 2, offset, 3_600, 11, 0, 7_200, 3_600, 6, 0, 0];

@@ -1,8 +1,8 @@
-//! Continuous readers over every protocol, of a path of a cluster to whose nodes something is done, and what they notice of it.
+//! Measures how faults in a cluster affect continuous readers on every protocol.
 //!
-//! An experiment is a [`Experiment`] with some runs. Each run has a publisher, perhaps one that stands by, and [`Reader`]s; it does
-//! something, waits until the readers get what they should, and adds what they noticed to the [`Report`]. The path stays the same
-//! over all runs: what each of them does to its time and numbers adds up.
+//! An [`Experiment`] has several runs. Each has a publisher, an optional standby and [`Reader`]s. It injects a fault,
+//! waits for the readers to recover, and adds their results to the [`Report`]. All runs share one path, so effects on
+//! timestamps and sequence numbers accumulate.
 
 mod continuity;
 mod fragment;
@@ -21,17 +21,17 @@ use crate::numbered::NumberedPublisher;
 use crate::publisher::Refused;
 use crate::wait;
 
-/// RTMP has an application and a stream in it.
+/// The path has two parts, because RTMP needs an application and a stream name.
 pub const PATH: &str = "live/cam";
 
-/// Seconds in which readers must get what they should.
+/// The timeout in seconds for readers to recover.
 const SECONDS: u64 = 30;
 
-/// The stamps of frames have so many publishers; numbers are given again long after the first one is gone.
+/// The number of publisher ids. An id is reused only long after its publisher has gone.
 const PUBLISHERS: u8 = 120;
 
-/// Between two looks at readers.
-const LOOK: Duration = Duration::from_millis(20);
+/// The interval at which readers are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An experiment: a cluster, a path, its publishers, and what its readers notice.
 #[derive(Debug)]
@@ -43,12 +43,12 @@ pub struct Experiment {
     publishers: Vec<PlacedPublisher>,
     contents: Contents,
     who: u8,
-    /// Who was to publish last.
+    /// The publisher that was most recently made active.
     active: u8,
     run: usize,
 }
 
-/// A publisher, and where it is.
+/// A publisher and its node.
 #[derive(Debug)]
 pub struct PlacedPublisher {
     /// The node.
@@ -64,7 +64,7 @@ impl Experiment {
         Self::with(name, &["a", "b", "c"].map(Setup::new))
     }
 
-    /// Nodes of one's own, which get all protocols.
+    /// Forms a cluster from these setups, with all protocols enabled.
     pub fn with(name: &str, setups: &[Setup]) -> Self {
         let setups: Vec<Setup> =
             setups.iter().map(|setup| setup.clone().with_all_protocols().with("hlsVariant: lowLatency")).collect();
@@ -79,19 +79,19 @@ impl Experiment {
         }
     }
 
-    /// The leader, and all others after it.
+    /// The node indices, starting with the leader.
     pub fn roles(&self) -> Vec<usize> {
         let (leader, nodes) = (self.cluster.leader(), self.cluster.nodes.len());
         (0..nodes).map(|step| (leader + step) % nodes).collect()
     }
 
-    /// The path's publisher is on this node from now on; says its number.
+    /// Moves the path's publisher to this node and returns its id.
     pub fn publish_at(&mut self, at: usize) -> u8 {
         self.publishers.retain(|publisher| publisher.numbered.is_going());
         let name = self.cluster.nodes[at].name.clone();
         let there = self.publishers.iter().position(|publisher| publisher.at == at);
         if let Some(there) = there.filter(|_| self.cluster.owner_of(PATH) == Some(at)) {
-            // It stays alone: standbys of before would take over in its stead.
+            // Drop earlier standbys, which would otherwise take over.
             let kept = self.publishers.swap_remove(there);
             let who = kept.who;
             self.publishers = vec![kept];
@@ -106,7 +106,7 @@ impl Experiment {
         who
     }
 
-    /// Another publisher comes and goes on with the path, as an encoder that was cut off; says its number.
+    /// Connects a new publisher, like an encoder that reconnects, and returns its id.
     pub fn reconnect_to(&mut self, at: usize) -> u8 {
         let next = self.publish(at, PATH);
         let who = next.who;
@@ -115,7 +115,7 @@ impl Experiment {
         who
     }
 
-    /// A publisher stands by on this node, and all nodes know it; says its number.
+    /// Starts a standby on this node, waits until all nodes know of it, and returns its id.
     pub fn stand_by_at(&mut self, at: usize) -> u8 {
         let next = self.publish(at, &format!("{PATH}?standby=1"));
         let who = next.who;
@@ -124,17 +124,17 @@ impl Experiment {
         who
     }
 
-    /// This publisher is gone.
+    /// Disconnects a publisher.
     pub fn hang_up(&mut self, who: u8) {
         self.publishers.retain(|publisher| publisher.who != who);
     }
 
-    /// Whether the server still takes what this publisher sends.
+    /// Whether this publisher is still connected.
     pub fn is_going(&self, who: u8) -> bool {
         self.publishers.iter().any(|publisher| publisher.who == who && publisher.numbered.is_going())
     }
 
-    /// Tries again while the cluster cannot agree.
+    /// Retries while the cluster is unavailable.
     fn publish(&mut self, at: usize, path: &str) -> PlacedPublisher {
         self.who = self.who % PUBLISHERS + 1;
         let (who, server) = (self.who, self.cluster.nodes[at].rtsp_address());
@@ -149,12 +149,12 @@ impl Experiment {
         PlacedPublisher { at, who, numbered }
     }
 
-    /// Readers over all protocols on each of these nodes, all of which get what is published when this returns.
+    /// Starts a reader for each protocol on each node, and waits until all receive media.
     pub fn readers_at(&self, nodes: &[usize]) -> Vec<Reader> {
         self.read_at(nodes, false)
     }
 
-    /// The same on a node that is to be cut off from another one: HLS may have gaps there.
+    /// Like [`Self::readers_at`], for a node that will be partitioned. HLS gaps are allowed.
     pub fn readers_cut_off_at(&self, at: usize) -> Vec<Reader> {
         self.read_at(&[at], true)
     }
@@ -167,31 +167,31 @@ impl Experiment {
             .collect();
         let what = fmt::from_fn(|f| write!(f, "readers to begin: {:#?}", ReaderSummary(&readers)));
         wait::until(what, SECONDS, || {
-            // What viewers of HLS begin with may be that of a publisher of before.
+            // HLS viewers may start with media from an earlier publisher.
             let has_begun = |reader: &Reader| {
                 reader.reads_from() == Some(self.active) && reader.verdict().units >= reader.protocol.units()
             };
-            let is_well = |reader: &Reader| has_begun(reader) || reader.ended().is_some();
-            readers.iter().all(is_well).then_some(())
+            let is_done = |reader: &Reader| has_begun(reader) || reader.ended().is_some();
+            readers.iter().all(is_done).then_some(())
         });
         readers
     }
 
-    /// The number of the next run; `None` when there were as many as wanted and the report's median is not in doubt.
+    /// The next run's number, or `None` once there are enough runs and the median is conclusive.
     pub fn next_run(&self, wanted: usize, median_max: Duration) -> Option<usize> {
         (self.run < wanted || self.report.is_in_doubt(median_max)).then_some(self.run)
     }
 
-    /// What is done to the cluster begins now: what readers got so far does not count.
+    /// Starts a run, resetting the readers' results.
     pub fn begin(&mut self, readers: &[Reader]) {
         self.run += 1;
         readers.iter().for_each(Reader::mark);
     }
 
-    /// Waits until each of these readers has got units of the last of these publishers; without any, units at all since now.
+    /// Waits until each reader has units from the last publisher in `changes`, or any new units if `changes` is empty.
     pub fn wait_for(&mut self, readers: &[Reader], changes: &[u8]) {
         let before: Vec<usize> = readers.iter().map(|reader| reader.verdict().units).collect();
-        let is_well = |(reader, before): &(&Reader, &usize)| {
+        let is_done = |(reader, before): &(&Reader, &usize)| {
             let verdict = reader.verdict();
             match changes.last() {
                 Some(last) => {
@@ -201,9 +201,9 @@ impl Experiment {
             }
         };
         let limit = Instant::now() + Duration::from_secs(SECONDS);
-        let waiting = || readers.iter().zip(&before).filter(|both| both.0.ended().is_none() && !is_well(both));
+        let waiting = || readers.iter().zip(&before).filter(|both| both.0.ended().is_none() && !is_done(both));
         while waiting().next().is_some() && Instant::now() < limit {
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         for (reader, _) in waiting() {
             let verdict = reader.verdict();
@@ -212,8 +212,7 @@ impl Experiment {
         }
     }
 
-    /// The readers have got what they should, from these publishers one after the other: they end, and what they noticed is
-    /// added to the report.
+    /// Checks that the readers saw these publishers in order, stops them and adds their results to the report.
     pub fn end(&mut self, readers: Vec<Reader>, changes: &[u8]) {
         self.wait_for(&readers, changes);
         for reader in &readers {
@@ -222,7 +221,7 @@ impl Experiment {
         self.end_alone(readers, changes);
     }
 
-    /// The same for readers whose gaps are not in question, only what must never be.
+    /// Like [`Self::end`], but checks only for violations and ignores gaps.
     pub fn end_alone(&mut self, readers: Vec<Reader>, changes: &[u8]) {
         self.wait_for(&readers, changes);
         let run = self.run;
@@ -246,7 +245,7 @@ impl Experiment {
     }
 }
 
-/// How readers are, for people.
+/// Formats the readers' states for failure messages.
 struct ReaderSummary<'a>(&'a [Reader]);
 
 impl fmt::Debug for ReaderSummary<'_> {

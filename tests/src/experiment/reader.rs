@@ -1,4 +1,4 @@
-//! Readers that go on for as long as they are let, one thread each, and are judged by what they get.
+//! Continuous readers, each on its own thread, that check the units they receive.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -19,10 +19,10 @@ use crate::numbered::{number, number_in};
 use crate::rtmp;
 use crate::rtsp::{Arrival, Player, UdpPlayer};
 
-/// How a reader reads.
+/// A reader's protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
-    /// RTSP, media inside the connection.
+    /// RTSP with interleaved media.
     RtspTcp,
     /// RTSP, media over UDP.
     RtspUdp,
@@ -30,7 +30,7 @@ pub enum Protocol {
     Rtmp,
     /// HLS, whole segments.
     Hls,
-    /// HLS, playlists that wait for parts.
+    /// HLS with parts and blocking reloads.
     LowLatencyHls,
 }
 
@@ -38,7 +38,7 @@ impl Protocol {
     /// All of them.
     pub const ALL: [Self; 5] = [Self::RtspTcp, Self::RtspUdp, Self::Rtmp, Self::Hls, Self::LowLatencyHls];
 
-    /// What a reader of it must have got to be well: over HLS units come by segments.
+    /// The number of units that proves a reader healthy. HLS delivers whole segments.
     pub const fn units(self) -> usize {
         match self {
             Self::Hls => 25,
@@ -59,10 +59,10 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// A reader. Dropped, it ends when it looks next.
+/// A reader. After a drop, it stops at its next poll.
 #[derive(Debug)]
 pub struct Reader {
-    /// How it reads.
+    /// The reader's protocol.
     pub protocol: Protocol,
     /// The node's label.
     pub node: String,
@@ -77,15 +77,14 @@ struct Shared {
     ended: Mutex<Option<String>>,
 }
 
-/// Between two looks whether to go on.
-const LOOK: Duration = Duration::from_millis(100);
+/// How often the stop flag is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Ticks of a second in what we write over HLS.
+/// The timescale of Weft's HLS output.
 const HLS_RATE: u64 = 90_000;
 
 impl Reader {
-    /// Begins to read a path of a node, which is perhaps to be cut off. What viewers of HLS got by name is compared with what
-    /// others got.
+    /// Starts reading a path. `cut_off` allows HLS gaps. HLS downloads are compared with other viewers' via `contents`.
     pub fn start(node: &Node, protocol: Protocol, path: &str, contents: &Contents, cut_off: bool) -> Self {
         let shared = Arc::new(Shared::default());
         let server = match protocol {
@@ -103,7 +102,7 @@ impl Reader {
             let ended = match catch_unwind(AssertUnwindSafe(read)) {
                 Ok(Ok(())) => None,
                 Ok(Err(error)) => Some(error.to_string()),
-                Err(panic) => Some(said(panic.as_ref())),
+                Err(panic) => Some(panic_text(panic.as_ref())),
             };
             *inner.ended.lock().expect("nobody panics with it") = ended;
         };
@@ -112,17 +111,17 @@ impl Reader {
         Self { protocol, node: node.name.clone(), shared, thread: Some(thread) }
     }
 
-    /// What it got is forgotten, but for its last unit.
+    /// Resets the results, keeping the last unit.
     pub fn mark(&self) {
         self.checker().mark();
     }
 
-    /// What it got since the last mark.
+    /// The results since the last mark.
     pub fn verdict(&self) -> Continuity {
         self.checker().verdict().clone()
     }
 
-    /// Whose unit came last.
+    /// The publisher of the latest unit.
     pub fn reads_from(&self) -> Option<u8> {
         self.checker().who()
     }
@@ -132,7 +131,7 @@ impl Reader {
         self.shared.ended.lock().expect("nobody panics with it").clone()
     }
 
-    /// Ends it, and waits.
+    /// Stops the reader and joins its thread.
     pub fn stop(mut self) {
         self.shared.stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
@@ -152,7 +151,7 @@ impl Drop for Reader {
 }
 
 impl Shared {
-    fn is_going(&self) -> bool {
+    fn is_running(&self) -> bool {
         !self.stop.load(Ordering::Acquire)
     }
 
@@ -160,10 +159,10 @@ impl Shared {
         self.checker.lock().expect("nobody panics with it").note(seen);
     }
 
-    /// Notes units until it is to stop.
+    /// Records units until stopped.
     fn follow(&self, mut next: impl FnMut(Instant) -> io::Result<Option<Arrival>>) -> io::Result<()> {
-        while self.is_going() {
-            if let Some(arrival) = next(Instant::now() + LOOK)? {
+        while self.is_running() {
+            if let Some(arrival) = next(Instant::now() + POLL_INTERVAL)? {
                 let (who, number) = number(&arrival);
                 let (at, micros, random_access) = (arrival.at, arrival.micros, Some(arrival.random_access));
                 self.note(ReceivedUnit { at, who, number, micros, random_access });
@@ -172,11 +171,11 @@ impl Shared {
         Ok(())
     }
 
-    /// The same of what a viewer loads.
+    /// Records the units that an HLS viewer downloads.
     fn watch(&self, mut viewer: Viewer) {
-        // What parts had comes again in their segment.
+        // Samples from parts are repeated in their segment.
         let mut known: BTreeMap<u64, (u8, u32)> = BTreeMap::new();
-        while self.is_going() {
+        while self.is_running() {
             viewer.step();
             let at = Instant::now();
             for content in viewer.take_fresh() {
@@ -225,7 +224,7 @@ fn read(
     }
 }
 
-fn said(panic: &(dyn Any + Send)) -> String {
+fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("it panicked").to_owned()
 }

@@ -1,4 +1,4 @@
-//! What readers noticed over many runs of one experiment.
+//! Aggregates readers' results over the runs of an experiment.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use super::continuity::Continuity;
 use super::reader::Protocol;
 use crate::figures::Figures;
 
-/// Broken rules of which the words are kept.
-const WORDS_MAX: usize = 20;
+/// The number of violation messages to keep.
+const MESSAGES_MAX: usize = 20;
 
 /// The figures of one experiment.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct Report {
     rows: BTreeMap<Protocol, Row>,
     /// Other times that were measured.
     others: BTreeMap<String, Figures>,
-    words: Vec<String>,
+    messages: Vec<String>,
     broken: usize,
 }
 
@@ -28,13 +28,13 @@ struct Row {
 }
 
 impl Report {
-    /// Nothing yet.
+    /// Creates an empty report.
     pub fn new(name: &str) -> Self {
         let (rows, others) = (BTreeMap::new(), BTreeMap::new());
-        Self { name: name.to_owned(), rows, others, words: Vec::new(), broken: 0 }
+        Self { name: name.to_owned(), rows, others, messages: Vec::new(), broken: 0 }
     }
 
-    /// What came of one reader.
+    /// Adds one reader's results.
     pub fn add(&mut self, protocol: Protocol, verdict: &Continuity) {
         let row = self
             .rows
@@ -44,22 +44,22 @@ impl Report {
         row.lost.push(verdict.lost);
     }
 
-    /// Another time.
+    /// Adds a named duration.
     pub fn time(&mut self, what: &str, took: Duration) {
         let name = format!("{}, {what}", self.name);
         self.others.entry(what.to_owned()).or_insert_with(|| Figures::new(&name)).add(took);
     }
 
-    /// Something that must not be. It is said at once, for a long run may never come to its end.
+    /// Records a violation. It is printed immediately, because a long run may never finish.
     pub fn broken(&mut self, what: String) {
         crate::failure::report_fatal(&format!("{}: {what}", self.name));
         self.broken += 1;
-        if self.words.len() < WORDS_MAX {
-            self.words.push(what);
+        if self.messages.len() < MESSAGES_MAX {
+            self.messages.push(what);
         }
     }
 
-    /// Prints all.
+    /// Prints the report.
     #[expect(clippy::print_stdout, reason = "figures are for people")]
     pub fn print(&self) {
         for row in self.rows.values() {
@@ -71,20 +71,19 @@ impl Report {
         println!("{}: {} rules broken", self.name, self.broken);
     }
 
-    /// Prints all, and fails where a rule was broken or half of the gaps over a protocol whose units come one by one were longer
-    /// than this.
+    /// Prints the report. Fails on any violation, or if the median gap of an unsegmented protocol exceeds `median_max`.
     pub fn finish(&self, median_max: Duration) {
         self.print();
-        assert!(self.broken == 0, "{}: {} rules broken: {:#?}", self.name, self.broken, self.words);
+        assert!(self.broken == 0, "{}: {} rules broken: {:#?}", self.name, self.broken, self.messages);
         self.judged().for_each(|gaps| gaps.assert_median(median_max));
     }
 
-    /// Whether gaps are too long and so few that it may be the machine.
+    /// Whether the gaps are too long, but there are too few samples to rule out a slow machine.
     pub(super) fn is_in_doubt(&self, median_max: Duration) -> bool {
         self.judged().any(|gaps| gaps.is_in_doubt(median_max))
     }
 
-    /// The gaps over protocols whose units come one by one.
+    /// The gaps of unsegmented protocols.
     fn judged(&self) -> impl Iterator<Item = &Figures> {
         let protocols = [Protocol::RtspTcp, Protocol::RtspUdp, Protocol::Rtmp];
         protocols.into_iter().filter_map(|protocol| self.rows.get(&protocol)).map(|row| &row.gaps)

@@ -16,12 +16,12 @@ use weft_proto::time::Now;
 use super::{Arrival, Connection};
 use crate::ports;
 
-/// An empty receiver report (RFC 3550 section 6.4.2): a sign of life.
+/// An empty receiver report (RFC 3550 section 6.4.2), used as a keep-alive.
 const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
 
-/// Between two looks at the connection, and two signs of life.
-const LOOK: Duration = Duration::from_millis(200);
-const ALIVE: Duration = Duration::from_secs(5);
+/// The intervals for polling the connection and sending keep-alives.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Bytes of the largest datagram.
 const DATAGRAM_BYTES: usize = 1 << 16;
@@ -36,12 +36,12 @@ pub struct UdpPlayer {
     reports: UdpSocket,
     ready: VecDeque<Arrival>,
     begun: Instant,
-    looked: Instant,
-    said: Instant,
+    last_poll: Instant,
+    last_keep_alive: Instant,
 }
 
 impl UdpPlayer {
-    /// Connects, asks for the first track and starts. Panics when the server refuses.
+    /// Connects and plays the first track. Panics if the server refuses.
     pub fn start(server: SocketAddr, uri: &str) -> Self {
         let mut connection = Connection::open(server, uri, None).expect("connect to RTSP");
         let begun = Instant::now();
@@ -64,7 +64,17 @@ impl UdpPlayer {
         let playing = connection.ask(ClientMachine::play).expect("a response to PLAY");
         assert!(playing.status.is_success(), "PLAY: {:?}", playing.status);
         let kind = track.track.kind();
-        Self { connection, kind, receiver, media, reports, ready: VecDeque::new(), begun, looked: begun, said: begun }
+        Self {
+            connection,
+            kind,
+            receiver,
+            media,
+            reports,
+            ready: VecDeque::new(),
+            begun,
+            last_poll: begun,
+            last_keep_alive: begun,
+        }
     }
 
     /// The next unit; `None` when there is none in time, an error when the connection ended.
@@ -74,16 +84,16 @@ impl UdpPlayer {
             if let Some(arrival) = self.ready.pop_front() {
                 return Ok(Some(arrival));
             }
-            self.tend()?;
+            self.maintain()?;
             let left = limit.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Ok(None);
             }
-            self.media.set_read_timeout(Some(left.min(LOOK)))?;
+            self.media.set_read_timeout(Some(left.min(POLL_INTERVAL)))?;
             match self.media.recv(&mut datagram) {
                 Ok(length) => self.take(&datagram[..length]),
-                // Refused is what a process that is gone leaves behind; what ends a reader is its connection.
-                Err(error) if is_patient(&error) => {}
+                // A dead server causes `ConnectionRefused`, but only the RTSP connection ends a reader.
+                Err(error) if is_transient(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -97,21 +107,21 @@ impl UdpPlayer {
         self.receiver.rtp(Bytes::copy_from_slice(packet), now, &mut take);
     }
 
-    /// Looks whether the connection is still there, and shows that this end is.
-    fn tend(&mut self) -> io::Result<()> {
-        if self.looked.elapsed() >= LOOK {
-            self.looked = Instant::now();
+    /// Checks the connection and sends a keep-alive when due.
+    fn maintain(&mut self) -> io::Result<()> {
+        if self.last_poll.elapsed() >= POLL_INTERVAL {
+            self.last_poll = Instant::now();
             while self.connection.asked(Instant::now() + Duration::from_millis(1))?.is_some() {}
         }
-        if self.said.elapsed() >= ALIVE {
-            self.said = Instant::now();
+        if self.last_keep_alive.elapsed() >= KEEP_ALIVE_INTERVAL {
+            self.last_keep_alive = Instant::now();
             let _ = self.reports.send(&EMPTY_REPORT);
         }
         Ok(())
     }
 }
 
-fn is_patient(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, TimedOut, WouldBlock};
     matches!(error.kind(), WouldBlock | TimedOut | ConnectionRefused)
 }
