@@ -23,7 +23,7 @@ fn change(server: &Server, method: &str, route: &str, body: &Value) {
 }
 
 #[test]
-fn null_in_a_patch_follows_its_key() {
+fn null_in_patch_follows_setting() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let add = json!({"name": "", "source": CAMERA, "sourceOnDemand": true, "forward": null, "runOnReady": null});

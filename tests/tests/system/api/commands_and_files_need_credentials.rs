@@ -1,4 +1,4 @@
-//! Being on the node's machine is not enough to change a command, a file or the API's users, by any route.
+//! Changing a command, a file or the API's users needs credentials on every route, even from localhost.
 
 use serde_json::{Value, json};
 use weft_tests::deadline::Deadline;
@@ -17,7 +17,7 @@ fn token(server: &Server) -> String {
 }
 
 #[test]
-fn every_route_refuses_an_address_and_takes_a_token() {
+fn protected_changes_need_token() {
     let _limit = Deadline::seconds(120);
     let server = Server::with_paths("", PATH);
     let import = |text| json!({"name": "f", "text": text});
@@ -48,7 +48,7 @@ fn every_route_refuses_an_address_and_takes_a_token() {
         ("GET /cluster/backup", Value::Null, "need credentials"),
     ] {
         let before = state();
-        // `any:x`: the user `any` takes whatever is sent, which proves nothing.
+        // `any:x`: the user `any` accepts any password, so this does not count as a login.
         for headers in ["", "Authorization: Basic YW55Ong=\r\n"] {
             let refused = send(&server, route, headers, &body);
             assert!(refused.status == 401 && refused.body.contains(key), "{route} {body}: {refused:?}");
@@ -65,7 +65,7 @@ fn every_route_refuses_an_address_and_takes_a_token() {
 }
 
 #[test]
-fn what_was_read_can_be_sent_back() {
+fn unchanged_protected_keys_round_trip() {
     let _limit = Deadline::seconds(120);
     let server = Server::with_paths("pathDefaults: {runOnUnread: 'true'}", PATH);
     for (from, route, key) in [
@@ -84,7 +84,7 @@ fn what_was_read_can_be_sent_back() {
 }
 
 #[test]
-fn users_that_an_address_may_add_are_no_credentials() {
+fn self_added_users_gain_no_privileges() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let (api, read) = (json!([{"action": "api"}]), json!([{"action": "read"}]));
@@ -106,12 +106,12 @@ fn users_that_an_address_may_add_are_no_credentials() {
 }
 
 #[test]
-fn without_users_only_this_machine_gets_backups_and_join_tokens() {
+fn anonymous_backups_and_tokens_are_local_only() {
     let _limit = Deadline::seconds(120);
     let users = "authInternalUsers: [{user: any, ips: [127.0.0.1, 192.0.2.1], permissions: [{action: api}]}]";
     let server = Server::with(&format!("apiTrustedProxies: [127.0.0.1]\n{users}"));
     let status = |route, headers: &str| send(&server, route, headers, &json!({"validForSeconds": 1})).status;
-    // A standalone node has no token to give.
+    // A standalone node cannot issue join tokens.
     for (route, granted) in [("GET /cluster/backup", 200), ("POST /cluster/tokens", 409)] {
         assert_eq!(status(route, ""), granted);
         let remote = "X-Forwarded-For: 192.0.2.1\r\n";
@@ -122,7 +122,7 @@ fn without_users_only_this_machine_gets_backups_and_join_tokens() {
 }
 
 #[test]
-fn guessing_a_password_through_the_configuration_is_throttled() {
+fn password_guessing_via_config_is_throttled() {
     let _limit = Deadline::seconds(120);
     let api = json!([{"action": "api"}]);
     let users = |pass| json!([{"user": "any", "permissions": api}, {"user": "me", "pass": pass, "permissions": api}]);
@@ -135,6 +135,6 @@ fn guessing_a_password_through_the_configuration_is_throttled() {
         let status = || send(&server, route, "", &guess).status;
         assert_eq!((0..500).map(|_| status()).find(|status| *status != judged), Some(429), "{route}");
         assert_eq!(send(&server, route, &token(&server), &guess).status, 200);
-        wait::until("the throttle to let go", 30, || (status() == 200).then_some(()));
+        wait::until("the throttle to expire", 30, || (status() == 200).then_some(()));
     }
 }

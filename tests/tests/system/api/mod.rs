@@ -1,4 +1,4 @@
-//! `/v3` as a whole, and its description.
+//! The `/v3` API and its OpenAPI description.
 
 mod backends_edit_paths;
 mod commands_and_files_need_credentials;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use weft_tests::http::{self, Answer};
 use weft_tests::server::Server;
 
-/// Sends JSON to `METHOD /path`, with more header lines.
+/// Sends JSON to `METHOD /path` with extra header lines.
 fn send(server: &Server, route: &str, headers: &str, body: &Value) -> Answer {
     let (method, path) = route.split_once(' ').expect("a method and a path");
     http::send_with(method, server.api_address(), path, headers, &body.to_string(), Duration::from_secs(20)).unwrap()

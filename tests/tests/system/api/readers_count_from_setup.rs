@@ -1,4 +1,4 @@
-//! An RTSP reader has its place under `maxReaders` from SETUP until it leaves.
+//! An RTSP reader counts toward `maxReaders` from SETUP until it leaves.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use weft_tests::publisher::Publisher;
 use weft_tests::rtsp::Connection;
 use weft_tests::server::Server;
 
-/// Sets up the first track of `cam` over TCP, and gives the status.
+/// Sets up the first track of `cam` over TCP and returns the connection and the status.
 pub(super) fn set_up(server: &Server) -> (Connection, u16) {
     let mut reader = Connection::open(server.rtsp_address(), &server.rtsp("cam"), None).unwrap();
     assert!(reader.ask(ClientMachine::describe).unwrap().status.is_success());
@@ -19,7 +19,7 @@ pub(super) fn set_up(server: &Server) -> (Connection, u16) {
 }
 
 #[test]
-fn the_place_is_kept_before_play_and_during_a_pause() {
+fn slot_held_before_play_and_while_paused() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("pathDefaults: {maxReaders: 1, readerHold: 0s}");
     let publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();

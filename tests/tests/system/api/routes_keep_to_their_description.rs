@@ -1,4 +1,4 @@
-//! Requests that schemathesis makes from `/openapi.json` cause no server error, and the answers are as described.
+//! Requests that schemathesis generates from `/openapi.json` cause no server errors, and responses match the schema.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use weft_tests::{namespace, tools};
 
 use super::send;
 
-/// It has no credentials, so it cannot set commands or files, and in its namespace a source reaches nothing.
+/// Schemathesis has no credentials, so it cannot set commands or files. The namespace keeps sources off the network.
 #[test]
 fn schemathesis_finds_no_server_error() {
     namespace::alone(|| {
@@ -39,9 +39,9 @@ fn schemathesis_finds_no_server_error() {
         let checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance";
         command.args(["-m", "schemathesis.cli", "run", "openapi.json", "--seed=1", "--checks", checks]);
         command.args(["--suppress-health-check=all", "--generation-with-security-parameters=false", "--warnings=off"]);
-        // After a drain its 503 is right.
+        // It correctly returns 503 after a drain.
         command.arg("--exclude-path=/ready");
-        // It never ends.
+        // This response never ends.
         command.arg("--exclude-path=/cluster/live");
         match &long {
             Some(examples) => command.args(["--phases=coverage,fuzzing", "--max-examples", examples]),
@@ -51,13 +51,13 @@ fn schemathesis_finds_no_server_error() {
         let mut schemathesis = Process::start("schemathesis", command);
         assert!(schemathesis.wait(seconds).success(), "{}", schemathesis.log());
         assert!(!server.process.log().contains("panicked"));
-        #[expect(clippy::print_stdout, reason = "figures are for people")]
+        #[expect(clippy::print_stdout, reason = "prints measurements")]
         let () = println!("{}", schemathesis.log());
     });
 }
 
 #[test]
-fn idle_paths_and_missing_features_answer_as_in_mediamtx() {
+fn idle_and_unsupported_routes_match_mediamtx() {
     let _limit = Deadline::seconds(60);
     let server = Server::with_paths("", "  idle:\n");
     let listed = &server.api("/v3/paths/list").json()["items"][0];

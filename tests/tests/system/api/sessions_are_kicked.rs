@@ -1,4 +1,4 @@
-//! Every kind of session is listed as `/openapi.json` describes it, and a kick ends it with its protocol's word.
+//! Every session type is listed as `/openapi.json` describes, and a kick closes it with a protocol-level notice.
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
@@ -57,7 +57,7 @@ fn assert_described(item: &Value, schema: &Value) {
 }
 
 #[test]
-fn every_kind_of_session_is_described_and_ends() {
+fn all_session_types_listed_and_kickable() {
     let _limit = Deadline::seconds(240);
     let server = Server::start();
     let load = |publish: String, read: &[String]| {
@@ -87,7 +87,7 @@ fn every_kind_of_session_is_described_and_ends() {
 }
 
 #[test]
-fn rtsp_and_rtmp_clients_are_told() {
+fn kick_notifies_rtsp_and_rtmp_clients() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();

@@ -1,4 +1,4 @@
-//! The console in Chromium, whose steps are in `tests/browser/console.mjs`, and its event stream by itself.
+//! Tests the console in Chromium (the steps are in `tests/browser/console.mjs`) and its event stream directly.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -19,15 +19,15 @@ use super::send;
 
 const HOSTILE: &str = r#""'><img src=x onerror=alert(1)>"#;
 
-/// The harness asks the API without credentials. The browser must log in, because it says that it comes through a proxy.
+/// The harness calls the API without credentials. The browser must log in because its requests appear to be proxied.
 const USERS: &str = "authInternalUsers:
   - {user: admin, pass: sécret, permissions: [{action: api}]}
   - {user: any, ips: [127.0.0.1], permissions: [{action: api}]}
   - {user: any, permissions: [{action: read}, {action: publish}]}";
 
 #[test]
-#[expect(clippy::print_stdout, reason = "figures are for people")]
-fn an_operator_uses_it_in_a_browser() {
+#[expect(clippy::print_stdout, reason = "prints measurements")]
+fn console_works_in_browser() {
     let _limit = Deadline::seconds(400);
     let cameras = Cameras::start();
     let setup = |(name, zone)| {
@@ -78,7 +78,7 @@ fn an_operator_uses_it_in_a_browser() {
 
 const ADMIN: &str = "Authorization: Bearer admin:secret\r\n";
 
-/// The lines of an event stream, unless it is refused.
+/// Returns the lines of an event stream, or `None` if the request is refused.
 fn open_stream(api: SocketAddr, query: &str) -> Option<impl Iterator<Item = String> + use<>> {
     let mut stream = TcpStream::connect(api).unwrap();
     write!(stream, "GET /cluster/live?{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{ADMIN}\r\n")
@@ -88,7 +88,7 @@ fn open_stream(api: SocketAddr, query: &str) -> Option<impl Iterator<Item = Stri
 }
 
 #[test]
-fn its_stream_is_bounded_and_ends_with_the_permission() {
+fn event_stream_is_bounded_and_revocable() {
     let _limit = Deadline::seconds(120);
     let users = |pass| json!([{"user": "admin", "pass": pass, "permissions": [{"action": "api"}]}, {"user": "any", "permissions": [{"action": "publish"}]}]);
     let server = Server::with(&format!("authInternalUsers: {}", users("secret")));
@@ -107,7 +107,7 @@ fn its_stream_is_bounded_and_ends_with_the_permission() {
     let others: Vec<_> = (0..40).map_while(|_| open_stream(server.api_address(), "")).collect();
     assert_eq!(others.len(), 31);
     drop(others);
-    wait::until("a place for another viewer", 30, || open_stream(server.api_address(), "").map(drop));
+    wait::until("a free viewer slot", 30, || open_stream(server.api_address(), "").map(drop));
 
     let change = json!({"authInternalUsers": users("changed")});
     assert_eq!(send(&server, "PATCH /v3/config/global/patch", ADMIN, &change).status, 200);
@@ -116,7 +116,7 @@ fn its_stream_is_bounded_and_ends_with_the_permission() {
 }
 
 #[test]
-fn a_relayed_path_is_not_live_once_its_owner_is_dead() {
+fn relayed_path_not_live_after_owner_dies() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", "readerHold: 60s")));
     let _publisher = cluster.publish(2, "cam");

@@ -1,4 +1,4 @@
-//! A cluster without members could never take a publisher again.
+//! The last node cannot be removed: a cluster without members could never accept a publisher again.
 
 use serde_json::Value;
 use weft_tests::publisher::Publisher;
@@ -7,7 +7,7 @@ use weft_tests::server::Server;
 use super::send;
 
 #[test]
-fn even_if_its_removal_is_forced() {
+fn forced_removal_is_refused() {
     let server = Server::start();
     let nodes = server.api("/cluster/nodes").json();
     let route = format!("DELETE /cluster/nodes/{}?force=true", nodes[0]["id"].as_str().unwrap());

@@ -1,4 +1,4 @@
-//! Real clients, for each protocol, method and action: let in with the right, refused without it.
+//! Real clients are admitted with the permission and refused without it, for each protocol, method and action.
 
 use std::process::Command;
 
@@ -10,7 +10,7 @@ use weft_tests::{tools, wait};
 
 use super::setup::{MEDIA, Method, PATH, Protected};
 
-/// An action, and a command that succeeds once it has done it. `LOGIN` is `user:secret`; `QUERY` has the same as parameters.
+/// An action and a command that performs it. `LOGIN` is `user:secret`; `QUERY` is the same as query parameters.
 type Case = (&'static str, &'static str);
 
 const RTSP_LOGIN: [Case; 4] = [
@@ -42,22 +42,22 @@ const ADOBE: [Case; 3] = [
 ];
 
 #[test]
-fn by_internal_users() {
+fn internal_users() {
     try_all(&Protected::start(Method::Internal, ""), &OTHERS);
 }
 
 #[test]
-fn by_an_endpoint() {
+fn http_endpoint() {
     try_all(&Protected::start(Method::Http, ""), &OTHERS);
 }
 
 #[test]
-fn by_jwts() {
+fn jwt() {
     try_all(&Protected::start(Method::Jwt, ""), &OTHERS);
 }
 
 #[test]
-fn by_digest_and_adobes_challenge() {
+fn digest_and_adobe_challenge() {
     try_all(&Protected::start(Method::Internal, "rtspAuthMethods: [digest]\nrtmpAuthChallenge: yes"), &ADOBE);
 }
 
@@ -81,11 +81,11 @@ fn try_all(node: &Protected, more: &[Case]) {
     let sessions = tools::run(list.arg(node.server.folder().join("data")));
     assert!(sessions.contains(r#""user":"publish""#), "{sessions}");
     for text in [sessions, node.server.api("/v3/config/global/get").body, node.server.process.log()] {
-        assert!(!text.contains(PASSWORD) && !text.contains("eyJhbGci"), "a secret shows: {text}");
+        assert!(!text.contains(PASSWORD) && !text.contains("eyJhbGci"), "a secret leaked: {text}");
     }
 }
 
-/// On failure, what the client has printed.
+/// Runs a client. The error holds its output.
 fn run(node: &Protected, template: &str, user: &str, secret: &str) -> Result<(), String> {
     let ports = node.server.ports();
     let hosts = [
@@ -99,7 +99,7 @@ fn run(node: &Protected, template: &str, user: &str, secret: &str) -> Result<(),
     let template = template.replace("PATH", PATH).replace("SOME", "-frames:v 1 -an -c copy -f null -");
     let line = hosts.iter().fold(template, |line, (name, port)| line.replace(name, &format!("127.0.0.1:{port}")));
     let line = match node.method {
-        // ffmpeg cuts user and password of RTSP at 128 bytes.
+        // ffmpeg truncates RTSP credentials to 128 bytes.
         Method::Jwt if line.starts_with("ffmpeg") && line.contains("rtsp://") => {
             let moved = |word: &str| {
                 word.strip_prefix("rtsp://LOGIN@").map_or(word.into(), |rest| format!("rtsp://{rest}?QUERY"))
@@ -133,8 +133,8 @@ fn run(node: &Protected, template: &str, user: &str, secret: &str) -> Result<(),
     if process.wait(40).success() {
         return Ok(());
     }
-    // They may still be in the pipe.
-    Err(wait::until(format!("the last words of {line}"), 5, || Some(process.log()).filter(|log| !log.is_empty())))
+    // The output may still be in the pipe.
+    Err(wait::until(format!("the output of {line}"), 5, || Some(process.log()).filter(|log| !log.is_empty())))
 }
 
 fn run_aiortc(url: &str) -> Result<(), String> {

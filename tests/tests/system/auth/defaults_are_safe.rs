@@ -1,4 +1,4 @@
-//! What a node does for its safety without being told.
+//! Security measures that need no configuration.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use weft_tests::{namespace, tools};
 use super::setup::user;
 
 #[test]
-fn an_open_port_on_a_public_address_is_warned_of() {
+fn open_public_port_logs_warning() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(60);
         let warns = |host: &str, more: &str| {
@@ -27,7 +27,7 @@ fn an_open_port_on_a_public_address_is_warned_of() {
 }
 
 #[test]
-fn only_the_nodes_own_user_reads_its_files() {
+fn data_files_are_private() {
     let _limit = Deadline::seconds(60);
     let cluster = weft_tests::cluster::Cluster::form(&["a"]);
     let listed = tools::run(Command::new("find").arg(cluster.nodes[0].data()).args(["-printf", "%y %m %f\n"]));

@@ -1,4 +1,4 @@
-//! `authMethod: http`: what the endpoint is told, and what happens when it hangs, fails or changes its mind.
+//! `authMethod: http`: the request format, and endpoints that hang, fail or revoke access.
 
 use serde_json::json;
 use weft_tests::auth_server::{AuthBehaviour, AuthServer};
@@ -12,7 +12,7 @@ use super::setup::{Method, PATH, Protected, assert_answer, get_from, hls_address
 const READER: &str = "user=read&pass=s3cret";
 
 #[test]
-fn the_endpoint_is_asked_as_mediamtx_asks_it() {
+fn request_matches_mediamtx() {
     let _limit = Deadline::seconds(60);
     let auth = AuthServer::start();
     let server = Server::with(&format!("externalAuthenticationURL: {}", auth.url("moved")));
@@ -33,7 +33,7 @@ fn the_endpoint_is_asked_as_mediamtx_asks_it() {
 }
 
 #[test]
-fn an_endpoint_that_hangs_delays_only_unknown_clients() {
+fn hanging_endpoint_delays_only_uncached_clients() {
     let _limit = Deadline::seconds(90);
     let node =
         Protected::start(Method::Http, "authHTTPCacheDuration: 5m\nauthHTTPExclude: [{action: read, path: open}]");
@@ -47,18 +47,18 @@ fn an_endpoint_that_hangs_delays_only_unknown_clients() {
     assert_answer(get_from(2, hls, "/open/", ""), 200, "");
     known_are_served();
     drop(waiting);
-    wait::until("those who left to be forgotten", 20, || (node.counted("waiting") == 0).then_some(()));
+    wait::until("abandoned requests to be dropped", 20, || (node.counted("waiting") == 0).then_some(()));
     assert_answer(node.open_page(2, "pass=new"), 503, "the authentication server does not answer");
 }
 
 #[test]
-fn a_recheck_ends_sessions_only_by_a_refusal() {
+fn recheck_ends_sessions_only_on_refusal() {
     let _limit = Deadline::seconds(120);
     let mut node = Protected::start(Method::Http, "authHTTPRecheckInterval: 1s");
     let hls = node.server.hls_address();
     let _before_restart = node.publish();
     let playlist = hls_address(hls, READER);
-    // From here on, only its token knows the viewer's password.
+    // After the restart, the viewer's password survives only in its token.
     node.server.kill_and_start();
     let mut publisher = node.publish();
     assert_answer(get_from(1, hls, &playlist, ""), 200, "#EXTM3U");
@@ -72,11 +72,11 @@ fn a_recheck_ends_sessions_only_by_a_refusal() {
     }
     node.auth.behave(AuthBehaviour::Status(403));
     node.server.wait_log(&["publisher left: permission revoked", PATH]);
-    wait::until("the viewer's end", 20, || (get_from(1, hls, &playlist, "").0 == 401).then_some(()));
+    wait::until("the viewer to be refused", 20, || (get_from(1, hls, &playlist, "").0 == 401).then_some(()));
 }
 
 #[test]
-fn an_exclusion_opens_the_api_to_other_hosts_only_beside_api_yes() {
+fn remote_api_exclusion_needs_api_yes() {
     let _limit = Deadline::seconds(60);
     let node = Protected::start(Method::Http, "authHTTPExclude: [{action: api}, {action: metrics}, {action: pprof}]");
     node.auth.behave(AuthBehaviour::Status(200));

@@ -1,4 +1,5 @@
-//! What backends do with an endpoint: count and kick sessions by id, map stream keys, and keep a few internal users.
+//! Typical backend uses of an endpoint: counting and kicking sessions by id, mapping stream keys, and keeping a few
+//! internal users.
 
 use std::collections::BTreeSet;
 

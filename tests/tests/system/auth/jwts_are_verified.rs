@@ -1,4 +1,4 @@
-//! `authMethod: jwt`: claims, issuers, keys that change, and expiry.
+//! `authMethod: jwt`: claims, issuers, key rotation and expiry.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -11,7 +11,7 @@ use weft_tests::{rtmp, wait};
 use super::setup::{Method, PATH, Protected, assert_answer, get_from, hls_address};
 
 #[test]
-fn each_claim_counts_and_each_issuer_signs_only_for_itself() {
+fn claims_and_issuer_keys_are_checked() {
     let _limit = Deadline::seconds(60);
     let second = AuthServer::start();
     let issuers = json!([{"issuer": "b", "jwks": second.url("jwks"), "audience": "other", "claimKey": "may"}]);
@@ -59,14 +59,14 @@ fn sessions_end_when_their_token_expires() {
     let node = Protected::start(Method::Jwt, "");
     let (mut publisher, hls) = (node.publish(), node.server.hls_address());
     let lasting = hls_address(hls, &node.query("read", &node.secret("read")));
-    // As long as Keycloak's.
+    // The token is padded to the size of a Keycloak token.
     let expires = unix_seconds() + 6;
     let query = format!("jwt={}", node.auth.token("read", &json!({"exp": expires, "roles": "x".repeat(1500)})));
     let _player = rtmp::Player::start(node.server.rtmp_address(), &format!("{PATH}?{query}"));
     let playlist = hls_address(hls, &query);
     node.server.wait_log(&["reader left: permission revoked", "RTMP"]);
     assert!(unix_seconds() >= expires);
-    wait::until("the viewer's end", 10, || (get_from(1, hls, &playlist, "").0 == 401).then_some(()));
+    wait::until("the viewer to be refused", 10, || (get_from(1, hls, &playlist, "").0 == 401).then_some(()));
     assert_answer(get_from(1, hls, &lasting, ""), 200, "#EXTM3U");
     publisher.assert_running();
 }
@@ -93,14 +93,14 @@ fn withdrawn_key_fails_after_idle_time() {
     let query = node.query("read", &node.secret("read"));
     assert_answer(node.open_page(1, &query), 200, "");
     node.auth.rotate_key();
-    // No request may come until the keys are old, and the pause between fetches is over.
+    // Stay idle until the keys are stale and the minimum interval between fetches has passed.
     let idle_until = unix_seconds() + 3;
-    wait::until("the keys to grow old", 10, || (unix_seconds() >= idle_until).then_some(()));
+    wait::until("the keys to become stale", 10, || (unix_seconds() >= idle_until).then_some(()));
     assert_answer(node.open_page(1, &query), 401, "not a JWT signed by a known key");
 }
 
 #[test]
-fn all_nodes_follow_the_issuers_keys() {
+fn key_rotation_reaches_all_nodes() {
     let _limit = Deadline::seconds(90);
     let auth = AuthServer::start();
     let keys = format!("authMethod: jwt\nauthJWTJWKS: {}\nauthJWTExclude: [{{action: api}}]", auth.url("jwks"));
@@ -124,7 +124,7 @@ fn all_nodes_follow_the_issuers_keys() {
     let (third, before) = (auth.token("read", &Value::Null), auth.requests().len());
     wait::until("the new setting", 20, || (status(&third) == 200 && auth.requests().len() > before).then_some(()));
     auth.behave(AuthBehaviour::Status(500));
-    cluster.wait("old keys to be fetched again in vain", |cluster| {
+    cluster.wait("a failed refresh of the stale keys", |cluster| {
         assert_eq!(status(&third), 200);
         cluster.nodes[1].log().contains("status 500")
     });

@@ -1,4 +1,4 @@
-//! Which clients get in through a real nginx, by the headers that it sets and those that the client forges.
+//! Access through a real nginx, depending on the headers that it sets and those that the client forges.
 
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
@@ -10,9 +10,9 @@ use weft_tests::{namespace, ports, tools, wait};
 
 use crate::recording::playback_address;
 
-/// May do everything by its address, as may the node's own machine.
-const FRIEND: &str = "192.0.2.1";
-const STRANGER: &str = "192.0.2.9";
+/// An address with all permissions, like localhost.
+const ALLOWED_IP: &str = "192.0.2.1";
+const OTHER_IP: &str = "192.0.2.9";
 
 const FORWARDED_FOR: &str = "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;";
 const REAL_IP: &str = "proxy_set_header X-Real-IP $remote_addr;";
@@ -23,12 +23,12 @@ const NEITHER_OVER_HTTP_1_1: &str = "proxy_http_version 1.1;";
 
 /// The columns of the tables: a client's address, and the header that it sends itself.
 const CLIENTS: [(&str, &str); 6] = [
-    (FRIEND, "X-None: 1"),
-    (STRANGER, "X-None: 1"),
-    (STRANGER, "X-Forwarded-For: 192.0.2.1"),
-    (STRANGER, "X-Real-IP: 192.0.2.1"),
-    (STRANGER, "X-Forwarded-For: 127.0.0.1"),
-    (STRANGER, "X-Real-IP: 127.0.0.1"),
+    (ALLOWED_IP, "X-None: 1"),
+    (OTHER_IP, "X-None: 1"),
+    (OTHER_IP, "X-Forwarded-For: 192.0.2.1"),
+    (OTHER_IP, "X-Real-IP: 192.0.2.1"),
+    (OTHER_IP, "X-Forwarded-For: 127.0.0.1"),
+    (OTHER_IP, "X-Real-IP: 127.0.0.1"),
 ];
 
 #[test]
@@ -39,7 +39,7 @@ fn access_through_nginx_by_default() {
             (FORWARDED_FOR, [true, false, false, false, false, false]),
             (REAL_IP, [true, false, false, false, false, false]),
             (BOTH, [true, false, false, false, false, false]),
-            // A proxy that is trusted but passes on what the client wrote cannot be told from one that wrote it.
+            // If a trusted proxy forwards the client's header unchanged, the node cannot tell that the client set it.
             (NEITHER, [false, false, true, true, false, false]),
         ],
     );
@@ -57,18 +57,18 @@ fn access_through_nginx_with_named_header() {
     );
 }
 
-/// Each row has nginx's directives and which of [`CLIENTS`] get in, to HLS, WHEP, WHIP, playback and the API alike.
+/// Each row holds nginx's directives and which of [`CLIENTS`] are admitted to HLS, WHEP, WHIP, playback and the API.
 fn assert_admitted(keys: &str, table: &[(&str, [bool; 6])]) {
     namespace::alone(|| {
         let _limit = Deadline::seconds(120);
-        for address in [FRIEND, STRANGER] {
+        for address in [ALLOWED_IP, OTHER_IP] {
             tools::run(Command::new("ip").args(["address", "add", address, "dev", "lo"]));
         }
         let (playback, playback_keys) = playback_address();
         // The harness polls the API directly, from an address that must not be the proxy's.
         let trusted = ["hls", "webrtc", "playback", "api"].map(|server| format!("{server}TrustedProxies: [127.0.0.2]"));
         let server = Server::with(&format!(
-            "{keys}\n{playback_keys}{}\nauthInternalUsers: [{{user: any, ips: [127.0.0.0/8, {FRIEND}], permissions: \
+            "{keys}\n{playback_keys}{}\nauthInternalUsers: [{{user: any, ips: [127.0.0.0/8, {ALLOWED_IP}], permissions: \
              [{{action: publish}}, {{action: read}}, {{action: playback}}, {{action: api}}]}}]",
             trusted.join("\n")
         ));

@@ -1,4 +1,4 @@
-//! The three pages show their form, say when the password or token is wrong, and go on when it is right.
+//! The three pages show a login form, report a wrong password or token, and continue after a correct one.
 
 use std::process::Command;
 
@@ -10,7 +10,7 @@ use weft_tests::{rust_files, tools};
 use super::setup::{Method, PATH, Protected};
 
 #[test]
-fn on_each_page_with_each_method() {
+fn login_on_every_page_and_method() {
     let _limit = Deadline::seconds(240);
     let nodes = [Method::Internal, Method::Http, Method::Jwt].map(|method| Protected::start(method, ""));
     let _publishers = nodes.each_ref().map(Protected::publish);

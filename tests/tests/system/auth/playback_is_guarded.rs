@@ -1,4 +1,4 @@
-//! Playback over HTTPS lets in who has the permission `playback`, by every method, and nobody else.
+//! Playback over HTTPS admits only clients with the `playback` permission, under every authentication method.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use super::setup::{Method, PATH, Protected};
 use crate::recording::playback_address;
 
 #[test]
-fn playback_needs_its_permission_by_every_method() {
+fn playback_requires_permission() {
     for method in [Method::Internal, Method::Http, Method::Jwt] {
         let (address, keys) = playback_address();
         let node = Protected::start(

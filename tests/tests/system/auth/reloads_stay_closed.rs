@@ -1,4 +1,4 @@
-//! A configuration file that is empty or half written does not open a node.
+//! An empty or partly written configuration file does not disable authentication.
 
 use weft_tests::deadline::Deadline;
 use weft_tests::wait;
@@ -14,7 +14,7 @@ fn truncated_file_admits_nobody() {
 
     node.server.rewrite("");
     node.server.wait_log(&["ERR", "configuration not reloaded", "is empty"]);
-    // A change of the node's own keys reads the file too.
+    // Changing a node-local key also reads the file.
     assert_eq!(send_json(&node.server, "PATCH", "/v3/config/global/patch", r#"{"logLevel": "debug"}"#).status, 503);
     assert_eq!(stranger(), 401);
 

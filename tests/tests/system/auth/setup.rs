@@ -1,4 +1,4 @@
-//! A node for each method with the same users, and small clients that only want the verdict.
+//! A node with the same users for each authentication method, and minimal clients that check access.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(super) enum Method {
     Jwt,
 }
 
-/// A node whose users `publish`, `read`, `playback` and `api` may do what they are called.
+/// A node whose users `publish`, `read`, `playback` and `api` each have the permission of that name.
 pub(super) struct Protected {
     pub(super) server: Server,
     pub(super) auth: AuthServer,
@@ -63,7 +63,7 @@ impl Protected {
         self.server.api("/cluster/auth").json()["items"][0][what].as_u64().expect("a counter")
     }
 
-    /// The answer to a reader from `127.0.0.HOST` that opens the player page.
+    /// Requests the player page from `127.0.0.HOST`.
     pub(super) fn open_page(&self, host: u8, query: &str) -> (u16, String) {
         get_from(host, self.server.hls_address(), &format!("/{PATH}/?{query}"), "")
     }
@@ -81,20 +81,20 @@ pub(crate) fn send_json(server: &Server, method: &str, route: &str, body: &str) 
     http::send_with(method, server.api_address(), route, &header, body, Duration::from_secs(20)).unwrap()
 }
 
-/// Sends a GET from `127.0.0.HOST`, under a name that the node does not know.
+/// Sends a GET from `127.0.0.HOST` with a `Host` header that the node does not know.
 pub(super) fn send_from(host: u8, server: SocketAddr, target: &str, headers: &str) -> Raw {
     let mut raw = Raw::connect_from(Ipv4Addr::new(127, 0, 0, host), server).expect("connect");
     raw.send(format!("GET {target} HTTP/1.1\r\nHost: media\r\nConnection: close\r\n{headers}\r\n").as_bytes());
     raw
 }
 
-/// The status and the whole text of its response.
+/// Like [`send_from`], but returns the status and the full text of the response.
 pub(super) fn get_from(host: u8, server: SocketAddr, target: &str, headers: &str) -> (u16, String) {
     let text = send_from(host, server, target, headers).reaction(1, Duration::from_secs(20)).text;
     (text.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a response"), text)
 }
 
-/// Logs in, and returns the address of a media playlist, which has no credentials.
+/// Logs in and returns the URL of a media playlist, which contains no credentials.
 pub(super) fn hls_address(server: SocketAddr, query: &str) -> String {
     let index =
         http::fetch(server, "GET", &format!("/{PATH}/index.m3u8?{query}&cookieCheck=1"), "", 20).unwrap().text();
@@ -102,7 +102,7 @@ pub(super) fn hls_address(server: SocketAddr, query: &str) -> String {
     format!("/{PATH}/{}", uri.unwrap_or_else(|| panic!("no playlist in: {index}")))
 }
 
-/// Fails unless a response has this status and these words.
+/// Asserts that a response has the expected status and contains `words`.
 #[track_caller]
 pub(super) fn assert_answer((status, text): (u16, String), expected: u16, words: &str) {
     assert!(status == expected && text.contains(words), "expected {expected} and {words:?}: {text:.400}");

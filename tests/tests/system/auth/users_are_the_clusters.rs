@@ -1,4 +1,4 @@
-//! A user who is removed through one node loses every session on all nodes, and nobody else does.
+//! Removing a user through one node ends that user's sessions on all nodes, and no others.
 
 use std::time::Instant;
 
@@ -15,8 +15,8 @@ use weft_tests::{rtmp, rtsp};
 use super::setup::{MEDIA, PATH, assert_answer, get_from, hls_address, user};
 
 #[test]
-#[expect(clippy::print_stdout, reason = "figures are for people")]
-fn a_removed_user_is_out_everywhere_also_after_a_restart() {
+#[expect(clippy::print_stdout, reason = "prints measurements")]
+fn user_removal_is_clusterwide_and_durable() {
     let _limit = Deadline::seconds(150);
     let stays =
         json!({"user": "stays", "pass": PASSWORD, "ips": ["127.0.0.0/30"], "permissions": [{"action": "read"}]});
@@ -36,11 +36,11 @@ fn a_removed_user_is_out_everywhere_also_after_a_restart() {
     browser.wait_for("a connection", 40, |said| said["state"] == "connected");
     let [removed, staying] = ["read", "stays"].map(|user| hls_address(a.hls_address(), &login(user)));
     let status = |node: &Node, playlist: &str| get_from(1, node.hls_address(), playlist, "").0;
-    // The third node meets the token only after the removal.
-    cluster.wait("another node to take the token", |_| status(b, &removed) == 200);
+    // The third node first sees the token after the removal.
+    cluster.wait("another node to accept the token", |_| status(b, &removed) == 200);
     assert_answer(get_from(9, a.hls_address(), &staying, ""), 401, "open the stream again");
 
-    // As a backend does it, which sees no passwords.
+    // Edit the list as a backend would, with the passwords redacted.
     let shown = &b.ask("/v3/config/global/get")["authInternalUsers"];
     let began = Instant::now();
     let patch = json!({"authInternalUsers": shown.as_array().unwrap()[1..]});
@@ -54,7 +54,7 @@ fn a_removed_user_is_out_everywhere_also_after_a_restart() {
     println!("from the request to the end of the last session: {took:?}");
 
     for node in &cluster.nodes {
-        cluster.wait("the other viewer to go on", |_| status(node, &staying) == 200);
+        cluster.wait("the other viewer to be served", |_| status(node, &staying) == 200);
     }
     publisher.assert_running();
 
@@ -69,7 +69,7 @@ fn a_removed_user_is_out_everywhere_also_after_a_restart() {
 }
 
 #[test]
-fn a_paths_old_keys_protect_it_also_when_set_through_the_api() {
+fn legacy_path_credentials_work_via_api() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::start();
     server.wait_log(&["everybody may publish and read", "`authInternalUsers` restricts that"]);

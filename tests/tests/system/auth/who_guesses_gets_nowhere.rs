@@ -1,4 +1,4 @@
-//! Wrong passwords are soon not judged any more, and neither a weaker method nor a recorded login is taken.
+//! Password guessing is throttled, and weaker methods and replayed logins are rejected.
 
 use std::time::{Duration, Instant};
 
@@ -11,24 +11,24 @@ use weft_tests::{rtmp, rtsp};
 use super::setup::{Method, PATH, Protected, assert_answer, get_from};
 
 #[test]
-fn of_a_thousand_guesses_one_a_second_is_judged() {
+fn guesses_limited_to_one_per_second() {
     let _limit = Deadline::seconds(120);
     for method in [Method::Internal, Method::Http] {
         let (node, began) = (Protected::start(method, ""), Instant::now());
         let statuses: Vec<u16> =
             (0..1000).map(|guess| node.open_page(2, &format!("user=read&pass={guess}")).0).collect();
         let [judged, throttled] = [401, 429].map(|status| statuses.iter().filter(|one| **one == status).count() as u64);
-        assert!((20..=21 + began.elapsed().as_secs()).contains(&judged), "{judged} were judged");
+        assert!((20..=21 + began.elapsed().as_secs()).contains(&judged), "{judged} guesses were checked");
         assert_eq!((node.counted("failed"), node.counted("throttled"), judged + throttled), (judged, throttled, 1000));
         assert_answer(node.open_page(3, "user=read&pass=s3cret"), 200, "");
         let other_user = get_from(2, node.server.api_address(), "/v3/info", "Authorization: Bearer api:s3cret\r\n");
         assert_answer(other_user, 200, "");
-        assert!(node.server.process.log().matches("refused").count() < 10, "repeats are folded");
+        assert!(node.server.process.log().matches("refused").count() < 10, "repeated log lines are suppressed");
     }
 }
 
 #[test]
-fn basic_is_not_taken_where_only_digest_is_offered() {
+fn digest_only_rejects_basic() {
     let _limit = Deadline::seconds(60);
     let node = Protected::start(Method::Internal, "rtspAuthMethods: [digest]");
     let request = rtsp::request(&Describe, &node.server.rtsp(PATH), 1, "Authorization: Basic cmVhZDpzM2NyZXQ=\r\n");
@@ -36,7 +36,7 @@ fn basic_is_not_taken_where_only_digest_is_offered() {
 }
 
 #[test]
-fn a_response_to_adobes_challenge_is_good_once() {
+fn adobe_response_is_single_use() {
     let _limit = Deadline::seconds(60);
     let node = Protected::start(Method::Internal, "");
     let publish = |login: &str| {
