@@ -1,4 +1,4 @@
-//! The short suite passes, fails where a rule is broken on purpose, and believes no fault without evidence.
+//! The short suite passes, fails when a rule is deliberately broken, and requires evidence for every fault.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use weft_tests::chaos::ChaosTool;
 use weft_tests::deadline::Deadline;
 
 #[test]
-fn the_short_suite_passes_and_goes_on_where_it_was_stopped() {
+fn short_suite_passes_and_resumes() {
     let _limit = Deadline::seconds(300);
     let tool = ChaosTool::new(&[]);
     tool.expect(0, "suite owner-kill --runs 1");
@@ -31,16 +31,16 @@ fn assert_caught(failpoint: &'static str, experiment: &str, rule: &str) {
 }
 
 #[test]
-fn an_old_owner_that_goes_on_breaks_the_rule_of_fencing() {
+fn missing_demotion_violates_fencing() {
     assert_caught("no-demotion", "owner-partition", "fencing: frames of two owners mixed");
 }
 
 #[test]
-fn a_log_without_fsync_breaks_the_rule_of_durability() {
+fn missing_fsync_violates_durability() {
     assert_caught("no-fsync", "power-cut", "durability: acknowledged changes lost");
 }
 
-/// One of each kind that the short suite lacks.
+/// Injects each kind of fault that the short suite does not cover.
 #[test]
 fn every_kind_of_fault_leaves_evidence() {
     let _limit = Deadline::seconds(200);
@@ -74,7 +74,7 @@ fn libfaketime_files() -> BTreeSet<String> {
 }
 
 #[test]
-fn a_fault_that_did_not_happen_fails_and_its_name_stays_text() {
+fn ineffective_fault_fails_with_escaped_name() {
     let _limit = Deadline::seconds(120);
     let tool = ChaosTool::new(&[]);
     tool.write_own(
@@ -92,7 +92,7 @@ fn a_fault_that_did_not_happen_fails_and_its_name_stays_text() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_schedule_and_mistakes_have_their_exit_codes() {
+fn seeded_schedule_and_exit_codes() {
     let _limit = Deadline::seconds(60);
     let tool = ChaosTool::new(&[]);
     let [first, again, other] = [7, 7, 8].map(|seed| {

@@ -7,12 +7,12 @@ use weft_tests::sys::Signal;
 
 #[test]
 #[ignore = "needs a container engine: tests/docker runs it"]
-fn a_paused_container_runs_again_when_the_tool_is_killed() {
+fn container_unpaused_when_tool_is_killed() {
     let _limit = Deadline::seconds(300);
     let (project, tool) = (Project::prepare(), ChaosTool::new(&[("WEFT_CHAOS_USER", "chaos:secret")]));
     project
         .run_with(&["-f", "docker-compose.yml", "-f", "chaos.yml", "up", "--detach"], &[("CHAOS_PASSWORD", "secret")]);
-    // Containers that all restart may swap their addresses.
+    // Containers may swap addresses when they all restart.
     tool.expect(0, &format!("run power-cut --compose {}", project.name()));
 
     tool.write_own("method: [{action: node-pause, selector: {nodes: [b]}, duration: 30m}]");

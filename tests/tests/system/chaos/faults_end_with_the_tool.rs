@@ -1,4 +1,4 @@
-//! Faults that were to last for half an hour end when the tool is killed, interrupted, or aborts.
+//! Half-hour faults end early when the tool is killed, is interrupted or aborts.
 
 use std::net::TcpStream;
 
@@ -20,7 +20,7 @@ fn has_faults(node: &Node) -> bool {
 }
 
 #[test]
-fn in_a_cluster_of_somebody_else() {
+fn faults_reverted_in_external_cluster() {
     let _limit = Deadline::seconds(200);
     let (cluster, tool) = (Cluster::form(&["a", "b", "c"]), ChaosTool::new(&[]));
     let line = cluster
@@ -28,7 +28,7 @@ fn in_a_cluster_of_somebody_else() {
         .iter()
         .fold("run own.yml".to_owned(), |line, node| format!("{line} --api http://{}", node.api_address()));
     let wait_clean = || {
-        cluster.wait("all to be undone", |cluster| {
+        cluster.wait("all faults to be reverted", |cluster| {
             let has_paths = cluster.nodes[0].ask("/v3/config/paths/list").to_string().contains("weft-chaos");
             !cluster.nodes.iter().any(has_faults) && cluster.sees(0, 2, "up") && !has_paths
         });
@@ -52,7 +52,7 @@ fn in_a_cluster_of_somebody_else() {
 }
 
 #[test]
-fn its_own_nodes_go_with_it_even_one_that_is_paused() {
+fn spawned_nodes_exit_even_when_paused() {
     let _limit = Deadline::seconds(120);
     let tool = ChaosTool::new(&[]);
     tool.write_own("method: [{action: node-pause, duration: 30m}, {action: wait, at: 500ms, duration: 1ms}]");

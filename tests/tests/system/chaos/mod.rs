@@ -1,4 +1,4 @@
-//! `weft-chaos` as operators use it: experiments, suites, and what is left when it is killed.
+//! `weft-chaos` as operators use it: experiments, suites, and cleanup after it is killed.
 
 mod experiments_give_a_verdict;
 mod experiments_run_in_containers;

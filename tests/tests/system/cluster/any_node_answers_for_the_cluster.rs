@@ -1,5 +1,4 @@
-//! Lists of paths and sessions are the same from any node, sessions are ended from any node, and a node that does not answer
-//! is named in time.
+//! Every node lists the same paths and sessions, can kick any session, and promptly reports unresponsive nodes.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -12,20 +11,20 @@ use weft_tests::deadline::Deadline;
 use weft_tests::rtsp::Player;
 use weft_tests::{ffmpeg, http, tools, wait};
 
-/// The others have 200 ms. Of several answers the quickest is judged: others may have waited for the machine.
-const IN_TIME: Duration = Duration::from_millis(400);
+/// Peers get 200 ms to respond. Only the fastest response is checked, because machine load may delay the others.
+const TIMEOUT_RESPONSE_MAX: Duration = Duration::from_millis(400);
 
-/// The same where nobody is waited for.
-const AT_ONCE: Duration = Duration::from_millis(150);
+/// The limit when the node waits for no peer.
+const IMMEDIATE_RESPONSE_MAX: Duration = Duration::from_millis(150);
 
-/// What a node says when none is missing. On a machine that is busy one may be late.
+/// Fetches a list, retrying until no node is missing: one may respond late on a busy machine.
 fn list(cluster: &Cluster, at: usize, what: &str) -> Value {
-    wait::until(format_args!("a whole list of {what}"), 10, || {
+    wait::until(format_args!("a complete list of {what}"), 10, || {
         cluster.nodes[at].get(&format!("/v3/{what}")).filter(|list| list.get("missingNodes").is_none())
     })
 }
 
-/// What does not change while streams go on.
+/// Extracts the fields that stay constant while streams run.
 fn identities(list: &Value) -> Vec<String> {
     let items = list["items"].as_array().expect("items").iter();
     let peers = |item: &Value| item["readers"].as_array().map_or(0, Vec::len);
@@ -36,8 +35,8 @@ fn nodes_of(list: &Value) -> BTreeSet<&str> {
     list["items"].as_array().expect("items").iter().filter_map(|item| item["node"].as_str()).collect()
 }
 
-/// Which nodes the first one misses in a list, how many items that has, and how long it took.
-fn ask(cluster: &Cluster, what: &str) -> (BTreeSet<String>, u64, Duration) {
+/// Fetches a list from the first node. Returns the missing nodes, the item count and the response time.
+fn timed_list(cluster: &Cluster, what: &str) -> (BTreeSet<String>, u64, Duration) {
     let asked = Instant::now();
     let answer = http::get(cluster.nodes[0].api_address(), &format!("/v3/{what}")).expect("an answer");
     let took = asked.elapsed();
@@ -49,14 +48,14 @@ fn ask(cluster: &Cluster, what: &str) -> (BTreeSet<String>, u64, Duration) {
     (missing.into_iter().map(str::to_owned).collect(), items, took)
 }
 
-/// Asks until the third node, which stands still, is known to be down. It is missing in every answer, and in some nobody
-/// else: those that go on may be late once. Says how long the quickest answer took that was waited for.
-fn ask_until_it_is_down(cluster: &Cluster) -> Option<Duration> {
+/// Polls until the frozen third node is marked down. It must be missing from every response, and be the only missing
+/// node in at least one (healthy nodes may occasionally be late). Returns the fastest response time.
+fn poll_until_down(cluster: &Cluster) -> Option<Duration> {
     let begun = Instant::now();
     let (mut took, mut alone) = (Vec::new(), 0);
     while !cluster.sees(0, 2, "down") {
         assert!(begun.elapsed() < Duration::from_secs(20), "c is not seen down");
-        let (missing, items, time) = ask(cluster, "rtspsessions/list");
+        let (missing, items, time) = timed_list(cluster, "rtspsessions/list");
         assert!(missing.contains("c"), "{missing:?}");
         if missing.len() == 1 {
             assert_eq!(items, 2);
@@ -64,9 +63,9 @@ fn ask_until_it_is_down(cluster: &Cluster) -> Option<Duration> {
         }
         took.push(time);
     }
-    // The last one may have been quick since it was down by then.
+    // The node may already have been marked down during the last request.
     took.pop();
-    assert!(took.is_empty() || alone > 0, "another one is missing as well");
+    assert!(took.is_empty() || alone > 0, "another node is missing too");
     took.into_iter().min()
 }
 
@@ -80,7 +79,7 @@ fn any_node_answers_for_the_cluster() {
     let mut player = Player::start(at_b, &format!("rtsp://{at_b}/cam/2"));
     player.next(Instant::now() + Duration::from_secs(5)).expect("it plays").expect("a unit");
 
-    // Every node says the same, in the same order, page by page.
+    // Every node returns the same items in the same order, page by page.
     cluster.wait("four paths on every node", |cluster| {
         (0..3).all(|at| cluster.nodes[at].get("/v3/paths/list").is_some_and(|list| list["itemCount"] == 4))
     });
@@ -106,7 +105,7 @@ fn any_node_answers_for_the_cluster() {
     let table = String::from_utf8_lossy(&said.stdout).into_owned();
     assert!(said.status.success() && (1..5).all(|n| table.contains(&format!("cam/{n}"))), "{table}");
 
-    // Sessions are found and ended from any node.
+    // Any node can look up and kick a session.
     let find = |list: &Value, key: &str, value: &str| {
         let found = list["items"].as_array().expect("items").iter().find(|item| item[key] == value).cloned();
         found.unwrap_or_else(|| cluster.fail(&format!("no {key} {value} in {list}")))
@@ -118,36 +117,36 @@ fn any_node_answers_for_the_cluster() {
         http::post(cluster.nodes[at].api_address(), &format!("/v3/{what}/kick/{id}")).expect("an answer")
     };
     assert_eq!(kick(0, "rtspsessions", id).status, 200);
-    // Whatever it has not read until now comes first.
+    // Buffered media arrives before the disconnect.
     let told = Instant::now() + Duration::from_secs(10);
     while player.next(told).is_ok() {
-        assert!(Instant::now() < told, "the reader is not told");
+        assert!(Instant::now() < told, "the reader was not disconnected");
     }
     assert_eq!(kick(0, "rtspsessions", id).status, 404, "it is gone");
     let conns = list(&cluster, 2, "rtmpconns/list");
     assert_eq!(kick(2, "rtmpconns", conns["items"][0]["id"].as_str().expect("an id")).status, 200);
     wait::until("the RTMP publisher to end", 10, || over_rtmp.ended());
 
-    // A node that stands still is waited for, and named, and so is one that is known to be down: at once.
+    // A frozen node is reported as missing after a timeout, or immediately once it is known to be down.
     let mut quickest = None;
     for _ in 0..3 {
         cluster.nodes[2].freeze();
-        quickest = ask_until_it_is_down(&cluster);
+        quickest = poll_until_down(&cluster);
         if quickest.is_some() {
             break;
         }
-        // It was down before anybody could ask.
+        // It was marked down before the first request.
         cluster.nodes[2].thaw();
         cluster.wait("c to be up again", |cluster| cluster.sees(0, 2, "up"));
     }
-    assert_timing!(quickest.is_some_and(|took| took < IN_TIME), "{quickest:?}");
-    // The reader of a is quick now. What may be on the lost node is not said to be nowhere.
-    let answers = [(); 3].map(|()| ask(&cluster, "paths/list"));
+    assert_timing!(quickest.is_some_and(|took| took < TIMEOUT_RESPONSE_MAX), "{quickest:?}");
+    // Node a now responds quickly. A session that may be on the lost node must not be reported as nonexistent.
+    let answers = [(); 3].map(|()| timed_list(&cluster, "paths/list"));
     let took = answers.iter().map(|(_, _, took)| took).min().expect("three");
-    assert_timing!(*took < AT_ONCE, "who is down is not waited for: {answers:?}");
+    assert_timing!(*took < IMMEDIATE_RESPONSE_MAX, "waited for a node that is down: {answers:?}");
     assert!(answers.iter().all(|(missing, ..)| missing.contains("c")), "{answers:?}");
     assert!(answers.iter().any(|(missing, ..)| missing.len() == 1), "{answers:?}");
-    wait::until("c alone not to answer", 10, || {
+    wait::until("c to be the only missing node", 10, || {
         let perhaps = kick(0, "rtspsessions", "00000000-0000-4000-8000-000000000000");
         assert_eq!(perhaps.status, 503, "{}", perhaps.body);
         perhaps.body.contains("may be on a node that does not answer: c").then_some(())

@@ -1,5 +1,5 @@
-//! What is published to one node over one protocol is read from another over another one, byte for byte and at the same
-//! times, and travels between the two once, whoever reads it there.
+//! A stream published to one node is readable from another over any protocol, with identical bytes and timestamps. It
+//! crosses between the nodes once, however many readers it has.
 
 use std::process::Command;
 
@@ -15,32 +15,32 @@ use weft_tests::process::Process;
 use weft_tests::tools;
 use weft_tests::urls::Urls as _;
 
-/// RTMP has an application and a stream in it.
+/// RTMP needs an application name and a stream name.
 const PATH: &str = "live/case";
 
 /// Seconds that each reader records.
 const RECORDED_SECONDS: u32 = 6;
 
-/// RTMP rounds times to milliseconds; GStreamer sets them against a clock of its own.
-const WITHIN: Tolerance = Tolerance { track: 1_500, offset: 5_000 };
+/// RTMP rounds timestamps to milliseconds, and GStreamer rebases them on its own clock.
+const TOLERANCE: Tolerance = Tolerance { track: 1_500, offset: 5_000 };
 
-fn three() -> Cluster {
+fn three_nodes() -> Cluster {
     Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()))
 }
 
 /// Publishes at the first node and reads at the third.
-fn carry(publisher: Client, way: Transport, video: Video) {
+fn assert_relayed(publisher: Client, way: Transport, video: Video) {
     let _limit = Deadline::seconds(150);
     let media = Media::new(video, Audio::Aac);
     let original = contents(&media.nut());
-    let cluster = three();
+    let cluster = three_nodes();
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[2]);
     let mut publishing = publisher.publish_for_ever(near, way, PATH, media);
     cluster.wait("the path to be ready", |cluster| {
         cluster.nodes[2].get(&format!("/v3/paths/get/{PATH}")).is_some_and(|path| path["ready"] == true)
     });
     if !way.is_rtmp() {
-        cluster.wait("the tracks to stand on one time axis", |cluster| {
+        cluster.wait("the tracks to be synchronized", |cluster| {
             cluster.nodes[0].log().contains("tracks synchronized by RTCP sender reports")
         });
     }
@@ -51,7 +51,7 @@ fn carry(publisher: Client, way: Transport, video: Video) {
     let mut failures = Vec::new();
     for (who, capture) in captures.into_iter().chain([over_hls]) {
         let read = capture.finish(RECORDED_SECONDS);
-        if let Err(failure) = compare(media, &original, &read, WITHIN) {
+        if let Err(failure) = compare(media, &original, &read, TOLERANCE) {
             failures.push(format!("{who}: {failure}"));
         }
     }
@@ -61,20 +61,20 @@ fn carry(publisher: Client, way: Transport, video: Video) {
 
 #[test]
 fn from_rtsp_over_tcp_to_everything() {
-    carry(Ffmpeg9, Tcp, Video::H264Reordered);
+    assert_relayed(Ffmpeg9, Tcp, Video::H264Reordered);
 }
 
 #[test]
 fn from_rtsp_over_udp_to_everything() {
-    carry(Ffmpeg, Udp, Video::H264);
+    assert_relayed(Ffmpeg, Udp, Video::H264);
 }
 
 #[test]
 fn from_rtmp_to_everything() {
-    carry(Ffmpeg, Rtmp, Video::H264Reordered);
+    assert_relayed(Ffmpeg, Rtmp, Video::H264Reordered);
 }
 
-/// Two nodes of another zone: the path crosses once, and goes on from there.
+/// With two nodes in another zone, the stream crosses zones once and is relayed from there.
 #[test]
 fn over_two_hops_to_everything() {
     let _limit = Deadline::seconds(150);
@@ -92,7 +92,7 @@ fn over_two_hops_to_everything() {
         }
         captures.push((format!("Ffmpeg9 over HLS from {}", node.name), Ffmpeg9.capture_hls(node, PATH)));
     }
-    cluster.wait("one of the two to take it from the other", |cluster| {
+    cluster.wait("one node to relay to the other", |cluster| {
         let relays = path(cluster, 0).map(|path| path["relays"].clone()).unwrap_or_default();
         let hops: Vec<(&str, &str)> = relays.as_array().map_or_else(Vec::new, |relays| {
             relays.iter().filter_map(|hop| Some((hop["from"].as_str()?, hop["to"].as_str()?))).collect()
@@ -101,7 +101,7 @@ fn over_two_hops_to_everything() {
     });
     let mut failures = Vec::new();
     for (who, capture) in captures {
-        if let Err(failure) = compare(media, &original, &capture.finish(RECORDED_SECONDS), WITHIN) {
+        if let Err(failure) = compare(media, &original, &capture.finish(RECORDED_SECONDS), TOLERANCE) {
             failures.push(format!("{who}: {failure}"));
         }
     }
@@ -109,16 +109,16 @@ fn over_two_hops_to_everything() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// What a node says of the path.
+/// Fetches the path from a node's API.
 fn path(cluster: &Cluster, at: usize) -> Option<Value> {
     cluster.nodes[at].get(&format!("/v3/paths/get/{PATH}"))
 }
 
 #[test]
-fn many_readers_of_three_protocols_make_one_upstream() {
+fn many_readers_share_one_upstream() {
     const READERS: usize = 51;
     let _limit = Deadline::seconds(120);
-    let cluster = three();
+    let cluster = three_nodes();
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[2]);
     let mut chaos = Command::new(tools::chaos());
     chaos.args(["load", "--publish", &near.rtsp(PATH), "--readers", &READERS.to_string(), "--no-audio", "--quiet"]);
@@ -128,7 +128,7 @@ fn many_readers_of_three_protocols_make_one_upstream() {
     chaos.args(["--bitrate", "500k", "--duration", "5s", "--json"]);
     let mut chaos = Process::start("weft-chaos", chaos);
     let relays = serde_json::json!([{"from": "a", "to": "c"}]);
-    cluster.wait("all readers to be there", |cluster| {
+    cluster.wait("all readers to connect", |cluster| {
         [0, 1, 2].iter().all(|at| {
             path(cluster, *at).is_some_and(|path| {
                 let readers = path["readers"].as_array().map_or(&[][..], Vec::as_slice);
@@ -137,7 +137,7 @@ fn many_readers_of_three_protocols_make_one_upstream() {
             })
         })
     });
-    // Of which the owner itself knows none.
+    // None of the readers is local to the owner.
     let own = near.get(&format!("/v3/paths/get/{PATH}?local=1")).expect("a path");
     assert_eq!((&own["readers"], &own["relays"]), (&serde_json::json!([]), &relays));
     let why = cluster.nodes[1].get(&format!("/cluster/why/{PATH}")).expect("a reason");

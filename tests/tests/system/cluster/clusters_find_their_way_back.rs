@@ -1,5 +1,5 @@
-//! Whatever happened to addresses, names, certificates or voters: a cluster comes together again by itself, or with what its
-//! log and the documented commands say.
+//! After changes to addresses, names, certificates or voters, a cluster recovers by itself or through the steps given
+//! in its log and the documentation.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +23,7 @@ fn members(cluster: &Cluster, at: usize) -> usize {
     cluster.nodes[at].status().and_then(|status| Some(status["nodes"].as_array()?.len())).unwrap_or(0)
 }
 
-/// A fourth node, which has no vote.
+/// Adds a fourth, non-voting node.
 fn with_fourth(cluster: &mut Cluster) -> usize {
     let token = cluster.nodes[0].token(60);
     let fourth = cluster.add(&Setup::new("d"));
@@ -32,18 +32,18 @@ fn with_fourth(cluster: &mut Cluster) -> usize {
     fourth
 }
 
-/// A certificate for a node, as the cluster's authority would have issued it so long ago.
+/// Issues a node certificate from the cluster's CA, backdated by `age_micros`.
 fn certificate_aged(cluster: &Cluster, at: usize, age_micros: i64) -> Leaf {
     let authority = fs::read(cluster.nodes[0].data().join("ca.key")).expect("a voter has the authority's key");
     let authority = Authority::from_key_pem(&authority).expect("a key");
     let read = |file| fs::read(cluster.nodes[at].data().join(file)).expect("the node's identity files");
     let node = Leaf::from_pem(&read("node.pem"), &read("node.key")).expect("a certificate").node();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock");
-    let now = i64::try_from(now.as_micros()).expect("a year that people live in");
+    let now = i64::try_from(now.as_micros()).expect("a timestamp that fits in i64");
     authority.issue(node, WallClock::from_unix_micros(now - age_micros)).expect("a certificate")
 }
 
-/// Ends a node and leaves it with a certificate of this age.
+/// Kills a node and replaces its certificate with one of the given age.
 fn age_certificate(cluster: &mut Cluster, at: usize, age_micros: i64) {
     cluster.nodes[at].kill();
     let (old, folder) = (certificate_aged(cluster, at, age_micros), cluster.nodes[at].data());
@@ -52,7 +52,7 @@ fn age_certificate(cluster: &mut Cluster, at: usize, age_micros: i64) {
     fs::write(folder.join("node.key"), old.key_pem()).expect("write a key");
 }
 
-/// What would alarm an operator, since a node began to look for the others.
+/// Returns the warnings and errors logged since the node started looking for peers.
 fn alarms(node: &Node) -> Vec<String> {
     let log = node.log();
     let since = log.lines().skip_while(|line| !line.contains("looking for bootstrap peers"));
@@ -61,9 +61,9 @@ fn alarms(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn nodes_whose_addresses_have_all_changed_find_each_other() {
+fn cluster_reforms_after_all_addresses_change() {
     let _limit = Deadline::seconds(120);
-    // What others are told to dial leads nowhere, as the name of a container that only it knows: they met all the same.
+    // The advertised address does not resolve, like a container's private hostname. The nodes must still connect.
     let nobody = |name: &str| Setup::new(name).in_cluster("advertise: 'nobody.invalid:8700'");
     let mut cluster = Cluster::with(&[nobody("a"), nobody("b"), nobody("c")]);
     cluster.move_all();
@@ -71,12 +71,12 @@ fn nodes_whose_addresses_have_all_changed_find_each_other() {
     let publisher = cluster.publish_numbered(0, "cam", 1);
     cluster.wait_owner("cam", Some("a"));
     let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");
-    reader.read_from(1, 10).expect("a path of a node whose name says nothing is read elsewhere");
+    reader.read_from(1, 10).expect("the path is relayed despite the unresolvable address");
     assert!(publisher.is_going());
 }
 
 #[test]
-fn a_node_that_waits_says_for_whom() {
+fn waiting_node_names_missing_peer() {
     let _limit = Deadline::seconds(60);
     let mut cluster = Cluster::begin(&["a", "b", "c"]);
     cluster.nodes[2].kill();
@@ -95,7 +95,7 @@ fn a_node_that_waits_says_for_whom() {
 }
 
 #[test]
-fn an_ordinary_first_start_alarms_nobody() {
+fn first_start_logs_no_warnings() {
     let _limit = Deadline::seconds(60);
     let cluster = Cluster::form(&["a", "b", "c"]);
     let mut alarms: Vec<String> = cluster.nodes.iter().flat_map(alarms).collect();
@@ -105,7 +105,7 @@ fn an_ordinary_first_start_alarms_nobody() {
 }
 
 #[test]
-fn a_wrong_secret_is_named_and_the_right_one_is_all_it_takes() {
+fn wrong_secret_is_reported_and_fixable() {
     let _limit = Deadline::seconds(90);
     let secret = tempfile::NamedTempFile::new().expect("make a file");
     fs::write(&secret, "another secret, of the same size").expect("write a secret");
@@ -118,7 +118,7 @@ fn a_wrong_secret_is_named_and_the_right_one_is_all_it_takes() {
             let node = &cluster.nodes[here];
             node.log().contains(&cause) && node.answer("/ready").is_some_and(|answer| answer.body.contains(&cause))
         });
-        // Not with each attempt, of which there have been many by now.
+        // Many attempts have failed by now, but only a few are logged.
         let alarms = alarms(&cluster.nodes[here]);
         assert!((1..=4).contains(&alarms.len()), "{alarms:#?}");
     }
@@ -128,7 +128,7 @@ fn a_wrong_secret_is_named_and_the_right_one_is_all_it_takes() {
 }
 
 #[test]
-fn a_node_answers_others_while_a_slow_disk_takes_its_new_certificate() {
+fn slow_certificate_write_does_not_block() {
     let _limit = Deadline::seconds(90);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     age_certificate(&mut cluster, 2, DUE_AFTER_MICROS - 8_000_000);
@@ -138,14 +138,14 @@ fn a_node_answers_others_while_a_slow_disk_takes_its_new_certificate() {
     renewing.slow_disk(2500);
     cluster.wait("the first of its three files", |_| renewing.data().join("node.pair").exists());
     let sessions = asking.ask("/v3/rtspsessions/list");
-    assert!(!renewing.log().contains("node certificate renewed"), "the answer has waited for the disk");
+    assert!(!renewing.log().contains("node certificate renewed"), "the response waited for the disk");
     assert_eq!(sessions["items"][0]["path"], "cam", "{sessions}");
     renewing.heal();
     cluster.wait("the renewal", |_| renewing.log().contains("node certificate renewed"));
 }
 
 #[test]
-fn a_node_without_a_vote_goes_on_alone_and_lets_others_in() {
+fn non_voter_recovers_and_accepts_joins() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
@@ -164,7 +164,7 @@ fn a_node_without_a_vote_goes_on_alone_and_lets_others_in() {
 }
 
 #[test]
-fn a_member_whose_certificate_is_over_or_damaged_comes_back() {
+fn rejoin_with_expired_or_damaged_certificate() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
@@ -174,13 +174,13 @@ fn a_member_whose_certificate_is_over_or_damaged_comes_back() {
     cluster.wait_formed();
     assert!(cluster.nodes[fourth].log().contains("node's certificate has expired"));
 
-    // It died between writing its key and its certificate, as nodes of the first release could: nothing of it is good.
+    // Simulate a crash between writing the key and the certificate, which the first release allowed: they do not match.
     cluster.nodes[fourth].kill();
     let (lost, folder) = (certificate_aged(&cluster, fourth, 0), cluster.nodes[fourth].data());
     fs::remove_file(folder.join("node.pair")).expect("remove the newest certificate");
     fs::write(folder.join("node.key"), lost.key_pem()).expect("write a key");
     cluster.nodes[fourth].start();
-    let said = wait::until("the node to say what to do", 20, || cluster.nodes[fourth].ended());
+    let said = wait::until("the node to exit with advice", 20, || cluster.nodes[fourth].ended());
     assert!(said.contains("start it once with `weft --join TOKEN`"), "{said}");
     let token = cluster.nodes[1].token(60);
     cluster.nodes[fourth].start_with(&["--join", &token]);
@@ -189,14 +189,14 @@ fn a_member_whose_certificate_is_over_or_damaged_comes_back() {
 }
 
 #[test]
-fn containers_that_are_made_anew_one_after_the_other_lose_no_majority() {
+fn rolling_replacement_keeps_quorum() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     for at in [1, 2] {
         cluster.nodes[at].kill();
         cluster.nodes[at].wipe();
         cluster.nodes[at].start();
-        // It has the label and address of the dead one, and takes its vote and its place before it says that it is ready.
+        // The new node has the dead one's label and address, and replaces it as a voter before reporting ready.
         cluster.wait("the new node to be ready", |cluster| cluster.nodes[at].ready() == Some(200));
     }
     assert_eq!(members(&cluster, 0), 3);
@@ -206,7 +206,7 @@ fn containers_that_are_made_anew_one_after_the_other_lose_no_majority() {
 }
 
 #[test]
-fn a_cluster_gets_other_keys_while_its_streams_go_on() {
+fn rekey_does_not_interrupt_streams() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
@@ -227,7 +227,7 @@ fn a_cluster_gets_other_keys_while_its_streams_go_on() {
     let new = keys(&cluster);
     assert!(new.len() == 1 && new.is_disjoint(&old), "all have the same new authority");
 
-    // Voters and others come back with what they have, and a new token lets a node in; the one of before does not.
+    // Voters and non-voters restart with their stored keys. A new token admits a node; the old token does not.
     for at in [2, fourth] {
         cluster.nodes[at].kill();
         cluster.nodes[at].start();

@@ -1,5 +1,5 @@
-//! Five nodes on machines of their own, whose network is split: the minority takes no publishers and says why, and serves what
-//! it has; the majority goes on; when the network is whole again, so is the cluster.
+//! Partitions five nodes on separate hosts. The minority refuses publishers with a reason and keeps serving its
+//! streams, the majority keeps working, and the cluster recovers when the partition heals.
 //!
 //! The chaos experiments `partition-minority`, `two-of-five-kill` and `leader-partition` measure the times.
 
@@ -15,7 +15,7 @@ use weft_tests::{namespace, wait};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// With and without the leader among those that are hit.
+/// One run affects the leader and one does not.
 const RUNS: usize = 2;
 
 fn cluster_on(network: &Network) -> Cluster {
@@ -23,10 +23,10 @@ fn cluster_on(network: &Network) -> Cluster {
     Cluster::with(&NAMES.iter().enumerate().map(setup).collect::<Vec<_>>())
 }
 
-/// The leader and another node are cut off from the other three, or the three from them.
+/// Partitions two nodes from the other three, then heals the network.
 fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figures; 3]) {
     let leader = cluster.leader();
-    // Sometimes the leader is among the few, sometimes it is not.
+    // The leader is in the minority on every other run.
     let few = if run.is_multiple_of(2) { [leader, (leader + 1) % 5] } else { [(leader + 1) % 5, (leader + 2) % 5] };
     let many: Vec<usize> = (0..5).filter(|at| !few.contains(at)).collect();
     let (alone, other) = (few[0], many[0]);
@@ -39,19 +39,17 @@ fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figure
     let mut player = node.inside(|| Player::start(node.rtsp_address(), &uri));
     let mut plays = || {
         let unit = player.next(Instant::now() + Duration::from_secs(5));
-        unit.expect("the stream goes on").expect("a unit");
+        unit.expect("the stream continues").expect("a unit");
     };
     plays();
 
     let cut = Instant::now();
     network.split(&few);
     let not_ready = |cluster: &Cluster| cluster.nodes[alone].ready() == Some(503);
-    figures[0].add(cluster.measure("the few to be not ready", cut, not_ready));
-    figures[1].add(
-        cluster.measure("the many to see the few down", cut, |cluster| {
-            few.iter().all(|at| cluster.sees(other, *at, "down"))
-        }),
-    );
+    figures[0].add(cluster.measure("the minority to become unready", cut, not_ready));
+    figures[1].add(cluster.measure("the majority to mark the minority down", cut, |cluster| {
+        few.iter().all(|at| cluster.sees(other, *at, "down"))
+    }));
     let refused = cluster.try_publish(alone, &format!("new{run}"));
     assert!(matches!(refused, Err(Refused::Status(503))), "{refused:?}");
     wait::until("the refusal to be logged", 5, || {
@@ -61,23 +59,23 @@ fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figure
     for _ in 0..25 {
         plays();
     }
-    assert!(kept.is_going() && taken.is_going(), "streams go on");
+    assert!(kept.is_going() && taken.is_going(), "streams continue");
 
     let healed = Instant::now();
     network.heal();
     let all_up = |cluster: &Cluster| (0..5).all(|by| (0..5).all(|of| cluster.sees(by, of, "up")));
-    figures[2].add(cluster.measure("all to see all up", healed, all_up));
+    figures[2].add(cluster.measure("all nodes to see each other up", healed, all_up));
     let second = cluster.wait_owner(&moves, Some(&cluster.nodes[other].name));
     assert!(second > first, "{second} after {first}");
     assert!(cluster.wait_owner(&stays, Some(&cluster.nodes[alone].name)) > 0);
-    wait::until("the publisher whose path was taken to be told", 20, || (!taken.is_going()).then_some(()));
+    wait::until("the replaced publisher to be disconnected", 20, || (!taken.is_going()).then_some(()));
     assert!(kept.is_going() && elsewhere.is_going());
     plays();
     cluster.check();
 }
 
 #[test]
-fn the_few_refuse_and_serve_and_the_many_go_on() {
+fn minority_refuses_and_majority_continues() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(220);
         let network = Network::of(5);
@@ -92,7 +90,7 @@ fn the_few_refuse_and_serve_and_the_many_go_on() {
 }
 
 #[test]
-fn two_of_five_die_at_once_the_leader_among_them() {
+fn leader_and_follower_die_together() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(220);
         let network = Network::of(5);
@@ -124,7 +122,7 @@ fn two_of_five_die_at_once_the_leader_among_them() {
 }
 
 #[test]
-fn a_node_whose_cable_is_pulled_out_is_down_and_comes_back() {
+fn unplugged_node_goes_down_and_rejoins() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(220);
         let network = Network::of(5);

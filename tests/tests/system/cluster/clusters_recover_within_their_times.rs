@@ -1,6 +1,6 @@
-//! A cluster notices deaths, and takes claims again.
+//! A cluster detects node failures and accepts claims again.
 //!
-//! What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen.
+//! The asserted limits allow for a busy machine. `BENCHMARKS.md` has the targets and the measurements.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -11,13 +11,13 @@ use weft_tests::deadline::Deadline;
 use weft_tests::figures::{Figures, samples};
 use weft_tests::publisher::{claim, claim_timed};
 
-/// `weft-chaos suite` makes the many runs that figures need.
+/// Kept low: `weft-chaos suite` does the many runs needed for statistics.
 const RUNS: usize = 2;
 
-/// Between two attempts to publish.
-const AGAIN: Duration = Duration::from_millis(2);
+/// The pause between attempts to publish.
+const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Claims at a time: each is a connection.
+/// The maximum number of concurrent claims; each holds a connection.
 const CLAIMS_MAX: usize = 1200;
 
 fn limit() -> Deadline {
@@ -40,8 +40,8 @@ fn incarnation(cluster: &Cluster, by: usize, of: usize) -> u64 {
     node.and_then(|node| node["incarnation"].as_u64()).expect("a member has an incarnation")
 }
 
-/// Tries to publish until that works, and says how long after `since` it did, if it did.
-fn claims_again(server: SocketAddr, path: String, since: Instant) -> thread::JoinHandle<Option<Duration>> {
+/// Retries publishing and returns the time from `since` to success, or `None` on timeout.
+fn retry_claim(server: SocketAddr, path: String, since: Instant) -> thread::JoinHandle<Option<Duration>> {
     thread::spawn(move || {
         loop {
             if let Ok(connection) = claim(server, &path) {
@@ -52,7 +52,7 @@ fn claims_again(server: SocketAddr, path: String, since: Instant) -> thread::Joi
             if since.elapsed().as_secs() >= 15 {
                 return None;
             }
-            thread::sleep(AGAIN);
+            thread::sleep(RETRY_INTERVAL);
         }
     })
 }
@@ -64,7 +64,7 @@ fn roles(cluster: &Cluster) -> [usize; 3] {
 }
 
 #[test]
-fn a_killed_owner_is_down_and_its_path_claimed_elsewhere() {
+fn killed_owner_path_is_reclaimed() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let [mut down, mut free, mut claimed, mut up] =
@@ -78,7 +78,7 @@ fn a_killed_owner_is_down_and_its_path_claimed_elsewhere() {
         cluster.wait_owner(&kept, Some(&name));
         let before = incarnation(&cluster, leader, dies);
         let killed = cluster.nodes[dies].kill();
-        let claiming = claims_again(cluster.nodes[third].rtsp_address(), taken, killed);
+        let claiming = retry_claim(cluster.nodes[third].rtsp_address(), taken, killed);
         down.add(cluster.measure("a killed node to be down", killed, |cluster| sees(cluster, leader, dies, "down", 0)));
         free.add(cluster.measure("its path to be free", killed, |cluster| {
             cluster.owner(leader, &kept).is_none_or(|(owner, _)| owner.is_none())
@@ -96,9 +96,9 @@ fn a_killed_owner_is_down_and_its_path_claimed_elsewhere() {
     claimed.assert_median(Duration::from_secs(3));
 }
 
-/// Of the two that stay to agree on it one has just come back itself.
+/// One of the two survivors that must agree on the failure has only just restarted.
 #[test]
-fn a_node_that_dies_as_soon_as_another_one_is_back_is_down() {
+fn failure_detected_right_after_peer_rejoins() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let (mut down, mut again) = (Figures::new("down, another one is back"), Figures::new("the same, at once"));
@@ -129,7 +129,7 @@ fn a_node_that_dies_as_soon_as_another_one_is_back_is_down() {
 }
 
 #[test]
-fn a_stopped_node_is_down() {
+fn frozen_node_is_marked_down() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let (mut down, mut leading) = (Figures::new("down, no leader"), Figures::new("down, leader"));
@@ -146,7 +146,7 @@ fn a_stopped_node_is_down() {
             leading.add(took);
         }
         cluster.nodes[stops].thaw();
-        cluster.wait("it to come up as another incarnation", |cluster| sees(cluster, third, stops, "up", before + 1));
+        cluster.wait("it to return with a new incarnation", |cluster| sees(cluster, third, stops, "up", before + 1));
     }
     for figures in [&down, &leading] {
         figures.print();
@@ -155,14 +155,14 @@ fn a_stopped_node_is_down() {
 }
 
 #[test]
-fn paths_are_claimed_again_after_the_leaders_death() {
+fn claims_resume_after_leader_dies() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let mut claimed = Figures::new("claimed again");
     for run in 0..RUNS {
         let [leader, other, _] = roles(&cluster);
         let killed = cluster.nodes[leader].kill();
-        let claiming = claims_again(cluster.nodes[other].rtsp_address(), format!("cam{run}"), killed);
+        let claiming = retry_claim(cluster.nodes[other].rtsp_address(), format!("cam{run}"), killed);
         claimed.add(claiming.join().expect("no panic").unwrap_or_else(|| cluster.fail("nothing can be claimed")));
         cluster.nodes[leader].start();
         cluster.wait_formed();
@@ -172,7 +172,7 @@ fn paths_are_claimed_again_after_the_leaders_death() {
 }
 
 #[test]
-fn a_thousand_paths_of_a_dying_node_are_free_together() {
+fn thousand_paths_released_together() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let [leader, dies, _] = roles(&cluster);
@@ -209,7 +209,7 @@ fn claims_are_durable_and_quick() {
                 thread::spawn(move || {
                     let claims =
                         (0..each).map(|n| claim_timed(server, &format!("c{clients}-{client}-{n}")).expect("claimed"));
-                    // All are kept until the end: what is measured are claims, not releases.
+                    // Hold all claims until the end, so that releases do not affect the measurement.
                     claims.collect::<Vec<_>>()
                 })
             })

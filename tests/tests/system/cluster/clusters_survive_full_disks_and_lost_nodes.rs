@@ -1,4 +1,4 @@
-//! A disk that is full, a node that is gone for good, a majority that is gone for good, and a cluster that is.
+//! Recovery from a full disk and from the permanent loss of a node, a majority or the whole cluster.
 
 use std::process::Command;
 
@@ -8,13 +8,13 @@ use weft_tests::publisher::{Publisher, Refused, claim};
 use weft_tests::{tools, wait};
 
 #[test]
-fn a_node_whose_disk_is_full_says_so_and_goes_on_with_its_streams() {
+fn full_disk_is_reported_and_streams_continue() {
     let _limit = Deadline::seconds(180);
     let cluster = Cluster::with(&[Setup::new("a"), Setup::new("b"), Setup::new("c").on_small_disk(8)]);
     let going = cluster.publish(2, "before");
     cluster.wait_owner("before", Some("c"));
     cluster.nodes[2].fill_disk();
-    // What is agreed now has no place there, once the last page of its log is full. Others agree without it, whoever led.
+    // Once its last log page is full, the node cannot store new entries. The others commit without it, even if it led.
     let mut count = 0;
     wait::until("the node to find its disk full", 60, || {
         count += 1;
@@ -25,7 +25,7 @@ fn a_node_whose_disk_is_full_says_so_and_goes_on_with_its_streams() {
     cluster.wait("another node to lead", |cluster| {
         cluster.nodes[0].status().is_some_and(|status| status["leader"].is_string() && status["leader"] != "c")
     });
-    // It takes nobody any more, and says why; before it knew, others may have agreed for it.
+    // It now refuses publishers and logs why. Earlier claims may still have been committed by the others.
     let mut count = 0;
     wait::until("the node to refuse", 20, || {
         count += 1;
@@ -42,12 +42,12 @@ fn a_node_whose_disk_is_full_says_so_and_goes_on_with_its_streams() {
             .then_some(())
     });
     let owner = |cluster: &Cluster| (0..2).filter_map(|at| cluster.owner(at, "later")).next();
-    assert!(owner(&cluster).is_none(), "what was refused is nobody's");
+    assert!(owner(&cluster).is_none(), "a refused path has no owner");
     let after = cluster.publish(0, "after");
-    assert!(going.is_going() && after.is_going(), "streams go on");
+    assert!(going.is_going() && after.is_going(), "streams continue");
     assert!(cluster.nodes[2].is_running());
     assert_eq!(cluster.nodes[2].ready(), Some(503));
-    // Somebody makes room, and does nothing else.
+    // Freeing disk space is enough to recover.
     cluster.nodes[2].free_disk();
     let again = cluster.publish(2, "again");
     cluster.wait_owner("again", Some("c"));
@@ -56,7 +56,7 @@ fn a_node_whose_disk_is_full_says_so_and_goes_on_with_its_streams() {
 }
 
 #[test]
-fn a_node_that_is_alone_takes_publishers_with_a_full_disk() {
+fn standalone_accepts_publishers_with_full_disk() {
     let _limit = Deadline::seconds(120);
     let cluster = Cluster::with(&[Setup::new("a").on_small_disk(8).with("mode: standalone")]);
     cluster.nodes[0].fill_disk();
@@ -66,17 +66,17 @@ fn a_node_that_is_alone_takes_publishers_with_a_full_disk() {
         assert!(claim(cluster.nodes[0].rtsp_address(), &format!("cam{count}")).is_ok());
         cluster.nodes[0].log().contains("No space left").then_some(())
     });
-    let _publisher = Publisher::start(cluster.nodes[0].rtsp_address(), "cam").expect("it needs no disk for that");
+    let _publisher = Publisher::start(cluster.nodes[0].rtsp_address(), "cam").expect("publishing needs no disk space");
     assert_eq!(cluster.nodes[0].ready(), Some(200));
 }
 
 #[test]
-fn two_nodes_and_a_witness_survive_a_death() {
+fn witness_preserves_quorum() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::with(&[Setup::new("a"), Setup::new("b"), Setup::new("w").with("mode: witness")]);
     let refused = Publisher::start(cluster.nodes[2].rtsp_address(), "cam");
     assert!(matches!(refused, Err(Refused::Status(503))), "{refused:?}");
-    wait::until("the witness to say why", 5, || {
+    wait::until("the witness to log the reason", 5, || {
         cluster.nodes[2]
             .log()
             .contains("publisher refused: the node does not accept publishers: it is a witness")
@@ -91,7 +91,7 @@ fn two_nodes_and_a_witness_survive_a_death() {
 }
 
 #[test]
-fn the_survivor_of_a_majority_goes_on_alone() {
+fn survivor_recovers_after_majority_loss() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let lost = cluster.publish(1, "cam");
@@ -105,15 +105,15 @@ fn the_survivor_of_a_majority_goes_on_alone() {
     assert!(said.contains("is now the only member"), "{said}");
     cluster.nodes[0].start();
     let _publisher = cluster.publish(0, "cam");
-    assert!(cluster.wait_owner("cam", Some("a")) > first, "epochs go on above");
-    // Those that were lost and come back with their data are not let in.
+    assert!(cluster.wait_owner("cam", Some("a")) > first, "epochs keep increasing");
+    // Lost nodes that return with their old data are refused.
     cluster.nodes[1].start();
     wait::until("a lost node to be refused", 20, || {
         cluster.nodes[0].log().contains("cluster connection refused").then_some(())
     });
     assert_eq!(cluster.nodes[0].ready(), Some(200));
     cluster.nodes[1].kill();
-    // Wiped and invited, they are.
+    // They can rejoin with an empty data folder and a token.
     cluster.nodes[1].wipe();
     let token = cluster.nodes[0].token(60);
     let again = cluster.add(&Setup::new("b"));
@@ -127,7 +127,7 @@ fn the_survivor_of_a_majority_goes_on_alone() {
 }
 
 #[test]
-fn a_backup_is_restored_into_a_new_cluster() {
+fn backup_restores_into_new_cluster() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let publisher = cluster.publish(1, "cam");
@@ -151,7 +151,7 @@ fn a_backup_is_restored_into_a_new_cluster() {
     assert!(said.contains("restored"), "{said}");
     cluster.nodes[new].start();
     let _publisher = cluster.publish(new, "cam");
-    assert!(cluster.wait_owner("cam", Some("r")) > first, "epochs go on above");
+    assert!(cluster.wait_owner("cam", Some("r")) > first, "epochs keep increasing");
     let token = cluster.nodes[new].token(60);
     let other = cluster.add(&Setup::new("s"));
     cluster.nodes[other].start_with(&["--join", &token]);

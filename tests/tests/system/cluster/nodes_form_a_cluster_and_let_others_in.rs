@@ -1,4 +1,4 @@
-//! Nodes with a secret find each other; with a token, once, others join; who was removed stays out.
+//! Nodes bootstrap with a shared secret, others join with a single-use token, and removed nodes stay out.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use weft_tests::cluster::{Cluster, Setup, state_of};
 use weft_tests::deadline::Deadline;
 use weft_tests::wait;
 
-/// Waits until a node has ended by itself, and gives what it said.
+/// Waits for a node to exit and returns its output.
 fn refused(cluster: &mut Cluster, at: usize) -> String {
     let (_, running) = cluster.nodes.split_at_mut(at);
     let node = &mut running[0];
@@ -15,7 +15,7 @@ fn refused(cluster: &mut Cluster, at: usize) -> String {
         if let Some(said) = node.ended() {
             return said;
         }
-        assert!(Instant::now() < limit, "a node that is not let in goes on; it said:\n{}", node.log());
+        assert!(Instant::now() < limit, "a refused node is still running; its log:\n{}", node.log());
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -23,13 +23,13 @@ fn refused(cluster: &mut Cluster, at: usize) -> String {
 fn id(cluster: &Cluster, name: &str) -> Option<String> {
     let status = cluster.nodes[0].status()?;
     let nodes = status["nodes"].as_array()?;
-    // Of several with one name, the newest: the others are down.
+    // If several nodes share the name, only the newest is up.
     let up = nodes.iter().find(|node| node["name"] == name && node["state"] == "up")?;
     Some(up["id"].as_str()?.to_owned())
 }
 
 #[test]
-fn a_token_lets_one_node_in_once() {
+fn join_token_is_single_use() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let token = cluster.nodes[1].token(60);
@@ -41,14 +41,14 @@ fn a_token_lets_one_node_in_once() {
     let said = refused(&mut cluster, fifth);
     assert!(said.contains("cannot join the cluster"), "{said}");
     cluster.nodes[fifth].kill();
-    // It comes back without the token, and with it.
+    // A member can restart with its used token still on the command line.
     cluster.nodes[fourth].kill();
     cluster.nodes[fourth].start_with(&["--join", &token]);
     cluster.wait_formed();
 }
 
 #[test]
-fn a_token_is_good_for_a_node_that_dies_before_it_has_read_the_answer() {
+fn token_survives_crash_during_join() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     for run in 0..3 {
@@ -63,44 +63,44 @@ fn a_token_is_good_for_a_node_that_dies_before_it_has_read_the_answer() {
             std::thread::yield_now();
         }
         cluster.nodes[joins].kill();
-        // Whether its first life was let in or not: the second comes with the same token, and is.
+        // The retry with the same token succeeds whether or not the first attempt was admitted.
         cluster.nodes[joins].start_with(&["--join", &token]);
         cluster.wait("the node to be up", |cluster| cluster.sees(0, joins, "up"));
     }
 }
 
 #[test]
-fn a_token_that_is_too_old_or_of_another_cluster_lets_nobody_in() {
+fn expired_or_foreign_token_is_rejected() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a"]);
     let old = cluster.nodes[0].token(1);
-    // The token's life is a second; that it is over is the state that is waited for.
+    // Wait for the token's one-second lifetime to pass.
     std::thread::sleep(Duration::from_millis(1200));
     let late = cluster.add(&Setup::new("late"));
     cluster.nodes[late].start_with(&["--join", &old]);
     let said = refused(&mut cluster, late);
     assert!(said.contains("cannot join the cluster"), "{said}");
-    // A token of another cluster, whose node is gone: the newcomer says that it finds nobody, and goes on asking. (That a
-    // node of another authority is not believed is tested where the mesh is.)
+    // With a token from a cluster that no longer exists, the node logs that it finds no peer and keeps retrying. (The
+    // mesh tests cover rejecting a node from another CA.)
     let stranger = Cluster::form(&["x"]);
     let foreign = stranger.nodes[0].token(60);
     drop(stranger);
     let lost = cluster.add(&Setup::new("lost"));
     cluster.nodes[lost].start_with(&["--join", &foreign]);
-    wait::until("a node that finds nobody to say so", 20, || {
+    wait::until("the node to log that it finds no peer", 20, || {
         cluster.nodes[lost].log().contains("not in a cluster yet").then_some(())
     });
 }
 
 #[test]
-fn a_removed_node_stays_out_and_a_wiped_one_is_another() {
+fn removed_node_stays_out_wiped_gets_new_id() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
-    // The leader, too, removes a dead node whose name and address another has taken. If it is quicker, c is wiped again.
+    // The leader also removes a dead node whose name and address were reused. If it wins the race, wipe c again.
     let now = (0..5).find_map(|_| {
         cluster.wait_formed();
         let before = cluster.wait_for("c to be up", |cluster| id(cluster, "c"));
-        // Wiped, it comes back by the secret, as another node with the same name.
+        // After the wipe it rejoins with the secret, as a new node with the same name.
         cluster.nodes[2].kill();
         cluster.nodes[2].wipe();
         cluster.nodes[2].start();
@@ -123,11 +123,11 @@ fn a_removed_node_stays_out_and_a_wiped_one_is_another() {
 }
 
 #[test]
-fn a_removal_that_is_proposed_twice_succeeds() {
+fn duplicate_removal_succeeds() {
     let _limit = Deadline::seconds(120);
     let cluster = Cluster::form(&["a", "b", "c"]);
     let leader = cluster.leader();
-    // Both find the leader a member before either proposal reaches it.
+    // The delay makes both nodes see the leader as a member before either proposal reaches it.
     let others = [1, 2].map(|step| &cluster.nodes[(leader + step) % 3]);
     others.iter().for_each(|node| node.delay(50));
     let route = format!("/cluster/nodes/{}?force=true", cluster.nodes[leader].name);
@@ -140,9 +140,9 @@ fn a_removal_that_is_proposed_twice_succeeds() {
 }
 
 #[test]
-fn a_cluster_goes_on_when_its_founder_dies_as_soon_as_it_is_there() {
+fn cluster_survives_early_founder_death() {
     let _limit = Deadline::seconds(120);
-    // Formed, and nothing waited for but the first word of the founder.
+    // Wait only until the founder first reports ready.
     let mut cluster = Cluster::begin(&["a", "b", "c"]);
     let founder = wait::until("a founder that is ready", 20, || {
         let founds = |at: &usize| cluster.nodes[*at].log().contains("this node bootstraps the cluster");
@@ -160,7 +160,7 @@ fn a_cluster_goes_on_when_its_founder_dies_as_soon_as_it_is_there() {
 }
 
 #[test]
-fn a_founder_that_dies_before_the_others_are_there_founds_the_same_cluster_again() {
+fn restarted_founder_resumes_bootstrap() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::begin(&["a", "b", "c"]);
     let founder = wait::until("a founder", 20, || {

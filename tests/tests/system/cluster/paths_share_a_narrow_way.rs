@@ -1,5 +1,4 @@
-//! Where the way between two nodes is too narrow for all paths that go over it, each of them gets its part, and all are whole
-//! again when it is wide enough.
+//! Paths share a congested link between two nodes fairly, and all recover when the bandwidth returns.
 
 use std::process::Command;
 
@@ -12,10 +11,10 @@ use weft_tests::urls::Urls as _;
 
 const PATHS: usize = 8;
 
-/// Half of what the paths have, at 1 Mbit/s each.
-const HALF: u64 = 4_000_000;
+/// Half of the total bitrate, at 1 Mbit/s per path.
+const HALF_BITRATE: u64 = 4_000_000;
 
-/// The bytes that each path's reader has got, by the paths' numbers; `None` while not all are there.
+/// Returns the bytes sent to each path's reader, indexed by path number, or `None` until all have received data.
 fn sent(node: &Node) -> Option<[u64; PATHS]> {
     let sessions = node.get("/v3/rtspsessions/list?local=1&itemsPerPage=100")?;
     let mut sent = [None; PATHS];
@@ -27,7 +26,7 @@ fn sent(node: &Node) -> Option<[u64; PATHS]> {
     all.try_into().ok()
 }
 
-/// The connections over which paths go between two nodes, as one of them sees it.
+/// Returns the relay connections between `node` and `other`, as `node` reports them.
 fn links(node: &Node, other: &str, way: &str) -> Vec<Value> {
     let nodes = node.get("/cluster/nodes").unwrap_or_default();
     let of = nodes.as_array().into_iter().flatten().find(|one| one["name"] == other);
@@ -58,23 +57,25 @@ fn no_path_starves_another() {
     cluster.wait("all paths to be read", |_| sent(far).is_some());
     cluster.wait("one connection to carry all", |_| {
         let links = links(far, "a", "from");
-        links.len() == 1 && links[0]["receivedBitsPerSecond"].as_u64() > Some(HALF)
+        links.len() == 1 && links[0]["receivedBitsPerSecond"].as_u64() > Some(HALF_BITRATE)
     });
 
-    far.narrow("a", HALF);
-    cluster.wait("the way to be full", |_| {
+    far.narrow("a", HALF_BITRATE);
+    cluster.wait("the link to be congested", |_| {
         links(near, "b", "to").iter().any(|link| link["waitingTracks"].as_u64() > Some(0))
     });
     let before = cluster.wait_for("all paths to be counted", |_| sent(far));
     let got = || sent(far).map(|now| std::array::from_fn::<u64, PATHS, _>(|path| now[path] - before[path]));
-    // Some eight groups of each path, could they pass.
-    let got = cluster.wait_for("media to have come", |_| got().filter(|got| got.iter().sum::<u64>() > HALF));
+    // About eight GOPs per path, if they all got through.
+    let got = cluster.wait_for("media to arrive", |_| got().filter(|got| got.iter().sum::<u64>() > HALF_BITRATE));
     let mean = got.iter().sum::<u64>() / PATHS as u64;
     assert!(got.iter().all(|bytes| *bytes > mean / 2), "of {mean} bytes the paths got {got:?}");
 
     far.heal();
-    cluster.wait("nothing to wait any more", |_| {
+    cluster.wait("the backlog to clear", |_| {
         let links = links(near, "b", "to");
-        links.len() == 1 && links[0]["waitingTracks"] == 0 && links[0]["sentBitsPerSecond"].as_u64() > Some(HALF)
+        links.len() == 1
+            && links[0]["waitingTracks"] == 0
+            && links[0]["sentBitsPerSecond"].as_u64() > Some(HALF_BITRATE)
     });
 }
