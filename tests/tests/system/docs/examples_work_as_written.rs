@@ -31,7 +31,7 @@ fn shell_commands_run() {
     // The pages use fixed ports.
     namespace::alone(|| {
         let script = script();
-        assert!(script.contains("weft cluster status"), "the pages are no longer understood");
+        assert!(script.contains("weft cluster status"), "failed to parse the pages");
         let folder = tempfile::tempdir().expect("a temporary folder");
         std::fs::write(folder.path().join("pages.sh"), script).expect("write the script");
         let mut command = Command::new("bash");
@@ -46,7 +46,7 @@ fn shell_commands_run() {
 }
 
 #[test]
-fn yaml_examples_pass_the_configuration_check() {
+fn yaml_examples_are_valid() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     std::fs::write(folder.path().join("cluster.key"), "0123456789abcdef".repeat(3)).expect("write a secret");
     let mut checked = 0;
@@ -64,5 +64,5 @@ fn yaml_examples_pass_the_configuration_check() {
             checked += 1;
         }
     }
-    assert!(checked > 0, "the pages are no longer understood");
+    assert!(checked > 0, "failed to parse the pages");
 }

@@ -1,4 +1,4 @@
-//! The documentation: its examples work, and what it names exists.
+//! Checks that the documentation's examples work and its references exist.
 
 mod examples_work_as_written;
 mod pages;

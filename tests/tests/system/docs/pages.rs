@@ -49,7 +49,7 @@ impl Page {
     }
 }
 
-/// What follows `name` in a line that is an HTML comment.
+/// Returns the text after `name` if the line is an HTML comment that starts with it.
 pub(super) fn directive<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.strip_prefix("<!-- ")?.strip_suffix(" -->")?.strip_prefix(name)
 }

@@ -11,7 +11,7 @@ alias ffmpeg='setpriv --pdeathsig KILL "$ffmpeg" -v error'
 # An HTTP error fails the test.
 alias curl='curl --fail --silent --show-error --noproxy "*" --output /dev/null'
 
-# There is no display: playing means decoding a picture.
+# There is no display: playing means decoding a frame.
 ffplay() {
   timeout 30 "$ffprobe" -v error -probesize 50000 -read_intervals '%+#5' -show_entries frame=width "$@" | grep '^width=[1-9]'
 }

@@ -10,7 +10,7 @@ fn anchor(heading: &str) -> String {
     title.chars().filter(|c| c.is_alphanumeric() || matches!(c, '-' | '_')).collect()
 }
 
-fn link_holds(page: &Page, link: &str) -> bool {
+fn link_resolves(page: &Page, link: &str) -> bool {
     let (file, fragment) = link.split_once('#').unwrap_or((link, ""));
     let folder = page.path.rsplit_once('/').map_or(".", |(folder, _)| folder);
     let target = if file.is_empty() { page.path.clone() } else { format!("{folder}/{file}") };
@@ -38,7 +38,7 @@ fn links_and_anchors_exist() {
     for page in pages::all() {
         for rest in page.prose().split("](").skip(1) {
             let link = rest.split(')').next().unwrap_or_default();
-            if !link.contains("://") && !link_holds(&page, link) {
+            if !link.contains("://") && !link_resolves(&page, link) {
                 broken.push(format!("{}: {link}", page.path));
             }
         }
@@ -62,14 +62,14 @@ fn named_source_files_exist() {
 }
 
 #[test]
-fn troubleshooting_quotes_messages_of_the_source() {
+fn troubleshooting_messages_exist_in_source() {
     let files = ["proto/src", "cluster/src", "node/src"].into_iter().flat_map(production);
     let lines: Vec<String> = files.flat_map(|file| file.code).map(|(_, line)| line.trim().to_owned()).collect();
     // A string literal continues after a backslash at the end of a line.
     let source = lines.join("\n").replace("\\\n", "");
     let page = Page::read("docs/troubleshooting.md");
     let messages: Vec<&str> = page.text.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
-    assert!(messages.len() >= 20, "the page is no longer understood");
+    assert!(messages.len() >= 20, "failed to parse the page");
     for message in messages {
         let parts: Vec<&str> = message.split('…').map(str::trim).collect();
         let is_found = source.lines().any(|line| parts.iter().all(|part| line.contains(*part)));

@@ -1,5 +1,5 @@
-//! A node that cannot reach the others goes on with its streams, says that it is not ready, and takes no new publishers; when
-//! it is back, everything is as it should be.
+//! An isolated node keeps serving its streams, reports that it is not ready, and refuses new publishers. It recovers
+//! fully once it reconnects.
 
 use std::time::{Duration, Instant};
 
@@ -20,8 +20,9 @@ fn cut_off(is_leader: bool) {
     let taken = cluster.publish(alone, "taken");
     let first = cluster.wait_owner("stays", Some(&node.name));
     let mut player = Player::start(node.rtsp_address(), &format!("rtsp://{}/stays", node.rtsp_address()));
-    let next =
-        |player: &mut Player| player.next(Instant::now() + Duration::from_secs(5)).expect("goes on").expect("a unit");
+    let next = |player: &mut Player| {
+        player.next(Instant::now() + Duration::from_secs(5)).expect("the stream continues").expect("a unit")
+    };
     next(&mut player);
 
     node.cut_off("*");
@@ -41,25 +42,25 @@ fn cut_off(is_leader: bool) {
     for _ in 0..50 {
         next(&mut player);
     }
-    assert!(stays.is_going() && taken.is_going(), "streams go on");
+    assert!(stays.is_going() && taken.is_going(), "streams continue");
 
     node.heal();
     wait::until("the node to be ready", 20, || (node.ready() == Some(200)).then_some(()));
     cluster.wait("the others to see it up", |cluster| cluster.sees(other, alone, "up"));
     assert!(cluster.wait_owner("stays", Some(&node.name)) > first);
     cluster.wait_owner("taken", Some(&cluster.nodes[other].name));
-    wait::until("the publisher whose path was taken to be told", 20, || (!taken.is_going()).then_some(()));
+    wait::until("the replaced publisher to be disconnected", 20, || (!taken.is_going()).then_some(()));
     assert!(stays.is_going() && elsewhere.is_going());
     next(&mut player);
     let _new = cluster.publish(alone, "new");
 }
 
 #[test]
-fn a_follower_is_cut_off() {
+fn isolated_follower() {
     cut_off(false);
 }
 
 #[test]
-fn the_leader_is_cut_off() {
+fn isolated_leader() {
     cut_off(true);
 }

@@ -1,4 +1,4 @@
-//! What publishers and readers notice when a node fails or leaves.
+//! How node failures and departures affect publishers and readers.
 
 mod cut_off_nodes_serve_what_they_have;
 mod nodes_are_drained;

@@ -1,5 +1,5 @@
-//! A node is emptied before it is stopped: it lets another one lead, takes nothing new, asks everybody to go, and sends away who
-//! stays. Readers on other nodes notice nothing until their publisher has gone.
+//! A draining node hands over leadership, refuses new clients, asks existing ones to leave, and disconnects the rest.
+//! Readers on other nodes are unaffected until their publisher leaves.
 
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use weft_tests::{http, tools, wait};
 
 const MEDIA: Media = Media::new(Video::H264, Audio::Aac);
 
-/// `weft cluster …`, asked at a node.
+/// Runs `weft cluster …` against a node.
 fn cli(cluster: &Cluster, at: usize, arguments: &[&str]) -> Output {
     let api = format!("http://{}", cluster.nodes[at].api_address());
     let mut command = Command::new(tools::weft());
@@ -25,18 +25,18 @@ fn cli(cluster: &Cluster, at: usize, arguments: &[&str]) -> Output {
     command.output().expect("weft runs")
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// How far a node is with its drain, as another one tells it.
+/// Returns the drain progress of node `of`, as node `by` reports it.
 fn drain_of(cluster: &Cluster, of: usize, by: usize) -> Value {
     let path = format!("/cluster/nodes/{}/drain", cluster.nodes[of].name);
     cluster.nodes[by].ask(&path)
 }
 
 #[test]
-fn a_drained_node_lets_another_lead_and_sends_away_who_stays() {
+fn drain_moves_leadership_and_evicts_clients() {
     let _limit = Deadline::seconds(150);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let at = cluster.leader();
@@ -46,17 +46,19 @@ fn a_drained_node_lets_another_lead_and_sends_away_who_stays() {
     let before = paths.iter().map(|path| cluster.wait_owner(path, Some(&name))).max().expect("some");
 
     let output = cli(&cluster, other, &["drain", &name, "--wait", "--deadline", "2s"]);
-    assert!(output.status.success(), "{}", said(&output));
-    assert!(said(&output).contains(&format!("Node {name} is empty.")), "{}", said(&output));
-    wait::until("all to be sent away", 15, || stay.iter().all(|publisher| !publisher.is_going()).then_some(()));
-    cluster.wait("it to be drained, and another one to lead", |cluster| {
+    assert!(output.status.success(), "{}", output_text(&output));
+    assert!(output_text(&output).contains(&format!("Node {name} is empty.")), "{}", output_text(&output));
+    wait::until("all publishers to be disconnected", 15, || {
+        stay.iter().all(|publisher| !publisher.is_going()).then_some(())
+    });
+    cluster.wait("the node to drain and hand over leadership", |cluster| {
         cluster.sees(other, at, "draining")
             && cluster.nodes[other].status().is_some_and(|status| status["leader"] != name.as_str())
     });
     assert_eq!(cluster.nodes[at].ask_ready(), 503);
-    assert!(matches!(cluster.try_publish(at, "cam0"), Err(Refused::Status(_))), "it takes nobody");
+    assert!(matches!(cluster.try_publish(at, "cam0"), Err(Refused::Status(_))), "it refuses publishers");
 
-    // Whoever went comes back to another node, and the drained one can be stopped and started again.
+    // The publishers reconnect to another node, and the drained node can be restarted.
     let back: Vec<_> = paths.iter().map(|path| cluster.publish(other, path)).collect();
     let name_of_other = cluster.nodes[other].name.clone();
     assert!(paths.iter().all(|path| cluster.wait_owner(path, Some(&name_of_other)) > before));
@@ -71,13 +73,13 @@ fn a_drained_node_lets_another_lead_and_sends_away_who_stays() {
 }
 
 #[test]
-fn a_drain_is_undone_in_the_middle() {
+fn drain_can_be_cancelled() {
     let _limit = Deadline::seconds(120);
     let cluster = Cluster::form(&["a", "b", "c"]);
     let publisher = cluster.publish(0, "cam");
     let lives = cluster.incarnations();
     let epoch = cluster.wait_owner("cam", Some("a"));
-    // Asked for, undone and asked for again before anything of it can have been agreed on: what was said last counts.
+    // Drain, undrain and drain again before any of it can be committed: the last request wins.
     for wish in ["drain", "drain", "undrain", "drain"] {
         let answer = cluster.nodes[1].send("POST", &format!("/cluster/nodes/a/{wish}"), &json!({}));
         assert_eq!(answer.status, 200, "{}", answer.body);
@@ -88,10 +90,11 @@ fn a_drain_is_undone_in_the_middle() {
     });
     assert!(matches!(cluster.try_publish(0, "more"), Err(Refused::Status(_))));
 
-    // Without a name it is the node that is asked.
+    // Without a name, the command applies to the node that receives it.
     let output = cli(&cluster, 0, &["undrain"]);
-    assert!(output.status.success(), "{}", said(&output));
-    cluster.wait("a to take all again", |cluster| cluster.sees(2, 0, "up") && cluster.nodes[0].ready() == Some(200));
+    assert!(output.status.success(), "{}", output_text(&output));
+    cluster
+        .wait("a to accept clients again", |cluster| cluster.sees(2, 0, "up") && cluster.nodes[0].ready() == Some(200));
     let _more = cluster.publish(0, "more");
     cluster.wait_owner("more", Some("a"));
     assert!(publisher.is_going());
@@ -100,7 +103,7 @@ fn a_drain_is_undone_in_the_middle() {
 }
 
 #[test]
-fn a_drain_that_makes_no_sense_is_refused() {
+fn invalid_drain_is_refused() {
     let _limit = Deadline::seconds(120);
     let cluster = Cluster::form(&["a", "b", "c"]);
     assert_eq!(cluster.nodes[0].send("POST", "/cluster/nodes/nobody/drain", &json!({})).status, 404);
@@ -109,11 +112,11 @@ fn a_drain_that_makes_no_sense_is_refused() {
     assert_eq!(drain_of(&cluster, 1, 0)["draining"], false);
 }
 
-/// Real clients do not understand where to go, or do not care: they stay until they are sent away.
+/// Real clients ignore the redirect and stay until they are disconnected.
 #[test]
-fn clients_are_told_where_to_go_on() {
+fn drain_redirects_clients() {
     let _limit = Deadline::seconds(150);
-    // Nobody is there under that name in this test; what matters is that it is told.
+    // These hostnames do not resolve. The test only checks that they appear in redirects.
     let cluster = Cluster::with(
         &["a", "b"].map(|name| Setup::new(name).with_all_protocols().known_as(&format!("{name}.example"))),
     );
@@ -125,10 +128,10 @@ fn clients_are_told_where_to_go_on() {
     let mut viewer = Client::Ffmpeg.capture(node, Transport::Tcp, "live", MEDIA);
     let playlist = |query: &str| http::fetch(node.hls_address(), "GET", &format!("/cam/index.m3u8{query}"), "", 5);
     wait::until("HLS to begin", 20, || playlist("?cookieCheck=1").ok().filter(|answer| answer.status == 200).map(drop));
-    cluster.wait("readers to be there", |_| drain_of(&cluster, 0, 1)["readers"].as_u64() > Some(2));
+    cluster.wait("readers to connect", |_| drain_of(&cluster, 0, 1)["readers"].as_u64() > Some(2));
 
-    // It sends nothing, and so it does not stay for long.
-    let mut raw = claim(node.rtsp_address(), "raw").expect("it is taken");
+    // This publisher sends no media, so it times out soon.
+    let mut raw = claim(node.rtsp_address(), "raw").expect("the claim is accepted");
     assert!(cli(&cluster, 1, &["drain", "a"]).status.success());
     let asked = raw.asked(Instant::now() + Duration::from_secs(20)).expect("connected").expect("a request");
     let location = format!("rtsp://b.example:{}/raw", node.rtsp_address().port());
@@ -137,10 +140,10 @@ fn clients_are_told_where_to_go_on() {
     let elsewhere = format!("http://b.example:{}/cam/index.m3u8?x=1", node.hls_address().port());
     assert_eq!((moved.status, moved.header("location")), (307, Some(&*elsewhere)));
 
-    // Another drain asks again; meanwhile nothing has happened to anybody.
+    // No client has been disconnected so far. A second drain repeats the request.
     let sent = || cluster.nodes[0].get("/v3/paths/get/cam").and_then(|path| path["inboundBytes"].as_u64()).unwrap_or(0);
     let before = sent();
-    cluster.wait("the publisher to go on", |_| sent() > before + 200_000);
+    cluster.wait("the publisher to keep sending", |_| sent() > before + 200_000);
     publisher.assert_running();
     encoder.assert_running();
     viewer.process.assert_running();
@@ -153,10 +156,10 @@ fn is_published(node: &Node, path: &str) -> bool {
     node.get(&format!("/v3/paths/get/{path}")).is_some_and(|path| path["ready"] == true)
 }
 
-/// With a hundred paths and a reader of each on another node: those notice nothing of a drain, and nothing of its end; and when
-/// the time is over, nobody is left behind.
+/// Each of a hundred paths has a reader on another node. Draining and undraining do not affect the readers, and no
+/// client remains after the deadline.
 #[test]
-fn a_node_with_a_hundred_paths_is_drained_and_taken_back_and_drained() {
+fn hundred_paths_drain_undrain_drain() {
     let _limit = Deadline::seconds(150);
     let cluster = Cluster::form(&["a", "b", "c"]);
     let [a, c] = [0, 2].map(|at| &cluster.nodes[at]);
@@ -175,9 +178,9 @@ fn a_node_with_a_hundred_paths_is_drained_and_taken_back_and_drained() {
     assert!(cli(&cluster, 1, &["drain", "a"]).status.success());
     cluster
         .wait("a to be drained", |cluster| cluster.sees(2, 0, "draining") && drain_of(cluster, 0, 1)["agreed"] == true);
-    assert!(matches!(cluster.try_publish(0, "more"), Err(Refused::Status(_))), "it takes nobody");
+    assert!(matches!(cluster.try_publish(0, "more"), Err(Refused::Status(_))), "it refuses publishers");
     assert!(cli(&cluster, 1, &["undrain", "a"]).status.success());
-    cluster.wait("a to take all again", |cluster| cluster.sees(2, 0, "up") && a.ready() == Some(200));
+    cluster.wait("a to accept clients again", |cluster| cluster.sees(2, 0, "up") && a.ready() == Some(200));
     let more = cluster.publish(0, "more");
     let output = chaos.wait_with_output().expect("weft-chaos ends");
     let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
@@ -189,21 +192,21 @@ fn a_node_with_a_hundred_paths_is_drained_and_taken_back_and_drained() {
     let uri = |path: &str| format!("rtsp://{}/{path}", c.rtsp_address());
     let mut readers: Vec<_> = paths.iter().map(|path| Player::start(c.rtsp_address(), &uri(path))).collect();
     let output = cli(&cluster, 1, &["drain", "a", "--wait", "--deadline", "2s"]);
-    assert!(output.status.success() && occupied(&cluster, 0, 0), "{}", said(&output));
+    assert!(output.status.success() && occupied(&cluster, 0, 0), "{}", output_text(&output));
     let all_gone = || stay.iter().chain([&more]).all(|publisher| !publisher.is_going());
-    wait::until("nobody to be left behind", 15, || all_gone().then_some(()));
-    // Their publishers come back elsewhere, and readers get them who have waited.
+    wait::until("all publishers to be disconnected", 15, || all_gone().then_some(()));
+    // The publishers reconnect elsewhere, and the waiting readers resume.
     let _back: Vec<_> = paths.iter().map(|path| cluster.publish(1, path)).collect();
     for reader in &mut readers {
         while reader.next(Instant::now()).expect("connected").is_some() {}
         let unit = reader.next(Instant::now() + Duration::from_secs(5)).expect("connected");
-        assert!(unit.is_some(), "a reader waits in vain");
+        assert!(unit.is_some(), "a reader did not resume");
     }
 }
 
-/// Half of the paths come to `c` through `b`, which is drained: `c` takes them from the owner then.
+/// Half of the paths reach `c` through `b`. When `b` is drained, `c` pulls them from the owner.
 #[test]
-fn readers_of_other_nodes_lose_nothing_while_nodes_are_drained() {
+fn remote_readers_lose_nothing_during_drain() {
     let _limit = Deadline::seconds(150);
     let cluster =
         Cluster::with(&[("a", "x"), ("b", "y"), ("c", "y")].map(|(name, zone)| Setup::new(name).in_zone(zone)));
@@ -222,7 +225,7 @@ fn readers_of_other_nodes_lose_nothing_while_nodes_are_drained() {
             .count()
     };
     cluster.wait("all paths to be read", |cluster| relayed(cluster, "a") + relayed(cluster, "b") == 10);
-    assert!(relayed(&cluster, "b") > 0, "none of ten paths crosses at b");
+    assert!(relayed(&cluster, "b") > 0, "none of the ten paths is relayed through b");
     assert!(cli(&cluster, 2, &["drain", "b"]).status.success());
     cluster.wait("all paths to come from their owner", |cluster| relayed(cluster, "a") == 10);
     assert!(cli(&cluster, 2, &["drain", "a"]).status.success());

@@ -1,5 +1,5 @@
-//! Nodes are killed, stopped and started again: paths go on elsewhere or there, under a higher epoch, and nothing that was
-//! agreed is lost.
+//! Nodes are killed, frozen and restarted. Paths continue on some node under a higher epoch, and no committed state is
+//! lost.
 
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ fn others(at: usize) -> [usize; 2] {
     [(at + 1) % 3, (at + 2) % 3]
 }
 
-/// Which life of a node another one knows of. One that a busy machine kept from being heard has had more than it was started.
+/// Returns the incarnation of node `of` as seen by `by`. Missed heartbeats can raise it without a restart.
 fn incarnation(cluster: &Cluster, by: usize, of: usize) -> u64 {
     let status = cluster.nodes[by].ask("/cluster/status");
     let mut nodes = status["nodes"].as_array().into_iter().flatten();
@@ -22,7 +22,7 @@ fn incarnation(cluster: &Cluster, by: usize, of: usize) -> u64 {
 }
 
 #[test]
-fn a_killed_owners_path_is_taken_elsewhere_under_a_higher_epoch() {
+fn takeover_raises_epoch() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let _lost = cluster.publish(0, "cam");
@@ -37,12 +37,12 @@ fn a_killed_owners_path_is_taken_elsewhere_under_a_higher_epoch() {
     cluster.nodes[0].start();
     cluster.wait_formed();
     let after = cluster.wait_owner("cam", Some("b"));
-    cluster.assert_unless_missed(&lives, after == second, "the path stays where it went");
+    cluster.assert_unless_missed(&lives, after == second, "the path stays on its new owner");
     assert!(publisher.is_going());
 }
 
 #[test]
-fn a_killed_owners_path_is_nobodys_until_somebody_publishes() {
+fn path_unowned_until_republished() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let _lost = cluster.publish(0, "cam");
@@ -50,19 +50,19 @@ fn a_killed_owners_path_is_nobodys_until_somebody_publishes() {
     let before = incarnation(&cluster, 1, 0);
     cluster.nodes[0].kill();
     cluster.wait_owner("cam", None);
-    // Back within 100 ms, it is another incarnation, and owns nothing.
+    // Even if it restarts within 100 ms, it is a new incarnation and owns nothing.
     cluster.nodes[0].start();
     cluster.wait_formed();
-    cluster.wait("it to be another one", |cluster| incarnation(cluster, 1, 0) > before);
+    cluster.wait("a new incarnation", |cluster| incarnation(cluster, 1, 0) > before);
     let _publisher = cluster.publish(0, "cam");
     assert!(cluster.wait_owner("cam", Some("a")) > first);
 }
 
 #[test]
-fn a_node_that_is_started_again_at_once_owns_nothing_of_before() {
+fn instant_restart_drops_ownership() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
-    // A machine that is busy may take longer to end a process and to start it: then once more.
+    // Retry if a busy machine makes the restart too slow.
     for _ in 0..10 {
         let _lost = cluster.publish(0, "cam");
         let first = cluster.wait_owner("cam", Some("a"));
@@ -78,11 +78,11 @@ fn a_node_that_is_started_again_at_once_owns_nothing_of_before() {
             return;
         }
     }
-    cluster.fail("no process ends and starts within 100 ms");
+    cluster.fail("no restart finished within 100 ms");
 }
 
 #[test]
-fn a_stopped_owner_goes_on_under_a_higher_epoch_when_nobody_took_its_path() {
+fn thawed_owner_reclaims_free_path() {
     let _limit = Deadline::seconds(120);
     let cluster = Cluster::form(&["a", "b", "c"]);
     for at in [cluster.leader(), others(cluster.leader())[0]] {
@@ -93,7 +93,7 @@ fn a_stopped_owner_goes_on_under_a_higher_epoch_when_nobody_took_its_path() {
         let before = incarnation(&cluster, other, at);
         cluster.nodes[at].freeze();
         cluster.wait("the stopped node to be down", |cluster| cluster.sees(other, at, "down"));
-        cluster.wait("its path to be nobody's", |cluster| cluster.is_nobodys(other, &path));
+        cluster.wait("its path to have no owner", |cluster| cluster.is_nobodys(other, &path));
         cluster.nodes[at].thaw();
         assert!(cluster.wait_owner(&path, Some(&name)) > first);
         assert!(incarnation(&cluster, other, at) > before);
@@ -102,7 +102,7 @@ fn a_stopped_owner_goes_on_under_a_higher_epoch_when_nobody_took_its_path() {
 }
 
 #[test]
-fn a_stopped_owner_whose_path_was_taken_tells_its_publisher() {
+fn thawed_owner_drops_replaced_publisher() {
     let _limit = Deadline::seconds(120);
     let cluster = Cluster::form(&["a", "b", "c"]);
     let old = cluster.publish(0, "cam");
@@ -112,14 +112,14 @@ fn a_stopped_owner_whose_path_was_taken_tells_its_publisher() {
     cluster.nodes[0].thaw();
     let second = cluster.wait_owner("cam", Some("b"));
     assert!(second > first);
-    wait::until("the old publisher to be told", 20, || (!old.is_going()).then_some(()));
+    wait::until("the old publisher to be disconnected", 20, || (!old.is_going()).then_some(()));
     assert!(new.is_going());
     let log = cluster.nodes[0].log();
     assert!(log.contains("replaced") || log.contains("took over"), "{log}");
 }
 
 #[test]
-fn paths_are_claimed_again_when_the_leader_dies() {
+fn claims_work_after_leader_dies() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let leader = cluster.leader();
@@ -135,7 +135,7 @@ fn paths_are_claimed_again_when_the_leader_dies() {
 }
 
 #[test]
-fn what_was_agreed_is_there_after_all_nodes_were_killed_at_once() {
+fn committed_state_survives_full_crash() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let publishers: Vec<_> = (0..10).map(|n| cluster.publish(n % 3, &format!("cam{n}"))).collect();
@@ -155,15 +155,16 @@ fn what_was_agreed_is_there_after_all_nodes_were_killed_at_once() {
     drop(publishers);
     cluster.nodes.iter_mut().for_each(weft_tests::cluster::Node::start);
     cluster.wait_formed();
-    // What they have read says that the old processes are up, until the new ones have said so.
-    cluster.wait("all to be new processes", |cluster| (0..3).all(|at| incarnation(cluster, 0, at) > lives[at]));
+    // The stored state shows the old incarnations as up until the new ones announce themselves.
+    cluster
+        .wait("all nodes to have new incarnations", |cluster| (0..3).all(|at| incarnation(cluster, 0, at) > lives[at]));
     assert_eq!(members(&cluster.nodes[0].ask("/cluster/status")), before);
     let _publisher = cluster.publish(2, "cam0");
-    assert!(Some(cluster.wait_owner("cam0", Some("c"))) > highest, "epochs go on above");
+    assert!(Some(cluster.wait_owner("cam0", Some("c"))) > highest, "epochs keep increasing");
 }
 
 #[test]
-fn a_node_that_does_not_come_back_with_the_others_is_down() {
+fn node_missing_after_restart_is_down() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let publisher = cluster.publish(2, "cam");
@@ -179,7 +180,7 @@ fn a_node_that_does_not_come_back_with_the_others_is_down() {
 }
 
 #[test]
-fn a_node_that_dies_as_soon_as_it_is_up_is_down() {
+fn death_right_after_start_is_detected() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     for _ in 0..5 {

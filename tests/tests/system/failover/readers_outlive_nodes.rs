@@ -1,8 +1,8 @@
 //! Continuous readers over every protocol while nodes die, stop, are cut off and started again.
 //!
-//! What is asserted of times has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen. What is asserted
-//! of anything else has none: nobody on a surviving node is cut off, nobody sees time go back or two publishers interleaved, and
-//! HLS keeps its rules.
+//! The time limits allow for a busy machine; `BENCHMARKS.md` has the targets and the measurements. All other checks are
+//! strict: no reader on a surviving node is disconnected, timestamps never go back, two publishers are never
+//! interleaved, and HLS stays conformant.
 
 use std::time::{Duration, Instant};
 
@@ -14,23 +14,23 @@ use weft_tests::hls::Playlist;
 use weft_tests::publisher::claim;
 use weft_tests::{http, wait};
 
-/// `weft-chaos suite` makes the many runs that figures need.
+/// Kept low: `weft-chaos suite` does the many runs needed for statistics.
 const RUNS: usize = 1;
 
-/// Half of all gaps are shorter than this, on a machine that does other things as well.
+/// The limit for the median gap, allowing for a busy machine.
 const MEDIAN_MAX: Duration = Duration::from_millis(1200);
 
-/// The same where readers wait for an owner that is cut off.
+/// The limit for the median gap when readers wait for an isolated owner.
 const CUT_OFF_MAX: Duration = Duration::from_secs(10);
 
-/// Runs that a median may need which is in doubt.
-const RUNS_IN_DOUBT: usize = 3;
+/// The number of runs that an inconclusive median may need.
+const RUNS_MAX: usize = 3;
 
 fn limit() -> Deadline {
-    Deadline::seconds(120 + 30 * RUNS_IN_DOUBT as u64)
+    Deadline::seconds(120 + 30 * RUNS_MAX as u64)
 }
 
-/// The owner, the standby's node and the other one, where the owner leads or does not.
+/// Returns the owner, the standby's node and the third node. `leads` makes the owner the leader.
 fn places(experiment: &Experiment, leads: bool) -> [usize; 3] {
     let roles = experiment.roles();
     // The next owner does not lead, so that its publisher can stay where it is.
@@ -55,18 +55,18 @@ fn killed_with_a_standby(name: &str, leads: bool) {
 }
 
 #[test]
-fn of_an_owner_that_is_killed_and_has_a_standby() {
+fn owner_killed_with_standby() {
     killed_with_a_standby("owner killed", false);
 }
 
 #[test]
-fn of_an_owner_that_leads_and_is_killed_and_has_a_standby() {
+fn leading_owner_killed_with_standby() {
     killed_with_a_standby("owner killed that leads", true);
 }
 
 /// An encoder notices that its node is gone and tries the next one.
 #[test]
-fn of_an_owner_that_is_killed_and_its_publisher_reconnects_elsewhere() {
+fn owner_killed_publisher_reconnects() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner killed, publisher reconnects");
     while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
@@ -96,7 +96,7 @@ fn stopped_with_a_standby(name: &str, leads: bool) {
         experiment.cluster.nodes[owner].freeze();
         experiment.wait_for(&readers, &[next]);
         experiment.cluster.nodes[owner].thaw();
-        // The first one stands by from now on, and what its node still had to send reaches nobody.
+        // The first publisher is now the standby, and media still queued on its node reaches no reader.
         experiment.cluster.wait_standby(PATH, owner);
         experiment.wait_for(&readers, &[]);
         assert!(experiment.is_going(first) && experiment.is_going(next));
@@ -109,18 +109,18 @@ fn stopped_with_a_standby(name: &str, leads: bool) {
 }
 
 #[test]
-fn of_an_owner_that_is_stopped_and_goes_on() {
+fn owner_frozen_and_thawed() {
     stopped_with_a_standby("owner stopped", false);
 }
 
 #[test]
-fn of_an_owner_that_leads_and_is_stopped_and_goes_on() {
+fn leading_owner_frozen_and_thawed() {
     stopped_with_a_standby("owner stopped that leads", true);
 }
 
-/// Readers of the node that is cut off go on with its publisher, and get that of the others when the way is whole.
+/// Readers on the isolated node stay with its publisher, and switch to the majority's when the partition heals.
 #[test]
-fn of_an_owner_that_is_cut_off_and_has_a_standby() {
+fn owner_isolated_with_standby() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner cut off");
     while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
@@ -133,7 +133,10 @@ fn of_an_owner_that_is_cut_off_and_has_a_standby() {
         experiment.cluster.nodes[owner].cut_off("*");
         experiment.wait_for(&readers, &[next]);
         experiment.wait_for(&alone, &[]);
-        assert!(alone.iter().all(|reader| reader.verdict().changes.is_empty()), "it knows of no other publisher");
+        assert!(
+            alone.iter().all(|reader| reader.verdict().changes.is_empty()),
+            "the isolated node keeps its publisher"
+        );
         let healed = Instant::now();
         experiment.cluster.nodes[owner].heal();
         experiment.wait_for(&alone, &[next]);
@@ -146,9 +149,9 @@ fn of_an_owner_that_is_cut_off_and_has_a_standby() {
     experiment.report.finish(MEDIAN_MAX);
 }
 
-/// Readers on other nodes wait for it, and go on with the same publisher.
+/// Readers on other nodes wait for the owner, then resume with the same publisher.
 #[test]
-fn of_an_owner_that_is_cut_off_for_a_while() {
+fn owner_isolated_temporarily() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner cut off, no standby");
     while let Some(run) = experiment.next_run(RUNS, CUT_OFF_MAX) {
@@ -174,9 +177,9 @@ fn of_an_owner_that_is_cut_off_for_a_while() {
     experiment.report.finish(CUT_OFF_MAX);
 }
 
-/// `c` takes the path from `b`, or the other way round, for both are in another zone than `a`.
+/// `b` and `c` are in a different zone from `a`, so one of them relays the path to the other.
 #[test]
-fn of_a_relays_parent_that_is_killed() {
+fn relay_parent_killed() {
     let _limit = limit();
     let zones = [("a", "x"), ("b", "y"), ("c", "y")].map(|(name, zone)| Setup::new(name).in_zone(zone));
     let mut experiment = Experiment::with("relay's parent killed", &zones);
@@ -193,7 +196,7 @@ fn of_a_relays_parent_that_is_killed() {
         experiment.cluster.nodes[parent].kill();
         drop(lost);
         experiment.wait_for(&readers, &[]);
-        experiment.cluster.wait("the child to take it from the owner", |cluster| relays(cluster, "a", &to));
+        experiment.cluster.wait("the child to pull from the owner", |cluster| relays(cluster, "a", &to));
         experiment.wait_for(&readers, &[]);
         experiment.end(readers, &[]);
         experiment.end_alone(near, &[]);
@@ -209,7 +212,7 @@ fn relays(cluster: &Cluster, from: &str, to: &str) -> bool {
 }
 
 #[test]
-fn of_a_leader_that_is_killed_and_owns_nothing() {
+fn non_owning_leader_killed() {
     let _limit = limit();
     let mut experiment = Experiment::form("leader killed");
     while experiment.next_run(RUNS, MEDIAN_MAX).is_some() {
@@ -218,7 +221,7 @@ fn of_a_leader_that_is_killed_and_owns_nothing() {
         let readers = experiment.readers_at(&[owner, third]);
         experiment.begin(&readers);
         experiment.cluster.nodes[leader].kill();
-        experiment.cluster.wait("another one to lead", |cluster| {
+        experiment.cluster.wait("a new leader", |cluster| {
             let status = cluster.nodes[third].status();
             status.is_some_and(|status| status["quorum"] == true && status["leader"] != *cluster.nodes[leader].name)
         });
@@ -229,10 +232,10 @@ fn of_a_leader_that_is_killed_and_owns_nothing() {
     experiment.report.finish(MEDIAN_MAX);
 }
 
-/// Three of five nodes are gone for a while. Streams go on, those who come get them, an encoder comes back to the owner; only
-/// what must be agreed on waits, and not for long once there is a majority.
+/// Three of five nodes are down for a while. Streams continue, new readers are served, and an encoder can reconnect to
+/// the owner. Only operations that need consensus wait, and they resume soon after the quorum returns.
 #[test]
-fn of_a_quorum_that_is_lost_and_comes_back() {
+fn quorum_lost_and_restored() {
     let _limit = limit();
     let mut experiment = Experiment::with("quorum lost", &["a", "b", "c", "d", "e"].map(Setup::new));
     while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
@@ -252,13 +255,13 @@ fn of_a_quorum_that_is_lost_and_comes_back() {
             });
         }
         experiment.wait_for(&readers, &[]);
-        // Those who come: to a path that their node has, and to one that it has not yet.
+        // New readers join a path that their node already has, and one that it does not have yet.
         let late = experiment.readers_at(&[owner, other]);
         late.iter().for_each(weft_tests::experiment::Reader::mark);
         let uri = format!("rtsp://{}/kept", experiment.cluster.nodes[other].rtsp_address());
         let mut player = weft_tests::rtsp::Player::start(experiment.cluster.nodes[other].rtsp_address(), &uri);
         let unit = player.next(Instant::now() + Duration::from_secs(5)).expect("connected");
-        assert!(unit.is_some(), "a path that the node has not had so far");
+        assert!(unit.is_some(), "the node relays a path that is new to it");
         assert!(claim(experiment.cluster.nodes[other].rtsp_address(), &format!("new{run}")).is_err(), "nothing new");
         // An encoder comes back.
         experiment.hang_up(first);
@@ -281,9 +284,9 @@ fn of_a_quorum_that_is_lost_and_comes_back() {
     experiment.report.finish(MEDIAN_MAX);
 }
 
-/// The encoder comes back to the same node, which nobody has missed yet.
+/// The encoder reconnects to the same node before its failure is detected.
 #[test]
-fn of_an_owner_that_is_killed_and_started_at_once() {
+fn owner_killed_and_restarted_immediately() {
     let _limit = limit();
     let mut experiment = Experiment::form("owner killed and started at once");
     while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
@@ -302,7 +305,7 @@ fn of_an_owner_that_is_killed_and_started_at_once() {
     experiment.report.finish(MEDIAN_MAX);
 }
 
-/// All nodes one after the other, the owner each time: the path goes to the next one's standby.
+/// Restarts each node in turn while it owns the path, which moves to the standby on the next node.
 fn restarted_in_turn(name: &str, drained: bool) {
     let _limit = limit();
     let mut experiment = Experiment::form(name);
@@ -331,18 +334,18 @@ fn restarted_in_turn(name: &str, drained: bool) {
 }
 
 #[test]
-fn of_nodes_that_are_drained_and_restarted_in_turn() {
+fn rolling_restart_with_drain() {
     restarted_in_turn("drained and restarted", true);
 }
 
 #[test]
-fn of_nodes_that_are_restarted_in_turn() {
+fn rolling_restart_without_drain() {
     restarted_in_turn("restarted", false);
 }
 
-/// All readers are cut off; what counts is how soon the next ones are served. A viewer's numbers go on.
+/// All readers are disconnected, so this measures how soon new ones are served. HLS sequence numbers continue.
 #[test]
-fn of_all_nodes_that_die_at_once_and_come_back() {
+fn all_nodes_killed_and_restarted() {
     let _limit = limit();
     let mut experiment = Experiment::form("all killed");
     while let Some(run) = experiment.next_run(RUNS, MEDIAN_MAX) {
@@ -363,7 +366,7 @@ fn of_all_nodes_that_die_at_once_and_come_back() {
         experiment.begin(&readers);
         experiment.cluster.wait_formed();
         experiment.end(readers, &[]);
-        // Whoever watched goes on: no number is given again.
+        // Existing viewers can continue because no sequence number is reused.
         let next = playlist(&experiment.cluster, run % 3);
         let end = told.sequence + told.segments.len() as u64;
         assert!(next.sequence >= end && next.discontinuities >= told.discontinuities, "{next:?} after {told:?}");
@@ -371,14 +374,14 @@ fn of_all_nodes_that_die_at_once_and_come_back() {
     experiment.report.finish(MEDIAN_MAX);
 }
 
-/// A node that was alone with its publisher has a gap where the others had something else in the time of what it listed last.
+/// Waits until a node lists no gaps. After isolation, it marks its last segments as gaps if the majority's differ.
 fn wait_without_gaps(experiment: &Experiment, at: usize) {
-    wait::until("gaps to be listed no longer", 30, || {
+    wait::until("the gaps to leave the playlist", 30, || {
         playlist(&experiment.cluster, at).segments.iter().all(|segment| !segment.gap).then_some(())
     });
 }
 
-/// What a node lists.
+/// Fetches a node's media playlist.
 fn playlist(cluster: &Cluster, at: usize) -> Playlist {
     let get = |name: &str| {
         http::fetch(cluster.nodes[at].hls_address(), "GET", &format!("/{PATH}/{name}"), "", 30)

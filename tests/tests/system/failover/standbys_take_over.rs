@@ -1,6 +1,6 @@
-//! A publisher with another one that stands by: whatever happens to the first, its readers go on with the second.
+//! When a publisher with a standby fails in any way, its readers continue with the standby.
 //!
-//! What is asserted has room for a busy machine; the aims are in `BENCHMARKS.md`, beside what was seen.
+//! The asserted limits allow for a busy machine. `BENCHMARKS.md` has the targets and the measurements.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -14,28 +14,27 @@ use weft_tests::media::{Audio, Media, Video};
 use weft_tests::numbered::{NumberedPublisher, StrictReader};
 use weft_tests::publisher::Refused;
 
-/// `weft-chaos suite` makes the many runs that figures need.
+/// Kept low: `weft-chaos suite` does the many runs needed for statistics.
 const RUNS: usize = 1;
 
-/// Runs that a median may need which is in doubt.
-const RUNS_IN_DOUBT: usize = 5;
+/// The number of runs that an inconclusive median may need.
+const RUNS_MAX: usize = 5;
 
-/// Half of all takeovers are quicker than this, on a machine that does other things as well. A relay that waits for a timer
-/// is not.
+/// The limit for the median takeover time. It allows for a busy machine, but not for a relay that waits for a timer.
 const MEDIAN_MAX: Duration = Duration::from_millis(1200);
 
-/// Seconds that a real client records, of which it has had a few when the owner is killed.
+/// Seconds that a real client records. The owner is killed a few seconds in.
 const RECORDED_SECONDS: u32 = 15;
 
-/// Who publishes first, and who stands by.
+/// The ids of the initial publisher and the standby.
 const FIRST: u8 = 1;
 const SECOND: u8 = 2;
 
 fn limit() -> Deadline {
-    Deadline::seconds(120 + 20 * RUNS_IN_DOUBT as u64)
+    Deadline::seconds(120 + 20 * RUNS_MAX as u64)
 }
 
-/// A path with a publisher, one that stands by, and a reader.
+/// A path with a publisher, a standby and a reader.
 struct StandbyFixture {
     path: String,
     first: Option<NumberedPublisher>,
@@ -44,7 +43,8 @@ struct StandbyFixture {
 }
 
 impl StandbyFixture {
-    /// The publisher at `owner`, the standby at `waits`, the reader at `reads`; all is well when this returns.
+    /// Starts the publisher at `owner`, the standby at `waits` and the reader at `reads`, and waits until all are
+    /// ready.
     fn set(cluster: &Cluster, path: &str, [owner, waits, reads]: [usize; 3]) -> Self {
         let reading = cluster.nodes[reads].rtsp_address();
         let first = cluster.publish_numbered(owner, path, FIRST);
@@ -63,7 +63,7 @@ impl StandbyFixture {
         Self { path: path.to_owned(), first: Some(first), second: Some(second), reader }
     }
 
-    /// The reader gets the standby's frames, and nothing of the first publisher after them; says how long it got nothing.
+    /// Checks that the reader switches to the standby exactly once, and returns the gap.
     fn taken_over(&mut self, cluster: &Cluster) -> Duration {
         ok(cluster, self.reader.read_from(SECOND, 30));
         let changes = self.reader.take_changes();
@@ -75,7 +75,7 @@ impl StandbyFixture {
                 }
                 gap
             }
-            _ => cluster.fail(&format!("{}: one takeover, not {changes:?}", self.path)),
+            _ => cluster.fail(&format!("{}: expected one takeover, got {changes:?}", self.path)),
         }
     }
 }
@@ -95,8 +95,8 @@ fn roles(cluster: &Cluster) -> [usize; 3] {
     [leader, (leader + 1) % 3, (leader + 2) % 3]
 }
 
-/// Whether there is to be this run, where each one adds to one of these by turns.
-fn is_wanted(run: usize, both: [&Figures; 2]) -> bool {
+/// Returns whether another run is needed. Runs alternate between the two sets of measurements.
+fn needs_run(run: usize, both: [&Figures; 2]) -> bool {
     run < 2 * RUNS || both.iter().any(|figures| figures.is_in_doubt(MEDIAN_MAX))
 }
 
@@ -106,12 +106,12 @@ fn finish(figures: &Figures) {
 }
 
 #[test]
-fn of_an_owner_that_is_killed() {
+fn owner_killed() {
     let _limit = limit();
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let (mut other, mut leading) = (Figures::new("owner killed"), Figures::new("owner killed that leads"));
     let mut run = 0;
-    while is_wanted(run, [&other, &leading]) {
+    while needs_run(run, [&other, &leading]) {
         let [leader, second, third] = roles(&cluster);
         let (places, figures) = match run % 4 {
             0 => ([second, leader, third], &mut other),
@@ -135,12 +135,12 @@ fn of_an_owner_that_is_killed() {
 }
 
 #[test]
-fn of_an_owner_that_is_stopped_and_its_publisher_stands_by_afterwards() {
+fn frozen_owners_publisher_becomes_standby() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let (mut other, mut leading) = (Figures::new("owner stopped"), Figures::new("owner stopped that leads"));
     let mut run = 0;
-    while is_wanted(run, [&other, &leading]) {
+    while needs_run(run, [&other, &leading]) {
         let [leader, second, third] = roles(&cluster);
         let (places, figures) = match run % 2 {
             0 => ([second, leader, third], &mut other),
@@ -151,11 +151,11 @@ fn of_an_owner_that_is_stopped_and_its_publisher_stands_by_afterwards() {
         figures.add(scene.taken_over(&cluster));
         cluster.nodes[places[0]].thaw();
         cluster.wait_standby(&scene.path, places[0]);
-        // What the stopped node has still sent reaches nobody, and there is no way back.
+        // Late media from the frozen node reaches no reader, and the path does not fail back.
         ok(&cluster, scene.reader.read_for(Duration::from_secs(1)));
         assert_eq!(scene.reader.take_changes(), []);
         assert!([&scene.first, &scene.second].into_iter().flatten().all(NumberedPublisher::is_going));
-        // And once more, the other way round.
+        // Fail over again in the other direction.
         scene.second = None;
         ok(&cluster, scene.reader.read_from(FIRST, 30));
         assert!(matches!(scene.reader.take_changes()[..], [(FIRST, _)]));
@@ -166,13 +166,13 @@ fn of_an_owner_that_is_stopped_and_its_publisher_stands_by_afterwards() {
 }
 
 #[test]
-fn of_a_publisher_that_leaves() {
+fn publisher_leaves() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let mut figures = Figures::new("publisher gone");
     while let Some(run) = figures.next_run(RUNS, MEDIAN_MAX) {
         let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), [run % 3, (run + 1) % 3, (run + 2) % 3]);
-        // A second reader where the first publisher was, which has the path relayed from now on.
+        // Add a reader on the first publisher's node, which receives the path by relay after the takeover.
         let mut near = StrictReader::start(cluster.nodes[run % 3].rtsp_address(), &scene.path);
         ok(&cluster, near.read_from(FIRST, 5));
         scene.first = None;
@@ -184,7 +184,7 @@ fn of_a_publisher_that_leaves() {
 }
 
 #[test]
-fn of_a_publisher_that_stalls_and_there_is_no_way_back() {
+fn publisher_stalls_without_failback() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let mut figures = Figures::new("publisher stalled");
@@ -196,7 +196,7 @@ fn of_a_publisher_that_stalls_and_there_is_no_way_back() {
         scene.first.iter().for_each(NumberedPublisher::wake_up);
         cluster.wait_standby(&scene.path, places[0]);
         ok(&cluster, scene.reader.read_for(Duration::from_secs(1)));
-        assert_eq!(scene.reader.take_changes(), [], "there is no way back");
+        assert_eq!(scene.reader.take_changes(), [], "the path does not fail back");
         assert!(scene.first.as_ref().is_some_and(NumberedPublisher::is_going));
         let why = cluster.nodes[places[2]].ask(&format!("/cluster/why/{}", scene.path));
         let (why, next) = (why["why"].to_string(), format!("on node {} takes over", cluster.nodes[places[0]].name));
@@ -206,7 +206,7 @@ fn of_a_publisher_that_stalls_and_there_is_no_way_back() {
 }
 
 #[test]
-fn of_publishers_on_the_standbys_own_node() {
+fn standby_on_same_node() {
     let _limit = limit();
     let cluster = Cluster::form(&["a", "b", "c"]);
     let (mut gone, mut stalled) =
@@ -219,7 +219,7 @@ fn of_publishers_on_the_standbys_own_node() {
         scene.first = None;
         gone.add(scene.taken_over(&cluster));
         let after = cluster.wait_owner(&scene.path, Some(&cluster.nodes[places[0]].name));
-        cluster.assert_unless_missed(&lives, after == epoch, "nobody is asked");
+        cluster.assert_unless_missed(&lives, after == epoch, "a local takeover keeps the epoch");
         let mut scene = StandbyFixture::set(&cluster, &format!("stalled{run}"), places);
         scene.first.iter().for_each(NumberedPublisher::fall_silent);
         stalled.add(scene.taken_over(&cluster));
@@ -230,12 +230,12 @@ fn of_publishers_on_the_standbys_own_node() {
 }
 
 #[test]
-fn of_a_better_publisher_that_gets_its_path_back() {
+fn preferred_publisher_fails_back() {
     let _limit = Deadline::seconds(120);
     let setup = |name: &str| Setup::new(name).with("pathDefaults: {standbyReturn: yes, standby: yes}");
     let cluster = Cluster::with(&["a", "b", "c"].map(setup));
     let [at, waits, reads] = [0, 1, 2].map(|node| cluster.nodes[node].rtsp_address());
-    // By rank, not by who was first: without a query a publisher has rank 100.
+    // Rank decides, not arrival order. A publisher without a query has rank 100.
     let first = NumberedPublisher::start(at, "cam?standby=1&rank=1", FIRST).expect("published");
     cluster.wait_owner("cam", Some("a"));
     let _second = NumberedPublisher::start(waits, "cam", SECOND).expect("standing by");
@@ -252,7 +252,7 @@ fn of_a_better_publisher_that_gets_its_path_back() {
 }
 
 #[test]
-fn of_real_clients_over_two_protocols() {
+fn real_clients_across_protocols() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
     let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()));
@@ -267,24 +267,24 @@ fn of_real_clients_over_two_protocols() {
     let readers = [Client::Ffmpeg, Client::GStreamer].map(|client| client.capture(reads, Transport::Tcp, path, media));
     let over_rtmp = Client::Ffmpeg9.capture(reads, Transport::Rtmp, path, media);
     let over_hls = Client::Ffmpeg9.capture_hls(reads, path);
-    cluster.wait("all readers to be there", |cluster| {
+    cluster.wait("all readers to connect", |cluster| {
         shown(cluster, leader, path)["readers"].as_array().is_some_and(|readers| readers.len() == 4)
     });
-    // A player that has no segment yet when the owner dies may give up; here it is about those that play.
+    // A player that has no segment yet when the owner dies may give up, so wait until it plays.
     cluster.wait("HLS to be played", |cluster| {
         let muxers = cluster.nodes[leader].get("/v3/hlsmuxers/list").unwrap_or_default();
-        // The owner has one too: it is asked for what it still keeps.
+        // The owner has a muxer too, because it serves the segments that it still holds.
         let mut muxers = muxers["items"].as_array().into_iter().flatten();
         muxers.any(|muxer| muxer["outboundBytes"].as_u64() > Some(50_000))
     });
     let readers_before = shown(&cluster, leader, path)["readers"].clone();
     cluster.nodes[owner].kill();
     cluster.wait_owner(path, Some(&cluster.nodes[waits].name));
-    cluster.wait("the standby's media to be read by those who read before", |cluster| {
+    cluster.wait("the existing readers to switch to the standby", |cluster| {
         let path = shown(cluster, leader, path);
         path["takeovers"] == 1 && path["source"]["type"] == "rtmpConn" && path["readers"] == readers_before
     });
-    // More than was there before: each of them goes on.
+    // The recordings extend past the takeover, so every reader must have continued.
     for capture in readers.into_iter().chain([over_rtmp, over_hls]) {
         let read = capture.finish(RECORDED_SECONDS);
         assert!(!read.video.is_empty() && !read.audio.is_empty());
@@ -293,7 +293,7 @@ fn of_real_clients_over_two_protocols() {
 }
 
 #[test]
-fn of_what_can_stand_by_at_all() {
+fn standby_rank_is_validated() {
     let _limit = Deadline::seconds(60);
     let cluster = Cluster::form(&["a"]);
     let server = cluster.nodes[0].rtsp_address();

@@ -1,5 +1,5 @@
-//! HLS players that join at a node that has not had the path so far, around the moment in which its owner dies: what their first
-//! playlist lists can be loaded, all of it.
+//! HLS players join at a node that does not have the path yet, just as its owner dies. Everything in their first
+//! playlist must be loadable.
 
 use std::net::SocketAddr;
 use std::thread::JoinHandle;
@@ -11,25 +11,25 @@ use weft_tests::figures::Figures;
 use weft_tests::hls::{Contents, Viewer};
 use weft_tests::{http, wait};
 
-/// `weft-chaos suite` makes the many runs that figures need.
+/// Kept low: `weft-chaos suite` does the many runs needed for statistics.
 const RUNS: usize = 2;
 
-/// Viewers that join one after the other; the owner dies between them.
+/// The number of viewers that join in sequence. The owner dies partway through.
 const VIEWERS: usize = 8;
 
-/// Between two of them.
-const BETWEEN: Duration = Duration::from_millis(40);
+/// The pause between two viewers.
+const JOIN_INTERVAL: Duration = Duration::from_millis(40);
 
-/// Segments that a viewer sees: those of before, and those of the next publisher.
+/// Segments that each viewer loads, spanning the old and the new publisher.
 const SEGMENTS: usize = 12;
 
-/// Joins as soon as there is anything, and looks at everything that is listed.
+/// Joins as soon as a playlist exists, and loads everything that it lists.
 fn join(server: SocketAddr, path: &str, contents: &Contents, knows_parts: bool) -> JoinHandle<Duration> {
     let (path, contents) = (path.to_owned(), contents.clone());
     std::thread::spawn(move || {
         let begun = Instant::now();
         let index = format!("/{path}/index.m3u8?cookieCheck=1");
-        // Between two owners there is nobody for a moment.
+        // The path briefly has no owner during the takeover.
         wait::until("a playlist", 30, || {
             http::fetch(server, "GET", &index, "", 30).is_ok_and(|answer| answer.status == 200).then_some(())
         });
@@ -44,7 +44,7 @@ fn join(server: SocketAddr, path: &str, contents: &Contents, knows_parts: bool) 
 }
 
 #[test]
-fn the_first_playlist_lists_what_can_be_loaded() {
+fn first_playlist_is_fully_loadable() {
     let _limit = Deadline::seconds(60 + 40 * RUNS as u64);
     let mut cluster = Cluster::with(
         &["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with("hlsVariant: lowLatency")),
@@ -59,7 +59,7 @@ fn the_first_playlist_lists_what_can_be_loaded() {
         cluster.wait_owner(&path, Some(&name));
         let _second = cluster.publish_numbered(waits, &format!("{path}?standby=1"), 2);
         cluster.wait_standby(&path, waits);
-        // Somebody watches at the owner: there are segments that no other node has.
+        // A viewer on the owner creates segments that no other node has.
         let contents = Contents::default();
         let mut near = Viewer::join(cluster.nodes[owner].hls_address(), &path, &contents);
         while near.segments < 8 {
@@ -71,13 +71,13 @@ fn the_first_playlist_lists_what_can_be_loaded() {
                 cluster.nodes[owner].kill();
             }
             viewers.push(join(cluster.nodes[third].hls_address(), &path, &contents, number % 2 == 0));
-            std::thread::sleep(BETWEEN);
+            std::thread::sleep(JOIN_INTERVAL);
         }
         let joined: Vec<_> = viewers.into_iter().map(JoinHandle::join).collect();
         if joined.iter().any(Result::is_err) {
             cluster.keep_logs(&format!("run{run}"));
         }
-        assert!(joined.iter().all(Result::is_ok), "viewers of run {run}; why stands above");
+        assert!(joined.iter().all(Result::is_ok), "a viewer failed in run {run}; see the panic above");
         joined.into_iter().flatten().for_each(|took| figures.add(took));
         cluster.nodes[owner].start();
         cluster.wait_formed();
