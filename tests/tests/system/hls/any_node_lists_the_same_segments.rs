@@ -1,7 +1,7 @@
-//! HLS behind a load balancer that knows no sessions: every request goes to another node, while the publisher moves from node
-//! to node. Held against RFC 8216bis by the strict viewer: playlists of all nodes are one, a name has one content.
+//! HLS behind a round-robin load balancer while the publisher moves between nodes. The strict viewer checks RFC
+//! 8216bis: all nodes serve consistent playlists, and a URI always has the same content.
 //!
-//! The short form takes half a minute for each kind of segments. The long one runs as long as it is told:
+//! By default each variant takes half a minute. To run longer:
 //!
 //! ```sh
 //! WEFT_HLS_MINUTES=10 tests/run measure any_node_lists_the_same_segments
@@ -25,19 +25,19 @@ use weft_tests::media::{Audio, Media, Video};
 use weft_tests::numbered::NumberedPublisher;
 use weft_tests::process::Process;
 
-/// RTMP has an application and a stream in it.
+/// RTMP needs an application name and a stream name.
 const PATH: &str = "live/cam";
 
 const NODES: [&str; 3] = ["a", "b", "c"];
 
-/// How long each kind of segments is watched.
+/// How long each variant is watched.
 fn length() -> Duration {
     let minutes = std::env::var("WEFT_HLS_MINUTES").ok().and_then(|minutes| minutes.parse::<f64>().ok());
     Duration::from_secs_f64(minutes.map_or(28.0, |minutes| minutes * 60.0))
 }
 
-fn three(variant: &str) -> Cluster {
-    // A newcomer may come late to a path whose publisher is gone, and its viewers are to wait for that.
+fn three_nodes(variant: &str) -> Cluster {
+    // The next publisher may start late, and viewers must wait for it.
     let more = format!("hlsVariant: {variant}\npathDefaults: {{readerHold: 60s}}");
     Cluster::with(&NODES.map(|name| Setup::new(name).with_all_protocols().with(&more)))
 }
@@ -46,7 +46,7 @@ fn hls_of(cluster: &Cluster, nodes: &[usize]) -> Vec<SocketAddr> {
     nodes.iter().map(|at| cluster.nodes[*at].hls_address()).collect()
 }
 
-/// The publisher of one time: at another node each, over another protocol.
+/// Returns the client, transport and node that publish in the given turn.
 fn publisher_of(turn: usize) -> (Client, Transport, usize) {
     [(Ffmpeg, Tcp, 0), (Ffmpeg9, Tcp, 2), (Ffmpeg, Rtmp, 1), (Ffmpeg, Tcp, 0)][turn % 4]
 }
@@ -54,16 +54,16 @@ fn publisher_of(turn: usize) -> (Client, Transport, usize) {
 fn publish(cluster: &Cluster, turn: usize) -> Process {
     let (client, way, at) = publisher_of(turn);
     let files = [600, 900].map(|kilobits| Media::new(Video::H264, Audio::Aac).with_kilobits(kilobits));
-    // Both are encoded for the first publisher. Later the viewer would stand still meanwhile, and miss segments.
+    // Encode both files up front. Encoding later would stall the viewer and make it miss segments.
     files.iter().for_each(|media| drop(media.nut()));
     client.publish_for_ever(&cluster.nodes[at], way, PATH, files[turn % 2])
 }
 
 /// Watches over two nodes while the publisher moves three times.
-#[expect(clippy::print_stdout, reason = "figures are for people")]
+#[expect(clippy::print_stdout, reason = "prints measurements")]
 fn watch(variant: &str) {
     let _limit = Deadline::seconds(length().as_secs() + 120);
-    let cluster = three(variant);
+    let cluster = three_nodes(variant);
     let mut publisher = publish(&cluster, 0);
     cluster.wait("the path to be ready everywhere", |cluster| {
         (0..3).all(|at| {
@@ -76,8 +76,7 @@ fn watch(variant: &str) {
     let mut viewer = Viewer::join(balancer.address(), PATH, &contents).over_several_nodes();
     let begun = Instant::now();
     let (mut turn, mut until) = (0, begun + length());
-    // An encoder may take seconds to begin, in which the viewer goes on; one that came after the next would take the path
-    // from it.
+    // An encoder may take seconds to start. Wait for it before starting the next, or it could take the path back.
     let (mut is_awaited, mut before) = (false, None);
     while turn < 3 || is_awaited || Instant::now() < until {
         viewer.step();
@@ -89,13 +88,13 @@ fn watch(variant: &str) {
             (is_awaited, before) = (false, None);
         } else if !is_awaited && due as usize > turn && turn < 3 {
             turn += 1;
-            // It takes over, and the one before is told so; or that one is gone when it comes.
+            // The new publisher replaces a running one, except in turn 2, where the old one is killed first.
             let last = core::mem::replace(&mut publisher, publish(&cluster, turn));
             (is_awaited, before) = (true, (turn != 2).then_some(last));
         }
     }
     drop(before);
-    // A third node, which nobody has asked so far, says and has the same.
+    // A third node that has had no requests so far serves the same playlists and segments.
     let third = Balancer::before(&hls_of(&cluster, &[0, 1, 2]));
     let mut late = Viewer::join(third.address(), PATH, &contents).over_several_nodes();
     for _ in 0..12 {
@@ -117,21 +116,21 @@ fn watch(variant: &str) {
 }
 
 #[test]
-fn of_low_latency() {
+fn low_latency() {
     watch("lowLatency");
 }
 
 #[test]
-fn of_fragmented_mp4() {
+fn fmp4() {
     watch("fmp4");
 }
 
 #[test]
-fn of_transport_streams() {
+fn mpegts() {
     watch("mpegts");
 }
 
-/// What a node lists: name and content of each complete segment, by its number.
+/// Returns the name and content of each complete segment that a node lists, by sequence number.
 fn listed(cluster: &Cluster, at: usize, path: &str) -> BTreeMap<u64, (String, Vec<u8>)> {
     let get = |name: &str| {
         let answer = http::fetch(cluster.nodes[at].hls_address(), "GET", &format!("/{path}/{name}"), "", 30);
@@ -148,12 +147,12 @@ fn listed(cluster: &Cluster, at: usize, path: &str) -> BTreeMap<u64, (String, Ve
     (list.sequence..).zip(named).collect()
 }
 
-/// The owner is killed and a standby takes over: the other two nodes list and have the same before and after, and numbers go on
-/// by one.
+/// The owner is killed and a standby takes over. The other two nodes serve the same segments before and after, with
+/// consecutive sequence numbers.
 #[test]
-fn numbers_go_on_by_one_over_the_death_of_an_owner() {
+fn sequence_is_contiguous_across_failover() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = three("lowLatency");
+    let mut cluster = three_nodes("lowLatency");
     let server = |cluster: &Cluster, at: usize| cluster.nodes[at].rtsp_address();
     let _first = NumberedPublisher::start(server(&cluster, 0), PATH, 1).expect("published");
     cluster.wait_owner(PATH, Some("a"));
@@ -165,7 +164,7 @@ fn numbers_go_on_by_one_over_the_death_of_an_owner() {
     cluster.nodes[0].kill();
     cluster.wait_owner(PATH, Some("b"));
     let newest = before.iter().filter_map(|list| list.keys().max()).max().copied().expect("segments");
-    cluster.wait("three segments more on both", |cluster| {
+    cluster.wait("three more segments on both", |cluster| {
         both(cluster).iter().all(|list| list.keys().max() >= Some(&(newest + 3)))
     });
     let mut all = BTreeMap::new();
@@ -178,11 +177,11 @@ fn numbers_go_on_by_one_over_the_death_of_an_owner() {
     assert!(numbers.windows(2).all(|pair| pair[1] == pair[0] + 1), "{numbers:?}");
 }
 
-/// A token is good on every node, until an operator ends its viewer on any of them.
+/// A token is valid on every node until an operator kicks its viewer on any of them.
 #[test]
-fn a_viewer_that_was_kicked_is_refused_by_all_nodes() {
+fn kicked_viewer_refused_on_all_nodes() {
     let _limit = Deadline::seconds(90);
-    let cluster = three("fmp4");
+    let cluster = three_nodes("fmp4");
     let _publisher = publish(&cluster, 0);
     cluster.wait("the path to be ready", |cluster| {
         let path = cluster.nodes[0].get(&format!("/v3/paths/get/{PATH}"));
@@ -205,13 +204,13 @@ fn a_viewer_that_was_kicked_is_refused_by_all_nodes() {
     let kicked = cluster.nodes[1].send("POST", &format!("/v3/hlssessions/kick/{}", ids[0]), &Value::Null);
     assert_eq!(kicked.status, 200, "{}", kicked.body);
     assert_eq!(statuses(), [401, 401, 401]);
-    cluster.wait("nobody to be listed", |cluster| sessions(cluster).is_empty());
+    cluster.wait("the session list to be empty", |cluster| sessions(cluster).is_empty());
 }
 
 #[test]
-fn the_page_plays_on_while_the_publisher_moves() {
+fn page_keeps_playing_while_publisher_moves() {
     let _limit = Deadline::seconds(length().as_secs() + 150);
-    let cluster = three("lowLatency");
+    let cluster = three_nodes("lowLatency");
     let mut publisher = publish(&cluster, 0);
     cluster.wait("the path to be ready", |cluster| {
         let path = cluster.nodes[1].get(&format!("/v3/paths/get/{PATH}"));
@@ -220,7 +219,7 @@ fn the_page_plays_on_while_the_publisher_moves() {
     let balancer = Balancer::before(&hls_of(&cluster, &[0, 1]));
     let url = format!("http://{}/{PATH}/", balancer.address());
     let browser = Browser::open(&url, &screenshot("hls-cluster"));
-    // Of 25 frames a second, as long as each publisher is watched in the long form.
+    // Frames to play per publisher, at 25 fps. This grows with the duration of the run.
     let frames = (length().as_secs() * 25 / 4).saturating_sub(125).max(50);
     for turn in 1..=4 {
         let before = browser.frames();

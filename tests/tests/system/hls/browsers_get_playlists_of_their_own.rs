@@ -1,4 +1,4 @@
-//! Script players are told apart from others, and their reloads are answered at the moments that they need.
+//! JavaScript players are distinguished from native ones, and their playlist reloads are timed to suit them.
 
 use weft_tests::dated::Dated;
 use weft_tests::deadline::Deadline;
@@ -44,7 +44,7 @@ fn native_players_get_the_shared_playlist() {
 }
 
 #[test]
-fn video_js_gets_two_parts_at_once_after_a_change_of_size() {
+fn video_js_gets_two_parts_after_resize() {
     let _limit = Deadline::seconds(60);
     let (server, mut publisher) = live();
     let uri = join(&server, SCRIPT);
@@ -56,7 +56,7 @@ fn video_js_gets_two_parts_at_once_after_a_change_of_size() {
         let after = text.split_once("#EXT-X-DISCONTINUITY\n").map_or("", |(_, after)| after);
         match after.matches("#EXT-X-PART:").count() {
             0 => list = Playlist::parse(&text),
-            1 => panic!("one part alone:\n{text}"),
+            1 => panic!("only one part:\n{text}"),
             _ => break,
         }
     }

@@ -1,7 +1,7 @@
-//! Every playlist and everything that it names, over changes of publishers, held against RFC 8216bis by a viewer that was
-//! written from the document; and two viewers who start at different times see the same bytes under the same names.
+//! A viewer written from RFC 8216bis checks every playlist and everything that it references, across publisher changes.
+//! Two viewers that start at different times must get the same bytes for the same URIs.
 //!
-//! The short form takes 30 s for each kind of segments. The long one runs as long as it is told:
+//! By default each variant takes 30 s. To run longer:
 //!
 //! ```sh
 //! WEFT_HLS_MINUTES=10 tests/run measure hls_playlists_keep_the_rules
@@ -19,13 +19,13 @@ use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::{ffmpeg, http, wait};
 
-/// How long each kind of segments is watched.
+/// How long each variant is watched.
 fn length() -> Duration {
     let minutes = std::env::var("WEFT_HLS_MINUTES").ok().and_then(|minutes| minutes.parse::<f64>().ok());
     Duration::from_secs_f64(minutes.map_or(24.0, |minutes| minutes * 60.0))
 }
 
-/// Set when it is dropped, so that nobody waits for a thread that panics.
+/// Sets the flag on drop, so that other threads do not wait for one that panicked.
 struct Flag<'a>(&'a AtomicBool);
 
 impl Drop for Flag<'_> {
@@ -34,13 +34,13 @@ impl Drop for Flag<'_> {
     }
 }
 
-/// Who publishes.
+/// Returns the id of the current publisher.
 fn source(server: &Server) -> Option<String> {
     Some(server.path("cam")?["source"]["id"].as_str()?.to_owned())
 }
 
-/// Publishers come one after the other: killed, replaced while they run, with other codecs and sizes. The time of each counts
-/// from when it has the path. When that of the last one is over, `over` is set.
+/// Runs publishers with different codecs and sizes in sequence, killing or replacing each one. A publisher's time
+/// starts when it owns the path. Sets `over` when the last one's time is up.
 fn publishers(server: &Server, all: &[(Client, Media)], over: Flag<'_>, stop: &AtomicBool) {
     let (each, until) = (length() / 4, Instant::now() + length());
     let mut running: Option<Process> = None;
@@ -50,7 +50,7 @@ fn publishers(server: &Server, all: &[(Client, Media)], over: Flag<'_>, stop: &A
             break;
         }
         let before = source(server);
-        // Every other one takes over from one that still runs.
+        // Every other publisher replaces one that is still running.
         if index % 2 == 1 {
             running = None;
         }
@@ -65,13 +65,13 @@ fn publishers(server: &Server, all: &[(Client, Media)], over: Flag<'_>, stop: &A
         drop(running.replace(next));
     }
     drop(over);
-    // The last one stays while anybody watches.
+    // Keep the last publisher running until the viewers finish.
     while !stop.load(Ordering::Relaxed) {
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
-/// Watches until it is over, and once more: what was there then is seen.
+/// Watches until `is_over`, then reloads once more to see the final state.
 fn watch(server: &Server, contents: &Contents, is_over: impl Fn() -> bool) -> Viewer {
     let mut viewer = Viewer::join(server.hls_address(), "cam", contents);
     while !is_over() {
@@ -90,7 +90,7 @@ fn run(variant: &str) {
             .map(|(client, video, audio)| (client, Media::new(video, audio)));
     // Encoded now, not while viewers wait between two publishers.
     all.iter().for_each(|(_, media)| drop(media.nut()));
-    // A newcomer may come late to a path whose publisher is gone, and its viewers are to wait for that.
+    // The next publisher may start late, and viewers must wait for it.
     let server = Server::with(&format!("hlsVariant: {variant}\npathDefaults: {{readerHold: 60s}}"));
     let (over, stop, contents) = (AtomicBool::new(false), AtomicBool::new(false), Contents::default());
     std::thread::scope(|scope| {
@@ -102,9 +102,9 @@ fn run(variant: &str) {
             wait::until("a third of the time", 3_600, || (Instant::now() > begin).then_some(()));
             watch(&server, &contents, || over.load(Ordering::Relaxed)).segments
         });
-        // It sees what the late one has seen at last.
+        // This viewer finishes last, so it sees every segment that the late one saw.
         let Viewer { segments, parts, discontinuities, .. } = watch(&server, &contents, || late.is_finished());
-        let late_segments = late.join().expect("the second viewer has seen nothing wrong");
+        let late_segments = late.join().expect("the second viewer found no violation");
         assert!(segments as u64 >= length().as_secs() / 2, "only {segments} segments");
         assert!(late_segments > 4 && late_segments <= segments, "{late_segments} of {segments}");
         assert!(discontinuities >= 2, "only {discontinuities} changes of the publisher");
@@ -112,7 +112,7 @@ fn run(variant: &str) {
     });
 }
 
-/// The keyframes of a publisher are 12 s apart all at once: the target duration stays what it was.
+/// The keyframe interval suddenly grows to 12 s. The target duration must not change.
 fn run_growing(variant: &str) {
     let _deadline = Deadline::seconds(120);
     let server = Server::with(&format!("hlsVariant: {variant}"));
@@ -124,38 +124,38 @@ fn run_growing(variant: &str) {
         viewer.step();
         viewer.check_delta();
     }
-    assert!(viewer.segments >= 14, "only {} segments: long groups were not cut", viewer.segments);
-    assert!(variant != "lowLatency" || viewer.dependent > 4, "only {} cuts in groups", viewer.dependent);
+    assert!(viewer.segments >= 14, "only {} segments: long GOPs were not split", viewer.segments);
+    assert!(variant != "lowLatency" || viewer.dependent > 4, "only {} splits inside GOPs", viewer.dependent);
     assert_eq!(viewer.discontinuities, 0);
 }
 
 #[test]
-fn of_low_latency_when_groups_grow() {
+fn low_latency_with_growing_gop() {
     run_growing("lowLatency");
 }
 
 #[test]
-fn of_transport_streams_when_groups_grow() {
+fn mpegts_with_growing_gop() {
     run_growing("mpegts");
 }
 
 #[test]
-fn of_low_latency() {
+fn low_latency() {
     run("lowLatency");
 }
 
 #[test]
-fn of_fragmented_mp4() {
+fn fmp4() {
     run("fmp4");
 }
 
 #[test]
-fn of_transport_streams() {
+fn mpegts() {
     run("mpegts");
 }
 
 #[test]
-fn a_playlist_goes_on_where_it_stood_when_its_publisher_returns_late() {
+fn playlist_resumes_when_publisher_returns_late() {
     let _deadline = Deadline::seconds(90);
     let server = Server::with("hlsSegmentCount: 20\npathDefaults: {readerHold: 1s}");
     let publish = || Ffmpeg.publish_for_ever(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));

@@ -1,4 +1,4 @@
-//! The page in Chromium: it plays low latency live with parts, and goes on over all that happens to the stream.
+//! The player page in Chromium plays low-latency HLS with parts, and keeps playing when the stream changes.
 
 use serde_json::Value;
 use weft_tests::browser::{Browser, Role, screenshot};
@@ -18,7 +18,7 @@ fn plays(state: &Value) -> bool {
 }
 
 #[test]
-fn low_latency_with_parts_over_changes_of_the_publisher() {
+fn low_latency_across_publisher_changes() {
     let _limit = Deadline::seconds(150);
     let server = Server::start();
     let first = ffmpeg::publish(&server, "cam", 1);
@@ -29,45 +29,45 @@ fn low_latency_with_parts_over_changes_of_the_publisher() {
         state["parts"].as_u64() > Some(15) && state["latency"].as_f64().is_some_and(|latency| latency < 2.0)
     });
     assert_eq!(state["width"], 320);
-    assert!(state["sound"].as_u64() > Some(0), "sound is decoded: {state}");
+    assert!(state["sound"].as_u64() > Some(0), "audio is decoded: {state}");
     let picture = std::fs::read(browser.screenshot()).expect("a screenshot");
-    assert!(picture.len() > 10_000, "the picture is not one colour");
+    assert!(picture.len() > 10_000, "the screenshot is not blank");
 
-    // The same codecs in another size: the page goes on where it is.
+    // Same codecs at another resolution: playback continues.
     let media = Media::new(Video::H264, Audio::Aac).with_kilobits(2_000);
     // Encoded while the path still has a publisher.
     media.nut();
     drop(first);
     let before = browser.frames();
     let second = Ffmpeg.publish_for_ever(&server, Tcp, "cam", media);
-    browser.wait_for("the second publisher's picture", 30, |state| {
+    browser.wait_for("the second publisher's video", 30, |state| {
         plays(state) && state["width"] == 640 && state["frames"].as_u64() > Some(before + 20)
     });
 
-    // Other codecs: the page begins anew by itself.
+    // Different codecs: the page restarts playback by itself.
     drop(second);
     let _third = Ffmpeg9.publish_for_ever(&server, Tcp, "cam", Media::new(Video::Vp9, Audio::Opus));
-    browser.wait_for("the third publisher's picture", 30, |state| {
+    browser.wait_for("the third publisher's video", 30, |state| {
         plays(state) && state["width"] == 320 && state["latency"].as_f64().is_some_and(|latency| latency < 2.0)
     });
 }
 
 #[test]
-fn words_when_there_is_nothing_to_play_and_a_picture_when_there_is() {
+fn shows_status_while_not_live() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("hlsVariant: fmp4");
     let browser = Browser::open(&page(&server), &screenshot("hls-waiting"));
-    browser.wait_for("words", 30, |state| state["say"] == "This stream is not live yet");
+    browser.wait_for("the not-live message", 30, |state| state["say"] == "This stream is not live yet");
     let publisher = ffmpeg::publish(&server, "cam", 1);
     browser.wait_for("a playing stream", 30, plays);
     drop(publisher);
-    browser.wait_for("other words", 40, |state| state["say"] == "This stream is offline");
+    browser.wait_for("the offline message", 40, |state| state["say"] == "This stream is offline");
     let picture = std::fs::read(browser.screenshot()).expect("a screenshot");
-    assert!(picture.len() > 10_000, "the last picture is still there");
+    assert!(picture.len() > 10_000, "the last frame is still shown");
 }
 
 #[test]
-fn words_when_all_places_are_taken_and_a_picture_when_one_is_free() {
+fn shows_viewer_limit_then_plays() {
     let _limit = Deadline::seconds(150);
     let server = Server::with_paths("", "  cam: {maxReaders: 1}\n");
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -76,13 +76,13 @@ fn words_when_all_places_are_taken_and_a_picture_when_one_is_free() {
         Browser::open_webrtc(Role::Read, &format!("{}/cam/", server.webrtc()), &screenshot("webrtc-only-place"));
     first.wait_for("a playing stream", 40, |state| state["state"] == "playing");
     let second = Browser::open(&page(&server), &screenshot("hls-full"));
-    second.wait_for("words", 30, |state| state["say"] == "This stream has reached its viewer limit");
+    second.wait_for("the viewer limit message", 30, |state| state["say"] == "This stream has reached its viewer limit");
     drop(first);
     second.wait_for("a playing stream", 60, plays);
 }
 
 #[test]
-fn a_sound_that_the_browser_does_not_know_is_named_and_the_picture_plays() {
+fn unsupported_audio_reported_and_video_plays() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let path = "live/cam";
@@ -90,13 +90,13 @@ fn a_sound_that_the_browser_does_not_know_is_named_and_the_picture_plays() {
     server.wait_ready(path);
     let page = server.hls(path).replace("index.m3u8", "");
     let browser = Browser::open(&page, &screenshot("hls-without-sound"));
-    browser.wait_for("the picture, and what is missing", 40, |state| {
+    browser.wait_for("video and a note about the audio", 40, |state| {
         plays(state) && state["note"] == "This browser cannot play the audio (AC-3) here."
     });
 }
 
 #[test]
-fn goes_on_when_groups_of_pictures_grow() {
+fn keeps_playing_when_gop_grows() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let _publisher = ffmpeg::publish_growing(&server, "cam", 8);
@@ -104,10 +104,10 @@ fn goes_on_when_groups_of_pictures_grow() {
     let browser = Browser::open(&page(&server), &screenshot("hls-growing"));
     let frames = |state: &Value| state["frames"].as_u64().unwrap_or_default();
     let before = frames(&browser.wait_for("a playing stream", 40, plays));
-    // 8 s of short groups, then two of 12 s: the page is in the middle of them.
+    // The stream has 8 s of short GOPs, then two of 12 s. Play well into the long ones.
     let live = |state: &Value| plays(state) && state["latency"].as_f64().is_some_and(|latency| latency < 2.5);
-    browser.wait_for("25 s of pictures without losing touch", 60, |state| live(state) && frames(state) > before + 550);
-    // Who opens the page now begins in a long group.
+    browser.wait_for("25 s of video near the live edge", 60, |state| live(state) && frames(state) > before + 550);
+    // A viewer that opens the page now starts inside a long GOP.
     let late = Browser::open(&page(&server), &screenshot("hls-in-a-long-group"));
     late.wait_for("a playing stream", 40, live);
 }

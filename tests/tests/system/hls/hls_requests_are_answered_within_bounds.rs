@@ -1,4 +1,4 @@
-//! Sessions, networks that distribute, errors, and requests that nobody should make.
+//! HLS sessions, CDN access, errors and malformed requests.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -19,7 +19,7 @@ fn get(server: SocketAddr, path: &str) -> BinaryAnswer {
     fetch(server, "GET", path, "", 20).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The media playlist of `cam` with its session, as the multivariant playlist names it.
+/// Returns the media playlist URI of `cam`, including its session token.
 fn join(server: SocketAddr) -> String {
     let multivariant = get(server, "/cam/index.m3u8?cookieCheck=1&token=secret");
     assert_eq!(multivariant.status, 200, "{}", multivariant.text());
@@ -39,7 +39,7 @@ fn live_with(more: &str) -> (Server, weft_tests::process::Process) {
 }
 
 #[test]
-fn a_viewer_has_a_session_that_the_api_lists_and_ends() {
+fn api_lists_and_kicks_sessions() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live();
     let hls = server.hls_address();
@@ -59,21 +59,21 @@ fn a_viewer_has_a_session_that_the_api_lists_and_ends() {
     assert_eq!(readers[0]["id"], session["id"]);
     let muxer = server.api("/v3/hlsmuxers/get/cam").json();
     assert!(muxer["outboundBytes"].as_u64() > Some(500), "{muxer}");
-    // A page that is left says so, and one that is loaded again comes back with the same token.
+    // The page ends its session on unload, and reuses the same token after a reload.
     let (_, token) = playlist.split_once('?').unwrap();
     let left = fetch(hls, "DELETE", &format!("/cam/index.m3u8?{token}"), "", 5).unwrap();
     assert_eq!((left.status, &server.api("/v3/hlssessions/list").json()["itemCount"]), (204, &Value::from(0)));
     assert_eq!(get(hls, &playlist).status, 200);
     let kick = format!("/v3/hlssessions/kick/{}", session["id"].as_str().unwrap());
     assert_eq!(fetch(server.api_address(), "POST", &kick, "Content-Length: 0\r\n", 5).unwrap().status, 200);
-    assert_eq!(get(hls, &playlist).status, 401, "whoever was ended stays so");
+    assert_eq!(get(hls, &playlist).status, 401, "a kicked viewer stays refused");
     wait::until("the session to be gone", 10, || {
         (server.api("/v3/hlssessions/list").json()["itemCount"] == 0).then_some(())
     });
 }
 
 #[test]
-fn without_a_token_of_ones_own_nothing_is_served() {
+fn requests_need_valid_session_token() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live();
     let _other = ffmpeg::publish(&server, "other", 1);
@@ -93,7 +93,7 @@ fn without_a_token_of_ones_own_nothing_is_served() {
 }
 
 #[test]
-fn a_distribution_network_gets_playlists_without_sessions() {
+fn cdn_gets_playlists_without_sessions() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live_with("hlsCDNSecret: s3cret");
     let hls = server.hls_address();
@@ -114,7 +114,7 @@ fn a_distribution_network_gets_playlists_without_sessions() {
 }
 
 #[test]
-fn over_tls_the_session_is_a_cookie_and_http_2_is_spoken() {
+fn tls_uses_session_cookie_and_http2() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live_with("hlsEncryption: yes");
     let url = server.hls("cam").replace("http:", "https:");
@@ -133,7 +133,7 @@ fn over_tls_the_session_is_a_cookie_and_http_2_is_spoken() {
 }
 
 #[test]
-fn what_cannot_be_had_is_said_plainly() {
+fn unavailable_content_gets_clear_errors() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live();
     let _vp8 = Ffmpeg.publish_for_ever(&server, Tcp, "vp8", Media::new(Video::Vp8, Audio::Pcmu));
@@ -150,7 +150,7 @@ fn what_cannot_be_had_is_said_plainly() {
     let token = playlist.split_once('?').unwrap().1;
     let text = get(hls, &playlist).text();
     let id = &text.lines().find(|line| line.contains("_main_seg")).unwrap()[..12];
-    // Of this epoch and long gone, or not to come: no. Of an epoch that is not known: perhaps later.
+    // A segment outside this epoch's range is a 404. One from an unknown epoch may appear later.
     assert_eq!(get(hls, &format!("/cam/{id}_main_seg99999.mp4?{token}")).status, 404);
     let unknown = get(hls, &format!("/cam/00000000000f_main_seg1.mp4?{token}"));
     assert_eq!((unknown.status, unknown.header("retry-after")), (503, Some("1")));
@@ -164,7 +164,7 @@ fn what_cannot_be_had_is_said_plainly() {
 }
 
 #[test]
-fn hostile_requests_get_their_proper_status() {
+fn malformed_requests_are_rejected() {
     let _limit = Deadline::seconds(60);
     let (mut server, _publisher) = live();
     let hls = server.hls_address();
@@ -198,7 +198,7 @@ fn hostile_requests_get_their_proper_status() {
 }
 
 #[test]
-fn a_thousand_requests_a_second_are_no_burden() {
+fn handles_thousand_requests_per_second() {
     const THREADS: usize = 8;
     const REQUESTS: usize = 5_000;
     let _limit = Deadline::seconds(90);
@@ -216,21 +216,21 @@ fn a_thousand_requests_a_second_are_no_burden() {
         let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(asks)).collect();
         threads.into_iter().map(|thread| thread.join().expect("all are answered")).min().expect("eight")
     });
-    // How long they take is also the machine's doing, and that of those who ask. What the server works for them is its own,
-    // and that it makes nobody wait shows in the quickest answer: it is to be one of a thousand a second.
+    // Wall time depends on the machine and the clients, so check the server's CPU time instead. The fastest response
+    // shows that the server adds no delay: it must allow a thousand requests per second.
     let worked = server.process.processor_time() - before;
-    tell(&format!("{REQUESTS} requests took {worked:?} of processors, the quickest {quickest:?}"));
+    tell(&format!("{REQUESTS} requests took {worked:?} of CPU time; the fastest took {quickest:?}"));
     assert_timing!(worked < Duration::from_secs(5), "{worked:?} for {REQUESTS} requests");
     assert_timing!(quickest < Duration::from_millis(THREADS as u64), "{quickest:?}");
-    // Nobody else notices: the stream goes on, and memory stays.
+    // The stream continues and memory stays bounded.
     assert!(server.process.memory() < 200 << 20);
     assert_eq!(get(hls, &playlist).status, 200);
 }
 
 #[test]
-fn segments_stand_in_the_budget_of_the_node() {
+fn segments_count_toward_log_budget() {
     let _limit = Deadline::seconds(90);
-    // 8 Mbit/s: the log alone has 4 s of it, and a playlist of seven segments would have 7 MB, twice with those retained.
+    // At 8 Mbit/s the log alone holds 4 s, and seven segments would take 7 MB, or twice that with retained ones.
     let server = Server::with("logBudget: 8MB");
     let mut chaos = Command::new(tools::chaos());
     chaos.args(["load", "--publish", &server.rtsp("cam"), "--readers", "0", "--bitrate", "8M", "--gop", "1s"]);
@@ -253,5 +253,5 @@ fn segments_stand_in_the_budget_of_the_node() {
         assert!(held(&text) <= 8_000_000, "{text}");
         (sequence(&text) > first + 20).then_some(())
     });
-    assert!(!server.process.log().contains("becomes a gap"), "the muxer reads on");
+    assert!(!server.process.log().contains("becomes a gap"), "the muxer keeps reading");
 }

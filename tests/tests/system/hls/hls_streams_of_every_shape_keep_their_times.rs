@@ -1,4 +1,4 @@
-//! What ffmpeg publishes with unusual rates, tracks and changes is what it reads over HLS, in each kind of segments.
+//! Streams with unusual frame rates, track layouts and mid-stream changes pass unchanged through each HLS variant.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,12 +18,12 @@ const TOLERANCE_MICROS: i64 = 1_500;
 const ALL: &[&str] = &["mpegts", "fmp4", "lowLatency"];
 const H264: &str = "-c:v libx264 -preset veryfast -sc_threshold 0 -pix_fmt yuv420p -b:v 300k";
 
-/// Noise that is another with each seed.
-fn sound(seed: u32) -> String {
+/// Returns ffmpeg arguments for an audio noise input that differs by seed.
+fn audio_input(seed: u32) -> String {
     format!("-f lavfi -i anoisesrc=amplitude=0.2:seed={seed}:sample_rate=48000:duration=30")
 }
 
-/// A file that ffmpeg makes with these arguments.
+/// Generates a file by running ffmpeg with these arguments.
 fn make(folder: &Path, name: &str, arguments: &str) -> PathBuf {
     let file = folder.join(name);
     tools::run(Command::new(tools::ffmpeg()).args(QUIET).args(arguments.split(' ')).arg(&file));
@@ -37,7 +37,8 @@ fn publish(server: &Server, file: &Path) -> Process {
     Process::start("ffmpeg publishing", ffmpeg)
 }
 
-/// Publishes `file`; of each of `tracks` (as ffmpeg names them) so many packets read over HLS must be a run of those sent.
+/// Publishes `file` and checks that `count` packets of each track (an ffmpeg stream specifier) read over HLS match a
+/// contiguous run of those sent.
 fn check(file: &Path, variants: &[&str], tracks: &[&str], count: usize) {
     for variant in variants {
         let server = Server::with(&format!("hlsVariant: {variant}"));
@@ -71,47 +72,47 @@ fn check(file: &Path, variants: &[&str], tracks: &[&str], count: usize) {
     }
 }
 
-fn check_made(arguments: &str, variants: &[&str], tracks: &[&str], count: usize) {
+fn check_generated(arguments: &str, variants: &[&str], tracks: &[&str], count: usize) {
     let _limit = Deadline::seconds(200);
     let folder = TempDir::new().unwrap();
     check(&make(folder.path(), "media.nut", arguments), variants, tracks, count);
 }
 
 #[test]
-fn several_sounds() {
+fn multiple_audio_tracks() {
     let video = "-f lavfi -i testsrc2=size=320x240:rate=25:duration=30";
     let maps = "-map 0 -map 1 -map 2 -c:a aac -b:a 64k";
-    let arguments = format!("{video} {} {} {maps} {H264} -bf 0 -g 25", sound(7), sound(8));
-    check_made(&arguments, &["fmp4", "lowLatency"], &["v", "a:0", "a:1"], 120);
+    let arguments = format!("{video} {} {} {maps} {H264} -bf 0 -g 25", audio_input(7), audio_input(8));
+    check_generated(&arguments, &["fmp4", "lowLatency"], &["v", "a:0", "a:1"], 120);
 }
 
 #[test]
-fn sound_alone() {
-    check_made(&format!("{} -c:a aac -b:a 64k", sound(7)), ALL, &["a:0"], 200);
+fn audio_only() {
+    check_generated(&format!("{} -c:a aac -b:a 64k", audio_input(7)), ALL, &["a:0"], 200);
 }
 
 #[test]
-fn pictures_alone_and_out_of_order() {
+fn video_only_with_b_frames() {
     let video = "-f lavfi -i testsrc2=size=320x240:rate=25:duration=30";
-    check_made(&format!("{video} {H264} -bf 2 -g 25"), ALL, &["v"], 120);
+    check_generated(&format!("{video} {H264} -bf 2 -g 25"), ALL, &["v"], 120);
 }
 
 #[test]
-fn sixty_frames_a_second_out_of_order() {
+fn sixty_fps_with_b_frames() {
     let video = "-f lavfi -i testsrc2=size=320x240:rate=60:duration=30";
-    let arguments = format!("{video} {} -c:a aac -b:a 64k {H264} -bf 2 -g 60", sound(7));
-    check_made(&arguments, ALL, &["v", "a:0"], 240);
+    let arguments = format!("{video} {} -c:a aac -b:a 64k {H264} -bf 2 -g 60", audio_input(7));
+    check_generated(&arguments, ALL, &["v", "a:0"], 240);
 }
 
 #[test]
-fn frames_at_irregular_times() {
+fn variable_frame_rate() {
     let video = "-f lavfi -i testsrc2=size=320x240:rate=30:duration=30,select=lt(random(1)\\,0.4)+eq(n\\,0)";
-    let arguments = format!("{video} {} -c:a aac -b:a 64k {H264} -bf 0 -g 10 -vsync vfr", sound(7));
-    check_made(&arguments, ALL, &["v", "a:0"], 60);
+    let arguments = format!("{video} {} -c:a aac -b:a 64k {H264} -bf 0 -g 10 -vsync vfr", audio_input(7));
+    check_generated(&arguments, ALL, &["v", "a:0"], 60);
 }
 
 #[test]
-fn another_resolution_in_the_middle() {
+fn resolution_change_mid_stream() {
     let _limit = Deadline::seconds(200);
     let folder = TempDir::new().unwrap();
     let part = |name: &str, size: &str| {
@@ -124,6 +125,6 @@ fn another_resolution_in_the_middle() {
     let list = folder.path().join("list.txt");
     std::fs::write(&list, "file small.ts\nfile large.ts\nfile small-again.ts\n").unwrap();
     let joined = make(folder.path(), "joined.nut", &format!("-f concat -i {} -c copy", list.display()));
-    // 8 s are 200 frames: some of each size are among those read.
+    // Each part has 200 frames, so the frames read include both resolutions.
     check(&joined, ALL, &["v"], 330);
 }

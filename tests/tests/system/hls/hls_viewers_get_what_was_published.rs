@@ -1,5 +1,5 @@
-//! What ffmpeg and GStreamer publish is what ffmpeg reads over HLS, byte for byte and at the same times, in each kind of
-//! segments. Errors in transport streams are failures: ffmpeg is told to explode.
+//! ffmpeg reads over each HLS variant the same bytes and timestamps that ffmpeg and GStreamer publish. It runs with
+//! `explode`, so any transport stream error fails the test.
 
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9, GStreamer};
 use weft_tests::clients::Transport::{Rtmp, Tcp};
@@ -9,7 +9,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
 
-/// RTMP has an application and a stream in it.
+/// RTMP needs an application name and a stream name.
 const PATH: &str = "live/case";
 
 /// Seconds that each reader records.
@@ -19,7 +19,7 @@ fn run(publisher: Client, video: Video, audio: Audio, variants: &[&str], readers
     run_over(Tcp, publisher, video, audio, variants, readers);
 }
 
-/// `way`: how the publisher's media comes.
+/// Like [`run`], but publishes over the transport `way`.
 fn run_over(way: Transport, publisher: Client, video: Video, audio: Audio, variants: &[&str], readers: &[Client]) {
     let _deadline = Deadline::seconds(60 + 60 * variants.len() as u64);
     let media = Media::new(video, audio);

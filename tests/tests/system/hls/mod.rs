@@ -1,4 +1,4 @@
-//! HLS and LL-HLS, as viewers get them.
+//! HLS and LL-HLS from the viewer's side.
 
 mod any_node_lists_the_same_segments;
 mod browsers_get_playlists_of_their_own;

@@ -1,7 +1,7 @@
-//! hls.js in both modes, Shaka Player and video.js, with their defaults, play on within 3 s of live whatever becomes of the stream.
+//! With default settings, hls.js (both modes), Shaka Player and video.js stay within 3 s of live across interruptions.
 //!
-//! Each interruption meets new viewers. Chromium doubles the sound that it buffers with each stall, up to 3 s, so what a viewer has
-//! been through before would add to the figure.
+//! Each interruption uses new viewers. Chromium doubles its audio buffer with each stall, up to 3 s, so earlier stalls
+//! would add to the measured latency.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use weft_tests::players::{ALL, Players};
 use weft_tests::server::Server;
 
 #[test]
-fn over_pauses_other_sizes_and_publishers_that_come_back() {
+fn survive_pauses_resizes_and_reconnects() {
     let _limit = Deadline::seconds(300);
     let server = Server::start();
     let publish = || {

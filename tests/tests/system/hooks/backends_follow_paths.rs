@@ -1,4 +1,4 @@
-//! What a backend that follows paths by their hooks and the API relies on.
+//! Behavior that backends rely on when they track paths through hooks and the API.
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};

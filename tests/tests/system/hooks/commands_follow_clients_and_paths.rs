@@ -9,7 +9,7 @@ use weft_tests::{http, wait};
 use super::scripts::{Notes, publish_file, terminate, wait_exited};
 
 #[test]
-fn commands_get_their_variables_and_end_with_their_state() {
+fn commands_get_variables_and_are_stopped() {
     let notes = Notes::new();
     let (connection, source) =
         ("$MTX_CONN_TYPE $MTX_CONN_ID", "$MTX_PATH $G1 $MTX_QUERY $MTX_SOURCE_TYPE $MTX_SOURCE_ID");
@@ -60,7 +60,7 @@ fn commands_get_their_variables_and_end_with_their_state() {
 }
 
 #[test]
-fn commands_restart_follow_a_reload_and_die_with_the_node() {
+fn commands_follow_restart_reload_and_kill() {
     let notes = Notes::new();
     let paths = |child: &str| {
         let (again, once) = (notes.command("again .", "exit 3"), notes.command("once .", ""));
@@ -88,7 +88,7 @@ fn commands_restart_follow_a_reload_and_die_with_the_node() {
 }
 
 #[test]
-fn a_reader_waits_for_the_publisher_that_it_demands() {
+fn reader_waits_for_on_demand_publisher() {
     let notes = Notes::new();
     let demand = notes.command("demand $G1 $MTX_QUERY $$", &format!("exec {}", publish_file()));
     let (undemand, silent) = (notes.command("undemand $G1", ""), notes.command("silent $MTX_QUERY", ""));
@@ -113,7 +113,7 @@ fn a_reader_waits_for_the_publisher_that_it_demands() {
     terminate(&pid(0));
     let has_finished = || server.api("/v3/hooks/list").json()["items"][0]["running"] == 0;
     let is_online = || server.path("file/a").is_some_and(|path| path["online"] == true);
-    wait::until("the command's end", 30, || (has_finished() && !is_online()).then_some(()));
+    wait::until("the command to exit", 30, || (has_finished() && !is_online()).then_some(()));
     let next = play("file/a?n=1");
     wait::until("the next publisher", 30, || is_online().then_some(()));
     drop((players, next));

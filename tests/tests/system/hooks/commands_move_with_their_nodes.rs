@@ -1,4 +1,4 @@
-//! In a cluster the commands of a path run once, on its owner, and move with it. Those of a client run where it is.
+//! In a cluster, a path's commands run only on its owner and move with it. A client's commands run on its own node.
 
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::rtsp::Player;
@@ -6,7 +6,7 @@ use weft_tests::rtsp::Player;
 use super::scripts::{Notes, publish_file, wait_exited};
 
 #[test]
-fn commands_run_on_the_owner_and_move_when_it_dies() {
+fn commands_follow_path_owner() {
     let notes = Notes::new();
     let init = notes.command("init $RTSP_PORT $$", "exec sleep 300");
     let demand = notes.command("demand $RTSP_PORT $MTX_QUERY", &publish_file());
@@ -29,7 +29,7 @@ fn commands_run_on_the_owner_and_move_when_it_dies() {
     player.video(20);
     cluster.wait_for("runOnAvailable", |cluster| noted_by_owner(cluster, "ready", "wanted"));
 
-    // This node has no reader, and gets the query from the one that has.
+    // This node has no reader, so it gets the query from the reader's node.
     cluster.move_to(dies, "wanted");
     assert_eq!(cluster.wait_for("runOnDemand after the move", |_| noted_by("demand", dies)), "n%3D1");
     cluster.wait_for("runOnAvailable after the move", |_| noted_by("ready", dies));

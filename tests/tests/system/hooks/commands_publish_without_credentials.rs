@@ -1,4 +1,4 @@
-//! Where nobody may publish, a hook's command may: to its own path, and nobody else on the machine with it.
+//! A hook's command may publish to its own path without credentials. Other local processes may not.
 
 use weft_tests::publisher::{Publisher, Refused};
 use weft_tests::server::Server;
@@ -7,7 +7,7 @@ use weft_tests::{decoded, http};
 use super::scripts::{Notes, publish_file};
 
 #[test]
-fn only_the_command_is_let_in_and_only_to_its_path() {
+fn only_command_may_publish_to_its_path() {
     let notes = Notes::new();
     let demand = notes.command("demand $MTX_QUERY", &format!("{}; true", publish_file()));
     let read = notes.command("$MTX_READER_TYPE $MTX_QUERY", "");

@@ -1,4 +1,4 @@
-//! A path that is always available plays its filler whenever it has no publisher, and its readers stay.
+//! An always-available path plays its filler while it has no publisher, and its readers stay connected.
 
 use std::process::Command;
 
@@ -11,9 +11,9 @@ use weft_tests::{decoded, tools};
 
 use super::scripts::Notes;
 
-const PICTURE: &str = "alwaysAvailable: yes, alwaysAvailableTracks: [{codec: H264}]";
+const VIDEO_FILLER: &str = "alwaysAvailable: yes, alwaysAvailableTracks: [{codec: H264}]";
 
-/// Reads until a keyframe is wanted, and returns it.
+/// Returns the next keyframe that matches `is_wanted`.
 fn keyframe(player: &mut Player, is_wanted: impl Fn(&[u8]) -> bool) -> Vec<u8> {
     let mut pictures = std::iter::repeat_with(|| player.video(30)).take(1000);
     pictures.find(|it| it.random_access && is_wanted(&it.bytes)).expect("the wanted keyframe").bytes.to_vec()
@@ -50,13 +50,13 @@ fn built_in_tracks_and_files_can_be_decoded() {
 }
 
 #[test]
-fn readers_stay_while_publishers_and_sources_come_and_go() {
+fn readers_survive_source_changes() {
     let (notes, origin) = (Notes::new(), Server::with("pathDefaults: {readerHold: 0s}"));
     let hooks = ["Available", "Online", "Offline"]
         .map(|name| format!("runOn{name}: {}", notes.command(&format!("{name} ."), "")));
     let (hooks, url) = (hooks.join(", "), origin.rtsp("door"));
     let paths = format!(
-        "  cam: {{{PICTURE}, overridePublisher: no, readerHold: 0s, {hooks}}}\n  door: {{{PICTURE}, source: '{url}'}}\n"
+        "  cam: {{{VIDEO_FILLER}, overridePublisher: no, readerHold: 0s, {hooks}}}\n  door: {{{VIDEO_FILLER}, source: '{url}'}}\n"
     );
     let server = Server::with_paths("", &paths);
     let play = |path: &str| {
@@ -84,8 +84,8 @@ fn readers_stay_while_publishers_and_sources_come_and_go() {
 }
 
 #[test]
-fn a_filler_yields_to_any_node_and_outlives_its_own() {
-    let keys = |overrides: &str| format!("{PICTURE}, readerHold: 60s, overridePublisher: {overrides}");
+fn filler_yields_and_survives_node_failure() {
+    let keys = |overrides: &str| format!("{VIDEO_FILLER}, readerHold: 60s, overridePublisher: {overrides}");
     let setup = |name| Setup::new(name).with_path("kept", &keys("no")).with_path("open", &keys("yes"));
     let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
     for path in ["kept", "open"] {

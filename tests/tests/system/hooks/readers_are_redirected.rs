@@ -26,7 +26,7 @@ fn offer() -> String {
 }
 
 #[test]
-fn each_protocol_redirects_in_its_own_way() {
+fn rtsp_hls_and_whep_are_redirected() {
     let server = Server::with_paths(
         "pathDefaults: {fallback: /empty}",
         "  slate: {alwaysAvailable: yes, alwaysAvailableTracks: [{codec: H264}]}\n  live/cam: {fallback: /slate}\n  \

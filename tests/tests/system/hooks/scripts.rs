@@ -1,4 +1,4 @@
-//! Commands for hooks that leave notes of what they were given.
+//! Hook commands that record their arguments in a file.
 
 use std::process::Command;
 
@@ -14,12 +14,12 @@ impl Notes {
         Self(TempDir::new().unwrap())
     }
 
-    /// A command, quoted for YAML, that notes `text` and then runs `script`.
+    /// Returns a YAML-quoted command that records `text` and then runs `script`.
     pub(crate) fn command(&self, text: &str, script: &str) -> String {
         format!("\"sh -c 'echo {text} >> {}/notes; {script}'\"", self.0.path().display())
     }
 
-    /// A script that waits for a child of its own, which notes `name` and its process id.
+    /// Returns a script that spawns and waits for a child, which records `name` and its process id.
     pub(super) fn grandchild(&self, name: &str) -> String {
         let (folder, file) = (self.0.path().display(), self.0.path().join(name));
         std::fs::write(&file, format!("echo {name} $$ >> {folder}/notes; exec sleep 300")).unwrap();
@@ -32,13 +32,13 @@ impl Notes {
         text.lines().filter_map(|line| Some(line.strip_prefix(word)?.strip_prefix(' ')?.to_owned())).collect()
     }
 
-    /// Waits for the line with this index among them.
+    /// Waits for the line at `index` among those that begin with `word`.
     pub(crate) fn wait(&self, word: &str, index: usize) -> String {
         wait::until(format_args!("note {index} of {word}"), 40, || self.all(word).into_iter().nth(index))
     }
 }
 
-/// The command with which people publish a file from a hook.
+/// Returns a typical hook command that publishes a file.
 pub(crate) fn publish_file() -> String {
     let (ffmpeg, file) = (tools::ffmpeg(), Media::new(Video::H264, Audio::Aac).nut());
     let output = "-c copy -f rtsp -rtsp_transport tcp rtsp://127.0.0.1:$RTSP_PORT/$MTX_PATH";
@@ -47,7 +47,7 @@ pub(crate) fn publish_file() -> String {
 
 /// Waits until a process has exited.
 pub(super) fn wait_exited(pid: &str) {
-    assert!(pid.parse::<u32>().is_ok(), "{pid} is no process id");
+    assert!(pid.parse::<u32>().is_ok(), "{pid} is not a process id");
     wait::until(format_args!("process {pid} to exit"), 30, || {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok();
         stat.is_none_or(|stat| stat.contains(") Z ")).then_some(())

@@ -1,4 +1,4 @@
-//! Endpoints get the events of hooks in order, signed and without secrets; what fails is retried or counted.
+//! Webhook events arrive in order, signed and without secrets. Failed deliveries are retried or counted.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,7 +14,7 @@ use weft_tests::rtsp::Player;
 use weft_tests::server::Server;
 use weft_tests::{ffmpeg, wait};
 
-/// An endpoint that keeps the events that are signed with `hunter2`. `status` answers the request with that index.
+/// Starts an endpoint that records events signed with `hunter2`. `status` maps a request's index to its response.
 fn endpoint(status: fn(usize) -> u16) -> (MockServer, Arc<Mutex<Vec<Value>>>) {
     let events = Arc::<Mutex<Vec<Value>>>::default();
     let kept = events.clone();
