@@ -1,5 +1,5 @@
-//! A hundred clients that ask without reading, read without taking, or send what never ends: the node keeps its memory, and others are
-//! served.
+//! A hundred clients ignore responses, stop reading media, or never finish a message. The node's memory stays bounded
+//! and other clients are still served.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -16,11 +16,11 @@ use weft_tests::{ffmpeg, rtmp};
 
 const CLIENTS: usize = 100;
 
-/// What all of them together may cost, beside the 100 sockets.
+/// The memory limit for all clients together, excluding their sockets.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// A server with a publisher, and what it has of memory.
-fn served() -> (Server, Process, u64) {
+/// Starts a server with a publisher, and measures its baseline memory.
+fn start_with_stream() -> (Server, Process, u64) {
     let server = Server::start();
     let publisher = ffmpeg::publish(&server, "cam", 1);
     server.wait_ready("cam");
@@ -29,15 +29,15 @@ fn served() -> (Server, Process, u64) {
     (server, publisher, idle)
 }
 
-/// The memory stayed, and somebody else gets pictures.
-fn assert_unmoved(what: &str, server: &Server, (idle, most): (u64, u64)) {
+/// Asserts that memory stayed bounded and that another reader gets video.
+fn assert_unaffected(what: &str, server: &Server, (idle, most): (u64, u64)) {
     let more = most.saturating_sub(idle);
     assert!(more < BYTES_MAX, "{what}: {} MB more", more >> 20);
     let mut other = Player::start(server.rtsp_address(), &server.rtsp("cam"));
     (0..10).for_each(|_| drop(other.video(5)));
 }
 
-/// Sends a request and reads what comes at once.
+/// Sends a request and returns the result of a single read.
 fn ask(stream: &mut TcpStream, request: &str) -> String {
     stream.write_all(request.as_bytes()).expect("send a request");
     let mut answer = [0; 4096];
@@ -51,9 +51,9 @@ fn session(answer: &str) -> String {
 }
 
 #[test]
-fn who_asks_and_reads_no_answer_is_asked_to_wait() {
+fn unread_responses_apply_backpressure() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, idle) = served();
+    let (server, _publisher, idle) = start_with_stream();
     let get = |path: &str| format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
     let uri = server.rtsp("cam");
     let floods: [(&str, SocketAddr, String); 5] = [
@@ -66,7 +66,7 @@ fn who_asks_and_reads_no_answer_is_asked_to_wait() {
     for (what, address, text) in floods {
         let mut flood = Flood::connect(address, CLIENTS, |_, _| {});
         let most = flood.pour(text.repeat(500).as_bytes(), true, &server.process);
-        assert_unmoved(what, &server, (idle, most));
+        assert_unaffected(what, &server, (idle, most));
     }
     let ping = OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload: CREATE_STREAM.into() };
     let mut flood = Flood::connect(server.rtmp_address(), CLIENTS, |_, stream| {
@@ -76,35 +76,35 @@ fn who_asks_and_reads_no_answer_is_asked_to_wait() {
         stream.write_all(&rtmp::chunked(&connect, 0)).expect("connect to an application");
     });
     let most = flood.pour(&rtmp::chunked(&ping, 0).repeat(500), true, &server.process);
-    assert_unmoved("RTMP", &server, (idle, most));
+    assert_unaffected("RTMP", &server, (idle, most));
 }
 
-/// `createStream`, number 2, nothing.
+/// `createStream` with transaction id 2 and a null argument.
 const CREATE_STREAM: &[u8] = b"\x02\0\x0ccreateStream\0\x40\0\0\0\0\0\0\0\x05";
 
-/// `connect`, number 1, `{app: "live"}`.
+/// `connect` with transaction id 1 and `{app: "live"}`.
 const CONNECT: &[u8] = b"\x02\0\x07connect\0\x3f\xf0\0\0\0\0\0\0\x03\0\x03app\x02\0\x04live\0\0\x09";
 
 #[test]
-fn who_reads_nothing_of_a_stream_loses_it_alone() {
+fn stalled_readers_do_not_affect_others() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, idle) = served();
+    let (server, _publisher, idle) = start_with_stream();
     let uri = server.rtsp("cam");
     let mut players = Flood::connect(server.rtsp_address(), CLIENTS, |_, stream| {
         let transport = "Transport: RTP/AVP/TCP;unicast;interleaved=0-1\r\n";
         let own = session(&ask(stream, &request(&Method::Setup, &format!("{uri}/trackID=0"), 1, transport)));
         stream.write_all(request(&Method::Play, &uri, 2, &own).as_bytes()).expect("play");
     });
-    // They ask as well, and the answers wait behind the pictures.
+    // They also send requests, whose responses queue behind the video.
     let most = players.pour(request(&Method::Options, &uri, 3, "").repeat(500).as_bytes(), true, &server.process);
-    assert_unmoved("RTSP", &server, (idle, most));
+    assert_unaffected("RTSP", &server, (idle, most));
     let silent: Vec<_> =
         (0..CLIENTS).map(|_| rtmp::Player::start_with(server.rtmp_address(), "cam", Some(4096))).collect();
-    assert_unmoved("RTMP", &server, (idle, server.process.memory()));
+    assert_unaffected("RTMP", &server, (idle, server.process.memory()));
     drop(silent);
 }
 
-/// Announces a picture and asks to send it.
+/// Announces a video track and sends SETUP and RECORD.
 fn begin_publishing(stream: &mut TcpStream, uri: &str) {
     const SDP: &str = "v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=x\r\nt=0 0\r\nm=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\na=control:trackID=0\r\n";
     let body = format!("Content-Type: application/sdp\r\nContent-Length: {}\r\n", SDP.len());
@@ -115,7 +115,7 @@ fn begin_publishing(stream: &mut TcpStream, uri: &str) {
 }
 
 /// The first 15 MB of a keyframe in fragments of 1,400 bytes.
-fn endless_picture() -> Vec<u8> {
+fn endless_frame() -> Vec<u8> {
     let fragment = |number: u16| {
         let begins = if number == 0 { 0x80 } else { 0 };
         let head =
@@ -126,9 +126,9 @@ fn endless_picture() -> Vec<u8> {
 }
 
 #[test]
-fn what_publishers_never_end_is_not_held_for_ever() {
+fn unfinished_messages_use_bounded_memory() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, idle) = served();
+    let (server, _publisher, idle) = start_with_stream();
     let post = |path: &str, kind: &str, length: usize| {
         format!("POST {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\n\r\n")
     };
@@ -138,14 +138,14 @@ fn what_publishers_never_end_is_not_held_for_ever() {
     ] {
         let mut flood = Flood::connect(address, CLIENTS, |_, stream| stream.write_all(head.as_bytes()).expect("ask"));
         let most = flood.pour(&vec![b'x'; length - 1], false, &server.process);
-        assert_unmoved(what, &server, (idle, most));
+        assert_unaffected(what, &server, (idle, most));
     }
     let uri = server.rtsp("endless");
     let mut flood = Flood::connect(server.rtsp_address(), CLIENTS, |number, stream| {
         begin_publishing(stream, &format!("{uri}{number}"));
     });
-    let most = flood.pour(&endless_picture(), false, &server.process);
-    assert_unmoved("RTSP", &server, (idle, most));
+    let most = flood.pour(&endless_frame(), false, &server.process);
+    assert_unaffected("RTSP", &server, (idle, most));
     drop(flood);
 
     let mut publishers = Vec::new();
@@ -162,5 +162,5 @@ fn what_publishers_never_end_is_not_held_for_ever() {
         publishers.push(publisher);
     }
     let most = flood.pour(&vec![0x17; 0xff_ff00], false, &server.process);
-    assert_unmoved("RTMP", &server, (idle, most));
+    assert_unaffected("RTMP", &server, (idle, most));
 }

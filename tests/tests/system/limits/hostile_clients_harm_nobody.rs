@@ -1,4 +1,4 @@
-//! Whatever arrives at the port: the proper error, and a node and readers that do not notice.
+//! Bad input on the RTSP port gets the right error and affects neither the node nor its readers.
 
 use std::net::Ipv4Addr;
 use std::thread;
@@ -26,7 +26,7 @@ fn session(text: &str) -> String {
 }
 
 #[test]
-fn wrong_requests_get_their_proper_status() {
+fn bad_requests_get_correct_status() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -57,7 +57,7 @@ fn wrong_requests_get_their_proper_status() {
 }
 
 #[test]
-fn noise_and_half_messages_end_only_their_own_connection() {
+fn garbage_affects_only_its_connection() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -69,7 +69,7 @@ fn noise_and_half_messages_end_only_their_own_connection() {
         raw.send(bytes);
         half_open.push(raw);
     }
-    // Half of a head, half of a frame, a frame of nothing, frames for nobody.
+    // A partial request head, a partial frame, an empty frame, and frames on unknown channels.
     for bytes in [&b"DESCRIBE rtsp://h/cam RT"[..], b"$\0\xff\xff\x80\x60", b"$\0\0\0", b"$\x07\0\x04abcd$\xc8\0\x01a"]
     {
         let mut raw = Raw::connect(server.rtsp_address()).unwrap();
@@ -86,7 +86,7 @@ fn noise_and_half_messages_end_only_their_own_connection() {
 }
 
 #[test]
-fn a_stolen_session_id_opens_nothing() {
+fn stolen_session_id_is_rejected() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -104,7 +104,7 @@ fn a_stolen_session_id_opens_nothing() {
 }
 
 #[test]
-fn a_flood_of_foreign_and_broken_packets_is_counted_and_bounded() {
+fn invalid_packets_are_counted_and_bounded() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let uri = server.rtsp("flood");
@@ -123,7 +123,7 @@ fn a_flood_of_foreign_and_broken_packets_is_counted_and_bounded() {
     let before = server.process.memory();
     let mut chunk = Vec::new();
     for n in 0..2000u16 {
-        // A fragment that never ends, each of another source; then bytes that are no RTP.
+        // An unfinished fragment with a new SSRC each time, then bytes that are not RTP.
         chunk.extend([b'$', 0, 0, 20, 0x80, 96]);
         chunk.extend(n.to_be_bytes());
         chunk.extend([0; 4]);
@@ -139,7 +139,7 @@ fn a_flood_of_foreign_and_broken_packets_is_counted_and_bounded() {
     assert!(server.process.memory() < before + (16 << 20));
 }
 
-/// Half of a request on each of many connections of one address, as many as the server takes.
+/// Opens as many connections from one address as the server accepts, and sends a partial request on each.
 fn half_open(server: &Server) -> Vec<Raw> {
     let greedy = Ipv4Addr::new(127, 0, 0, 2);
     let mut held = Vec::new();
@@ -148,7 +148,7 @@ fn half_open(server: &Server) -> Vec<Raw> {
             raw.send(b"DESCRIBE rtsp://127.0.0.1/cam RTSP/1.0\r\nCSeq: 1\r\n");
             held.push(raw);
         }
-        // Those beyond the bound were closed: their descriptors are of no use here either.
+        // The server closed the connections over the limit, so free their descriptors here too.
         if n % 500 == 499 {
             held.retain_mut(|raw| !raw.is_closed_within(Duration::from_millis(1)));
         }
@@ -156,15 +156,15 @@ fn half_open(server: &Server) -> Vec<Raw> {
     held
 }
 
-/// The next picture's time, which is behind that of the last one.
-fn next_picture(player: &mut Player, last: i64) -> i64 {
+/// Returns the next frame's timestamp, which must be later than `last`.
+fn next_frame(player: &mut Player, last: i64) -> i64 {
     let next = player.video(5).micros;
-    assert!(next > last, "the reader that was there is served on");
+    assert!(next > last, "the existing reader is still served");
     next
 }
 
 #[test]
-fn ten_thousand_half_open_connections_leave_room_for_others() {
+fn half_open_flood_spares_other_clients() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -174,17 +174,17 @@ fn ten_thousand_half_open_connections_leave_room_for_others() {
     let before = server.process.memory();
     let held = thread::scope(|scope| {
         let opening = scope.spawn(|| half_open(&server));
-        // A player that is not read meanwhile falls behind by its own fault.
+        // Keep reading, or the player would fall behind regardless of the server.
         while !opening.is_finished() {
-            last = next_picture(&mut player, last);
+            last = next_frame(&mut player, last);
         }
-        opening.join().expect("what does not connect is left out")
+        opening.join().expect("failed connections are skipped")
     });
     assert!(held.len() <= 1000, "{} connections of one address are held open", held.len());
     let mut other = Player::start(server.rtsp_address(), &server.rtsp("cam"));
     other.video(5);
     for _ in 0..25 {
-        last = next_picture(&mut player, last);
+        last = next_frame(&mut player, last);
     }
     assert_eq!(server.api("/health").status, 200);
     assert!(server.process.memory() < before + (64 << 20));

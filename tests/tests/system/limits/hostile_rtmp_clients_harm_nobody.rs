@@ -1,4 +1,4 @@
-//! Whatever arrives at the RTMP port: it ends its own connection at most, and a node and readers do not notice.
+//! Bad input on the RTMP port closes at most its own connection and affects neither the node nor its readers.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::Ipv4Addr;
@@ -12,10 +12,10 @@ use weft_tests::rtmp::{self, Connection, Player, chunked, media};
 use weft_tests::server::Server;
 use weft_tests::{ffmpeg, wait};
 
-const HERE: Ipv4Addr = Ipv4Addr::LOCALHOST;
+const CLIENT_IP: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
-/// A server with a publisher, and a player that must not notice anything.
-fn served() -> (Server, weft_tests::process::Process, Player) {
+/// Starts a server with a publisher and a player that must stay unaffected.
+fn start_with_stream() -> (Server, weft_tests::process::Process, Player) {
     let server = Server::start();
     let publisher = ffmpeg::publish_rtmp(&server, "live/cam", 1);
     server.wait_ready("live/cam");
@@ -24,15 +24,15 @@ fn served() -> (Server, weft_tests::process::Process, Player) {
     (server, publisher, player)
 }
 
-fn plays_on(player: &mut Player) {
+fn assert_playing(player: &mut Player) {
     let mut last = player.video(5).micros;
     for _ in 0..50 {
-        last = next_picture(player, last);
+        last = next_frame(player, last);
     }
 }
 
-/// The next picture's time, which follows that of the last one closely.
-fn next_picture(player: &mut Player, last: i64) -> i64 {
+/// Returns the next frame's timestamp, which must closely follow `last`.
+fn next_frame(player: &mut Player, last: i64) -> i64 {
     let next = player.video(5).micros;
     assert!(next > last && next - last < 500_000, "from {last} to {next}");
     next
@@ -54,9 +54,9 @@ fn is_closed(socket: &socket2::Socket) -> bool {
     false
 }
 
-/// Sends bytes behind a handshake; the server must close.
+/// Sends bytes after a handshake and returns whether the server closes the connection.
 fn refused(server: &Server, bytes: &[u8]) -> bool {
-    let socket = rtmp::connect(server.rtmp_address(), HERE, None).unwrap();
+    let socket = rtmp::connect(server.rtmp_address(), CLIENT_IP, None).unwrap();
     rtmp::shake_hands(&socket).unwrap();
     // It may have closed before all is sent.
     let _ = (&socket).write_all(bytes);
@@ -68,41 +68,41 @@ fn command(payload: Vec<u8>) -> Vec<u8> {
 }
 
 #[test]
-fn bombs_of_amf_and_impossible_chunks_end_only_their_connection() {
+fn amf_bombs_and_bad_chunks_close_connection() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, mut player) = served();
+    let (server, _publisher, mut player) = start_with_stream();
     let name = b"\x02\0\x07connect\0\x3f\xf0\0\0\0\0\0\0";
-    // Arrays in arrays, objects in objects, a sea of nulls.
+    // Nested arrays, nested objects, and a long run of nulls.
     for bomb in [[10u8, 0, 0, 0, 1].repeat(12_000), [3u8, 0, 1, b'a'].repeat(15_000), vec![5; 60_000]] {
         assert!(refused(&server, &command([&name[..], &bomb].concat())));
     }
-    // A string that ends behind the message.
+    // A string that extends past the end of the message.
     assert!(refused(&server, &command([&name[..], &[12, 0xff, 0xff, 0xff, 0xff]].concat())));
-    // A command larger than any may be.
+    // A command over the size limit.
     assert!(refused(&server, &command(vec![0; 100_000])));
     for size in [0u32, 0x8000_0000, u32::MAX] {
         let payload = size.to_be_bytes().to_vec().into();
         assert!(refused(&server, &chunked(&OutboundMessage { kind: kind::SET_CHUNK_SIZE, stream_id: 0, payload }, 0)));
     }
-    // A header that refers to none; a command before connect.
+    // A chunk header that needs a previous one, then a command before `connect`.
     assert!(refused(&server, &[0xc9, 0, 0, 0]));
     assert!(refused(&server, &command(b"\x02\0\x04play\0\0\0\0\0\0\0\0\0".to_vec())));
-    plays_on(&mut player);
+    assert_playing(&mut player);
     assert_eq!(server.api("/health").status, 200);
 }
 
 #[test]
-fn messages_begun_on_many_streams_take_no_memory() {
+fn announced_sizes_are_not_preallocated() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, mut player) = served();
-    // Nobody in particular: 60 KB announced on each of 60 chunk streams.
+    let (server, _publisher, mut player) = start_with_stream();
+    // A client that is not publishing announces 60 KB on each of 60 chunk streams.
     let begun =
         |id: u8, length: u32| [&[id, 0, 0, 0][..], &length.to_be_bytes()[1..], &[9, 1, 0, 0, 0], &[0; 128]].concat();
     assert!(refused(&server, &(3..63).flat_map(|id| begun(id, 60_000)).collect::<Vec<_>>()));
     let before = server.process.memory();
     let mut held = Vec::new();
     for number in 0..16 {
-        // A publisher may send much; not 16 MB on every stream.
+        // A publisher may send large messages, but not 16 MB on every stream.
         let mut publisher = Connection::open(server.rtmp_address(), &format!("live/x{number}"), true, None).unwrap();
         publisher.begun().unwrap();
         let grow = chunked(
@@ -118,18 +118,18 @@ fn messages_begun_on_many_streams_take_no_memory() {
         publisher.send_bytes(&header).unwrap();
         held.push(publisher);
     }
-    plays_on(&mut player);
-    assert!(server.process.memory() < before + (32 << 20), "announced is not allocated");
+    assert_playing(&mut player);
+    assert!(server.process.memory() < before + (32 << 20), "announced sizes are not allocated");
 }
 
 #[test]
-fn tags_that_lie_cost_their_frame_only() {
+fn malformed_tags_drop_only_their_frame() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, mut player) = served();
+    let (server, _publisher, mut player) = start_with_stream();
     let mut publisher = Connection::open(server.rtmp_address(), "live/lies", true, None).unwrap();
     let id = publisher.begun().unwrap();
     for (body, kind) in [
-        // NAL units longer than their message, a configuration of noise, an AAC frame before its configuration.
+        // NAL units longer than their message, a garbage configuration, and an AAC frame before its configuration.
         (vec![0x17, 1, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff, 0x65], kind::VIDEO),
         (vec![0x17, 0, 0, 0, 0, 1, 2, 3], kind::VIDEO),
         (vec![0xaf, 1, 0x21, 0x10], kind::AUDIO),
@@ -139,16 +139,15 @@ fn tags_that_lie_cost_their_frame_only() {
             publisher.send(&media(kind, id, body), 0).unwrap();
         }
     }
-    // G.711 is taken all the same.
+    // G.711 is still accepted.
     for n in 0..200u32 {
         publisher.send(&media(kind::AUDIO, id, [&[0x72][..], &[0xd5; 160]].concat()), n * 20).unwrap();
     }
-    wait::until("the honest track", 10, || {
+    wait::until("the valid track", 10, || {
         let path = server.path("live/lies")?;
         (path["tracks"][0] == "G711").then_some(())
     });
-    // Tracks of a multitrack packet that reach beyond it: each such message is left out and counted, and the honest track
-    // goes on.
+    // Multitrack packets whose tracks overrun the packet are dropped and counted, and the valid track continues.
     let count = |name: &str| server.path("live/lies").expect("it still publishes")[name].as_u64().expect("a number");
     let (errors, bytes) = (count("inboundFramesInError"), count("inboundBytes"));
     let lying = [&[0x95, 0x11][..], b"Opus", &[0, 0xff, 0xff, 0xff, 1]].concat();
@@ -156,36 +155,38 @@ fn tags_that_lie_cost_their_frame_only() {
         publisher.send(&media(kind::AUDIO, id, lying.clone()), n * 20).unwrap();
         publisher.send(&media(kind::AUDIO, id, [&[0x72][..], &[0xd5; 160]].concat()), n * 20).unwrap();
     }
-    wait::until("the lies to be counted", 10, || (count("inboundFramesInError") == errors + 50).then_some(()));
-    wait::until("the honest track to go on", 10, || (count("inboundBytes") >= bytes + 50 * 160).then_some(()));
+    wait::until("the malformed packets to be counted", 10, || {
+        (count("inboundFramesInError") == errors + 50).then_some(())
+    });
+    wait::until("the valid track to continue", 10, || (count("inboundBytes") >= bytes + 50 * 160).then_some(()));
     assert_eq!(server.path("live/lies").unwrap()["ready"], true);
-    plays_on(&mut player);
+    assert_playing(&mut player);
 }
 
 #[test]
-fn noise_and_half_handshakes_end_in_time() {
+fn garbage_and_partial_handshakes_are_closed() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, mut player) = served();
+    let (server, _publisher, mut player) = start_with_stream();
     let mut half = Vec::new();
     for bytes in [&b"\x03"[..], b"\x03half a handshake", &[]] {
-        let socket = rtmp::connect(server.rtmp_address(), HERE, None).unwrap();
+        let socket = rtmp::connect(server.rtmp_address(), CLIENT_IP, None).unwrap();
         (&socket).write_all(bytes).unwrap();
         half.push(socket);
     }
     for bytes in
         [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\x16\x03\x01\x02\x00\x01\x00", b"DESCRIBE rtsp://h/cam RTSP/1.0\r\n"]
     {
-        let socket = rtmp::connect(server.rtmp_address(), HERE, None).unwrap();
+        let socket = rtmp::connect(server.rtmp_address(), CLIENT_IP, None).unwrap();
         (&socket).write_all(bytes).unwrap();
         assert!(is_closed(&socket), "{bytes:?}");
     }
-    plays_on(&mut player);
+    assert_playing(&mut player);
     for socket in half {
-        assert!(is_closed(&socket), "slow handshakes end");
+        assert!(is_closed(&socket), "slow handshakes time out");
     }
 }
 
-/// Connections of one address that begin a handshake, as many as the server takes.
+/// Opens as many connections from one address as the server accepts, and starts a handshake on each.
 fn half_open(server: &Server) -> Vec<socket2::Socket> {
     let greedy = Ipv4Addr::new(127, 0, 0, 2);
     let mut held = Vec::new();
@@ -199,21 +200,21 @@ fn half_open(server: &Server) -> Vec<socket2::Socket> {
 }
 
 #[test]
-fn thousands_of_half_open_connections_leave_room_for_others() {
+fn half_open_flood_spares_other_clients() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher, mut player) = served();
+    let (server, _publisher, mut player) = start_with_stream();
     let before = server.process.memory();
     let _held = thread::scope(|scope| {
         let opening = scope.spawn(|| half_open(&server));
-        // A player that is not read meanwhile falls behind by its own fault.
+        // Keep reading, or the player would fall behind regardless of the server.
         let mut last = player.video(5).micros;
         while !opening.is_finished() {
-            last = next_picture(&mut player, last);
+            last = next_frame(&mut player, last);
         }
-        opening.join().expect("what does not connect is left out")
+        opening.join().expect("failed connections are skipped")
     });
     let mut other = Player::start(server.rtmp_address(), "live/cam");
     other.video(5);
-    plays_on(&mut player);
+    assert_playing(&mut player);
     assert!(server.process.memory() < before + (32 << 20));
 }

@@ -1,4 +1,5 @@
-//! Whatever arrives at WebRTC's ports: a proper status, no growth, and nothing is sent to an address that is not proven.
+//! Bad input on the WebRTC ports gets the right status, uses bounded memory, and causes no traffic to unverified
+//! addresses.
 
 use std::io::ErrorKind;
 use std::net::UdpSocket;
@@ -15,7 +16,7 @@ use weft_tests::{ffmpeg, wait};
 const SDP: &str = "application/sdp";
 const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
-/// What a browser says that wants H.264, under this name.
+/// Returns a browser-style offer to receive H.264, with this ICE username fragment.
 fn offer(ufrag: &str) -> String {
     let print = ["AB"; 32].join(":");
     format!(
@@ -26,7 +27,7 @@ fn offer(ufrag: &str) -> String {
     )
 }
 
-fn served(more: &str) -> (Server, Process) {
+fn start_with_stream(more: &str) -> (Server, Process) {
     let server = Server::with(more);
     let publisher = ffmpeg::publish_rtmp(&server, "live/cam", 1);
     server.wait_ready("live/cam");
@@ -42,7 +43,7 @@ fn post(server: &Server, body: &str) -> BinaryAnswer {
     ask(server, "POST", "/live/cam/whep", SDP, body)
 }
 
-/// The session's URL and what the answer says of ICE.
+/// Creates a session and returns its URL and the answer's ICE username fragment and password.
 fn joined(server: &Server, ufrag: &str) -> (String, String, String) {
     let answer = post(server, &offer(ufrag));
     assert_eq!(answer.status, 201, "{}", answer.text());
@@ -59,9 +60,9 @@ fn sessions(server: &Server) -> u64 {
 }
 
 #[test]
-fn offers_that_cannot_be_answered_get_the_status_that_says_why() {
+fn bad_offers_get_correct_status() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher) = served("");
+    let (server, _publisher) = start_with_stream("");
     let without = |what: &str| {
         let offer = offer("name");
         let lines = offer.split_inclusive("\r\n").filter(|line| !line.starts_with(what));
@@ -87,10 +88,10 @@ fn offers_that_cannot_be_answered_get_the_status_that_says_why() {
 }
 
 #[test]
-fn sessions_are_found_by_whoever_was_told_them_only() {
+fn session_url_cannot_be_guessed() {
     let _limit = Deadline::seconds(120);
-    // Nobody shakes hands here, and the session is to last as long as all that is asked of it.
-    let (server, _publisher) = served("webrtcHandshakeTimeout: 60s\n");
+    // There is no handshake, so the session needs a timeout that outlasts the test.
+    let (server, _publisher) = start_with_stream("webrtcHandshakeTimeout: 60s\n");
     let (url, _, _) = joined(&server, "browser");
     for guess in
         ["/live/cam/whep/00000000-0000-4000-8000-000000000000", "/live/cam/whep/x", &url.replace("whep", "whip")]
@@ -99,14 +100,14 @@ fn sessions_are_found_by_whoever_was_told_them_only() {
             assert_eq!(ask(&server, method, guess, FRAGMENT, "").status, 404, "{method} {guess}");
         }
     }
-    // What the API lists is another id.
+    // The id that the API lists differs from the one in the URL.
     let list = http::get(server.api_address(), "/v3/webrtcsessions/list").unwrap();
     let id = list.json()["items"][0]["id"].as_str().unwrap().to_owned();
     assert_eq!(ask(&server, "DELETE", &format!("/live/cam/whep/{id}"), "", "").status, 404);
     let trickled =
         "a=ice-ufrag:browser\r\na=ice-pwd:a-password-of-some-length\r\na=candidate:1 1 udp 1 192.0.2.1 1 typ host\r\n";
     for _ in 0..100 {
-        assert_eq!(ask(&server, "PATCH", &url, FRAGMENT, trickled).status, 204, "the same said again");
+        assert_eq!(ask(&server, "PATCH", &url, FRAGMENT, trickled).status, 204, "repeating a candidate is harmless");
     }
     assert_eq!(ask(&server, "PATCH", &url, "text/plain", trickled).status, 415);
     assert_eq!(ask(&server, "PATCH", &url, FRAGMENT, &"a=x\r\n".repeat(10_000)).status, 413);
@@ -118,11 +119,11 @@ fn sessions_are_found_by_whoever_was_told_them_only() {
     assert_eq!(ask(&server, "DELETE", &url, "", "").status, 404);
 }
 
-/// What is waited where nothing may come.
-const MOMENT: Duration = Duration::from_millis(300);
+/// How long to wait when no response is expected.
+const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
-/// What comes back in time.
-fn heard(socket: &UdpSocket, within: Duration) -> Option<Vec<u8>> {
+/// Returns the next datagram, or `None` on timeout.
+fn receive(socket: &UdpSocket, within: Duration) -> Option<Vec<u8>> {
     socket.set_read_timeout(Some(within)).unwrap();
     let mut bytes = [0; 2048];
     match socket.recv(&mut bytes) {
@@ -133,13 +134,13 @@ fn heard(socket: &UdpSocket, within: Duration) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn nothing_is_sent_to_addresses_that_are_not_proven() {
+fn nothing_sent_to_unverified_addresses() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher) = served("");
+    let (server, _publisher) = start_with_stream("");
     let (_, ufrag, password) = joined(&server, "browser");
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.connect(server.webrtc_media_address()).unwrap();
-    // The beginning of a handshake of DTLS, which would be answered with kilobytes.
+    // The start of a DTLS handshake, whose response would be several kilobytes.
     let hello = [&[22, 0xfe, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 100, 1][..], &[0; 99]].concat();
     let check = || StunWriter::request(b"transaction!", (&ufrag, "browser"), 1, IceRole::Controlling(1));
     let stranger = StunWriter::request(b"transaction!", (&ufrag, "stranger"), 1, IceRole::Controlling(1));
@@ -157,28 +158,28 @@ fn nothing_is_sent_to_addresses_that_are_not_proven() {
         for _ in 0..20 {
             socket.send(&datagram).unwrap();
         }
-        assert_eq!(heard(&socket, MOMENT), None, "{:?}", &datagram[..8]);
+        assert_eq!(receive(&socket, QUIET_PERIOD), None, "{:?}", &datagram[..8]);
     }
     let authentic = check().signed(&password);
     socket.send(&authentic).unwrap();
-    let answer = heard(&socket, Duration::from_secs(5)).expect("an authentic check is answered");
+    let answer = receive(&socket, Duration::from_secs(5)).expect("an authentic check is answered");
     assert!(answer.len() <= authentic.len(), "{} for {}", answer.len(), authentic.len());
     let answer = StunMessage::parse(&answer).unwrap();
     assert!(answer.class() == Class::Success && answer.is_authentic(&password));
-    // Not even now without a handshake.
-    assert_eq!(heard(&socket, MOMENT), None);
-    // From another address nothing has been proven.
+    // Nothing more is sent without a handshake.
+    assert_eq!(receive(&socket, QUIET_PERIOD), None);
+    // Another address is still unverified.
     let other = UdpSocket::bind("127.0.0.1:0").unwrap();
     other.connect(server.webrtc_media_address()).unwrap();
     other.send(&hello).unwrap();
-    assert_eq!(heard(&other, MOMENT), None);
+    assert_eq!(receive(&other, QUIET_PERIOD), None);
 }
 
 #[test]
-fn sessions_without_a_way_are_few_and_end() {
+fn unconnected_sessions_are_limited_and_expire() {
     let _limit = Deadline::seconds(120);
-    // The first ones are not to end before the bound is reached.
-    let (server, _publisher) = served("webrtcHandshakeTimeout: 20s\n");
+    // The first sessions must not expire before the limit is reached.
+    let (server, _publisher) = start_with_stream("webrtcHandshakeTimeout: 20s\n");
     let before = server.process.memory();
     let mut refused = 0;
     for round in 0..600 {
@@ -190,7 +191,7 @@ fn sessions_without_a_way_are_few_and_end() {
         }
     }
     let most = server.process.memory();
-    assert!(refused > 0, "an address may have 256 of them");
+    assert!(refused > 0, "an address is limited to 256 pending sessions");
     assert!(most < before + (64 << 20), "{before} to {most}");
     wait::until("the sessions to end", 60, || (sessions(&server) == 0).then_some(()));
     joined(&server, "browser");
@@ -199,17 +200,17 @@ fn sessions_without_a_way_are_few_and_end() {
 #[test]
 fn floods_of_datagrams_are_dropped() {
     let _limit = Deadline::seconds(120);
-    let (server, _publisher) = served("");
+    let (server, _publisher) = start_with_stream("");
     let before = server.process.memory();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.connect(server.webrtc_media_address()).unwrap();
     for round in 0..50_000u32 {
         let mut datagram = vec![(round % 256) as u8; 100];
         datagram[4..8].copy_from_slice(&0x2112_a442u32.to_be_bytes());
-        // A full buffer is no failure of the server's.
+        // A full send buffer is not a server failure.
         let _ = socket.send(&datagram);
     }
-    assert_eq!(heard(&socket, MOMENT), None);
+    assert_eq!(receive(&socket, QUIET_PERIOD), None);
     joined(&server, "browser");
     let after = server.process.memory();
     assert!(after < before + (32 << 20), "{before} to {after}");

@@ -1,4 +1,4 @@
-//! Clients that are hostile, slow or not allowed, and the limits that hold against them.
+//! Limits that protect a node from hostile, slow or unauthorized clients.
 
 mod clients_that_take_nothing_cost_nothing;
 mod hostile_clients_harm_nobody;

@@ -1,5 +1,5 @@
-//! A browser on the node's machine has a page of somebody else open: the API, which answers the loopback, neither tells it anything nor does
-//! what it says.
+//! A cross-origin page in a browser on the node's machine can neither read from the API nor change anything, although
+//! the API trusts loopback clients.
 
 use std::process::Command;
 
@@ -8,8 +8,8 @@ use weft_tests::deadline::Deadline;
 use weft_tests::server::Server;
 use weft_tests::{rust_files, tools};
 
-/// What comes of the ways in which the page at `url` can ask the API.
-fn asked_from(url: &str, server: &Server) -> Value {
+/// Calls the API from the page at `url` with each technique, and returns the results.
+fn call_api_from(url: &str, server: &Server) -> Value {
     let folder = rust_files::root().join("tests/browser");
     let api = format!("http://{}", server.api_address());
     let run = Command::new(tools::node()).args(["foreign.mjs", url, &api]).current_dir(folder).output();
@@ -19,14 +19,14 @@ fn asked_from(url: &str, server: &Server) -> Value {
 }
 
 #[test]
-fn only_the_apis_own_pages_use_it() {
+fn cross_origin_pages_cannot_use_api() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
-    let foreign = asked_from(&format!("{}/cam/", server.webrtc()), &server);
-    let ways = foreign.as_object().expect("a way each");
+    let foreign = call_api_from(&format!("{}/cam/", server.webrtc()), &server);
+    let ways = foreign.as_object().expect("one result per technique");
     assert!(ways.len() > 7 && ways.values().all(|came| came == "nothing"), "another port is another origin: {foreign}");
     let paths = server.api("/v3/config/paths/list").json();
     assert_eq!(paths["itemCount"], 1, "nothing was added: {paths}");
-    let own = asked_from(&format!("http://{}/health", server.api_address()), &server);
+    let own = call_api_from(&format!("http://{}/health", server.api_address()), &server);
     assert_eq!((&own["read"], &own["change"]), (&json!(200), &json!(200)), "{own}");
 }
