@@ -1,4 +1,4 @@
-//! The series that alerts watch are zero until something fails, and then say how much.
+//! The series used by alerts stay at zero until something fails, and then count the failures.
 
 use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
@@ -17,14 +17,14 @@ use weft_tests::{tools, wait};
 
 use super::{free_address, scrape, series, wait_positive};
 
-/// The values, on one page, of the series that begin like this.
+/// Returns the values of the series with these prefixes, all from one scrape.
 fn values<const N: usize>(address: SocketAddr, starts: [&str; N]) -> [u64; N] {
     let page = scrape(address, "");
     starts.map(|start| series(&page).find(|(series, _)| series.starts_with(start)).expect(start).1 as u64)
 }
 
 #[test]
-fn of_commands_and_webhooks() {
+fn hook_and_webhook_failures() {
     let _limit = Deadline::seconds(120);
     let was_asked = AtomicBool::new(false);
     let endpoint = MockServer::start(move |mut stream, _| {
@@ -57,7 +57,7 @@ fn of_commands_and_webhooks() {
 }
 
 #[test]
-fn of_a_lossy_and_narrow_link() {
+fn lossy_and_slow_mesh_link() {
     let _limit = Deadline::seconds(180);
     let (metrics, keys) = free_address();
     let cluster = Cluster::with(&[Setup::new("a").with(&keys), Setup::new("b")]);
@@ -85,13 +85,13 @@ fn of_a_lossy_and_narrow_link() {
 }
 
 #[test]
-fn of_a_publisher_that_loses_a_packet() {
+fn publisher_packet_loss() {
     let _limit = Deadline::seconds(120);
     let (metrics, keys) = free_address();
     let server = Server::with(&keys);
     let sdp = "v=0\r\ns=-\r\nm=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\na=control:trackID=0\r\n";
     let (publisher, _) = claim_with(server.rtsp_address(), "cam", sdp).unwrap();
-    // Three keyframes of three fragments each (RFC 6184 section 5.8); the second lacks its middle.
+    // Three keyframes of three fragments each (RFC 6184 section 5.8). The second loses its middle fragment.
     for sequence in (0..9).filter(|sequence| *sequence != 4) {
         let (marker, fragment) = [(0, 0x85), (0, 0x05), (0x80, 0x45)][usize::from(sequence % 3)];
         let header = [0x80, marker | 0x60, 0, sequence, 0, 0, sequence / 3 * 14, 0, 0, 0, 0, 7];

@@ -1,4 +1,4 @@
-//! Each way to a reader's socket ends its samples of latency.
+//! Frame latency is sampled on every transport.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use super::{free_address, wait_positive};
 
 /// The stream loop's own tests cover TCP.
 #[test]
-fn also_where_they_leave_by_udp() {
+fn udp_readers_record_latency() {
     let _limit = Deadline::seconds(150);
     for scheme in ["rtspu", "whep"] {
         let (metrics, keys) = free_address();

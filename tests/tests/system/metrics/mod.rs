@@ -1,4 +1,4 @@
-//! The page for Prometheus.
+//! The Prometheus metrics endpoint.
 
 mod failures_are_counted;
 mod frames_are_timed;
@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 
 use weft_tests::{http, ports, wait};
 
-/// A free address, and the keys that serve metrics there.
+/// Returns a free address and the configuration that serves metrics on it.
 fn free_address() -> (SocketAddr, String) {
     let address = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
     (address, format!("metrics: yes\nmetricsAddress: {address}\n"))
@@ -21,20 +21,20 @@ fn scrape(address: SocketAddr, query: &str) -> String {
     wait::until("a page of metrics", 30, ask).body
 }
 
-/// Each series, with its labels, and its value.
+/// Parses a page into series (with labels) and their values.
 fn series(page: &str) -> impl Iterator<Item = (&str, f64)> {
     let lines = page.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
     lines.map(|(series, value)| (series, value.parse().expect("a number")))
 }
 
-/// Waits until a series that begins like this is above zero.
+/// Waits until a series with this prefix is above zero.
 fn wait_positive(address: SocketAddr, start: &str) {
     wait::until(start, 60, || {
         series(&scrape(address, "")).any(|(series, value)| series.starts_with(start) && value > 0.0).then_some(())
     });
 }
 
-/// Whether MediaMTX lacks the series.
+/// Whether the series is specific to Weft, with no MediaMTX equivalent.
 fn is_own(name: &str) -> bool {
     name.starts_with("weft_") || name.starts_with("process_")
 }

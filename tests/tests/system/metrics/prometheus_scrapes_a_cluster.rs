@@ -1,4 +1,4 @@
-//! The real Prometheus scrapes three nodes with the files of `deploy/prometheus`, and `promtool` judges page and rules.
+//! A real Prometheus scrapes three nodes using `deploy/prometheus`, and `promtool` checks the page and the rules.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -53,7 +53,7 @@ fn assert_well_formed(page: &str, folder: &Path) {
     }
 }
 
-/// Rules and manual name only series that exist, and the manual names all of ours.
+/// Asserts that the rules and the manual mention only existing series, and that all Weft series are documented.
 fn assert_documented(page: &str) {
     let manual = read("docs/metrics.md");
     for name in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
@@ -66,7 +66,7 @@ fn assert_documented(page: &str) {
 }
 
 #[test]
-fn and_sees_relays_a_false_alarm_and_a_dead_node() {
+fn relays_false_alarm_and_dead_node() {
     let _limit = Deadline::seconds(240);
     let (folder, metrics) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_address()));
     let setup = |at: usize| Setup::new(["a", "b", "c"][at]).with(&metrics[at].1).with_path("cam", "");

@@ -1,4 +1,4 @@
-//! Permissions, proxies, browsers, HTTPS and reloads on the port of metrics.
+//! Permissions, proxies, browsers, HTTPS and reloads on the metrics port.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -9,7 +9,7 @@ use weft_tests::{http, tools, wait};
 
 use super::{free_address, scrape};
 
-/// The status, and behind it the origin that may read the answer.
+/// Returns the response status followed by the allowed CORS origin.
 fn curl(server: &Server, url: &str, arguments: &str) -> String {
     let mut curl = Command::new("curl");
     curl.args("-sL --noproxy * --cacert server.crt -o page -w".split(' ')).current_dir(server.folder());
@@ -17,7 +17,7 @@ fn curl(server: &Server, url: &str, arguments: &str) -> String {
 }
 
 #[test]
-fn by_default_only_this_machine_scrapes_and_not_for_others() {
+fn default_allows_only_direct_local_scrapes() {
     let _limit = Deadline::seconds(120);
     let (metrics, keys) = free_address();
     let server = Server::with(&keys);
@@ -36,7 +36,7 @@ fn by_default_only_this_machine_scrapes_and_not_for_others() {
 }
 
 #[test]
-fn reloads_bring_the_port_https_and_users_and_take_them_away() {
+fn reload_applies_port_https_and_users() {
     let _limit = Deadline::seconds(120);
     let (server, (metrics, keys)) = (Server::start(), free_address());
     let reload = |keys: &str| server.rewrite(&server.ports().configuration(keys));

@@ -1,6 +1,7 @@
-//! Names, labels and filters are MediaMTX's.
+//! Series names, labels and filters match MediaMTX.
 //!
-//! `mediamtx-series.txt` is what MediaMTX shows with the same clients. With `MEDIAMTX_BIN` the test runs that program and writes the list anew.
+//! `mediamtx-series.txt` lists the series that MediaMTX exports with the same clients. If `MEDIAMTX_BIN` is set, the
+//! test runs that binary and regenerates the list.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -18,7 +19,7 @@ use weft_tests::{ports, tools, wait};
 
 use super::{free_address, is_own, scrape, series, wait_positive};
 
-/// A publisher, and a reader of each protocol, once they all get media.
+/// Starts a publisher and one reader per protocol, and waits until all readers receive media.
 fn start_clients(ports: Ports, folder: &Path, metrics: SocketAddr) -> Process {
     let url = |scheme, port| format!("{scheme}://127.0.0.1:{port}/live/cam");
     let readers = [
@@ -43,7 +44,7 @@ fn start_clients(ports: Ports, folder: &Path, metrics: SocketAddr) -> Process {
     clients
 }
 
-/// The series with their labels, but without the values of those labels that differ from run to run.
+/// Returns the series with their labels, omitting label values that vary between runs.
 fn shapes(metrics: SocketAddr) -> BTreeSet<String> {
     let page = scrape(metrics, "") + &scrape(metrics, "?type=forward_dests");
     let shape = |series: &str| {
@@ -72,7 +73,7 @@ fn shapes_of_mediamtx(program: &OsStr) -> String {
 }
 
 #[test]
-fn with_a_client_of_each_protocol() {
+fn series_match_for_every_protocol() {
     let _limit = Deadline::seconds(180);
     let list = root().join("tests/tests/system/metrics/mediamtx-series.txt");
     if let Some(program) = std::env::var_os("MEDIAMTX_BIN") {
@@ -87,7 +88,7 @@ fn with_a_client_of_each_protocol() {
 }
 
 #[test]
-fn filters_select_and_series_per_session_can_be_switched_off() {
+fn filters_and_per_session_switch() {
     let _limit = Deadline::seconds(120);
     let (metrics, keys) = free_address();
     let server = Server::with(&format!("{keys}pathDefaults: {{runOnReady: 'false'}}"));
@@ -116,7 +117,7 @@ fn filters_select_and_series_per_session_can_be_switched_off() {
 }
 
 #[test]
-fn a_page_of_many_pieces_has_each_path_once() {
+fn chunked_page_lists_each_path_once() {
     let _limit = Deadline::seconds(120);
     let (metrics, keys) = free_address();
     let server = Server::with(&format!("{keys}readTimeout: 2m"));

@@ -1,6 +1,6 @@
-//! The cluster of `deploy/compose`, as its README has it: up, one killed while its stream is watched, a fourth one, down.
+//! Follows the README of `deploy/compose`: start the cluster, kill a node mid-stream, add a fourth node, shut down.
 //!
-//! `tests/docker` runs it: it needs a container engine.
+//! This test needs a container engine, so `tests/docker` runs it.
 
 use std::time::{Duration, Instant};
 
@@ -13,35 +13,35 @@ use weft_tests::process::Process;
 
 const MEDIA: Media = Media::new(Video::H264, Audio::Aac);
 
-/// From the end of `up` to three nodes that are ready. How long an engine takes to start containers is not ours: on a machine
-/// that had no time for it `up` took 76 s.
+/// Time from the end of `up` until all three nodes are ready. It excludes container startup, which depends on the
+/// engine: `up` took 76 s on an overloaded machine.
 const READY_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
 #[ignore = "needs a container engine: tests/docker runs it"]
-#[expect(clippy::print_stdout, reason = "figures are for people")]
-fn a_stream_outlives_the_container_of_its_owner() {
+#[expect(clippy::print_stdout, reason = "prints measurements")]
+fn stream_survives_owner_container_kill() {
     let _limit = Deadline::seconds(480);
-    // Made before the clock runs.
+    // Generate the media before timing starts.
     MEDIA.nut();
     let project = Project::prepare();
     let [a, b, c] = ["a", "b", "c"].map(|service| project.container(service));
     println!("three containers are ready after {:.1} s", start(&project, [a, b, c]).as_secs_f64());
-    confined(a);
+    assert_confined(a);
 
     let publisher = publish(&project, a);
     let reader = Client::Ffmpeg.capture(&b, Transport::Tcp, "cam", MEDIA);
     let viewer = Client::Ffmpeg.capture_hls(&c, "cam");
     watch(&project, &[&reader, &viewer]);
 
-    let (was, killed) = (a.address(), Instant::now());
+    let (old_address, killed) = (a.address(), Instant::now());
     project.run(&["kill", "a"]);
     drop(publisher);
     let _publisher = publish(&project, c);
     watch(&project, &[&reader, &viewer]);
-    println!("the reader goes on, and has a second more {:.1} s after the kill", killed.elapsed().as_secs_f64());
+    println!("the reader received another second of video {:.1} s after the kill", killed.elapsed().as_secs_f64());
 
-    // The newcomer first: it may get the address that the dead one had.
+    // Start the new node first, so that it can take the killed node's address.
     let token = b.weft(&["cluster", "token"]).stdout;
     let token = String::from_utf8_lossy(&token).trim().to_owned();
     project.run_with(&["--profile", "more", "up", "--detach", "d"], &[("WEFT_JOIN", &token)]);
@@ -50,9 +50,9 @@ fn a_stream_outlives_the_container_of_its_owner() {
     let started = Instant::now();
     project.run(&["start", "a"]);
     wait_up(&project, &[a, b, c, d], &["a", "b", "c", "d"]);
-    let (is, took) = (a.address(), started.elapsed().as_secs_f64());
-    assert_ne!(is, was, "it was to come back at another address");
-    println!("the dead one is up again after {took:.1} s, at {is} instead of {was}");
+    let (new_address, took) = (a.address(), started.elapsed().as_secs_f64());
+    assert_ne!(new_address, old_address, "the node should restart at a different address");
+    println!("the killed node is up again after {took:.1} s, at {new_address} instead of {old_address}");
 
     for node in [a, d] {
         watch(&project, &[&Client::Ffmpeg.capture(&node, Transport::Tcp, "cam", MEDIA)]);
@@ -64,10 +64,10 @@ fn a_stream_outlives_the_container_of_its_owner() {
     for node in [a, b, c, d] {
         assert_eq!(node.inspect(".State.ExitCode"), "0", "{} was killed\n{}", node.service, project.logs());
     }
-    assert_eq!(project.remove(), "", "something is left");
+    assert_eq!(project.remove(), "", "resources were left behind");
 }
 
-/// Starts the three and says how long it took until the last one was ready.
+/// Starts the three nodes and returns the time until all are ready.
 fn start(project: &Project, nodes: [Container<'_>; 3]) -> Duration {
     let begun = Instant::now();
     project.run(&["up", "--detach"]);
@@ -80,22 +80,22 @@ fn start(project: &Project, nodes: [Container<'_>; 3]) -> Duration {
     let took = begun.elapsed();
     let since = started.elapsed();
     assert_timing!(since < READY_WITHIN, "{since:?}\n{}", project.logs());
-    // What `docker-compose ps` shows says it, too.
+    // The health status shown by `docker-compose ps` must agree.
     for node in nodes {
         project.wait("a healthy container", || (node.inspect(".State.Health.Status") == "healthy").then_some(()));
     }
     took
 }
 
-/// It runs as nobody in particular, may do nothing, and writes only to its volume.
-fn confined(node: Container<'_>) {
+/// Asserts that the container runs unprivileged, without capabilities, on a read-only root file system.
+fn assert_confined(node: Container<'_>) {
     assert_eq!(node.inspect(".Config.User"), "10554:10554");
     assert_eq!(node.inspect(".HostConfig.ReadonlyRootfs"), "true");
     assert_eq!(node.inspect(".HostConfig.CapDrop"), "[ALL]");
     assert_eq!(node.inspect(".HostConfig.SecurityOpt"), "[no-new-privileges:true]");
 }
 
-/// Publishes at a node, as an encoder does that tries again until it is let in.
+/// Publishes to a node, retrying like an encoder until it is accepted.
 fn publish(project: &Project, node: Container<'_>) -> Process {
     let start = || Client::Ffmpeg.publish_for_ever(&node, Transport::Tcp, "cam", MEDIA);
     let mut publisher = start();
@@ -110,17 +110,17 @@ fn publish(project: &Project, node: Container<'_>) -> Process {
     publisher
 }
 
-/// Waits until each has a second more than it has now. None may have ended.
+/// Waits until each capture has received another second of video. All must still be running.
 fn watch(project: &Project, captures: &[&Capture]) {
     let frames = |capture: &Capture| capture.recording().video.len();
     let before: Vec<usize> = captures.iter().map(|capture| frames(capture)).collect();
-    project.wait("pictures", || {
+    project.wait("video frames", || {
         let mut both = captures.iter().zip(&before);
         both.all(|(capture, before)| frames(capture) >= before + FRAME_RATE as usize).then_some(())
     });
 }
 
-/// Waits until these nodes all see those up.
+/// Waits until each of `nodes` reports exactly `names` as up.
 fn wait_up(project: &Project, nodes: &[Container<'_>], names: &[&str]) {
     project.wait(&format!("{names:?} to be up"), || nodes.iter().all(|node| node.nodes_up() == names).then_some(()));
 }

@@ -1,5 +1,4 @@
-//! What is written on one node of a cluster is in force on all, survives whatever happens, and is lost by nobody who was told
-//! that it is made.
+//! A configuration change made on one node applies to all nodes, and acknowledged changes survive failures.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,21 +16,21 @@ use weft_tests::http::{self, Answer};
 use weft_tests::server::{Server, launch};
 use weft_tests::wait;
 
-/// `weft-chaos suite` makes the many runs that figures need.
+/// One run is enough here; `weft-chaos suite` does the repeated runs for benchmarks.
 const RUNS: usize = 1;
 
-/// How long a change may take, with what it takes to find out that there is no quorum.
+/// Timeout for a change, including the time to detect a missing quorum.
 const CHANGE: Duration = Duration::from_secs(10);
 
 fn limit(seconds: u64) -> Deadline {
     Deadline::seconds(seconds + 30 * RUNS as u64)
 }
 
-/// Three nodes, each of which has a path of its own in its file, once they have the same configuration.
+/// Starts three nodes, each with a different path in its file, and waits until their configurations converge.
 fn form() -> Cluster {
     let setup = |name: &&str| Setup::new(name).with_path(&format!("own/{name}"), "maxReaders: 3");
     let cluster = Cluster::with(&["a", "b", "c"].iter().map(setup).collect::<Vec<_>>());
-    wait_alike(&cluster);
+    wait_converged(&cluster);
     cluster
 }
 
@@ -39,8 +38,8 @@ fn revision(node: &Node) -> Option<u64> {
     node.status()?["configuration"]["revision"].as_u64()
 }
 
-/// Waits until all nodes that run have the same revision in force.
-fn wait_alike(cluster: &Cluster) {
+/// Waits until all running nodes have applied the same revision.
+fn wait_converged(cluster: &Cluster) {
     cluster.wait("the same configuration on all nodes", |cluster| {
         let running = cluster.nodes.iter().filter(|node| node.is_running());
         let revisions: Vec<Option<u64>> = running.map(revision).collect();
@@ -48,17 +47,17 @@ fn wait_alike(cluster: &Cluster) {
     });
 }
 
-/// Writes, and must succeed.
+/// Sends a change and asserts that it succeeds.
 fn write(node: &Node, method: &str, path: &str, body: &Value) {
     let answer = node.send(method, path, body);
-    assert_eq!(answer.status, 200, "{method} {path}: {}; {} said:\n{}", answer.body, node.name, node.log());
+    assert_eq!(answer.status, 200, "{method} {path}: {}; log of {}:\n{}", answer.body, node.name, node.log());
 }
 
-/// Writes only onto this revision.
-fn write_onto(node: &Node, revision: u64, path: &str, body: &Value) -> u16 {
+/// Sends a change that is conditional on `revision`, and returns the status.
+fn write_if_match(node: &Node, revision: u64, path: &str, body: &Value) -> u16 {
     let headers = format!("If-Match: \"{revision}\"\r\n");
     let answer = http::send_with("PATCH", node.api_address(), path, &headers, &body.to_string(), CHANGE);
-    answer.expect("an answer").status
+    answer.expect("a response").status
 }
 
 fn has_path(node: &Node, path: &str) -> bool {
@@ -72,33 +71,33 @@ fn configured(node: &Node) -> BTreeSet<String> {
 }
 
 #[test]
-fn what_is_written_on_one_node_is_in_force_on_all() {
+fn changes_apply_on_all_nodes() {
     let _limit = limit(120);
     let cameras = Cameras::start();
     let mut cluster = form();
-    // The file of one node was taken, and of the others it is said that they differ.
+    // The cluster adopts one node's file, and the other nodes report that theirs differ.
     let own: Vec<String> = configured(&cluster.nodes[0]).into_iter().filter(|name| name.starts_with("own/")).collect();
     assert_eq!(own.len(), 1, "{own:?}");
     for node in &cluster.nodes {
         let differs = node.status().expect("a status")["configuration"]["file"]["differs"].clone();
-        let its = format!("own/{}", node.name);
-        let is_taken = own[0] == its;
-        assert_eq!(differs.as_array().map(Vec::is_empty), Some(is_taken), "{}: {differs}", node.name);
-        assert_eq!(has_path(node, &its), is_taken);
-        let says_so = || node.log().contains("differs from the configuration of the cluster");
-        if !is_taken {
-            cluster.wait("it to be said", |_| says_so());
+        let own_path = format!("own/{}", node.name);
+        let is_adopted = own[0] == own_path;
+        assert_eq!(differs.as_array().map(Vec::is_empty), Some(is_adopted), "{}: {differs}", node.name);
+        assert_eq!(has_path(node, &own_path), is_adopted);
+        let has_warned = || node.log().contains("differs from the configuration of the cluster");
+        if !is_adopted {
+            cluster.wait("the warning", |_| has_warned());
         }
-        assert_eq!(says_so(), !is_taken);
+        assert_eq!(has_warned(), !is_adopted);
     }
     let undisturbed = cluster.publish(0, "undisturbed");
-    // A source: read where it was written at once, pulled by one node, known to all.
+    // A new source is visible at once on the node that added it, is pulled by one node, and reaches all nodes.
     write(&cluster.nodes[1], "POST", "/v3/config/paths/add/cam", &json!({"source": cameras.url("cam")}));
-    assert!(has_path(&cluster.nodes[1], "cam"), "read where it was written");
-    cluster.wait("the new camera to be read by one", |_| cameras.readers("cam") == 1);
+    assert!(has_path(&cluster.nodes[1], "cam"), "the change is not visible on the node that made it");
+    cluster.wait("one node to pull the new camera", |_| cameras.readers("cam") == 1);
     cluster.wait("the path on all nodes", |cluster| cluster.nodes.iter().all(|node| has_path(node, "cam")));
     let accesses = cameras.accesses_of("cam").len();
-    // The defaults of all paths, and users.
+    // Change the path defaults and the users.
     write(&cluster.nodes[2], "PATCH", "/v3/config/pathdefaults/patch", &json!({"readerHold": "7s"}));
     let before = revision(&cluster.nodes[2]).expect("a revision");
     let users = json!({"authInternalUsers": [
@@ -114,44 +113,44 @@ fn what_is_written_on_one_node_is_in_force_on_all() {
             defaults["readerHold"] == "7s" && user["user"] == "me" && user["pass"] == "<redacted>"
         })
     });
-    assert!(undisturbed.is_going(), "a publisher of another path");
-    assert_eq!(cameras.accesses_of("cam").len(), accesses, "the source was left alone");
-    // Back to before the users.
+    assert!(undisturbed.is_going(), "the publisher of another path was interrupted");
+    assert_eq!(cameras.accesses_of("cam").len(), accesses, "the source reconnected");
+    // Roll back the change to the users.
     write(&cluster.nodes[1], "POST", "/cluster/config/rollback", &json!({"revision": before}));
     let global = cluster.nodes[1].get("/v3/config/global/get").expect("the keys");
     assert_eq!(global["authInternalUsers"][0]["user"], "any");
     let history = cluster.nodes[2].get("/cluster/config/history").expect("the history");
     let what: Vec<&str> = history.as_array().expect("a list").iter().filter_map(|one| one["what"].as_str()).collect();
     assert_eq!(what.last().copied(), Some(format!("rollback to {before}").as_str()), "{what:?}");
-    // A node that comes later has it as well.
+    // A node that joins later gets the same configuration.
     let token = cluster.nodes[0].token(60);
     let fourth = cluster.add(&Setup::new("d").with_path("own/d", ""));
     cluster.nodes[fourth].start_with(&["--join", &token]);
-    cluster.wait("the newcomer's configuration", |cluster| {
+    cluster.wait("the new node's configuration", |cluster| {
         has_path(&cluster.nodes[fourth], "cam") && !has_path(&cluster.nodes[fourth], "own/d")
     });
-    // Deleted, the camera is let go.
+    // Deleting the path disconnects from the camera.
     write(&cluster.nodes[fourth], "DELETE", "/v3/config/paths/delete/cam", &Value::Null);
-    cluster.wait("nobody to read the camera", |_| cameras.readers("cam") == 0);
-    assert!(undisturbed.is_going(), "a publisher of another path");
+    cluster.wait("the camera to be disconnected", |_| cameras.readers("cam") == 0);
+    assert!(undisturbed.is_going(), "the publisher of another path was interrupted");
 }
 
 #[test]
-fn two_editors_do_not_lose_each_others_change() {
+fn concurrent_edits_are_not_lost() {
     let _limit = limit(90);
     let cluster = form();
     for run in 0..RUNS {
-        // With the revision that both saw, one of them is told.
+        // If both edits are conditional on the same revision, one is rejected.
         let seen = revision(&cluster.nodes[0]).expect("a revision");
         let statuses = thread::scope(|scope| {
             let edit = |node: usize| {
                 let (node, keys) = (&cluster.nodes[node], json!({"maxReaders": run * 3 + node + 10}));
-                scope.spawn(move || write_onto(node, seen, "/v3/config/pathdefaults/patch", &keys))
+                scope.spawn(move || write_if_match(node, seen, "/v3/config/pathdefaults/patch", &keys))
             };
             [edit(0), edit(1)].map(|thread| thread.join().expect("an editor"))
         });
         assert_eq!(BTreeSet::from(statuses), BTreeSet::from([200, 412]));
-        // Without, each is made over the other's.
+        // Unconditional edits are applied one after another.
         thread::scope(|scope| {
             for node in &cluster.nodes {
                 scope.spawn(move || {
@@ -162,24 +161,24 @@ fn two_editors_do_not_lose_each_others_change() {
                 });
             }
         });
-        wait_alike(&cluster);
-        let there = configured(&cluster.nodes[2]);
-        let added = there.iter().filter(|name| name.starts_with(&format!("{run}/"))).count();
-        assert_eq!(added, 15, "{there:?}");
-        // One that is sent again under its key is made once, and succeeds again.
+        wait_converged(&cluster);
+        let present = configured(&cluster.nodes[2]);
+        let added = present.iter().filter(|name| name.starts_with(&format!("{run}/"))).count();
+        assert_eq!(added, 15, "{present:?}");
+        // A request repeated with the same idempotency key succeeds again but is applied only once.
         let path = format!("/v3/config/paths/add/{run}/again");
         for node in &cluster.nodes[..2] {
             let key = format!("Idempotency-Key: once-{run}\r\n");
-            let answer = http::send_with("POST", node.api_address(), &path, &key, "{}", CHANGE).expect("an answer");
+            let answer = http::send_with("POST", node.api_address(), &path, &key, "{}", CHANGE).expect("a response");
             assert_eq!(answer.status, 200, "{}", answer.body);
         }
-        assert_eq!(cluster.nodes[2].send("POST", &path, &json!({})).status, 400, "it is there");
-        wait_alike(&cluster);
+        assert_eq!(cluster.nodes[2].send("POST", &path, &json!({})).status, 400, "the path already exists");
+        wait_converged(&cluster);
     }
 }
 
 #[test]
-fn without_a_quorum_nothing_is_changed_and_who_asks_is_told() {
+fn changes_are_rejected_without_quorum() {
     let _limit = limit(90);
     let mut cluster = form();
     cluster.nodes[1].kill();
@@ -188,21 +187,21 @@ fn without_a_quorum_nothing_is_changed_and_who_asks_is_told() {
     let answer = cluster.nodes[0].send("POST", "/v3/config/paths/add/new", &json!({}));
     assert_eq!(answer.status, 503, "{}", answer.body);
     assert!(answer.body.contains("no quorum"), "{}", answer.body);
-    assert!(begun.elapsed() < Duration::from_secs(6), "within the time that a claim may take: {:?}", begun.elapsed());
-    assert!(configured(&cluster.nodes[0]).contains("all_others"), "reading goes on");
+    assert!(begun.elapsed() < Duration::from_secs(6), "exceeded the claim timeout: {:?}", begun.elapsed());
+    assert!(configured(&cluster.nodes[0]).contains("all_others"), "reads should still work");
     write(&cluster.nodes[0], "PATCH", "/v3/config/global/patch", &json!({"readTimeout": "11s"}));
     cluster.nodes[1].start();
     cluster.nodes[2].start();
     cluster.wait_formed();
-    wait_alike(&cluster);
+    wait_converged(&cluster);
     write(&cluster.nodes[0], "POST", "/v3/config/paths/add/after", &json!({}));
     let timeouts =
         cluster.nodes.iter().map(|node| node.get("/v3/config/global/get").expect("keys")["readTimeout"].clone());
-    assert_eq!(timeouts.collect::<Vec<_>>(), ["11s", "10s", "10s"], "a node's own key is its own");
+    assert_eq!(timeouts.collect::<Vec<_>>(), ["11s", "10s", "10s"], "node-local keys are not replicated");
 }
 
-/// Adds one path after the other at these nodes, in turn, until it is told to stop; gives those that were acknowledged, with
-/// the time that each took.
+/// Adds paths at these nodes in round-robin order until `stop` is set. Returns the acknowledged paths and their
+/// latencies.
 fn keep_writing(servers: Vec<SocketAddr>, stop: Arc<AtomicBool>) -> thread::JoinHandle<Vec<(String, Duration)>> {
     thread::spawn(move || {
         let mut acknowledged = Vec::new();
@@ -231,7 +230,7 @@ fn is_added(server: SocketAddr, name: &str) -> bool {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost() {
+fn acknowledged_changes_are_never_lost() {
     let _limit = limit(180);
     let mut cluster = form();
     let mut total = 0;
@@ -241,7 +240,7 @@ fn nothing_acknowledged_is_lost() {
         let writer = keep_writing(servers, stop.clone());
         let settle = || thread::sleep(Duration::from_millis(300));
         settle();
-        // The leader is killed; then its successor is cut off, another one stopped, and at last all die at once.
+        // Kill the leader, partition its successor, freeze the next leader, and finally kill all nodes at once.
         let leader = cluster.leader();
         cluster.nodes[leader].kill();
         settle();
@@ -251,9 +250,9 @@ fn nothing_acknowledged_is_lost() {
         cluster.nodes[leader].cut_off("*");
         let others = [(leader + 1) % 3, (leader + 2) % 3];
         cluster.wait("another leader", |cluster| {
-            let leads =
+            let current_leader =
                 cluster.nodes[others[0]].status().and_then(|status| status["leader"].as_str().map(str::to_owned));
-            leads.is_some_and(|name| name != cluster.nodes[leader].name)
+            current_leader.is_some_and(|name| name != cluster.nodes[leader].name)
         });
         settle();
         cluster.nodes[leader].heal();
@@ -273,23 +272,23 @@ fn nothing_acknowledged_is_lost() {
         settle();
         stop.store(true, Ordering::Release);
         let acknowledged = writer.join().expect("the writer");
-        wait_alike(&cluster);
+        wait_converged(&cluster);
         total += acknowledged.len();
         assert!(acknowledged.len() > 10, "run {run}: only {} were acknowledged", acknowledged.len());
         for node in &cluster.nodes {
-            let there = configured(node);
+            let present = configured(node);
             let lost: Vec<&String> =
-                acknowledged.iter().map(|(name, _)| name).filter(|name| !there.contains(*name)).collect();
+                acknowledged.iter().map(|(name, _)| name).filter(|name| !present.contains(*name)).collect();
             assert!(lost.is_empty(), "run {run}: {} has lost {lost:?}", node.name);
         }
-        // The next run begins with the same names.
+        // Reset the configuration, because the next run reuses the names.
         let file = "paths: {all_others: {}}\n";
-        let wish = json!({"name": "empty.yml", "text": file});
-        write(&cluster.nodes[0], "POST", "/cluster/config/import", &wish);
-        wait_alike(&cluster);
+        let import = json!({"name": "empty.yml", "text": file});
+        write(&cluster.nodes[0], "POST", "/cluster/config/import", &import);
+        wait_converged(&cluster);
         assert_eq!(configured(&cluster.nodes[2]), BTreeSet::from(["all_others".to_owned()]));
     }
-    say(&format!("{total} acknowledged changes in {RUNS} runs, none lost"));
+    report(&format!("{total} acknowledged changes in {RUNS} runs, none lost"));
 }
 
 #[test]
@@ -301,7 +300,7 @@ fn changes_are_durable_and_quick() {
             (0..paths).map(|n| format!("  p/{n}: {{source: 'rtsp://192.0.2.1/{n}', sourceOnDemand: yes}}\n")).collect();
         let text = format!("paths:\n  all_others:\n{}", names.concat());
         write(&cluster.nodes[0], "POST", "/cluster/config/import", &json!({"name": "many.yml", "text": text}));
-        wait_alike(&cluster);
+        wait_converged(&cluster);
         let mut took = Figures::new(&format!("a change, with {paths} paths"));
         let begun = Instant::now();
         for n in 0..samples(20) {
@@ -317,11 +316,11 @@ fn changes_are_durable_and_quick() {
 }
 
 #[test]
-fn a_node_that_is_alone_keeps_its_edits_over_its_file() {
+fn standalone_api_edits_override_the_file() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::with_paths("", "  cam: {maxReaders: 1}\n");
     let send = |server: &Server, method: &str, path: &str, body: Value| {
-        let answer = http::send(method, server.api_address(), path, &body.to_string(), CHANGE).expect("an answer");
+        let answer = http::send(method, server.api_address(), path, &body.to_string(), CHANGE).expect("a response");
         assert_eq!(answer.status, 200, "{path}: {}", answer.body);
     };
     send(&server, "POST", "/v3/config/paths/add/new", json!({"maxReaders": 4}));
@@ -341,15 +340,19 @@ fn a_node_that_is_alone_keeps_its_edits_over_its_file() {
         server.process = launch(server.folder(), &changed);
         wait::until("the API", 30, || http::get(server.api_address(), "/v3/info").ok());
     }
-    // Before the first change there was the file alone.
+    // Revision 0 is the file without any API changes.
     send(&server, "POST", "/cluster/config/rollback", json!({"revision": 0}));
     assert_eq!(server.api("/v3/config/paths/get/new").status, 404);
     assert_eq!(server.api("/v3/config/paths/get/cam").json()["maxReaders"], 5);
     let paths = server.api("/v3/paths/list").json();
-    assert_eq!((&paths["itemCount"], &paths["items"][0]["name"]), (&json!(1), &json!("cam")), "nobody has come yet");
+    assert_eq!(
+        (&paths["itemCount"], &paths["items"][0]["name"]),
+        (&json!(1), &json!("cam")),
+        "no client has connected yet"
+    );
 }
 
-#[expect(clippy::print_stdout, reason = "figures are for people")]
-fn say(text: &str) {
+#[expect(clippy::print_stdout, reason = "prints measurements")]
+fn report(text: &str) {
     println!("{text}");
 }

@@ -1,4 +1,4 @@
-//! A line names path, session and node, in a file that is rotated and at a syslog server.
+//! Log lines include the path, session and node, and reach both a rotated file and a syslog server.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use weft_tests::publisher::Publisher;
 use weft_tests::server::Server;
 
 #[test]
-fn as_json_in_rotated_files_and_over_syslog() {
+fn json_to_rotated_files_and_syslog() {
     let _limit = Deadline::seconds(60);
     let syslog = UdpSocket::bind("127.0.0.1:0").unwrap();
     syslog.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -34,5 +34,5 @@ fn as_json_in_rotated_files_and_over_syslog() {
     server.terminate();
     let files = ["log.2", "log.1", "log"].map(|name| std::fs::read_to_string(server.folder().join(name)).unwrap());
     assert!(files.iter().all(|file| file.len() <= 1024) && !server.folder().join("log.3").exists());
-    assert!(server.process.log().ends_with(&files.concat()), "no line is lost between two files");
+    assert!(server.process.log().ends_with(&files.concat()), "lines were lost during rotation");
 }

@@ -1,4 +1,4 @@
-//! The API's answers, health checks, ports that are taken, the end by SIGTERM, checks of configuration files.
+//! API responses, health checks, port conflicts, SIGTERM and configuration checks.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -15,7 +15,7 @@ use weft_tests::server::{Ports, Server, certificate, launch};
 use weft_tests::{ffmpeg, http, tools};
 
 #[test]
-fn health_readiness_and_info_are_answered() {
+fn health_ready_and_info_endpoints() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let health = server.api("/health").json();
@@ -30,7 +30,7 @@ fn health_readiness_and_info_are_answered() {
     assert_eq!((unknown.status, &unknown.json()["status"]), (404, &json!("error")));
 }
 
-/// What `weft health` says of a node, and its exit code.
+/// Runs `weft health` and returns its exit code and output.
 fn health(api: SocketAddr, more: &[&str]) -> (Option<i32>, String) {
     let mut weft = Command::new(tools::weft());
     let output = weft.args(["health", "--api", &format!("http://{api}")]).args(more).output().unwrap();
@@ -38,19 +38,19 @@ fn health(api: SocketAddr, more: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn an_exit_code_tells_whether_a_node_lives() {
+fn health_exit_code_reflects_liveness() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::start();
     let api = server.api_address();
     assert_eq!(health(api, &[]), (Some(0), "up".into()));
     assert_eq!(health(api, &["--ready"]), (Some(0), "ready".into()));
     server.terminate();
-    let (code, said) = health(api, &[]);
-    assert!(code == Some(1) && said.contains("cannot reach a node"), "{said}");
+    let (code, printed) = health(api, &[]);
+    assert!(code == Some(1) && printed.contains("cannot reach a node"), "{printed}");
 }
 
 #[test]
-fn a_node_that_has_lost_the_others_lives_and_is_not_ready() {
+fn isolated_node_is_live_but_unready() {
     let _limit = Deadline::seconds(90);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let api = cluster.nodes[0].api_address();
@@ -59,13 +59,13 @@ fn a_node_that_has_lost_the_others_lives_and_is_not_ready() {
         cluster.nodes[other].kill();
     }
     cluster.wait("a node that is not ready", |cluster| cluster.nodes[0].ready() == Some(503));
-    let (code, said) = health(api, &["--ready"]);
-    assert!(code == Some(1) && said.contains("no quorum"), "{said}");
+    let (code, printed) = health(api, &["--ready"]);
+    assert!(code == Some(1) && printed.contains("no quorum"), "{printed}");
     assert_eq!(health(api, &[]), (Some(0), "up".into()));
 }
 
 #[test]
-fn a_live_path_is_shown_with_its_tracks_and_sessions() {
+fn live_path_lists_tracks_and_sessions() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -89,7 +89,7 @@ fn a_live_path_is_shown_with_its_tracks_and_sessions() {
 }
 
 #[test]
-fn a_taken_port_is_named_with_its_holder() {
+fn port_conflict_names_the_process() {
     let _limit = Deadline::seconds(60);
     let first = Server::start();
     let folder = TempDir::new().unwrap();
@@ -102,7 +102,7 @@ fn a_taken_port_is_named_with_its_holder() {
 }
 
 #[test]
-fn sigterm_ends_sessions_and_the_node_in_time() {
+fn sigterm_shuts_down_promptly() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::start();
     let mut publisher = ffmpeg::publish(&server, "cam", 1);
@@ -114,7 +114,7 @@ fn sigterm_ends_sessions_and_the_node_in_time() {
 }
 
 #[test]
-fn a_stopping_node_does_not_wait_for_its_relays() {
+fn shutdown_does_not_wait_for_relays() {
     let _limit = Deadline::seconds(90);
     let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
     let media = Media::new(Video::H264Reordered, Audio::Aac);
@@ -134,19 +134,19 @@ fn a_stopping_node_does_not_wait_for_its_relays() {
 }
 
 #[test]
-fn configuration_files_are_checked_with_their_lines() {
+fn config_check_reports_line_numbers() {
     let _limit = Deadline::seconds(60);
     let folder = TempDir::new().unwrap();
     let check = |text: &str| {
         std::fs::write(folder.path().join("weft.yml"), text).unwrap();
         let mut weft = Command::new(tools::weft());
         let output = weft.args(["config", "check", "weft.yml"]).current_dir(folder.path()).output().unwrap();
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8_lossy(&said).into_owned())
+        let printed = [output.stdout, output.stderr].concat();
+        (output.status.code(), String::from_utf8_lossy(&printed).into_owned())
     };
     assert_eq!(check("rtspAddress: :8554\n").0, Some(0));
-    let (code, said) = check("rtspAdress: :8554\nreadTimeout: soon\n");
+    let (code, printed) = check("rtspAdress: :8554\nreadTimeout: soon\n");
     assert_eq!(code, Some(2));
-    assert!(said.contains("weft.yml:1:1") && said.contains("rtspAddress"), "{said}");
-    assert!(said.contains("weft.yml:2:"), "{said}");
+    assert!(printed.contains("weft.yml:1:1") && printed.contains("rtspAddress"), "{printed}");
+    assert!(printed.contains("weft.yml:2:"), "{printed}");
 }

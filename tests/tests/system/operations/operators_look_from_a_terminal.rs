@@ -1,4 +1,5 @@
-//! `weft inspect`, `paths`, `sessions`, `top` and `doctor` against running nodes, and the package with completions and man pages.
+//! `weft inspect`, `paths`, `sessions`, `top` and `doctor` against running nodes, plus the packaged completions and man
+//! pages.
 
 use std::net::TcpListener;
 use std::process::Command;
@@ -12,7 +13,7 @@ use weft_tests::process::Process;
 use weft_tests::urls::Urls as _;
 use weft_tests::{rtmp, rust_files, tools};
 
-/// The exit code and all output of a command on a node's machine.
+/// Runs `weft` in a node's environment and returns the exit code and all output.
 fn weft(node: &Node, arguments: &str) -> (i32, String) {
     let mut command = node.command();
     if !arguments.starts_with("doctor") {
@@ -27,7 +28,7 @@ fn as_json(node: &Node, arguments: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{arguments}: {text}"))
 }
 
-/// Two nodes; the first has `live/cam` with B-frames and AAC.
+/// Starts two nodes and publishes `live/cam`, with B-frames and AAC, to the first.
 fn cluster() -> (Cluster, Process) {
     let setup = |name| Setup::new(name).with_all_protocols().with_path("yard", "maxReaders: 1");
     let cluster = Cluster::with(&["a", "b"].map(setup));
@@ -38,7 +39,7 @@ fn cluster() -> (Cluster, Process) {
 }
 
 #[test]
-fn a_stream_is_inspected_by_path_and_by_url() {
+fn inspect_by_path_and_url() {
     let _limit = Deadline::seconds(120);
     let (cluster, _publisher) = cluster();
     let [a, b] = &cluster.nodes[..] else { unreachable!() };
@@ -71,7 +72,7 @@ fn a_stream_is_inspected_by_path_and_by_url() {
 }
 
 #[test]
-fn lists_are_filtered_and_top_is_live() {
+fn list_filters_and_live_top() {
     let _limit = Deadline::seconds(120);
     let (cluster, _publisher) = cluster();
     let node = &cluster.nodes[1];
@@ -99,7 +100,7 @@ fn lists_are_filtered_and_top_is_live() {
     }
     cluster.wait("rates", |_| as_json(node, "top")["paths"][0]["outboundBitsPerSecond"].as_u64() > Some(100_000));
 
-    // `script` gives it a terminal; `q` is typed once rates are on the screen.
+    // `script` provides a terminal. `q` is typed once the rates are on screen.
     let keys = r#"(until grep -qs kbit/s screen; do sleep 0.1; done; printf q) | script -qefc '"$WEFT" top --interval 300ms' screen"#;
     let (mut shell, folder) = (Command::new("sh"), tempfile::tempdir().unwrap());
     shell.args(["-c", keys]).current_dir(folder.path());
@@ -107,11 +108,11 @@ fn lists_are_filtered_and_top_is_live() {
     let mut top = Process::start("weft top", shell);
     assert!(top.wait(30).success());
     assert!(top.log().contains("live/cam") && top.log().contains("READERS"));
-    assert!(top.log().trim_end().ends_with("\x1b[?1049l"), "the screen is given back");
+    assert!(top.log().trim_end().ends_with("\x1b[?1049l"), "the screen was not restored");
 }
 
 #[test]
-fn the_doctor_tells_a_running_node_from_what_is_in_its_way() {
+fn doctor_distinguishes_own_node_from_conflicts() {
     let _limit = Deadline::seconds(90);
     let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
     let finds = |node: &Node, more: &str, expected: &[(&str, &str)]| {
@@ -129,7 +130,7 @@ fn the_doctor_tells_a_running_node_from_what_is_in_its_way() {
     cluster.wait("a good report", |it| finds(&it.nodes[0], "", &healthy) && weft(&it.nodes[0], "doctor").0 == 0);
     assert!(finds(&cluster.nodes[0], " --data elsewhere", &[("error", "already in use by weft")]));
 
-    // The only voter, so that nobody is left to declare it down.
+    // Kill the only voter, so that no node can declare it down.
     let status = as_json(&cluster.nodes[0], "cluster status");
     let dead = usize::from(status["leader"] == "b");
     cluster.nodes[dead].kill();
@@ -138,7 +139,7 @@ fn the_doctor_tells_a_running_node_from_what_is_in_its_way() {
     });
     let (node, holder) =
         (&cluster.nodes[dead], format!("(pid {}): stop it, or change `rtspAddress`", std::process::id()));
-    let _in_the_way = TcpListener::bind(node.rtsp_address()).unwrap();
+    let _conflicting_listener = TcpListener::bind(node.rtsp_address()).unwrap();
     tools::run(Command::new("chmod").args(["-R", "o+rX"]).arg(node.data()));
     let expected =
         [("error", &*holder), ("warning", "every user can read"), ("warning", "no address to other machines")];
@@ -147,7 +148,7 @@ fn the_doctor_tells_a_running_node_from_what_is_in_its_way() {
 }
 
 #[test]
-fn the_package_has_completions_and_man_pages() {
+fn package_has_completions_and_man_pages() {
     let folder = tempfile::tempdir().unwrap();
     tools::run(Command::new(rust_files::root().join("deploy/install")).arg(tools::weft()).arg(folder.path()));
     let complete = "source share/bash-completion/completions/weft; COMP_WORDS=(weft doc) COMP_CWORD=1; _weft weft doc weft; echo $COMPREPLY";

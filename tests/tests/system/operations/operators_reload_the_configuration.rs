@@ -1,4 +1,4 @@
-//! A changed file is taken at once: as a whole or not at all, and nobody feels what does not concern them.
+//! A changed file is applied immediately and atomically, without disturbing unaffected clients.
 
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
@@ -13,7 +13,8 @@ use weft_tests::{ffmpeg, ports, tools, wait};
 
 const RELOADED: &str = "configuration reloaded";
 
-/// Publishes one stream to the server, reads it so many times, and fails when a unit is lost or a reader disconnected.
+/// Publishes one stream and reads it with `readers` clients. The process fails if a frame is lost or a reader is
+/// disconnected.
 fn load(server: &Server, readers: u32, seconds: u32) -> Process {
     let mut chaos = Command::new(tools::chaos());
     chaos.args(["load", "--publish", &server.rtsp("load"), "--readers", &readers.to_string(), "--quiet"]);
@@ -21,18 +22,19 @@ fn load(server: &Server, readers: u32, seconds: u32) -> Process {
     Process::start("the load", chaos)
 }
 
-/// Waits until nobody listens there: each worker closes its own socket.
+/// Waits until the port is closed. Each worker closes its own socket, so this is not immediate.
 fn wait_closed(address: SocketAddr) {
     wait::until("the old port to be closed", 10, || TcpStream::connect(address).is_err().then_some(()));
 }
 
 #[test]
-fn two_hundred_readers_feel_nothing_of_other_keys() {
+fn unrelated_changes_leave_readers_undisturbed() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let mut load = load(&server, 200, 6);
     wait::until("200 readers", 30, || (server.path("load")?["readers"].as_array()?.len() == 200).then_some(()));
-    // Log level, a timeout, RTSPS gone, another multicast port, another API origin, a path, the defaults of all paths.
+    // Disable RTSPS, add a path, and change the log level, a timeout, the multicast port, the API origin and the path
+    // defaults.
     let ports = Ports { multicast: ports::udp_pair(), ..server.ports() };
     let more = "writeTimeout: 7s\napiAllowOrigins: ['https://a.example']\npathDefaults: {readerHold: 3s}";
     let changed = ports.configuration(more).replace("rtspEncryption: optional", "rtspEncryption: no");
@@ -46,7 +48,7 @@ fn two_hundred_readers_feel_nothing_of_other_keys() {
 }
 
 #[test]
-fn a_broken_file_changes_nothing_and_says_where() {
+fn invalid_file_is_rejected_with_location() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::start();
     let broken = server.ports().configuration("readTimeout: soon\nrtspAdress: :1");
@@ -59,7 +61,7 @@ fn a_broken_file_changes_nothing_and_says_where() {
 }
 
 #[test]
-fn a_listener_moves_and_its_sessions_stay() {
+fn sessions_survive_listener_move() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -78,7 +80,7 @@ fn a_listener_moves_and_its_sessions_stay() {
 }
 
 #[test]
-fn listeners_move_between_hosts_on_the_same_port() {
+fn listeners_change_host_on_same_port() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let _publisher = ffmpeg::publish_rtsp(&server, "cam", 1, "udp");
@@ -97,7 +99,7 @@ fn listeners_move_between_hosts_on_the_same_port() {
         for _ in 0..50 {
             player.video(5);
         }
-        // New sessions, over UDP too, find the new sockets.
+        // New sessions, including UDP ones, use the new sockets.
         let path = format!("cam-{times}");
         let _publisher = ffmpeg::publish_rtsp(&server, &path, 1, "udp");
         server.wait_ready(&path);
@@ -106,7 +108,7 @@ fn listeners_move_between_hosts_on_the_same_port() {
 }
 
 #[test]
-fn a_port_that_another_holds_on_the_wanted_host_changes_nothing() {
+fn port_conflict_on_new_host_aborts_reload() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let other = std::net::TcpListener::bind(("127.0.0.2", server.ports().rtsp)).expect("bind another host's port");
@@ -119,7 +121,7 @@ fn a_port_that_another_holds_on_the_wanted_host_changes_nothing() {
 }
 
 #[test]
-fn a_port_that_cannot_be_had_changes_nothing() {
+fn port_conflict_aborts_reload() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let holder = Server::start();
@@ -131,7 +133,7 @@ fn a_port_that_cannot_be_had_changes_nothing() {
 }
 
 #[test]
-fn a_path_that_is_removed_ends_and_the_others_go_on() {
+fn removing_path_ends_only_its_sessions() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let configuration = server.ports().configuration("");
@@ -150,7 +152,7 @@ fn a_path_that_is_removed_ends_and_the_others_go_on() {
     publishers[0].wait(15);
     let limit = Instant::now() + Duration::from_secs(10);
     while let Ok(unit) = players[0].next(limit) {
-        assert!(unit.is_some(), "the reader of the removed path is not told");
+        assert!(unit.is_some(), "the reader of the removed path was not disconnected");
     }
     for _ in 0..50 {
         players[1].video(5);
@@ -158,20 +160,20 @@ fn a_path_that_is_removed_ends_and_the_others_go_on() {
 }
 
 #[test]
-fn a_hang_up_reads_the_file_and_the_certificate_again() {
+fn sighup_reloads_file_and_certificate() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     server.process.signal(Signal::HangUp);
     server.wait_log(&[RELOADED]);
-    let shown = || {
+    let served = || {
         let mut openssl = Command::new("openssl");
         openssl.args(["s_client", "-connect", &format!("127.0.0.1:{}", server.ports().rtsps)]);
         let output = openssl.stdin(std::process::Stdio::null()).output().expect("run openssl");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         text.split_once("-----BEGIN CERTIFICATE-----").map(|(_, rest)| rest[..200].to_owned())
     };
-    let before = shown();
+    let before = served();
     assert!(before.is_some());
     weft_tests::server::certificate(server.folder());
-    wait::until("the new certificate to be shown", 20, || (shown()? != *before.as_ref()?).then_some(()));
+    wait::until("the new certificate to be served", 20, || (served()? != *before.as_ref()?).then_some(()));
 }

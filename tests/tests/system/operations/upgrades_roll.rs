@@ -1,5 +1,5 @@
-//! A cluster is upgraded node by node while it is used. The debug build is told to act as the next release: it knows one level
-//! more, proposes an entry of the log that this release cannot read, and says words everywhere that this release does not know.
+//! Rolling upgrade of a cluster in use. The debug build simulates the next release: it supports one more level,
+//! proposes a log entry that this release cannot read, and sends unknown messages throughout.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
-/// What a node says when it reads an entry of the next level.
+/// Logged by a node when it reads an entry of the next level.
 const NEXT_LEVEL: &str = "an entry of the next level was agreed on";
 
-/// Publishers of the path that is read all the time, each of which stands by while the other's node is upgraded.
+/// The two publishers of the continuously read path. Each takes over while the other's node is upgraded.
 const FIRST: u8 = 1;
 const SECOND: u8 = 2;
 
@@ -25,7 +25,7 @@ fn levels(cluster: &Cluster) -> Vec<Option<u64>> {
     running.map(|node| node.ask("/cluster/status")["level"].as_u64()).collect()
 }
 
-/// As an operator does it: emptied, stopped, replaced, started.
+/// Upgrades a node as an operator would: drain, stop, replace, start.
 fn upgrade(cluster: &mut Cluster, at: usize) {
     let api = format!("http://{}", cluster.nodes[at].api_address());
     let mut drain = Command::new(tools::weft());
@@ -40,8 +40,8 @@ fn upgrade(cluster: &mut Cluster, at: usize) {
     cluster.wait_formed();
 }
 
-/// A stream from each node to each other one.
-fn check_all_ways(cluster: &Cluster, round: &str) {
+/// Checks that a stream published on any node can be read on every node.
+fn check_all_routes(cluster: &Cluster, round: &str) {
     for from in 0..cluster.nodes.len() {
         let path = format!("{round}/{from}");
         let _publisher = cluster.publish_numbered(from, &path, FIRST);
@@ -54,11 +54,11 @@ fn check_all_ways(cluster: &Cluster, round: &str) {
 }
 
 #[test]
-fn node_by_node_while_it_is_read() {
+fn rolling_upgrade_keeps_readers_connected() {
     let _limit = Deadline::seconds(180);
     let mut cluster = Cluster::form(&["a", "b", "c"]);
     let leader = cluster.leader();
-    // The leader is the last but one: before and after it old and new ones lead each other.
+    // Upgrade the leader second, so that both an old and a new leader get followers of the other release.
     let [one, two, three] = [(leader + 1) % 3, leader, (leader + 2) % 3];
     let first = cluster.publish_numbered(one, "cam", FIRST);
     let second = cluster.publish_numbered(two, "cam?standby=1", SECOND);
@@ -69,37 +69,40 @@ fn node_by_node_while_it_is_read() {
     upgrade(&mut cluster, one);
     ok(&cluster, reader.read_from(SECOND, 10));
     drop(first);
-    check_all_ways(&cluster, "one-new");
+    check_all_routes(&cluster, "one-new");
 
     let first = cluster.publish_numbered(one, "cam?standby=1", FIRST);
     cluster.wait_standby("cam", one);
     upgrade(&mut cluster, two);
     ok(&cluster, reader.read_from(FIRST, 10));
     drop(second);
-    check_all_ways(&cluster, "two-new");
-    let changes: Vec<u8> = reader.take_changes().into_iter().map(|(who, _)| who).collect();
-    assert_eq!(changes, [SECOND, FIRST], "the reader has noticed nothing else");
-    assert!(levels(&cluster).iter().all(|level| *level == Some(2)), "one node does not know the next level");
+    check_all_routes(&cluster, "two-new");
+    let changes: Vec<u8> = reader.take_changes().into_iter().map(|(publisher, _)| publisher).collect();
+    assert_eq!(changes, [SECOND, FIRST], "the reader saw unexpected publisher changes");
+    assert!(levels(&cluster).iter().all(|level| *level == Some(2)), "one node does not support the next level yet");
 
     let mut elsewhere = StrictReader::start(cluster.nodes[two].rtsp_address(), "cam");
     ok(&cluster, elsewhere.read_from(FIRST, 10));
     assert!(cluster.nodes.iter().all(|node| !node.log().contains(NEXT_LEVEL)));
     upgrade(&mut cluster, three);
-    cluster.wait("the next level to be spoken", |cluster| levels(cluster).iter().all(|level| *level == Some(3)));
-    cluster.wait("it to be used", |cluster| cluster.nodes.iter().all(|node| node.log().contains(NEXT_LEVEL)));
+    cluster
+        .wait("the cluster to reach the next level", |cluster| levels(cluster).iter().all(|level| *level == Some(3)));
+    cluster
+        .wait("an entry of the next level", |cluster| cluster.nodes.iter().all(|node| node.log().contains(NEXT_LEVEL)));
     ok(&cluster, elsewhere.read_for(Duration::from_millis(500)));
     assert!(elsewhere.take_changes().is_empty() && first.is_going());
-    check_all_ways(&cluster, "all-new");
+    check_all_routes(&cluster, "all-new");
     cluster.check();
 
-    // There is no way back: the old program could not read what has been agreed on, says so, and leaves its data alone.
+    // A downgrade is refused: the old binary cannot read the committed entries, so it exits with an error and leaves
+    // the data untouched.
     cluster.nodes[three].terminate();
     cluster.nodes[three].downgrade();
     cluster.nodes[three].start();
-    let said = wait::until("the old program to give up", 30, || cluster.nodes[three].ended());
-    assert!(said.contains("newer"), "{said}");
+    let output = wait::until("the old binary to exit", 30, || cluster.nodes[three].ended());
+    assert!(output.contains("newer"), "{output}");
     cluster.nodes[three].upgrade();
     cluster.nodes[three].start();
     cluster.wait_formed();
-    check_all_ways(&cluster, "again");
+    check_all_routes(&cluster, "again");
 }
