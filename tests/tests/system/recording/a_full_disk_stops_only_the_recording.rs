@@ -31,8 +31,13 @@ fn recording_resumes_when_space_is_freed() {
     let spans = wait_spans(playback, "cam", 2, 0.1);
     cluster.wait("the log", |_| node.log().contains("recording works again"));
     let log = node.log();
-    let told: Vec<_> = log.lines().filter(|line| line.contains("cannot record")).collect();
-    assert!(told.len() == 1 && told[0].contains("No space left") && told[0].contains("free some space"), "{told:?}");
+    let errors_logged: Vec<_> = log.lines().filter(|line| line.contains("cannot record")).collect();
+    assert!(
+        errors_logged.len() == 1
+            && errors_logged[0].contains("No space left")
+            && errors_logged[0].contains("free some space"),
+        "{errors_logged:?}"
+    );
 
     let file = tempfile::NamedTempFile::new().unwrap();
     download(spans[0]["url"].as_str().unwrap(), file.path());

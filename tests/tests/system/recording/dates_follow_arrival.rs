@@ -13,7 +13,7 @@ use super::{playback_address, wait_spans};
 const PACKET_DURATION: Duration = Duration::from_millis(100);
 const PACKET_SAMPLES: u16 = 800;
 
-/// Sends these G.711 packets. Each is due when `zero` plus its timestamp has come.
+/// Sends these G.711 packets, each at `zero` plus its timestamp.
 fn send(connection: &mut Connection, numbers: Range<u16>, zero: Instant) {
     for number in numbers {
         let due = zero + PACKET_DURATION * number.into();

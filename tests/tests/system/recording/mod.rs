@@ -21,14 +21,14 @@ use weft_tests::{http, ports, tools, wait};
 
 const MEDIA: Media = Media::new(Video::H264, Audio::Aac);
 
-/// Keys of a path whose files are one group long.
+/// Path configuration that records one GOP per segment.
 const SHORT: &str = "record: yes, recordPartDuration: 200ms, recordSegmentDuration: 1s";
 
 fn publish(server: &dyn Urls, path: &str) -> Process {
     Client::Ffmpeg.publish(server, Transport::Tcp, path, MEDIA)
 }
 
-/// A free address, and the keys that serve playback there.
+/// Returns a free address and the configuration that serves playback on it.
 pub(crate) fn playback_address() -> (SocketAddr, String) {
     let address = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
     (address, format!("playback: yes\nplaybackAddress: {address}\n"))

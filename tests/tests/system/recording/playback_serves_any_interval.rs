@@ -17,9 +17,9 @@ fn any_interval_in_both_formats() {
     wait_spans(playback, "a/cam", 1, 4.2);
     drop(publisher);
     server.wait_log(&["recording stopped"]);
-    let [span] = &wait_spans(playback, "a/cam", 1, 0.0)[..] else { panic!("the segments do not continue each other") };
+    let [span] = &wait_spans(playback, "a/cam", 1, 0.0)[..] else { panic!("the segments are not contiguous") };
     let (clip, segments) = (server.folder().join("clip.mp4"), files(&server.folder().join("recordings/a/cam")));
-    let pictures: usize = segments.iter().map(|segment| decode(segment)).sum();
+    let frames: usize = segments.iter().map(|segment| decode(segment)).sum();
     let at = |millis: u64| {
         let later = format!("{} + {} seconds", span["start"].as_str().unwrap(), millis as f64 / 1e3);
         tools::run(Command::new("date").args(["-u", "-d", &later, "+%FT%T.%6NZ"])).trim().to_owned()
@@ -27,7 +27,7 @@ fn any_interval_in_both_formats() {
 
     for format in ["fmp4", "mp4"] {
         download(&format!("http://{playback}/get?path=a/cam&start={}&duration=60&format={format}", at(0)), &clip);
-        assert_eq!(decode(&clip), pictures, "{format}");
+        assert_eq!(decode(&clip), frames, "{format}");
         assert_unbroken(std::slice::from_ref(&clip));
 
         download(&format!("http://{playback}/get?path=a%2Fcam&start={}&duration=2&format={format}", at(1500)), &clip);
@@ -61,13 +61,13 @@ fn any_interval_in_both_formats() {
     }
     assert_eq!(server.api("/v3/recordings/get/a/%2e%2e/%2e%2e").status, 400);
 
-    // One segment becomes a gap, and the last but one loses its end.
+    // Corrupt one segment to create a gap, and truncate the second to last.
     fs::write(&segments[1], "no MP4").unwrap();
     let cut = &segments[segments.len() - 2];
     fs::File::options().write(true).open(cut).unwrap().set_len(cut.metadata().unwrap().len() * 3 / 4).unwrap();
     let spans = wait_spans(playback, "a/cam", 2, 0.0);
     for (span, format) in spans.iter().flat_map(|span| [(span, "fmp4"), (span, "mp4")]) {
         download(&format!("{}&format={format}", span["url"].as_str().unwrap()), &clip);
-        assert!((20..pictures).contains(&decode(&clip)), "{format} of {span}");
+        assert!((20..frames).contains(&decode(&clip)), "{format} of {span}");
     }
 }

@@ -24,7 +24,7 @@ fn the_owner_records_and_any_node_serves() {
         Player::start(address, &format!("rtsp://{address}/cam"))
     };
 
-    // Readers bring the stream to the first owner after it has lost the path, and to a node that never owns it.
+    // Readers relay the stream to the former owner and to a node that never owns it. Neither may record it.
     let first = publish(&cluster.nodes[0], "cam");
     wait_files(&folders[0], 2);
     let mut players = [0, 2].map(|node| play(&cluster, node));

@@ -1,4 +1,4 @@
-//! What a node pulls over HLS is what the origin has, whatever way its playlists and segments are written.
+//! A node pulls HLS unaltered, whatever the layout of the playlists and segments.
 
 use std::time::Duration;
 
@@ -12,40 +12,40 @@ use weft_tests::pulled::{WITHIN, assert_unaltered};
 use weft_tests::server::Server;
 use weft_tests::wait;
 
-/// Ways of ffmpeg's muxer to write the same media: name, options. A playlist of one file is to list all of it: when it is
-/// cut ffmpeg does not count on the number of the first segment.
+/// Variants of ffmpeg's HLS muxer, as (name, options). A single-file playlist must list every segment, because ffmpeg
+/// does not advance the media sequence number when it trims one.
 type MuxerOptions<'a> = &'a [(&'a str, &'a str)];
 
-/// Pulls what each way writes, and holds what readers get against the original.
-fn comes_unaltered(media: Media, ways: MuxerOptions<'_>) {
+/// Pulls the output of each muxer variant and compares what readers receive with the original.
+fn check_unaltered(media: Media, variants: MuxerOptions<'_>) {
     let origin = Origin::start();
     std::fs::write(origin.file("key"), [7; 16]).expect("write a key");
-    std::fs::write(origin.file("key.info"), "../key\nkey\n").expect("write what the muxer wants to know of it");
+    std::fs::write(origin.file("key.info"), "../key\nkey\n").expect("write the key info file");
     let mut paths = String::new();
-    let _muxers: Vec<_> = ways
+    let _muxers: Vec<_> = variants
         .iter()
         .map(|(name, options)| {
-            std::fs::create_dir(origin.file(name)).expect("make a folder");
+            std::fs::create_dir(origin.file(name)).expect("create a folder");
             let options = options.replace("{}", name);
             paths += &format!("  {name}: {{source: '{}'}}\n", origin.url(&format!("{name}/index.m3u8")));
             origin.mux(media, &options)
         })
         .collect();
-    for (name, _) in ways {
+    for (name, _) in variants {
         let segments = origin.file(name).join("index.m3u8");
-        wait::until(format_args!("{name} to be there"), 30, || segments.is_file().then_some(()));
+        wait::until(format_args!("the playlist of {name}"), 30, || segments.is_file().then_some(()));
     }
     let node = Server::with_paths("", &paths);
-    assert_unaltered(&node, media, &ways.iter().map(|(name, _)| (*name, WITHIN)).collect::<Vec<_>>());
-    let (name, _) = ways[0];
-    let path = node.path(name).expect("it lives");
+    assert_unaltered(&node, media, &variants.iter().map(|(name, _)| (*name, WITHIN)).collect::<Vec<_>>());
+    let (name, _) = variants[0];
+    let path = node.path(name).expect("the path exists");
     assert_eq!((&path["source"]["type"], &path["source"]["id"]), (&"hlsSource".into(), &"".into()));
 }
 
 #[test]
-fn transport_streams_come_unaltered() {
+fn mpegts_is_unaltered() {
     let _limit = Deadline::seconds(120);
-    comes_unaltered(
+    check_unaltered(
         Media::new(Video::H264, Audio::Aac),
         &[
             ("plain", "-hls_segment_filename {}/%d.ts -hls_flags delete_segments {}/index.m3u8"),
@@ -61,16 +61,16 @@ fn transport_streams_come_unaltered() {
 }
 
 #[test]
-fn pictures_out_of_order_keep_their_times() {
+fn reordered_frames_keep_timestamps() {
     let _limit = Deadline::seconds(120);
     let options = "-hls_segment_filename {}/%d.ts -hls_flags delete_segments+program_date_time {}/index.m3u8";
-    comes_unaltered(Media::new(Video::H264Reordered, Audio::Mp3), &[("reordered", options)]);
+    check_unaltered(Media::new(Video::H264Reordered, Audio::Mp3), &[("reordered", options)]);
 }
 
 #[test]
-fn fragmented_mp4_comes_unaltered() {
+fn fmp4_is_unaltered() {
     let _limit = Deadline::seconds(120);
-    comes_unaltered(
+    check_unaltered(
         Media::new(Video::H264, Audio::Aac),
         &[
             (
@@ -94,7 +94,7 @@ fn fragmented_mp4_comes_unaltered() {
 }
 
 #[test]
-fn other_codecs_come_unaltered_in_fragmented_mp4() {
+fn other_fmp4_codecs_are_unaltered() {
     let _limit = Deadline::seconds(180);
     let options = "-hls_segment_type fmp4 -hls_segment_filename {}/%d.m4s -hls_flags delete_segments {}/index.m3u8";
     for (video, audio) in [
@@ -104,12 +104,12 @@ fn other_codecs_come_unaltered_in_fragmented_mp4() {
         (Video::Av1, Audio::Opus),
     ] {
         let name = format!("{video:?}");
-        comes_unaltered(Media::new(video, audio), &[(&name, options)]);
+        check_unaltered(Media::new(video, audio), &[(&name, options)]);
     }
 }
 
 #[test]
-fn our_own_playlists_are_pulled() {
+fn pulls_from_weft() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
     for variant in ["lowLatency", "fmp4"] {
@@ -122,28 +122,28 @@ fn our_own_playlists_are_pulled() {
 }
 
 #[test]
-fn our_own_transport_streams_are_pulled_encrypted() {
+fn pulls_mpegts_from_weft_over_https() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
     let origin = Server::with("hlsVariant: mpegts\nhlsEncryption: yes\n");
     let _publisher = Ffmpeg.publish_for_ever(&origin, Tcp, "live/cam", media);
     origin.wait_ready("live/cam");
     let url = origin.hls("live/cam").replace("http:", "https:");
-    let (print, other) = (origin.fingerprint(), "0".repeat(64));
+    let (fingerprint, other) = (origin.fingerprint(), "0".repeat(64));
     let node = Server::with_paths(
         "",
         &format!(
-            "  cam: {{source: '{url}', sourceFingerprint: {print}}}\n\
+            "  cam: {{source: '{url}', sourceFingerprint: {fingerprint}}}\n\
              \x20 other: {{source: '{url}', sourceFingerprint: {other}}}\n"
         ),
     );
     assert_unaltered(&node, media, &[("cam", WITHIN)]);
     assert!(node.process.log().contains("which does not match `sourceFingerprint`"));
-    assert_eq!(node.path("other").expect("it is listed")["ready"], false);
+    assert_eq!(node.path("other").expect("the path is listed")["ready"], false);
 }
 
 #[test]
-fn an_origin_that_went_away_is_pulled_again() {
+fn reconnects_after_origin_outage() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
     let origin = Origin::with_login("me:p@ss");
@@ -163,23 +163,23 @@ fn an_origin_that_went_away_is_pulled_again() {
     node.wait_log(&["404 Not Found"]);
     assert!(origin.asked().iter().any(|asked| asked == "moved/index.m3u8?a=b"));
     origin.turn_off();
-    wait::until("the path not to be online", 40, || {
+    wait::until("the path to go offline", 40, || {
         let path = node.path("cam")?;
         (path["online"] == false && path["source"]["type"] == "hlsSource").then_some(())
     });
     origin.turn_on();
-    wait::until("it to be online again", 20, || (node.path("cam")?["online"] == true).then_some(()));
+    wait::until("the path to be online again", 20, || (node.path("cam")?["online"] == true).then_some(()));
     let log = node.process.log();
     assert!(!log.contains("p%40ss") && !log.contains("guess"), "passwords stay out of the log");
 }
 
 #[test]
-fn a_redirect_is_followed_once_and_a_sound_of_no_use_is_left_out() {
+fn redirect_cached_and_broken_audio_skipped() {
     let _limit = Deadline::seconds(60);
     let origin = Origin::start();
     let _muxer = origin.mux(Media::new(Video::H264, Audio::Aac), "-hls_segment_filename %d.ts stream.m3u8");
-    let sound = "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"a\",NAME=\"a\",URI=\"none.m3u8\"";
-    let all = format!("#EXTM3U\n{sound}\n#EXT-X-STREAM-INF:BANDWIDTH=1,AUDIO=\"a\"\nmoved/stream.m3u8\n");
+    let audio = "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"a\",NAME=\"a\",URI=\"none.m3u8\"";
+    let all = format!("#EXTM3U\n{audio}\n#EXT-X-STREAM-INF:BANDWIDTH=1,AUDIO=\"a\"\nmoved/stream.m3u8\n");
     std::fs::write(origin.file("all.m3u8"), all).expect("write a playlist");
     wait::until("segments", 30, || origin.file("stream.m3u8").is_file().then_some(()));
     let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", origin.url("all.m3u8")));
@@ -187,11 +187,11 @@ fn a_redirect_is_followed_once_and_a_sound_of_no_use_is_left_out() {
     node.wait_log(&["skipping an audio rendition", "none.m3u8"]);
     let times = |name: &str| origin.asked().iter().filter(|asked| *asked == name).count();
     wait::until("the playlist to be read again", 20, || (times("stream.m3u8") > 3).then_some(()));
-    assert_eq!(times("moved/stream.m3u8"), 1, "where it leads to may be a session");
+    assert_eq!(times("moved/stream.m3u8"), 1, "the redirect target may be a session URL and must be reused");
 }
 
 #[test]
-fn a_playlist_that_ends_is_played_at_its_own_pace() {
+fn vod_playlist_plays_in_real_time() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
     let origin = Origin::start();
@@ -202,5 +202,5 @@ fn a_playlist_that_ends_is_played_at_its_own_pace() {
     node.wait_log(&["the playlist has ended"]);
     let lasted = begun.elapsed();
     assert_timing!((Duration::from_secs(2)..Duration::from_secs(8)).contains(&lasted), "{lasted:?}");
-    wait::until("it to be pulled again", 20, || (node.path("film")?["online"] == true).then_some(()));
+    wait::until("the playlist to be pulled again", 20, || (node.path("film")?["online"] == true).then_some(()));
 }

@@ -1,5 +1,5 @@
-//! What a source's playlist puts together from different pieces comes out as one stream, whatever protocol it is read by: times
-//! go forward, and players go on.
+//! A source playlist with discontinuities becomes one continuous stream over every protocol: timestamps increase and
+//! players keep playing.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,7 +19,7 @@ use weft_tests::{rtmp, rtsp, tools, wait};
 
 const FILM: Media = Media::new(Video::H264, Audio::Aac);
 
-/// Another size, and so other parameters.
+/// A different resolution, and therefore different parameter sets.
 const LARGE: Media = FILM.with_kilobits(2_000);
 
 /// An advertisement with another codec.
@@ -27,25 +27,25 @@ const OTHER_VIDEO: Media = Media::new(Video::H265, Audio::Aac);
 
 const OTHER_AUDIO: Media = Media::new(Video::H264, Audio::Mp3);
 
-/// A part of a file: its seconds from and to. A segment is a second long.
+/// A range of a file, as start and end in seconds. Each segment is one second long.
 type Piece = (Media, u32, u32);
 
-/// Makes a playlist of pieces, with a discontinuity between each two.
+/// Writes a playlist with a discontinuity between consecutive pieces.
 fn write(origin: &Origin, pieces: &[Piece], is_fragmented: bool) {
     let mut playlist = "#EXTM3U\n#EXT-X-VERSION:7\n#EXT-X-TARGETDURATION:1\n#EXT-X-PLAYLIST-TYPE:VOD\n".to_owned();
     for (number, (media, from, to)) in pieces.iter().enumerate() {
         let folder = media.to_string();
-        let (ending, more) = if is_fragmented {
+        let (extension, more) = if is_fragmented {
             ("m4s", "-hls_segment_type fmp4 -hls_fmp4_init_filename init.mp4 ")
         } else {
             ("ts", "")
         };
         if !origin.file(&folder).is_dir() {
-            std::fs::create_dir(origin.file(&folder)).expect("make a folder");
+            std::fs::create_dir(origin.file(&folder)).expect("create a folder");
             let kind = "-t 20 -hls_playlist_type vod";
             origin.mux_once(
                 *media,
-                &format!("{kind} {more}-hls_segment_filename {folder}/%d.{ending} {folder}/own.m3u8"),
+                &format!("{kind} {more}-hls_segment_filename {folder}/%d.{extension} {folder}/own.m3u8"),
             );
         }
         if number > 0 {
@@ -54,21 +54,21 @@ fn write(origin: &Origin, pieces: &[Piece], is_fragmented: bool) {
         if is_fragmented {
             playlist += &format!("#EXT-X-MAP:URI=\"{folder}/init.mp4\"\n");
         }
-        (*from..*to).for_each(|number| playlist += &format!("#EXTINF:1.0,\n{folder}/{number}.{ending}\n"));
+        (*from..*to).for_each(|number| playlist += &format!("#EXTINF:1.0,\n{folder}/{number}.{extension}\n"));
     }
     std::fs::write(origin.file("index.m3u8"), playlist + "#EXT-X-ENDLIST\n").expect("write the playlist");
 }
 
-/// A node that pulls it while somebody reads.
+/// Starts a node that pulls the playlist on demand.
 fn node(origin: &Origin) -> Server {
     let keys = "sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms";
     Server::with_paths("", &format!("  film: {{source: '{}', {keys}}}\n", origin.url("index.m3u8")))
 }
 
-/// In which readers must have seen what they wait for, of a film that takes half of it.
+/// Timeout for readers: about twice the length of the media.
 const READ_WITHIN: Duration = Duration::from_secs(40);
 
-/// What a reader saw.
+/// The frames that a reader received.
 struct Seen {
     who: &'static str,
     video: Vec<Arrival>,
@@ -76,7 +76,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Takes units until both tracks have so many seconds of media.
+    /// Reads until both tracks have `seconds` of media.
     fn of(who: &'static str, seconds: u32, mut next: impl FnMut(Instant) -> Option<Arrival>) -> Self {
         let mut seen = Self { who, video: Vec::new(), audio: Vec::new() };
         let end = Instant::now() + READ_WITHIN;
@@ -87,7 +87,7 @@ impl Seen {
         seen
     }
 
-    /// From the first unit to the last, of the track that has less of it.
+    /// The duration of the shorter track.
     fn micros(&self) -> i64 {
         let lengths = [&self.video, &self.audio].map(|units| match &units[..] {
             [first, .., last] => last.micros - first.micros,
@@ -96,19 +96,20 @@ impl Seen {
         lengths[0].min(lengths[1])
     }
 
-    /// Times go forward, by no more than this; and what a second has comes.
+    /// Asserts for each (frames, seconds, maximum step) that timestamps increase by at most that step, and that at
+    /// least 90% of the expected frames arrived.
     fn check(&self, pieces: &[(&[Arrival], u32, i64)]) {
-        for (units, seconds, most) in pieces {
+        for (units, seconds, max_step) in pieces {
             let steps = units.windows(2).map(|pair| pair[1].micros - pair[0].micros);
-            let (least, longest) = (steps.clone().min().unwrap_or(0), steps.max().unwrap_or(0));
-            assert!(least > 0 && longest <= *most, "{}: steps from {least} to {longest} µs", self.who);
+            let (shortest, longest) = (steps.clone().min().unwrap_or(0), steps.max().unwrap_or(0));
+            assert!(shortest > 0 && longest <= *max_step, "{}: steps from {shortest} to {longest} µs", self.who);
             let all = (seconds * FRAME_RATE) as usize;
             assert!(units.len() >= all * 9 / 10, "{}: {} units of {all}", self.who, units.len());
         }
     }
 }
 
-/// ffmpeg, which decodes what it reads: each picture is a line of this file.
+/// An ffmpeg process that decodes a stream and writes one line per frame to a file.
 struct Decoder {
     process: Process,
     folder: TempDir,
@@ -116,35 +117,41 @@ struct Decoder {
 
 impl Decoder {
     fn start(options: &[&str], url: &str) -> Self {
-        let folder = TempDir::new().expect("make a temporary folder");
+        let folder = TempDir::new().expect("create a temporary folder");
         let mut ffmpeg = Command::new(tools::ffmpeg9());
         ffmpeg.args(QUIET).args(options).args(["-i", url, "-map", "0:v:0", "-fps_mode", "passthrough"]);
         ffmpeg.args(["-vf", "scale=320:240", "-flush_packets", "1", "-f", "framecrc"]).arg(folder.path().join("seen"));
         Self { process: Process::start(format!("ffmpeg decoding {url}"), ffmpeg), folder }
     }
 
-    /// Waits for so many pictures, which are all different and have times that go forward. What comes after them is not
-    /// looked at: the film may have begun anew.
+    /// Waits for `seconds` of distinct frames with increasing timestamps. Later frames are ignored, because the
+    /// playlist may have restarted.
     fn check(&self, seconds: u32) {
         let wanted = (seconds * FRAME_RATE) as usize;
-        let what = || format!("{wanted} pictures, not {}:\n{}", pictures(self.folder.path()).len(), self.process.log());
+        let what =
+            || format!("{wanted} frames, got {}:\n{}", decoded_frames(self.folder.path()).len(), self.process.log());
         wait::until(std::fmt::from_fn(|f| f.write_str(&what())), 40, || {
-            (pictures(self.folder.path()).len() >= wanted).then_some(())
+            (decoded_frames(self.folder.path()).len() >= wanted).then_some(())
         });
-        let pictures: Vec<Picture> = pictures(self.folder.path()).into_iter().take(wanted).collect();
-        let (times, pictures): (Vec<i64>, BTreeSet<String>) = pictures.into_iter().unzip();
-        // The first ones are squeezed into a moment, and times are rounded to those of the frame rate.
+        let decoded_frames: Vec<DecodedFrame> = decoded_frames(self.folder.path()).into_iter().take(wanted).collect();
+        let (times, decoded_frames): (Vec<i64>, BTreeSet<String>) = decoded_frames.into_iter().unzip();
+        // The first timestamps are compressed, and all are rounded to the frame rate.
         assert!(times.windows(2).all(|pair| pair[1] >= pair[0]), "{times:?}");
         let later = &times[FRAME_RATE as usize..];
         assert!(later.windows(2).all(|pair| pair[1] > pair[0]), "{later:?}");
-        assert!(pictures.len() * 10 >= times.len() * 9, "{} of {} pictures differ", pictures.len(), times.len());
+        assert!(
+            decoded_frames.len() * 10 >= times.len() * 9,
+            "{} of {} frames are distinct",
+            decoded_frames.len(),
+            times.len()
+        );
     }
 }
 
-/// The time and the checksum of a picture.
-type Picture = (i64, String);
+/// The timestamp and checksum of a decoded frame.
+type DecodedFrame = (i64, String);
 
-fn pictures(folder: &Path) -> Vec<Picture> {
+fn decoded_frames(folder: &Path) -> Vec<DecodedFrame> {
     let text = std::fs::read_to_string(folder.join("seen")).unwrap_or_default();
     let complete = text.rfind('\n').map_or("", |end| &text[..end]);
     let lines = complete.lines().filter(|line| !line.starts_with('#'));
@@ -152,7 +159,7 @@ fn pictures(folder: &Path) -> Vec<Picture> {
     fields.filter_map(|fields| Some((fields.get(2)?.parse::<i64>().ok()?, fields.get(5)?.clone()))).collect()
 }
 
-/// Lets readers of all kinds read so many seconds of media, and a viewer of HLS until it has seen so many discontinuities.
+/// Reads `seconds` of media over RTSP and RTMP, and reads HLS until it has seen `discontinuities`.
 fn read(node: &Server, seconds: u32, discontinuities: usize) -> [Seen; 2] {
     std::thread::scope(|scope| {
         let over_rtsp = scope.spawn(|| {
@@ -169,11 +176,11 @@ fn read(node: &Server, seconds: u32, discontinuities: usize) -> [Seen; 2] {
             assert!(Instant::now() < end, "{} discontinuities of {discontinuities}", viewer.discontinuities);
             viewer.step();
         }
-        [over_rtsp, over_rtmp].map(|reader| reader.join().expect("a reader of a path that goes on"))
+        [over_rtsp, over_rtmp].map(|reader| reader.join().expect("an uninterrupted reader"))
     })
 }
 
-/// The last limit of a test, whose clock runs when all media is made.
+/// Generates the media, then starts the test's deadline.
 fn limit(seconds: u64, media: &[Media]) -> Deadline {
     for one in media {
         one.nut();
@@ -181,10 +188,10 @@ fn limit(seconds: u64, media: &[Media]) -> Deadline {
     Deadline::seconds(seconds)
 }
 
-/// Times jump, parameters and sizes change.
+/// Cuts with timestamp jumps and changes of parameter sets and resolution.
 const CUTS: &[Piece] = &[(FILM, 0, 6), (FILM, 10, 13), (LARGE, 0, 3), (FILM, 13, 17)];
 
-fn cuts_are_crossed(is_fragmented: bool) {
+fn check_cuts(is_fragmented: bool) {
     let origin = Origin::start();
     write(&origin, CUTS, is_fragmented);
     let node = node(&origin);
@@ -193,7 +200,7 @@ fn cuts_are_crossed(is_fragmented: bool) {
         Decoder::start(&[], &node.rtmp("film")),
         Decoder::start(&[], &node.hls("film")),
     ];
-    // Of two changes of parameters.
+    // The parameter sets change twice.
     for seen in &read(&node, 13, 2) {
         seen.check(&[(&seen.video, 13, 100_000), (&seen.audio, 13, 200_000)]);
     }
@@ -201,19 +208,19 @@ fn cuts_are_crossed(is_fragmented: bool) {
 }
 
 #[test]
-fn cuts_in_transport_streams_are_crossed() {
+fn mpegts_discontinuities() {
     let _limit = limit(120, &[FILM, LARGE]);
-    cuts_are_crossed(false);
+    check_cuts(false);
 }
 
 #[test]
-fn cuts_in_fragmented_mp4_are_crossed() {
+fn fmp4_discontinuities() {
     let _limit = limit(120, &[FILM, LARGE]);
-    cuts_are_crossed(true);
+    check_cuts(true);
 }
 
 #[test]
-fn advertisements_of_other_codecs_are_crossed() {
+fn ad_breaks_with_other_codecs() {
     let _limit = limit(240, &[FILM, OTHER_VIDEO, OTHER_AUDIO]);
     for is_fragmented in [false, true] {
         let origin = Origin::start();
@@ -221,9 +228,10 @@ fn advertisements_of_other_codecs_are_crossed() {
         write(&origin, &pieces, is_fragmented);
         let node = node(&origin);
         let decoder = Decoder::start(&["-rtsp_transport", "tcp"], &node.rtsp("film"));
-        // Of four changes of codecs.
+        // The codecs change four times.
         for seen in &read(&node, 16, 4) {
-            // What a reader was not told of is left out: three seconds of pictures of one, of sound of the other.
+            // Codecs that were not announced to the reader are dropped: three seconds of video from one ad, and of
+            // audio from the other.
             seen.check(&[(&seen.video, 13, 4_000_000), (&seen.audio, 13, 4_000_000)]);
         }
         decoder.check(12);

@@ -1,4 +1,5 @@
-//! HLS sources are pulled by one node of the cluster, and by another one when that dies or is told to let go. Who pulls what is counted at the origin: a connection is somebody who pulls.
+//! One node pulls each HLS source, and another takes over when that node dies or releases it. The origin counts each
+//! connection as one puller.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +14,10 @@ use weft_tests::process::Process;
 use weft_tests::rtsp::Player;
 use weft_tests::wait;
 
-/// Two may pull at once for so long, where the nodes can talk.
+/// How long two nodes may pull at once while they can reach each other.
 const OVERLAP_MAX: Duration = Duration::from_secs(1);
 
-/// What an HLS source may be silent for when another node takes it over: segments are a second long.
+/// The longest allowed gap when another node takes over. Segments are one second long.
 const GAP_MAX: Duration = Duration::from_secs(6);
 
 const RUNS: usize = 1;
@@ -25,7 +26,7 @@ const RUNS: usize = 1;
 struct Sources {
     origin: Origin,
     _muxer: Process,
-    /// What the origin is asked for first, by the order of the paths.
+    /// The URL that each path requests first, in path order.
     playlists: Vec<String>,
 }
 
@@ -35,10 +36,10 @@ fn path(number: usize) -> String {
 }
 
 impl Sources {
-    /// So many of them, which show the same.
+    /// Starts `count` playlists with the same content.
     fn start(count: usize) -> Self {
         let origin = Origin::start();
-        std::fs::create_dir(origin.file("0")).expect("make a folder");
+        std::fs::create_dir(origin.file("0")).expect("create a folder");
         let options = "-hls_flags delete_segments -hls_segment_filename 0/%d.ts 0/index.m3u8";
         let muxer = origin.mux(Media::new(Video::H264, Audio::Aac), options);
         let other =
@@ -50,7 +51,7 @@ impl Sources {
         Self { origin, _muxer: muxer, playlists }
     }
 
-    /// Three nodes that know them, when all are pulled.
+    /// Starts three nodes that are configured with these sources.
     fn cluster(&self, keys: &str) -> Cluster {
         let setup = |name: &&str| {
             let with_path = |setup: Setup, (number, playlist): (usize, &String)| {
@@ -63,11 +64,11 @@ impl Sources {
 
     fn assert_overlap(&self) {
         let overlap = self.origin.longest_overlap();
-        assert_timing!(overlap < OVERLAP_MAX, "two pulled at once for {overlap:?}");
+        assert_timing!(overlap < OVERLAP_MAX, "two nodes pulled at once for {overlap:?}");
     }
 }
 
-/// Reads a path at a node, and sees to it that times go forward.
+/// Reads a path on a node and asserts that timestamps increase.
 struct Reader {
     player: Player,
     last: Option<i64>,
@@ -92,9 +93,9 @@ impl Reader {
         (self.last, self.at) = (Some(unit.micros), unit.at);
     }
 
-    /// Reads for so long; says the longest time in which nothing came.
-    fn read(&mut self, lasting: Duration) -> Duration {
-        let end = Instant::now() + lasting;
+    /// Reads for the given duration and returns the longest gap.
+    fn read(&mut self, duration: Duration) -> Duration {
+        let end = Instant::now() + duration;
         while Instant::now() < end {
             self.next();
         }
@@ -103,7 +104,7 @@ impl Reader {
 }
 
 #[test]
-fn each_is_pulled_once_and_every_node_shows_and_serves_it() {
+fn pulled_once_and_served_everywhere() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(6);
     let cluster = sources.cluster("");
@@ -119,12 +120,12 @@ fn each_is_pulled_once_and_every_node_shows_and_serves_it() {
     }
     let owners: Vec<_> = (0..6).filter_map(|number| cluster.owner_of(&path(number))).collect();
     assert_eq!(owners.len(), 6);
-    assert!((0..3).any(|node| owners[0] != node && owners.contains(&node)), "one node pulls all: {owners:?}");
-    assert_eq!(sources.origin.accesses().len(), 6, "nobody else has asked");
+    assert!((0..3).any(|node| owners[0] != node && owners.contains(&node)), "one node pulls every source: {owners:?}");
+    assert_eq!(sources.origin.accesses().len(), 6, "unexpected extra connections");
 }
 
 #[test]
-fn one_is_moved_by_command_and_its_readers_go_on() {
+fn readers_survive_manual_move() {
     let _limit = Deadline::seconds(90 + 20 * RUNS as u64);
     let sources = Sources::start(1);
     let cluster = sources.cluster("");
@@ -132,7 +133,7 @@ fn one_is_moved_by_command_and_its_readers_go_on() {
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let mut figures = Figures::new("reader's gap when an HLS source is moved");
     for run in 0..RUNS {
-        let from = cluster.owner_of(&path).expect("somebody pulls it");
+        let from = cluster.owner_of(&path).expect("the source has an owner");
         let to = (from + 1) % 3;
         let mut readers = [0, 1, 2].map(|node| Reader::start(&cluster, node, &path));
         let gaps = std::thread::scope(|scope| {
@@ -141,12 +142,15 @@ fn one_is_moved_by_command_and_its_readers_go_on() {
             let label = cluster.nodes[to].name.clone();
             cluster.wait_owner(&path, Some(&label));
             cluster.wait_pulled(&sources.origin, &sources.playlists);
-            readers.map(|reader| reader.join().expect("a reader that goes on"))
+            readers.map(|reader| reader.join().expect("an uninterrupted reader"))
         });
         gaps.into_iter().for_each(|gap| figures.add(gap));
         let accesses = sources.origin.accesses_of(playlist);
         assert_eq!(accesses.len(), run + 2);
-        assert!(accesses[run + 1].from < accesses[run].until.expect("it is over"), "made before the other was broken");
+        assert!(
+            accesses[run + 1].from < accesses[run].until.expect("the old connection has ended"),
+            "the new connection must open before the old one closes"
+        );
     }
     sources.assert_overlap();
     figures.print();
@@ -154,33 +158,34 @@ fn one_is_moved_by_command_and_its_readers_go_on() {
 }
 
 #[test]
-fn those_of_a_killed_node_are_pulled_by_others() {
+fn killed_node_sources_fail_over() {
     let _limit = Deadline::seconds(120 + 30 * RUNS as u64);
     let sources = Sources::start(6);
     let mut cluster = sources.cluster("");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
-    let (mut back, mut gaps) = (Figures::new("an HLS source of a dead node pulled"), Figures::new("its reader's gap"));
-    let dies = cluster.owner_of(&path(0)).expect("somebody pulls it");
+    let (mut back, mut gaps) = (Figures::new("HLS source failover after a kill"), Figures::new("its reader's gap"));
+    let victim = cluster.owner_of(&path(0)).expect("the source has an owner");
     for _ in 0..RUNS {
-        let its: Vec<usize> = (0..6).filter(|number| cluster.owner_of(&path(*number)) == Some(dies)).collect();
+        let owned: Vec<usize> = (0..6).filter(|number| cluster.owner_of(&path(*number)) == Some(victim)).collect();
         let count = |number: &usize| sources.origin.accesses_of(&sources.playlists[*number]).len();
-        let others: Vec<usize> = (0..6).filter(|number| !its.contains(number)).collect();
+        let others: Vec<usize> = (0..6).filter(|number| !owned.contains(number)).collect();
         let kept: Vec<usize> = others.iter().map(count).collect();
-        let mut reader = Reader::start(&cluster, (dies + 1) % 3, &path(0));
-        let killed = cluster.nodes[dies].kill();
+        let mut reader = Reader::start(&cluster, (victim + 1) % 3, &path(0));
+        let killed = cluster.nodes[victim].kill();
         gaps.add(reader.read(Duration::from_secs(8)));
         cluster.wait_pulled(&sources.origin, &sources.playlists);
-        for number in &its {
+        for number in &owned {
             let accesses = sources.origin.accesses_of(&sources.playlists[*number]);
-            back.add(accesses.last().expect("somebody came").from.saturating_duration_since(killed));
+            back.add(accesses.last().expect("a connection").from.saturating_duration_since(killed));
         }
-        cluster.nodes[dies].start();
+        cluster.nodes[victim].start();
         cluster.wait_formed();
-        its.iter().for_each(|number| cluster.move_to(dies, &path(*number)));
-        cluster
-            .wait("them to be back", |cluster| its.iter().all(|number| cluster.owner_of(&path(*number)) == Some(dies)));
+        owned.iter().for_each(|number| cluster.move_to(victim, &path(*number)));
+        cluster.wait("the sources to move back", |cluster| {
+            owned.iter().all(|number| cluster.owner_of(&path(*number)) == Some(victim))
+        });
         cluster.wait_pulled(&sources.origin, &sources.playlists);
-        assert_eq!(others.iter().map(count).collect::<Vec<_>>(), kept, "one was taken away from a node that lives");
+        assert_eq!(others.iter().map(count).collect::<Vec<_>>(), kept, "a source was moved off a healthy node");
     }
     sources.assert_overlap();
     back.print();
@@ -190,45 +195,46 @@ fn those_of_a_killed_node_are_pulled_by_others() {
 }
 
 #[test]
-fn a_node_that_was_stopped_lets_go_of_what_another_one_pulls_by_now() {
+fn thawed_node_releases_reassigned_source() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(1);
     let cluster = sources.cluster("");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
-    let stops = cluster.owner_of(&path(0)).expect("somebody pulls it");
-    cluster.nodes[stops].freeze();
-    cluster.wait("another one to pull", |_| sources.origin.readers(&sources.playlists[0]) == 2);
-    let goes_on = cluster.nodes[stops].thaw();
-    let let_go = cluster.measure("one to let go", goes_on, |_| sources.origin.readers(&sources.playlists[0]) == 1);
-    assert_timing!(let_go < OVERLAP_MAX, "{let_go:?}");
-    cluster.wait("the node to be up again", |cluster| (0..3).all(|by| cluster.sees(by, stops, "up")));
+    let frozen = cluster.owner_of(&path(0)).expect("the source has an owner");
+    cluster.nodes[frozen].freeze();
+    cluster.wait("another node to pull", |_| sources.origin.readers(&sources.playlists[0]) == 2);
+    let thawed = cluster.nodes[frozen].thaw();
+    let release_time =
+        cluster.measure("one node to disconnect", thawed, |_| sources.origin.readers(&sources.playlists[0]) == 1);
+    assert_timing!(release_time < OVERLAP_MAX, "{release_time:?}");
+    cluster.wait("the node to be up again", |cluster| (0..3).all(|by| cluster.sees(by, frozen, "up")));
     assert_eq!(sources.origin.readers(&sources.playlists[0]), 1);
 }
 
 #[test]
-fn those_of_a_drained_node_are_pulled_by_others_first() {
+fn drain_moves_sources_without_gap() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(6);
     let cluster = sources.cluster("");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
-    let drained = cluster.owner_of(&path(0)).expect("somebody pulls it");
+    let drained = cluster.owner_of(&path(0)).expect("the source has an owner");
     let other = (drained + 1) % 3;
     let drain = format!("/cluster/nodes/{}/drain", cluster.nodes[drained].name);
     assert_eq!(cluster.nodes[other].send("POST", &drain, &json!({})).status, 200);
-    cluster.wait("nobody to publish there", |cluster| {
+    cluster.wait("the drained node to have no publishers", |cluster| {
         cluster.nodes[other].get(&drain).is_some_and(|view| view["publishers"] == 0)
     });
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     for accesses in sources.playlists.iter().map(|playlist| sources.origin.accesses_of(playlist)) {
         let moved = accesses.windows(2).all(|pair| pair[0].until.is_some_and(|until| pair[1].from < until));
-        assert!(accesses.len() <= 2 && moved, "made before the other was broken: {accesses:?}");
+        assert!(accesses.len() <= 2 && moved, "the new connection must open before the old one closes: {accesses:?}");
     }
     assert!((0..6).all(|number| cluster.owner_of(&path(number)).is_some_and(|owner| owner != drained)));
     sources.assert_overlap();
 }
 
 #[test]
-fn one_on_demand_is_pulled_once_for_readers_of_all_nodes() {
+fn on_demand_source_is_pulled_once() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(1);
     let cluster = sources.cluster(", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
@@ -238,6 +244,6 @@ fn one_on_demand_is_pulled_once_for_readers_of_all_nodes() {
     assert_eq!(sources.origin.accesses().len(), 1);
     drop(readers);
     // Relays stay for ten seconds after their last reader.
-    cluster.wait("the origin to be let go", |_| sources.origin.readers(&sources.playlists[0]) == 0);
+    cluster.wait("the origin to be disconnected", |_| sources.origin.readers(&sources.playlists[0]) == 0);
     assert_eq!(sources.origin.accesses().len(), 1);
 }

@@ -1,4 +1,4 @@
-//! What a node pulls is what its source sends, over each way; and sources come and go as they are configured.
+//! A node pulls a source unaltered over every transport, and starts and stops sources as configured.
 
 use std::time::{Duration, Instant};
 
@@ -33,51 +33,51 @@ macro_rules! with_each_client {
 }
 
 with_each_client!(
-    a_camera_that_went_away_is_pulled_again,
-    a_source_on_demand_is_pulled_while_somebody_reads,
-    credentials_come_from_the_url_and_stay_out_of_the_log,
+    reconnects_after_camera_outage,
+    on_demand_source_follows_readers,
+    url_credentials_are_used_but_not_logged,
     wrong_payload_type_is_accepted
 );
 
 #[test]
-fn every_way_gives_what_the_source_sends() {
+fn every_transport_is_unaltered() {
     let _limit = Deadline::seconds(150);
     let media = Media::new(Video::H264, Audio::Aac);
     let camera = Server::start();
     let mut publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "live/cam", media);
     camera.wait_ready("live/cam");
     camera.wait_log(&["tracks synchronized by RTCP sender reports"]);
-    let print = camera.fingerprint();
+    let fingerprint = camera.fingerprint();
     let (rtsp, rtsps) = (camera.rtsp("live/cam"), camera.rtsps("live/cam"));
     let (rtmp, rtmps) = (camera.rtmp("live/cam"), camera.rtmps("live/cam"));
-    let ways = ["live/tcp", "live/retina", "live/udp", "live/range", "live/tls", "live/rtmp", "live/rtmps"];
+    let paths = ["live/tcp", "live/retina", "live/udp", "live/range", "live/tls", "live/rtmp", "live/rtmps"];
     let node = Server::with_paths(
         "",
         &format!(
             "  live/tcp: {{source: '{rtsp}'}}\n  live/udp: {{source: '{rtsp}', rtspTransport: udp}}\n\
              \x20 live/retina: {{source: '{rtsp}', rtspClient: retina}}\n\
              \x20 live/range: {{source: '{rtsp}', rtspRangeType: npt, rtspRangeStart: 0s}}\n\
-             \x20 live/tls: {{source: '{rtsps}', sourceFingerprint: {print}}}\n  live/rtmp: {{source: '{rtmp}'}}\n\
-             \x20 live/rtmps: {{source: '{rtmps}', sourceFingerprint: {print}}}\n\
+             \x20 live/tls: {{source: '{rtsps}', sourceFingerprint: {fingerprint}}}\n  live/rtmp: {{source: '{rtmp}'}}\n\
+             \x20 live/rtmps: {{source: '{rtmps}', sourceFingerprint: {fingerprint}}}\n\
              \x20 live/other: {{source: '{rtsps}', sourceFingerprint: {}}}\n",
             "0".repeat(64)
         ),
     );
     // RTMP rounds to milliseconds.
     let within = |path: &str| {
-        let most = if path.contains("rtmp") { 1_500 } else { 1_000 };
-        Tolerance { track: most, offset: most }
+        let max = if path.contains("rtmp") { 1_500 } else { 1_000 };
+        Tolerance { track: max, offset: max }
     };
-    assert_unaltered(&node, media, &ways.map(|path| (path, within(path))));
+    assert_unaltered(&node, media, &paths.map(|path| (path, within(path))));
     publisher.assert_running();
-    assert_eq!(node.path("live/tcp").expect("it lives")["source"]["type"], "rtspSource");
-    assert_eq!(node.path("live/rtmps").expect("it lives")["source"]["type"], "rtmpSource");
-    assert_eq!(node.path("live/other").expect("it is listed")["ready"], false, "another certificate");
+    assert_eq!(node.path("live/tcp").expect("the path exists")["source"]["type"], "rtspSource");
+    assert_eq!(node.path("live/rtmps").expect("the path exists")["source"]["type"], "rtmpSource");
+    assert_eq!(node.path("live/other").expect("the path is listed")["ready"], false, "the fingerprint does not match");
     assert!(node.process.log().contains("which does not match `sourceFingerprint`"));
 }
 
 #[test]
-fn groups_of_cameras_are_joined() {
+fn multicast_sources_share_a_group() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(120);
         let media = Media::new(Video::H264, Audio::Aac);
@@ -87,10 +87,11 @@ fn groups_of_cameras_are_joined() {
         camera.wait_log(&["tracks synchronized by RTCP sender reports"]);
         let keys = format!("source: '{}', rtspTransport: multicast", camera.rtsp("cam"));
         let node = || Server::with_paths("", &format!("  one: {{{keys}}}\n  two: {{{keys}}}\n"));
-        // Two sources of one node, and those of another one, are all in the same group.
+        // Both sources on both nodes join the same group.
         let (mut first, second) = (node(), node());
         camera.wait_readers("cam", 4);
-        let reader = camera.path("cam").expect("it lives")["readers"][0]["id"].as_str().expect("an id").to_owned();
+        let reader =
+            camera.path("cam").expect("the path exists")["readers"][0]["id"].as_str().expect("an id").to_owned();
         let session = camera.api(&format!("/v3/rtspsessions/get/{reader}")).json();
         assert_eq!(session["transport"], "UDP-multicast");
         assert_unaltered(&first, media, &[("one", WITHIN), ("two", WITHIN)]);
@@ -102,10 +103,10 @@ fn groups_of_cameras_are_joined() {
 }
 
 #[test]
-fn a_camera_that_only_sends_to_a_group_is_joined_there() {
+fn multicast_only_camera_is_pulled() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(60);
-        // It takes what is published over RTMP.
+        // The camera only allows multicast over RTSP, so publish to it over RTMP.
         let camera = Server::with("rtspTransports: [multicast]\n");
         let media = Media::new(Video::H264, Audio::Aac);
         let _publisher = Ffmpeg.publish_for_ever(&camera, Rtmp, "cam", media);
@@ -118,25 +119,33 @@ fn a_camera_that_only_sends_to_a_group_is_joined_there() {
         node.wait_ready("cam");
         Player::start(node.rtsp_address(), &node.rtsp("cam")).video(10);
         node.wait_log(&["source failed", "461"]);
-        assert_eq!(node.path("udp").expect("it is listed")["ready"], false, "what was asked for is not to be had");
+        assert_eq!(
+            node.path("udp").expect("the path is listed")["ready"],
+            false,
+            "the requested transport is unavailable"
+        );
     });
 }
 
-fn a_camera_that_went_away_is_pulled_again(client: &str) {
+fn reconnects_after_camera_outage(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
     let node = Server::with_paths(client, &format!("  cam: {{source: '{}'}}\n", cameras.url("a")));
     node.wait_ready("cam");
     let refused = Publisher::start(node.rtsp_address(), "cam");
-    assert!(matches!(refused, Err(Refused::Status(403))), "nobody can publish in its place: {:?}", refused.err());
+    assert!(
+        matches!(refused, Err(Refused::Status(403))),
+        "publishing to a source path must be refused: {:?}",
+        refused.err()
+    );
     cameras.turn_off();
-    wait::until("the path not to be online", 20, || {
+    wait::until("the path to go offline", 20, || {
         let path = node.path("cam")?;
-        let is_told = path["sourceError"].is_string() && path["sourceErrorTime"].is_string();
-        (path["online"] == false && path["source"]["type"] == "rtspSource" && is_told).then_some(())
+        let has_error = path["sourceError"].is_string() && path["sourceErrorTime"].is_string();
+        (path["online"] == false && path["source"]["type"] == "rtspSource" && has_error).then_some(())
     });
     cameras.turn_on();
-    wait::until("it to be online and well again", 20, || {
+    wait::until("the path to recover", 20, || {
         let path = node.path("cam")?;
         (path["online"] == true && path.get("sourceError").is_none()).then_some(())
     });
@@ -144,7 +153,7 @@ fn a_camera_that_went_away_is_pulled_again(client: &str) {
     assert!(node.process.log().contains("source failed"));
 }
 
-fn a_source_on_demand_is_pulled_while_somebody_reads(client: &str) {
+fn on_demand_source_follows_readers(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
     let keys = "sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms, sourceOnDemandStartTimeout: 2s";
@@ -159,19 +168,19 @@ fn a_source_on_demand_is_pulled_while_somebody_reads(client: &str) {
         player.next(Instant::now() + Duration::from_secs(5)).expect("a connection").expect("media");
         assert_eq!(cameras.readers(camera), 1);
         drop(player);
-        wait::until("the camera to be let go", 20, || (cameras.readers(camera) == 0).then_some(()));
+        wait::until("the camera to be disconnected", 20, || (cameras.readers(camera) == 0).then_some(()));
         wait::until("the path to be gone", 20, || (!node.is_alive(path)).then_some(()));
     }
     cameras.turn_off();
-    let mut asking = Connection::open(node.rtsp_address(), &node.rtsp("cam"), None).expect("connect to RTSP");
-    let described = asking.ask(ClientMachine::describe).expect("a response");
-    assert_eq!(described.status.code(), 404, "nothing can be brought within two seconds");
+    let mut connection = Connection::open(node.rtsp_address(), &node.rtsp("cam"), None).expect("connect to RTSP");
+    let described = connection.ask(ClientMachine::describe).expect("a response");
+    assert_eq!(described.status.code(), 404, "the source cannot start within two seconds");
     wait::until("the path to be gone", 20, || (!node.is_alive("cam")).then_some(()));
     cameras.turn_on();
     drop(Player::start(node.rtsp_address(), &node.rtsp("cam")));
 }
 
-fn credentials_come_from_the_url_and_stay_out_of_the_log(client: &str) {
+fn url_credentials_are_used_but_not_logged(client: &str) {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::with_login("me", "p@ss");
     let path =
@@ -182,9 +191,9 @@ fn credentials_come_from_the_url_and_stay_out_of_the_log(client: &str) {
     node.wait_log(&["401", "add a user and a password"]);
     node.wait_log(&["401", "wrong user or password"]);
     assert_eq!(cameras.readers("wrong"), 0);
-    let wrong = node.path("wrong").expect("it is listed")["sourceError"].to_string();
+    let wrong = node.path("wrong").expect("the path is listed")["sourceError"].to_string();
     assert!(wrong.contains("wrong user or password") && !wrong.contains("guess"), "{wrong}");
-    assert!(node.path("right").expect("it lives").get("sourceError").is_none());
+    assert!(node.path("right").expect("the path exists").get("sourceError").is_none());
     let log = node.process.log();
     assert!(!log.contains("p%40ss") && !log.contains("guess"), "passwords stay out of the log");
 }
@@ -221,7 +230,7 @@ fn selected_client_has_no_fallback() {
 }
 
 #[test]
-fn cameras_with_odd_manners_are_pulled_and_followed_where_they_are() {
+fn quirky_and_redirecting_cameras() {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::with_login("me", "p@ss");
     let url = |path: &str| format!("rtsp://me:p%40ss@{}/{path}", cameras.address());
@@ -232,16 +241,20 @@ fn cameras_with_odd_manners_are_pulled_and_followed_where_they_are() {
         &paths.each_ref().map(|(path, url)| format!("  {path}: {{source: '{url}'}}\n")).concat(),
     );
     for (path, _) in &paths {
-        wait::until("two seconds of sound", 20, || {
+        wait::until("two seconds of audio", 20, || {
             (node.path(path)?["inboundBytes"].as_u64()? > 2 * 8_000).then_some(())
         });
     }
-    assert_eq!([ODD, SHY, "a", UDP_ONLY].map(|camera| cameras.accesses_of(camera).len()), [1; 4], "none began anew");
+    assert_eq!(
+        [ODD, SHY, "a", UDP_ONLY].map(|camera| cameras.accesses_of(camera).len()),
+        [1; 4],
+        "a source reconnected"
+    );
     node.wait_log(&["closed by the server", "with the fallback RTSP client"]);
 }
 
 #[test]
-fn a_reload_touches_only_the_sources_that_differ() {
+fn reload_restarts_only_changed_sources() {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
     let path = |name: &str, more: &str| format!("  {name}: {{source: '{}'{more}}}\n", cameras.url(name));
@@ -250,29 +263,29 @@ fn a_reload_touches_only_the_sources_that_differ() {
     let paths = [path("kept", ""), path("changed", ", rtspRangeType: npt, rtspRangeStart: 0s"), path("new", "")];
     node.rewrite(&(node.ports().configuration("") + &paths.concat()));
     wait::until("the new sources", 20, || {
-        let began_anew = cameras.accesses_of("changed").len() == 2 && cameras.readers("changed") == 1;
-        (began_anew && cameras.readers("new") == 1 && cameras.readers("dropped") == 0).then_some(())
+        let has_restarted = cameras.accesses_of("changed").len() == 2 && cameras.readers("changed") == 1;
+        (has_restarted && cameras.readers("new") == 1 && cameras.readers("dropped") == 0).then_some(())
     });
     assert_eq!(cameras.accesses_of("kept").len(), 1);
     assert_timing!(cameras.longest_overlap() < Duration::from_secs(1), "{:?}", cameras.longest_overlap());
 }
 
-/// What packs a stream for viewers over HLS stays for a while when they have left. It is no reader: the camera is let go, and
-/// brought again for the next one.
+/// The HLS muxer outlives its last viewer but does not count as a reader, so the source stops, and restarts for the
+/// next reader.
 #[test]
-fn a_source_on_demand_is_pulled_again_for_who_comes_after_viewers_of_hls() {
+fn on_demand_source_restarts_after_hls_viewers() {
     let _limit = Deadline::seconds(90);
     let camera = Server::start();
     let _publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
     camera.wait_ready("cam");
     let keys = "sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms, readerHold: 60s";
     let node = Server::with_paths("", &format!("  cam: {{source: '{}', {keys}}}\n", camera.rtsp("cam")));
-    let playlist = http::fetch(node.hls_address(), "GET", "/cam/index.m3u8?cookieCheck=1", "", 30).expect("an answer");
+    let playlist = http::fetch(node.hls_address(), "GET", "/cam/index.m3u8?cookieCheck=1", "", 30).expect("a response");
     assert_eq!(playlist.status, 200, "{}", playlist.text());
     let api = node.api_address();
-    let viewers = http::get(api, "/v3/hlssessions/list").expect("an answer").json();
+    let viewers = http::get(api, "/v3/hlssessions/list").expect("a response").json();
     let id = viewers["items"][0]["id"].as_str().expect("a viewer");
-    http::post(api, &format!("/v3/hlssessions/kick/{id}")).expect("an answer");
+    http::post(api, &format!("/v3/hlssessions/kick/{id}")).expect("a response");
     camera.wait_readers("cam", 0);
     let _player = Player::start(node.rtsp_address(), &node.rtsp("cam"));
     camera.wait_readers("cam", 1);

@@ -1,4 +1,4 @@
-//! What a node pulls by WHEP is what its server sends; and such sources come, go and come back as others do.
+//! A node pulls WHEP sources unaltered, and starts, stops and reconnects them like any other source.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -20,8 +20,8 @@ fn whep(server: &Server, login: &str, path: &str) -> String {
     format!("whep://{login}{}/{path}/whep", server.webrtc_address())
 }
 
-/// Pulls what one node has from another, and holds what readers get against the original.
-fn comes_unaltered(media: Media) {
+/// Pulls a stream from another node and compares what readers receive with the original.
+fn check_unaltered(media: Media) {
     let _limit = Deadline::seconds(120);
     let origin = Server::start();
     let mut publisher = Ffmpeg.publish_for_ever(&origin, Tcp, "cam", media);
@@ -30,40 +30,40 @@ fn comes_unaltered(media: Media) {
     let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", whep(&origin, "", "cam")));
     assert_unaltered(&node, media, &[("cam", WITHIN)]);
     publisher.assert_running();
-    let path = node.path("cam").expect("it lives");
+    let path = node.path("cam").expect("the path exists");
     assert_eq!((&path["source"]["type"], &path["source"]["id"]), (&"webRTCSource".into(), &"".into()));
     let session = &origin.api("/v3/webrtcsessions/list").json()["items"][0];
-    assert_eq!(session["outboundRTPPacketsRepeated"], 0, "nothing is asked for again on a way that loses nothing");
+    assert_eq!(session["outboundRTPPacketsRepeated"], 0, "no retransmissions on a lossless link");
 }
 
 #[test]
-fn h264_and_opus_come_unaltered() {
-    comes_unaltered(Media::new(Video::H264, Audio::Opus));
+fn h264_and_opus_are_unaltered() {
+    check_unaltered(Media::new(Video::H264, Audio::Opus));
 }
 
 #[test]
-fn h265_and_g711_come_unaltered() {
-    comes_unaltered(Media::new(Video::H265, Audio::Pcmu));
+fn h265_and_g711_are_unaltered() {
+    check_unaltered(Media::new(Video::H265, Audio::Pcmu));
 }
 
 #[test]
-fn vp8_and_g711_come_unaltered() {
-    comes_unaltered(Media::new(Video::Vp8, Audio::Pcma));
+fn vp8_and_g711_are_unaltered() {
+    check_unaltered(Media::new(Video::Vp8, Audio::Pcma));
 }
 
 #[test]
-fn vp9_and_opus_come_unaltered() {
-    comes_unaltered(Media::new(Video::Vp9, Audio::Opus));
+fn vp9_and_opus_are_unaltered() {
+    check_unaltered(Media::new(Video::Vp9, Audio::Opus));
 }
 
-/// Browsers could not show them; a node hands them on to players that can, and tells the other one that it takes them.
+/// Browsers cannot play reordered frames, but a node can forward them, so it tells the origin that it accepts them.
 #[test]
-fn pictures_out_of_order_come_unaltered() {
-    comes_unaltered(Media::new(Video::H264Reordered, Audio::Opus));
+fn reordered_frames_are_unaltered() {
+    check_unaltered(Media::new(Video::H264Reordered, Audio::Opus));
 }
 
 #[test]
-fn sound_of_many_channels_and_sound_without_a_codec_are_pulled() {
+fn surround_and_lpcm_audio() {
     let _limit = Deadline::seconds(120);
     let origin = Server::start();
     let _publishers =
@@ -72,31 +72,31 @@ fn sound_of_many_channels_and_sound_without_a_codec_are_pulled() {
         origin.wait_ready(path);
         let node = Server::with_paths("", &format!("  {path}: {{source: '{}'}}\n", whep(&origin, "", path)));
         node.wait_ready(path);
-        let tracks = |server: &Server| server.path(path).expect("it lives")["tracks2"].clone();
+        let tracks = |server: &Server| server.path(path).expect("the path exists")["tracks2"].clone();
         assert_eq!(tracks(&node), tracks(&origin));
         assert_eq!(tracks(&node)[0]["codec"], codec);
-        let before = node.path(path).expect("it lives")["inboundBytes"].as_u64();
-        wait::until("sound to go on", 20, || {
+        let before = node.path(path).expect("the path exists")["inboundBytes"].as_u64();
+        wait::until("more audio", 20, || {
             (node.path(path)?["inboundBytes"].as_u64() > before.map(|bytes| bytes + 10_000)).then_some(())
         });
     }
 }
 
 #[test]
-fn a_stream_without_sound_is_pulled_and_can_be_seen() {
+fn video_only_stream_is_decodable() {
     let _limit = Deadline::seconds(60);
     let origin = Server::start();
-    // AAC cannot be had by WebRTC: the pictures come alone.
+    // WebRTC cannot carry AAC, so only the video is pulled.
     let _publisher = ffmpeg::publish(&origin, "cam", 1);
     origin.wait_ready("cam");
     let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", whep(&origin, "", "cam")));
     node.wait_ready("cam");
-    assert_eq!(node.path("cam").expect("it lives")["tracks"], serde_json::json!(["H264"]));
+    assert_eq!(node.path("cam").expect("the path exists")["tracks"], serde_json::json!(["H264"]));
     decoded::wait(&node.rtsp("cam"), 50, 0);
 }
 
 #[test]
-fn encrypted_servers_are_believed_by_their_fingerprint() {
+fn https_origin_is_verified_by_fingerprint() {
     let _limit = Deadline::seconds(60);
     let keys = "webrtcEncryption: yes\nwebrtcServerKey: server.key\nwebrtcServerCert: server.crt\n";
     let origin = Server::with(keys);
@@ -113,11 +113,11 @@ fn encrypted_servers_are_believed_by_their_fingerprint() {
     node.wait_ready("right");
     decoded::wait(&node.rtsp("right"), 50, 50);
     node.wait_log(&["source failed", "which does not match `sourceFingerprint`"]);
-    assert_eq!(node.path("wrong").expect("it is listed")["ready"], false);
+    assert_eq!(node.path("wrong").expect("the path is listed")["ready"], false);
 }
 
 #[test]
-fn a_server_that_was_killed_is_pulled_again() {
+fn reconnects_after_origin_is_killed() {
     let _limit = Deadline::seconds(90);
     let mut origin = Server::start();
     let publisher = ffmpeg::publish_opus(&origin, "cam");
@@ -127,19 +127,19 @@ fn a_server_that_was_killed_is_pulled_again() {
     Player::start(node.rtsp_address(), &node.rtsp("cam")).video(10);
     origin.kill_and_start();
     drop(publisher);
-    wait::until("the path not to be online", 30, || {
+    wait::until("the path to go offline", 30, || {
         let path = node.path("cam")?;
         (path["online"] == false && path["source"]["type"] == "webRTCSource").then_some(())
     });
     node.wait_log(&["source failed", "no such stream"]);
     let _publisher = ffmpeg::publish_opus(&origin, "cam");
-    wait::until("it to be online again", 30, || (node.path("cam")?["online"] == true).then_some(()));
+    wait::until("the path to be online again", 30, || (node.path("cam")?["online"] == true).then_some(()));
     Player::start(node.rtsp_address(), &node.rtsp("cam")).video(10);
 }
 
-/// It is moved by command, make before break, and pulled by another node when the one that pulls dies.
+/// The source is moved by command (make before break), and then fails over when the pulling node dies.
 #[test]
-fn one_node_of_a_cluster_pulls_and_another_takes_over() {
+fn one_node_of_a_cluster_pulls() {
     let _limit = Deadline::seconds(120);
     let origin = Server::start();
     let _publisher = ffmpeg::publish_opus(&origin, "cam");
@@ -150,35 +150,35 @@ fn one_node_of_a_cluster_pulls_and_another_takes_over() {
         let list = origin.api("/v3/webrtcsessions/list").json();
         list["items"].as_array().is_some_and(|items| items.iter().filter(|one| one["state"] == "read").count() == count)
     };
-    cluster.wait("one to pull", |cluster| pulls(1) && cluster.owner_of("cam").is_some());
-    let from = cluster.owner_of("cam").expect("somebody pulls it");
-    let (to, reads) = ((from + 1) % 3, (from + 2) % 3);
-    let server = cluster.nodes[reads].rtsp_address();
+    cluster.wait("exactly one node to pull", |cluster| pulls(1) && cluster.owner_of("cam").is_some());
+    let from = cluster.owner_of("cam").expect("the source has an owner");
+    let (to, reader_node) = ((from + 1) % 3, (from + 2) % 3);
+    let server = cluster.nodes[reader_node].rtsp_address();
     let mut player = Player::start(server, &format!("rtsp://{server}/cam"));
     let mut last = player.video(15).micros;
-    let mut go_on = |pictures: usize| {
-        for _ in 0..pictures {
+    let mut read_frames = |frames: usize| {
+        for _ in 0..frames {
             let micros = player.video(15).micros;
             assert!(micros > last, "{micros} after {last}");
             last = micros;
         }
     };
-    go_on(25);
+    read_frames(25);
     cluster.move_to(to, "cam");
     let label = cluster.nodes[to].name.clone();
     cluster.wait_owner("cam", Some(&label));
-    cluster.wait("one to pull", |_| pulls(1));
-    go_on(25);
+    cluster.wait("exactly one node to pull", |_| pulls(1));
+    read_frames(25);
     cluster.nodes[to].kill();
-    cluster.wait("another one to pull", |cluster| {
-        let owner = cluster.owner(reads, "cam").and_then(|(owner, _)| owner);
+    cluster.wait("another node to pull", |cluster| {
+        let owner = cluster.owner(reader_node, "cam").and_then(|(owner, _)| owner);
         owner.is_some_and(|owner| owner != label)
     });
-    go_on(50);
+    read_frames(50);
 }
 
 #[test]
-fn a_source_on_demand_is_pulled_while_somebody_reads() {
+fn on_demand_source_follows_readers() {
     let _limit = Deadline::seconds(60);
     let origin = Server::start();
     let _publisher = ffmpeg::publish_opus(&origin, "cam");
@@ -193,19 +193,19 @@ fn a_source_on_demand_is_pulled_while_somebody_reads() {
         drop(player);
         wait::until("the path to be gone", 20, || (!node.is_alive("cam")).then_some(()));
     }
-    // It said so: a reader of whom nothing is heard stays for 30 s.
+    // The node must close the session explicitly; a silent reader would linger for 30 s.
     origin.wait_readers("cam", 0);
     origin.wait_log(&["reader left: ", "by the client"]);
 }
 
 #[test]
-fn redirects_are_followed_and_credentials_stay_with_whom_they_are_for() {
+fn credentials_are_sent_and_redirects_followed() {
     let _limit = Deadline::seconds(60);
     let origin = Server::start();
     let _publisher = ffmpeg::publish_opus(&origin, "cam");
     origin.wait_ready("cam");
-    let there = format!("{}/cam/whep?from=a", origin.webrtc());
-    let (address, heads) = redirecting(there);
+    let target = format!("{}/cam/whep?from=a", origin.webrtc());
+    let (address, heads) = start_redirector(target);
     let node = Server::with_paths(
         "",
         &format!(
@@ -221,25 +221,26 @@ fn redirects_are_followed_and_credentials_stay_with_whom_they_are_for() {
         let offer = heads.iter().find(|head| head.starts_with(&format!("post {path}"))).expect("an offer");
         assert!(offer.contains(login) && offer.contains("content-type: application/sdp"), "{offer}");
     }
-    assert_eq!(origin.path("cam").expect("it lives")["readers"].as_array().map(Vec::len), Some(2));
+    assert_eq!(origin.path("cam").expect("the path exists")["readers"].as_array().map(Vec::len), Some(2));
 }
 
-/// An HTTP server that sends everybody to `there`. Beside its address: the heads of what it was asked, in small letters.
-fn redirecting(there: String) -> (SocketAddr, Receiver<String>) {
+/// Starts an HTTP server that redirects every request to `target`. Returns its address and the lowercased request
+/// heads.
+fn start_redirector(target: String) -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let address = listener.local_addr().expect("an address");
-    let (tell, heads) = channel();
+    let (sender, heads) = channel();
     thread::spawn(move || {
         for stream in listener.incoming() {
-            let head = answer(&stream.expect("a connection"), &there).expect("a request");
-            let _ = tell.send(head);
+            let head = answer(&stream.expect("a connection"), &target).expect("a request");
+            let _ = sender.send(head);
         }
     });
     (address, heads)
 }
 
-/// Reads one request, answers it, and hangs up.
-fn answer(mut stream: &TcpStream, there: &str) -> std::io::Result<String> {
+/// Reads one request, responds with a redirect, and closes the connection.
+fn answer(mut stream: &TcpStream, target: &str) -> std::io::Result<String> {
     let (mut reader, mut head) = (BufReader::new(stream), String::new());
     while !head.ends_with("\r\n\r\n") {
         if reader.read_line(&mut head)? == 0 {
@@ -250,7 +251,7 @@ fn answer(mut stream: &TcpStream, there: &str) -> std::io::Result<String> {
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap_or(0);
     std::io::copy(&mut reader.take(length), &mut std::io::sink())?;
     let answer = format!(
-        "HTTP/1.1 307 Temporary Redirect\r\nLocation: {there}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+        "HTTP/1.1 307 Temporary Redirect\r\nLocation: {target}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
     );
     stream.write_all(answer.as_bytes())?;
     Ok(head)
