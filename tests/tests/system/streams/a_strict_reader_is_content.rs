@@ -1,4 +1,5 @@
-//! The crate `retina` refuses what is not as the standards have it. What it reads without a word against it, others read too.
+//! `retina` rejects anything that violates the standards, so other clients should accept a stream that it reads without
+//! errors.
 
 use futures_util::StreamExt;
 use retina::client::{InitialTimestampPolicy, PlayOptions, Session, SessionOptions, SetupOptions};
@@ -9,19 +10,22 @@ use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
 
-/// Frames of each track: two seconds of pictures.
+/// Frames to read per track: two seconds of video.
 const FRAMES: usize = 50;
 
 #[test]
-fn pictures_and_sound_are_read_without_an_error() {
+fn retina_reads_video_and_audio() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = Ffmpeg.publish_for_ever(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
     server.wait_ready("cam");
     let url = server.rtsp("cam").parse().expect("a URL");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let (pictures, sounds) = runtime.block_on(read(url)).expect("nothing to object to");
-    assert!(pictures >= FRAMES && sounds >= FRAMES, "{pictures} pictures, {sounds} sounds");
+    let (video_frames, audio_frames) = runtime.block_on(read(url)).expect("no protocol errors");
+    assert!(
+        video_frames >= FRAMES && audio_frames >= FRAMES,
+        "{video_frames} video frames, {audio_frames} audio frames"
+    );
 }
 
 async fn read(url: url::Url) -> Result<(usize, usize), retina::Error> {
@@ -29,17 +33,17 @@ async fn read(url: url::Url) -> Result<(usize, usize), retina::Error> {
     for stream in 0..session.streams().len() {
         session.setup(stream, SetupOptions::default()).await?;
     }
-    // Sender reports tie the tracks together, not the answer to PLAY.
+    // The tracks are synchronized by sender reports, not by the PLAY response.
     let play = PlayOptions::default().initial_timestamp(InitialTimestampPolicy::Permissive);
     let mut frames = session.play(play).await?.demuxed()?;
-    let (mut pictures, mut sounds) = (0, 0);
-    while pictures < FRAMES || sounds < FRAMES {
+    let (mut video_frames, mut audio_frames) = (0, 0);
+    while video_frames < FRAMES || audio_frames < FRAMES {
         match frames.next().await.transpose()? {
-            Some(CodecItem::VideoFrame(_)) => pictures += 1,
-            Some(CodecItem::AudioFrame(_)) => sounds += 1,
+            Some(CodecItem::VideoFrame(_)) => video_frames += 1,
+            Some(CodecItem::AudioFrame(_)) => audio_frames += 1,
             Some(_) => {}
             None => break,
         }
     }
-    Ok((pictures, sounds))
+    Ok((video_frames, audio_frames))
 }

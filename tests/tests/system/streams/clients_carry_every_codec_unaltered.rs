@@ -1,7 +1,7 @@
-//! What ffmpeg and GStreamer publish is what ffmpeg and GStreamer read, byte for byte and at the same times.
+//! Streams published and read by ffmpeg and GStreamer keep their exact bytes and timestamps.
 //!
-//! Each test publishes one file with one client and lets three clients record it at once, each over another transport.
-//! Together they go through every publisher, reader, transport and codec; `CLIENTS.md` is their table.
+//! Each test publishes one file with one client, while up to three clients record it over different transports.
+//! Together the tests cover every publisher, reader, transport and codec; `CLIENTS.md` lists them.
 
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9, GStreamer};
 use weft_tests::clients::Transport::{Rtmp, Rtmps, Tcp, Tls, Udp};
@@ -23,12 +23,12 @@ struct Case {
 const RECORDED_SECONDS: u32 = 6;
 
 macro_rules! cases {
-    ($($name:ident: $client:ident over $way:ident, $video:ident + $audio:ident => $($reader:ident $by:ident),+;)+) => {
+    ($($name:ident: $client:ident over $transport:ident, $video:ident + $audio:ident => $($reader:ident $read_transport:ident),+;)+) => {
         const CASES: &[(&str, Case)] = &[$((stringify!($name), Case {
-            publisher: ($client, $way),
+            publisher: ($client, $transport),
             video: Video::$video,
             audio: Audio::$audio,
-            readers: &[$(($reader, $by)),+],
+            readers: &[$(($reader, $read_transport)),+],
         })),+];
         $(#[test] fn $name() { run(stringify!($name)); })+
     };
@@ -71,42 +71,47 @@ cases! {
     vp9_and_ac3_from_gstreamer_to_rtmp: GStreamer over Tcp, Vp9 + Ac3 => Ffmpeg9 Rtmp;
 }
 
-/// Of two parts, because GStreamer's RTMP wants an app and a key.
+/// The path has two components because GStreamer's RTMP needs an app and a stream key.
 const PATH: &str = "live/case";
 
 fn run(name: &str) {
     let _deadline = Deadline::seconds(120);
     let (_, case) = CASES.iter().find(|(own, _)| *own == name).expect("made by the same macro");
     let media = Media::new(case.video, case.audio);
-    let (client, way) = case.publisher;
+    let (client, transport) = case.publisher;
     let original = contents(&if client == GStreamer { media.matroska() } else { media.nut() });
 
     let server = Server::start();
-    let mut publisher = client.publish_on(&server, way, PATH, media);
+    let mut publisher = client.publish_on(&server, transport, PATH, media);
     server.wait_ready(PATH);
-    if !way.is_rtmp() {
+    if !transport.is_rtmp() {
         server.wait_log(&["tracks synchronized by RTCP sender reports"]);
     }
-    let captures: Vec<_> =
-        case.readers.iter().map(|(reader, by)| (*reader, *by, reader.capture(&server, *by, PATH, media))).collect();
+    let captures: Vec<_> = case
+        .readers
+        .iter()
+        .map(|(reader, read_transport)| {
+            (*reader, *read_transport, reader.capture(&server, *read_transport, PATH, media))
+        })
+        .collect();
     let mut failures = Vec::new();
-    for (reader, by, capture) in captures {
+    for (reader, read_transport, capture) in captures {
         let read = capture.finish(RECORDED_SECONDS);
-        if let Err(failure) = compare(media, &original, &read, tolerance((client, way), (reader, by))) {
-            failures.push(format!("{reader:?} over {by:?}: {failure}"));
+        if let Err(failure) = compare(media, &original, &read, tolerance((client, transport), (reader, read_transport)))
+        {
+            failures.push(format!("{reader:?} over {read_transport:?}: {failure}"));
         }
     }
     client.assert_published(&mut publisher);
-    assert!(failures.is_empty(), "{client:?} over {way:?}:\n{}", failures.join("\n"));
+    assert!(failures.is_empty(), "{client:?} over {transport:?}:\n{}", failures.join("\n"));
 }
 
-/// ffmpeg keeps times to the tick. GStreamer sets both ends against a clock of its own: as a publisher it times the
-/// reports that tie the tracks together when they happen to be sent, and as a reader it applies them when they come. RTMP
-/// rounds to milliseconds.
+/// ffmpeg preserves timestamps to the tick. GStreamer uses its own clock at both ends: as a publisher it stamps sender
+/// reports when they are sent, and as a reader it applies them on arrival. RTMP rounds to milliseconds.
 fn tolerance(publisher: (Client, Transport), reader: (Client, Transport)) -> Tolerance {
     let ends = [publisher, reader];
-    if ends.iter().all(|(client, way)| *client != GStreamer || way.is_rtmp())
-        && ends.iter().any(|(_, way)| way.is_rtmp())
+    if ends.iter().all(|(client, transport)| *client != GStreamer || transport.is_rtmp())
+        && ends.iter().any(|(_, transport)| transport.is_rtmp())
     {
         return Tolerance { track: 1_500, offset: 1_500 };
     }
@@ -114,7 +119,7 @@ fn tolerance(publisher: (Client, Transport), reader: (Client, Transport)) -> Tol
     if loose { Tolerance { track: 1_500, offset: 5_000 } } else { Tolerance { track: 1_000, offset: 1_000 } }
 }
 
-/// The table for people, made of the cases.
+/// Renders `CLIENTS.md` from the cases.
 fn table() -> String {
     let mut text = String::from(
         "<!-- Checked by tests/tests/system/streams/clients_carry_every_codec_unaltered.rs; made by the same with WEFT_WRITE_CLIENTS=1. -->\n\n\
@@ -127,7 +132,7 @@ fn table() -> String {
     )
     .replace(", \n", ",\n");
     for (name, case) in CASES {
-        let readers: Vec<String> = case.readers.iter().map(|(client, way)| pair(*client, *way)).collect();
+        let readers: Vec<String> = case.readers.iter().map(|(client, transport)| pair(*client, *transport)).collect();
         let (video, audio) = (format!("{:?}", case.video), format!("{:?}", case.audio));
         let video = video
             .replace("H264Reordered", "H264, frames out of order")
@@ -147,7 +152,7 @@ fn table() -> String {
         + WEBRTC
 }
 
-/// Clients of WebRTC encode for the way that they find: what they show is counted, not compared.
+/// WebRTC clients adapt their encoding to the link, so their frames are counted rather than compared.
 const WEBRTC: &str = "
 ## WebRTC
 
@@ -175,28 +180,28 @@ built-in page.
 Latency and failover times are in the [benchmarks](BENCHMARKS.md#loss-and-failover-in-browsers).
 ";
 
-fn pair(client: Client, way: Transport) -> String {
+fn pair(client: Client, transport: Transport) -> String {
     let name = match client {
         Ffmpeg => "ffmpeg",
         Ffmpeg9 => "ffmpeg 9",
         GStreamer => "GStreamer",
     };
-    format!("{name} {}", format!("{way:?}").to_uppercase())
+    format!("{name} {}", format!("{transport:?}").to_uppercase())
 }
 
 #[test]
-fn the_table_says_what_is_tested() {
+fn client_table_is_up_to_date() {
     let file = weft_tests::rust_files::root().join("tests/CLIENTS.md");
     if std::env::var_os("WEFT_WRITE_CLIENTS").is_some() {
         std::fs::write(&file, table()).expect("write the table");
     }
     let written = std::fs::read_to_string(&file).unwrap_or_default();
-    assert_eq!(written, table(), "tests/CLIENTS.md is old: run this test with WEFT_WRITE_CLIENTS=1");
+    assert_eq!(written, table(), "tests/CLIENTS.md is out of date: run this test with WEFT_WRITE_CLIENTS=1");
     for client in [Ffmpeg, Ffmpeg9, GStreamer] {
-        for way in [Tcp, Udp, Tls, Rtmp] {
-            let publishes = CASES.iter().any(|(_, case)| case.publisher == (client, way));
-            let reads = CASES.iter().any(|(_, case)| case.readers.contains(&(client, way)));
-            assert!(publishes && reads, "{client:?} over {way:?} is not tested both ways");
+        for transport in [Tcp, Udp, Tls, Rtmp] {
+            let publishes = CASES.iter().any(|(_, case)| case.publisher == (client, transport));
+            let reads = CASES.iter().any(|(_, case)| case.readers.contains(&(client, transport)));
+            assert!(publishes && reads, "{client:?} over {transport:?} is not tested as both publisher and reader");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What readers get of a published stream: codecs, timestamps, start and changes of publisher.
+//! How published streams reach readers: codecs, timestamps, startup and publisher changes.
 
 mod a_strict_reader_is_content;
 mod clients_carry_every_codec_unaltered;

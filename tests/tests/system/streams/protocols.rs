@@ -1,4 +1,4 @@
-//! The table of protocols for behaviour that is the same in each: a test is written once, and runs once for each row.
+//! Runs tests of protocol-independent behaviour once for each protocol.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use weft_tests::rtsp::Arrival;
 use weft_tests::server::Server;
 use weft_tests::{ffmpeg, rtmp, rtsp};
 
-/// Makes the tests `NAME::rtsp` and `NAME::rtmp` of each function `NAME<P: Protocol>`.
+/// Generates the tests `NAME::rtsp` and `NAME::rtmp` for each function `NAME<P: Protocol>`.
 macro_rules! for_each_protocol {
     ($($name:ident),+ $(,)?) => {$(
         mod $name {
@@ -34,11 +34,11 @@ pub(super) trait Protocol {
     type Player: VideoReader;
 
     const PATH: &str;
-    /// What the API calls its publishers.
+    /// The source type that the API reports for a publisher.
     const SOURCE_TYPE: &str;
-    /// How long a reader may wait for its first picture.
-    const FIRST_PICTURE_MAX: Duration;
-    /// What a reader is told when the stream ends, if it is more than a closed connection.
+    /// How long a reader may wait for its first frame.
+    const FIRST_FRAME_MAX: Duration;
+    /// The status that a reader receives at the end of the stream, if the protocol has one.
     const END_OF_STREAM: Option<&str>;
 
     fn publish(server: &Server, gop_seconds: u32) -> Process;
@@ -46,7 +46,7 @@ pub(super) trait Protocol {
     fn next(player: &mut Self::Player, limit: Instant) -> io::Result<Option<Arrival>>;
     fn assert_publisher_is_refused(server: &Server);
 
-    /// The session still answers requests, where the protocol has one for that.
+    /// Asserts that the session still responds, if the protocol has a keep-alive request.
     fn assert_alive(_: &mut Self::Player) {}
 }
 
@@ -57,7 +57,7 @@ impl Protocol for Rtsp {
 
     const PATH: &str = "cam";
     const SOURCE_TYPE: &str = "rtspSession";
-    const FIRST_PICTURE_MAX: Duration = Duration::from_millis(50);
+    const FIRST_FRAME_MAX: Duration = Duration::from_millis(50);
     const END_OF_STREAM: Option<&str> = None;
 
     fn publish(server: &Server, gop_seconds: u32) -> Process {
@@ -89,7 +89,7 @@ impl Protocol for Rtmp {
     const PATH: &str = "live/cam";
     const SOURCE_TYPE: &str = "rtmpConn";
     /// Four round trips, and this client's own delayed acknowledgements.
-    const FIRST_PICTURE_MAX: Duration = Duration::from_millis(150);
+    const FIRST_FRAME_MAX: Duration = Duration::from_millis(150);
     const END_OF_STREAM: Option<&str> = Some("NetStream.Play.UnpublishNotify");
 
     fn publish(server: &Server, gop_seconds: u32) -> Process {

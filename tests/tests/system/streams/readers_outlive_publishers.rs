@@ -1,4 +1,4 @@
-//! A publisher that is killed, replaced or gone for good: what its readers see.
+//! How readers are affected when the publisher is killed, replaced or never returns.
 
 use std::time::{Duration, Instant};
 
@@ -11,18 +11,18 @@ use weft_tests::{ffmpeg, wait};
 use super::protocols::{Protocol, Rtsp, for_each_protocol};
 
 for_each_protocol!(
-    a_killed_publisher_comes_back_to_the_same_readers,
-    a_second_publisher_takes_over_and_the_readers_stay,
-    without_override_the_second_publisher_is_refused,
-    readers_are_told_when_no_publisher_comes_back
+    readers_survive_publisher_restart,
+    readers_survive_publisher_takeover,
+    second_publisher_refused_without_override,
+    readers_end_when_hold_expires
 );
 
-/// Reads on until 25 frames came after the change; time must go forward throughout.
-fn read_over_the_change(player: &mut impl VideoReader, mut last: i64, changed: impl Fn() -> bool) {
+/// Reads until 25 frames have arrived after the change, and asserts that timestamps keep increasing.
+fn read_across_change(player: &mut impl VideoReader, mut last: i64, changed: impl Fn() -> bool) {
     let mut after = 0;
     while after < 25 {
         let unit = player.picture(15);
-        assert!(unit.micros > last, "time went back from {last} to {}", unit.micros);
+        assert!(unit.micros > last, "timestamp went back from {last} to {}", unit.micros);
         last = unit.micros;
         if changed() {
             after += 1;
@@ -30,7 +30,7 @@ fn read_over_the_change(player: &mut impl VideoReader, mut last: i64, changed: i
     }
 }
 
-fn a_killed_publisher_comes_back_to_the_same_readers<P: Protocol>() {
+fn readers_survive_publisher_restart<P: Protocol>() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let mut first = P::publish(&server, 1);
@@ -39,13 +39,13 @@ fn a_killed_publisher_comes_back_to_the_same_readers<P: Protocol>() {
     let last = (0..30).map(|_| player.picture(5).micros).last().unwrap();
     first.signal(Signal::Kill);
     first.wait(5);
-    wait::until("the path to be without publisher", 10, || (server.path(P::PATH)?["source"].is_null()).then_some(()));
+    wait::until("the path to have no publisher", 10, || (server.path(P::PATH)?["source"].is_null()).then_some(()));
     let _second = P::publish(&server, 1);
-    read_over_the_change(&mut player, last, || true);
+    read_across_change(&mut player, last, || true);
     P::assert_alive(&mut player);
 }
 
-fn a_second_publisher_takes_over_and_the_readers_stay<P: Protocol>() {
+fn readers_survive_publisher_takeover<P: Protocol>() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let mut first = P::publish(&server, 1);
@@ -54,19 +54,19 @@ fn a_second_publisher_takes_over_and_the_readers_stay<P: Protocol>() {
     let last = (0..30).map(|_| player.picture(5).micros).last().unwrap();
     let before = server.path(P::PATH).unwrap()["source"].clone();
     assert_eq!(before["type"], P::SOURCE_TYPE);
-    // Always over RTSP, so that a change of protocol is among the cases.
+    // Always use RTSP, so that one case also changes the protocol.
     let _second = ffmpeg::publish(&server, P::PATH, 1);
     let changed = || {
         server
             .path(P::PATH)
             .is_some_and(|path| path["source"]["id"] != before["id"] && path["source"]["type"] == Rtsp::SOURCE_TYPE)
     };
-    read_over_the_change(&mut player, last, changed);
-    // The first one is told: its connection ends.
+    read_across_change(&mut player, last, changed);
+    // The first publisher is disconnected.
     first.wait(15);
 }
 
-fn without_override_the_second_publisher_is_refused<P: Protocol>() {
+fn second_publisher_refused_without_override<P: Protocol>() {
     let _limit = Deadline::seconds(60);
     let server = Server::with("pathDefaults: {overridePublisher: no}");
     let mut first = P::publish(&server, 1);
@@ -75,7 +75,7 @@ fn without_override_the_second_publisher_is_refused<P: Protocol>() {
     first.assert_running();
 }
 
-fn readers_are_told_when_no_publisher_comes_back<P: Protocol>() {
+fn readers_end_when_hold_expires<P: Protocol>() {
     let _limit = Deadline::seconds(60);
     let server = Server::with("pathDefaults: {readerHold: 2s}");
     let first = P::publish(&server, 1);
@@ -87,10 +87,10 @@ fn readers_are_told_when_no_publisher_comes_back<P: Protocol>() {
     let ended = loop {
         match P::next(&mut player, limit) {
             Ok(Some(_)) => {}
-            Ok(None) => panic!("the connection does not end"),
+            Ok(None) => panic!("the connection was not closed"),
             Err(error) => break error.to_string(),
         }
     };
     assert!(P::END_OF_STREAM.is_none_or(|expected| ended == expected), "{ended}");
-    wait::until("the path to be forgotten", 10, || server.path(P::PATH).is_none().then_some(()));
+    wait::until("the path to be removed", 10, || server.path(P::PATH).is_none().then_some(()));
 }

@@ -23,8 +23,8 @@ fn clients_read_by_multicast() {
         let mut publisher = Ffmpeg.publish_for_ever(&server, Tcp, "cam", media);
         server.wait_ready("cam");
         server.wait_log(&["tracks synchronized by RTCP sender reports"]);
-        // GStreamer hears its own reports come back, takes that for a collision and says good-bye to the group, which
-        // ffmpeg takes for the sender's: on one machine they read one after the other.
+        // GStreamer receives its own looped-back reports, detects an SSRC collision and sends BYE to the group, which
+        // ffmpeg attributes to the sender. On one machine they must therefore read in turn.
         for readers in [&[Ffmpeg, Ffmpeg9][..], &[GStreamer]] {
             let captures = readers.iter().map(|reader| (reader, reader.capture(&server, Multicast, "cam", media)));
             let captures: Vec<_> = captures.collect();
@@ -42,7 +42,7 @@ fn clients_read_by_multicast() {
 }
 
 #[test]
-fn members_of_a_group_are_listed_bounded_and_kicked() {
+fn members_are_listed_limited_and_kicked() {
     namespace::alone(|| {
         let _deadline = Deadline::seconds(60);
         let server = Server::with("pathDefaults: {maxReaders: 1}");
@@ -56,7 +56,7 @@ fn members_of_a_group_are_listed_bounded_and_kicked() {
         let session = server.api(&format!("/v3/rtspsessions/get/{}", reader["id"].as_str().unwrap())).json();
         assert_eq!((&session["state"], &session["transport"]), (&json!("read"), &json!("UDP-multicast")));
         let (_second, status) = join(&server);
-        assert_eq!(status, 453, "a second reader where one is allowed");
+        assert_eq!(status, 453, "a second reader exceeds `maxReaders`");
         let kick = format!("/v3/rtspsessions/kick/{}", reader["id"].as_str().unwrap());
         assert_eq!(http::post(server.api_address(), &kick).unwrap().status, 200);
         server.wait_readers("cam", 0);
@@ -65,7 +65,7 @@ fn members_of_a_group_are_listed_bounded_and_kicked() {
     });
 }
 
-/// Asks for the video by multicast; gives the status of a refused SETUP, or of PLAY.
+/// Requests the video by multicast. Returns the status of SETUP if it fails, otherwise that of PLAY.
 fn join(server: &Server) -> (Connection, u16) {
     let mut connection = Connection::open(server.rtsp_address(), &server.rtsp("cam"), None).expect("connect");
     let described = connection.ask(ClientMachine::describe).expect("a response to DESCRIBE");

@@ -1,4 +1,4 @@
-//! The start rule and the skip rule, seen by players over TCP with ten seconds between keyframes.
+//! Fast start and frame skipping, as seen by TCP players of streams with long GOPs.
 
 use std::time::{Duration, Instant};
 
@@ -15,26 +15,23 @@ use weft_tests::server::Server;
 
 use super::protocols::{Protocol, for_each_protocol};
 
-for_each_protocol!(
-    the_first_frame_comes_at_once_and_stands_near_the_live_edge,
-    who_stops_reading_harms_nobody_and_goes_on_live
-);
+for_each_protocol!(first_frame_is_immediate_and_live, stalled_reader_is_isolated_and_catches_up);
 
 const BEHIND_MAX: Duration = Duration::from_millis(300);
 
-fn the_first_frame_comes_at_once_and_stands_near_the_live_edge<P: Protocol>() {
+fn first_frame_is_immediate_and_live<P: Protocol>() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let _publisher = P::publish(&server, 10);
     server.wait_ready(P::PATH);
-    // Somewhere in the middle of a group, some of which a player must be given.
+    // Advance to the middle of a GOP, so that a new player needs cached frames.
     let mut watcher = P::play(&server, None);
     (0..75).for_each(|_| drop(watcher.picture(5)));
     let joined = join(|| P::play(&server, None));
-    assert_timing!(joined.waited < P::FIRST_PICTURE_MAX && joined.behind < BEHIND_MAX, "{joined:?}");
+    assert_timing!(joined.waited < P::FIRST_FRAME_MAX && joined.behind < BEHIND_MAX, "{joined:?}");
 }
 
-fn who_stops_reading_harms_nobody_and_goes_on_live<P: Protocol>() {
+fn stalled_reader_is_isolated_and_catches_up<P: Protocol>() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let _publisher = P::publish(&server, 2);
@@ -43,7 +40,7 @@ fn who_stops_reading_harms_nobody_and_goes_on_live<P: Protocol>() {
     stopped.picture(5);
     let memory = server.process.memory();
     let behind = least_of_three(BEHIND_MAX, || {
-        // One reader takes nothing and the other everything.
+        // One reader is stalled while the other must receive every frame.
         read_without_holes(&mut P::play(&server, None));
         assert!(server.process.memory() < memory + (32 << 20));
         read_on(&mut stopped)
@@ -52,7 +49,7 @@ fn who_stops_reading_harms_nobody_and_goes_on_live<P: Protocol>() {
 }
 
 #[test]
-fn sound_and_picture_both_arrive() {
+fn audio_and_video_both_arrive() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -61,13 +58,13 @@ fn sound_and_picture_both_arrive() {
     let end = Instant::now() + Duration::from_secs(10);
     let (mut video, mut audio) = (0, 0);
     while video < 25 || audio < 25 {
-        let unit = player.next(end).expect("connected").expect("units in time");
+        let unit = player.next(end).expect("connected").expect("media before the deadline");
         if unit.kind == Kind::Video { video += 1 } else { audio += 1 }
     }
 }
 
 #[test]
-fn each_track_is_told_where_it_begins() {
+fn rtp_info_covers_every_track() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish(&server, "cam", 1);
@@ -84,6 +81,7 @@ fn each_track_is_told_where_it_begins() {
         session = format!("{}\r\n", line.split(';').next().unwrap_or(line));
     }
     let (status, text) = raw.ask(&request(&Method::Play, &uri, 3, &session));
-    let told = text.lines().find(|line| line.starts_with("RTP-Info: ")).unwrap_or_else(|| panic!("{status}: {text}"));
-    assert_eq!((told.matches("url=rtsp://").count(), told.matches("rtptime=").count()), (2, 2), "{told}");
+    let rtp_info =
+        text.lines().find(|line| line.starts_with("RTP-Info: ")).unwrap_or_else(|| panic!("{status}: {text}"));
+    assert_eq!((rtp_info.matches("url=rtsp://").count(), rtp_info.matches("rtptime=").count()), (2, 2), "{rtp_info}");
 }

@@ -1,4 +1,4 @@
-//! What RTMP readers are told when they cannot read, and what an operator sees of them.
+//! The errors that refused RTMP readers receive, and how the API lists and kicks RTMP connections.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use weft_tests::server::Server;
 use weft_tests::{ffmpeg, http};
 
 #[test]
-fn readers_of_nothing_are_told_at_once() {
+fn missing_stream_is_refused_immediately() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     for (path, code) in
@@ -32,7 +32,7 @@ fn too_many_readers_are_refused() {
 }
 
 #[test]
-fn an_operator_sees_connections_and_ends_them() {
+fn api_lists_and_kicks_connections() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = ffmpeg::publish_rtmp(&server, "live/cam", 1);
@@ -55,6 +55,6 @@ fn an_operator_sees_connections_and_ends_them() {
             Ok(None) => break false,
         }
     };
-    assert!(ended, "the kicked reader is told");
+    assert!(ended, "the kicked reader was not disconnected");
     server.wait_readers("live/cam", 0);
 }

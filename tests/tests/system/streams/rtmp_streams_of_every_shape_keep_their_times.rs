@@ -1,4 +1,4 @@
-//! What ffmpeg publishes over RTMP with unusual rates, tracks and changes is what readers of RTMP and RTSP get.
+//! RTMP streams with unusual rates, track sets and mid-stream changes reach RTMP and RTSP readers unaltered.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,16 +16,16 @@ use weft_tests::{rtmp, rtsp, tools, wait};
 
 const PATH: &str = "live/cam";
 
-/// Milliseconds are rounded where ffmpeg sends and where Weft does.
+/// Both ffmpeg and Weft round to milliseconds.
 const TOLERANCE_MICROS: i64 = 1_500;
 
-/// The times of what a join brings at once are squeezed into less than that.
-const SQUEEZED_MICROS: i64 = 1_500_000;
+/// The timestamps of the initial burst are compressed into less than this.
+const BURST_MICROS: i64 = 1_500_000;
 
-const SOUND: &str = "-f lavfi -i anoisesrc=amplitude=0.2:seed=7:sample_rate=44100:duration=20 -c:a aac -b:a 64k";
+const AUDIO: &str = "-f lavfi -i anoisesrc=amplitude=0.2:seed=7:sample_rate=44100:duration=20 -c:a aac -b:a 64k";
 const H264: &str = "-c:v libx264 -preset veryfast -sc_threshold 0 -pix_fmt yuv420p -b:v 300k";
 
-/// A file that ffmpeg makes with these arguments.
+/// Generates a file by running ffmpeg with these arguments.
 fn make(folder: &Path, name: &str, arguments: &str) -> PathBuf {
     let file = folder.join(name);
     let mut ffmpeg = Command::new(tools::ffmpeg());
@@ -41,24 +41,24 @@ fn publish(server: &Server, input: &[&str], file: &Path) -> Process {
     Process::start("ffmpeg publishing", ffmpeg)
 }
 
-/// Reads `count` units of a kind that follow the burst of the join, as they come.
+/// Reads `count` frames of one kind after the initial burst, in arrival order.
 fn read(kind: Kind, count: usize, mut next: impl FnMut(Instant) -> std::io::Result<Option<Arrival>>) -> Vec<Arrival> {
     let limit = Instant::now() + Duration::from_secs(30);
     let (mut first, mut units) = (None, Vec::new());
     while units.len() < count {
-        let unit = next(limit).expect("connected").expect("units in time");
+        let unit = next(limit).expect("connected").expect("media before the deadline");
         if unit.kind != kind {
             continue;
         }
-        // What a join squeezes is over by then. Whatever comes after it counts, in the order of decoding.
-        if !units.is_empty() || unit.micros >= *first.get_or_insert(unit.micros) + SQUEEZED_MICROS {
+        // Skip the compressed timestamps of the burst, then keep every frame in decode order.
+        if !units.is_empty() || unit.micros >= *first.get_or_insert(unit.micros) + BURST_MICROS {
             units.push(unit);
         }
     }
     units
 }
 
-/// Every unit is the one sent, none is missing, and its time is right against the first.
+/// Asserts that no frame is changed or missing, and that timestamps are correct relative to the first.
 fn compare(kind: Kind, file: &Path, read: Vec<Arrival>) {
     let track = if kind == Kind::Video { "v" } else { "a" };
     let sent: Vec<Timed> = packets(file, kind).iter().map(|packet| Timed::of(track, packet)).collect();
@@ -88,37 +88,37 @@ fn check(arguments: &str, kinds: &[Kind], count: usize) {
 }
 
 #[test]
-fn sixty_frames_a_second_out_of_order() {
+fn reordered_frames_at_60_fps() {
     let _limit = Deadline::seconds(120);
     let video = "-f lavfi -i testsrc2=size=320x240:rate=60:duration=20";
-    check(&format!("{video} {SOUND} {H264} -bf 2 -g 60"), &[Kind::Video, Kind::Audio], 180);
+    check(&format!("{video} {AUDIO} {H264} -bf 2 -g 60"), &[Kind::Video, Kind::Audio], 180);
 }
 
 #[test]
-fn frames_at_irregular_times() {
+fn variable_frame_rate() {
     let _limit = Deadline::seconds(120);
     let video = "-f lavfi -i testsrc2=size=320x240:rate=30:duration=20,select=lt(random(1)\\,0.4)+eq(n\\,0)";
-    check(&format!("{video} {SOUND} {H264} -bf 0 -g 10 -vsync vfr"), &[Kind::Video], 40);
+    check(&format!("{video} {AUDIO} {H264} -bf 0 -g 10 -vsync vfr"), &[Kind::Video], 40);
 }
 
 #[test]
-fn sound_alone() {
+fn audio_only() {
     let _limit = Deadline::seconds(120);
-    check(SOUND, &[Kind::Audio], 150);
+    check(AUDIO, &[Kind::Audio], 150);
 }
 
 #[test]
-fn pictures_alone() {
+fn video_only() {
     let _limit = Deadline::seconds(120);
     let video = "-f lavfi -i testsrc2=size=320x240:rate=25:duration=20";
     check(&format!("{video} {H264} -bf 2 -g 25"), &[Kind::Video], 75);
 }
 
 #[test]
-fn another_resolution_in_the_middle() {
+fn mid_stream_resolution_change() {
     let _limit = Deadline::seconds(120);
     let folder = TempDir::new().unwrap();
-    // The first one is long enough for readers to begin.
+    // The first part is long enough for the readers to start.
     let part = |name: &str, size: &str, seconds: u32| {
         let video = format!("-f lavfi -i testsrc2=size={size}:rate=25:duration={seconds}");
         make(folder.path(), name, &format!("{video} {H264} -bf 0 -g 25 -f mp4"))
@@ -141,7 +141,7 @@ fn another_resolution_in_the_middle() {
             Process::start(format!("ffmpeg decoding {url}"), ffmpeg)
         })
         .collect();
-    wait::until("the larger picture", 30, || (width() == Some(640.into())).then_some(()));
+    wait::until("the higher resolution", 30, || (width() == Some(640.into())).then_some(()));
     for reader in readers {
         wait::until("both sizes to be decoded", 30, || {
             let log = reader.log();
@@ -155,7 +155,7 @@ fn another_resolution_in_the_middle() {
 }
 
 #[test]
-fn high_dynamic_range_stays_what_it_is() {
+fn hdr_metadata_is_preserved() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let mut ffmpeg = Command::new(tools::ffmpeg9());
@@ -166,12 +166,12 @@ fn high_dynamic_range_stays_what_it_is() {
     let _publisher = Process::start("ffmpeg 9 publishing HDR", ffmpeg);
     server.wait_ready(PATH);
     let mut player = rtmp::Player::start(server.rtmp_address(), PATH);
-    let mut said = Vec::new();
+    let mut metadata_seen = Vec::new();
     for _ in 0..50 {
         player.video(10);
-        said.extend(player.metadata());
+        metadata_seen.extend(player.metadata());
     }
-    let text = String::from_utf8_lossy(said.first().expect("metadata of the pictures")).into_owned();
+    let text = String::from_utf8_lossy(metadata_seen.first().expect("video metadata")).into_owned();
     for word in ["colorInfo", "colorPrimaries", "transferCharacteristics"] {
         assert!(text.contains(word), "{text:?}");
     }

@@ -1,4 +1,4 @@
-//! Nodes obtain, keep, share and renew certificates. Each test has a network of its own, so no real authority can be reached.
+//! Nodes obtain, store, share and renew certificates. Each test has a private network, so it cannot reach a real CA.
 
 use std::fs;
 use std::net::TcpListener;
@@ -21,22 +21,22 @@ const POSTPONED: &str = "the next ACME order is postponed";
 const NEW_ACCOUNT: &str = "/sign-me-up";
 const NEW_ORDER: &str = "/order-plz";
 
-fn wait_said(node: &mut Process, words: &str, times: usize) {
+fn wait_logged(node: &mut Process, words: &str, times: usize) {
     node.wait_said(words, 90, |log| log.matches(words).count() >= times);
 }
 
 #[test]
-fn a_node_says_why_it_fails_and_keeps_what_it_gets() {
+fn failure_is_explained_and_certificate_persists() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(240);
         let (pebble, folder) = (Pebble::start(86_400), tempfile::tempdir().unwrap());
         let keys = pebble.keys("1.test") + "apiEncryption: yes\nrtspEncryption: strict\n";
         let mut node = launch(folder.path(), &format!("{keys}acmeAddress: ':81'"));
-        wait_said(&mut node, "port 80 of that name must lead to `acmeAddress`", 1);
+        wait_logged(&mut node, "port 80 of that name must lead to `acmeAddress`", 1);
         expect(&mut weft("health"), 0, "up");
 
         fs::write(folder.path().join("weft.yml"), &keys).unwrap();
-        wait_said(&mut node, RECEIVED, 1);
+        wait_logged(&mut node, RECEIVED, 1);
         let first = pebble.served_at("127.0.0.1:9997");
         assert_eq!(pebble.served_at("127.0.0.1:8322"), first);
         expect(weft("config check").current_dir(folder.path()), 0, "valid");
@@ -44,10 +44,10 @@ fn a_node_says_why_it_fails_and_keeps_what_it_gets() {
 
         drop(node);
         let mut node = launch(folder.path(), &keys.replace("ops@", "night-shift@"));
-        wait_said(&mut node, "API listening", 1);
+        wait_logged(&mut node, "API listening", 1);
         assert_eq!((pebble.served_at("127.0.0.1:9997"), pebble.issued()), (first, 1));
-        wait_said(&mut node, "contact address updated", 1);
-        wait::until("the update at the authority", 20, || (pebble.requests("/my-account/") == 1).then_some(()));
+        wait_logged(&mut node, "contact address updated", 1);
+        wait::until("the account update at the CA", 20, || (pebble.requests("/my-account/") == 1).then_some(()));
         assert_eq!(pebble.requests(NEW_ACCOUNT), 1);
     });
 }
@@ -59,7 +59,7 @@ fn restarts_do_not_exceed_four_failed_orders() {
         let (pebble, folder) = (Pebble::start(86_400), tempfile::tempdir().unwrap());
         let keys = pebble.keys("1.test") + "apiEncryption: yes\nacmeAddress: ':81'";
         for expected in [FAILED, FAILED, FAILED, FAILED, POSTPONED] {
-            wait_said(&mut launch(folder.path(), &keys), expected, 1);
+            wait_logged(&mut launch(folder.path(), &keys), expected, 1);
         }
         assert_eq!(pebble.requests(NEW_ORDER), 4);
     });
@@ -81,7 +81,7 @@ fn nodes_share_account_and_failures() {
         let stored = |node: &Node, name: &str| -> Option<Value> {
             serde_json::from_slice(&fs::read(node.data().join(name)).ok()?).ok()
         };
-        cluster.wait("every node to know both", |cluster| {
+        cluster.wait("every node to store both failures", |cluster| {
             let failures = |node| Some(stored(node, "acme-failures.json")?["failures"].as_array()?.len());
             cluster.nodes.iter().all(|node| failures(node) == Some(2))
         });
@@ -92,23 +92,23 @@ fn nodes_share_account_and_failures() {
 }
 
 #[test]
-fn a_server_on_port_443_answers_the_challenge_and_renews() {
+fn tls_alpn_on_port_443_and_renewal() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(240);
         let (pebble, folder) = (Pebble::start(7), tempfile::tempdir().unwrap());
         let keys = pebble.keys("1.test") + "acmeChallenge: tls-alpn-01\nhlsEncryption: yes\nhlsAddress: ':443'";
         let mut node = launch(folder.path(), &keys);
-        wait_said(&mut node, RECEIVED, 1);
+        wait_logged(&mut node, RECEIVED, 1);
         let first = pebble.served_at("127.0.0.1:443");
-        // The log may lag behind what is served, by one.
+        // The log may lag one certificate behind the one being served.
         let next = pebble.issued() + 1;
-        wait_said(&mut node, RECEIVED, next);
+        wait_logged(&mut node, RECEIVED, next);
         assert_ne!(pebble.served_at("127.0.0.1:443"), first);
     });
 }
 
-/// Each name leads to another node, so whichever orders needs the other two.
-fn share(challenge: &str, port: u16) {
+/// Each name resolves to a different node, so the ordering node needs the other two to answer challenges.
+fn check_shared_certificate(challenge: &str, port: u16) {
     let _limit = Deadline::seconds(240);
     let pebble = Pebble::start(86_400);
     let cluster = Cluster::with(&[1, 2, 3].map(|n| {
@@ -136,16 +136,16 @@ fn share(challenge: &str, port: u16) {
 
 #[test]
 fn nodes_share_one_certificate_by_http_01() {
-    namespace::alone(|| share("http-01", 80));
+    namespace::alone(|| check_shared_certificate("http-01", 80));
 }
 
 #[test]
 fn nodes_share_one_certificate_by_tls_alpn_01() {
-    namespace::alone(|| share("tls-alpn-01", 443));
+    namespace::alone(|| check_shared_certificate("tls-alpn-01", 443));
 }
 
 #[test]
-fn config_check_says_when_the_port_cannot_be_bound() {
+fn config_check_reports_unbindable_port() {
     namespace::alone(|| {
         let check = "config check --set acme=yes --set acmeDomains=1.test --set apiEncryption=yes";
         expect(&mut weft(check), 0, "valid");

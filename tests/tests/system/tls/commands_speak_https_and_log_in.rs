@@ -34,7 +34,7 @@ fn admin_commands_verify_the_certificate() {
     let _limit = Deadline::seconds(120);
     let server = guarded_server();
     let https = |line: &str| admin(&server, "https", line);
-    // As the container image asks.
+    // The container image's health check uses plain HTTP.
     expect(&mut admin(&server, "http", "health"), 0, "up");
     expect(&mut https("health"), 1, "--ca or --fingerprint");
     expect(&mut https("health --ready --ca ca.txt"), 0, "ready");
@@ -63,7 +63,7 @@ fn admin_commands_log_in() {
 }
 
 #[test]
-fn weft_chaos_publishes_and_reads_every_protocol() {
+fn weft_chaos_uses_every_tls_protocol() {
     let _limit = Deadline::seconds(180);
     let server = guarded_server();
     let Ports { hls, webrtc, .. } = server.ports();

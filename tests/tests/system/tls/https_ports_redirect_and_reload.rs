@@ -1,4 +1,4 @@
-//! Every HTTPS port redirects plain requests, and takes a changed certificate without a restart.
+//! Every HTTPS port redirects plain HTTP requests and reloads a changed certificate without a restart.
 
 use std::fs;
 use std::process::Command;
@@ -11,7 +11,7 @@ use super::{encrypted_server, expect, utf16};
 use crate::recording::playback_address;
 
 #[test]
-fn curl_follows_the_redirect_and_sees_the_new_certificate() {
+fn redirect_and_certificate_reload() {
     let _limit = Deadline::seconds(120);
     let server = encrypted_server("");
     let urls =
@@ -47,7 +47,7 @@ fn curl_follows_the_redirect_and_sees_the_new_certificate() {
 }
 
 #[test]
-fn playback_redirects_and_takes_a_new_certificate() {
+fn playback_redirect_and_certificate_reload() {
     let (address, keys) = playback_address();
     let server = encrypted_server(&format!("{keys}playbackEncryption: yes"));
     let is_served = |ca: &std::path::Path| {

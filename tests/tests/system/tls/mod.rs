@@ -1,4 +1,4 @@
-//! HTTPS, automatic certificates, and the commands that speak TLS.
+//! HTTPS, automatic certificates, and TLS in the command-line tools.
 
 mod certificates_come_by_acme;
 mod commands_speak_https_and_log_in;
@@ -10,7 +10,8 @@ use std::process::Command;
 use weft_tests::server::Server;
 use weft_tests::{http, tools, wait};
 
-/// A node with HTTPS on every HTTP port. It gets that by a reload, for the harness waits for a plain API.
+/// Starts a node with HTTPS on every HTTP port. A reload enables it on the API, because the harness waits for plain
+/// HTTP.
 fn encrypted_server(more: &str) -> Server {
     let server = Server::with("hlsEncryption: yes\nwebrtcEncryption: yes");
     let keys = format!("apiEncryption: yes\nhlsEncryption: yes\nwebrtcEncryption: yes\n{more}");
@@ -19,22 +20,22 @@ fn encrypted_server(more: &str) -> Server {
     server
 }
 
-/// `weft` with these words as its arguments.
+/// Builds a `weft` command from space-separated arguments.
 fn weft(line: &str) -> Command {
     let mut command = Command::new(tools::weft());
     command.args(line.split(' '));
     command
 }
 
-/// Runs a command, which must end with this code and say this.
+/// Runs a command and asserts that it exits with `code` and prints `part`.
 #[track_caller]
 fn expect(command: &mut Command, code: i32, part: &str) {
     let output = command.output().expect("run a command");
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(code) && said.contains(part), "{command:?}: {}\n{said}", output.status);
+    let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(code) && printed.contains(part), "{command:?}: {}\n{printed}", output.status);
 }
 
-/// As Windows saves "Unicode".
+/// Encodes text as Windows saves "Unicode" files: UTF-16LE with a BOM and CRLF.
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
 }

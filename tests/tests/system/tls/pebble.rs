@@ -1,4 +1,4 @@
-//! Pebble, Let's Encrypt's authority for tests, and its name server. Only inside `namespace::alone`: the ports are fixed.
+//! Pebble, the test CA of Let's Encrypt, and its DNS server. The ports are fixed, so use it only in `namespace::alone`.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -10,7 +10,7 @@ use weft_tests::process::Process;
 use weft_tests::server::certificate;
 use weft_tests::{http, tools, wait};
 
-/// It validates at ports 80 and 443. `N.test` is `127.0.0.N`, for 1 to 3.
+/// A CA that validates on ports 80 and 443. `N.test` resolves to `127.0.0.N` for N from 1 to 3.
 pub(super) struct Pebble {
     authority: Process,
     _names: Process,
@@ -20,7 +20,7 @@ pub(super) struct Pebble {
 const BINDING_KEY: &str = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3JldA";
 
 impl Pebble {
-    /// Its certificates are valid for so many seconds.
+    /// Starts a CA whose certificates are valid for `seconds`.
     pub(super) fn start(seconds: u32) -> Self {
         let folder = TempDir::new().unwrap();
         let command = |program: &str, line: &str| {
@@ -59,7 +59,7 @@ impl Pebble {
         Self { authority, _names, folder }
     }
 
-    /// The lines of YAML with which a node orders here.
+    /// Returns the configuration that makes a node order from this CA.
     pub(super) fn keys(&self, domains: &str) -> String {
         format!(
             "acme: yes\nacmeDomains: [{domains}]\nacmeDirectory: https://127.0.0.1:14000/dir\nacmeCAFile: {}\n\
@@ -78,13 +78,13 @@ impl Pebble {
         self.authority.log().matches(&format!("POST {route}")).count()
     }
 
-    /// The certificate at an address, which must be one of this authority for `1.test`.
+    /// Returns the certificate served at an address, after verifying that this CA issued it for `1.test`.
     pub(super) fn served_at(&self, address: &str) -> String {
         let mut openssl = Command::new("openssl");
         openssl.args(
             "s_client -verify_return_error -no_check_time -CAfile root.crt -verify_hostname 1.test -connect".split(' '),
         );
-        let said = tools::run(openssl.arg(address).current_dir(self.folder.path()));
-        said.split("CERTIFICATE-----").nth(1).expect("a certificate").to_owned()
+        let output = tools::run(openssl.arg(address).current_dir(self.folder.path()));
+        output.split("CERTIFICATE-----").nth(1).expect("a certificate").to_owned()
     }
 }
