@@ -21,10 +21,10 @@ use prost::Message as _;
 use weft_tests::cluster::Setup;
 use weft_tests::{ports, wait};
 
-/// The flag and the length before a message of gRPC.
+/// The gRPC message prefix: a compression flag and a length.
 const GRPC_HEAD: [u8; 5] = [0; 5];
 
-/// Spans, each with the attributes of its resource added to its own.
+/// Collects spans and merges the resource attributes into each.
 #[derive(Clone)]
 pub(super) struct Collector {
     pub(super) address: SocketAddr,
@@ -33,7 +33,7 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// One that does not listen yet.
+    /// Creates a collector that is not listening yet.
     pub(super) fn down() -> Self {
         Self { address: ([127, 0, 0, 1], ports::tcp()).into(), spans: Arc::default(), refuses: Arc::default() }
     }
@@ -63,7 +63,7 @@ impl Collector {
         self.refuses.store(true, Ordering::Relaxed);
     }
 
-    /// A node that exports to it.
+    /// Returns the setup of a node that exports to this collector.
     pub(super) fn node(&self, name: &str, protocol: &str) -> Setup {
         Setup::new(name)
             .with_variable("OTEL_EXPORTER_OTLP_ENDPOINT", &format!("http://{}", self.address))
@@ -75,7 +75,7 @@ impl Collector {
         self.spans.lock().unwrap().clone()
     }
 
-    /// Waits for a span with this line of ancestors, such as `path > publish@a`. After `@` stands the node.
+    /// Waits for a span with this ancestry, such as `path > publish@a`. The node name follows the `@`.
     pub(super) fn wait(&self, line: &str) -> Span {
         self.wait_where(line, |_| true)
     }
@@ -137,7 +137,7 @@ impl fmt::Display for Collector {
     }
 }
 
-/// From the root down to the span. It begins with `?` if a parent is missing.
+/// Lists the span's ancestry from the root down. The list starts with `?` if a parent is missing.
 pub(super) fn ancestors(span: &Span, all: &[Span]) -> Vec<String> {
     let mut line =
         match all.iter().find(|other| other.trace_id == span.trace_id && other.span_id == span.parent_span_id) {
@@ -149,7 +149,7 @@ pub(super) fn ancestors(span: &Span, all: &[Span]) -> Vec<String> {
     line
 }
 
-/// A text attribute; empty if there is none.
+/// Returns a string attribute, or an empty string if it is missing.
 pub(super) fn attribute<'a>(span: &'a Span, key: &str) -> &'a str {
     let value = |pair: &'a KeyValue| pair.value.as_ref()?.value.as_ref();
     match span.attributes.iter().find(|pair| pair.key == key).and_then(value) {
@@ -158,7 +158,7 @@ pub(super) fn attribute<'a>(span: &'a Span, key: &str) -> &'a str {
     }
 }
 
-/// A body, last frame first.
+/// A response body, stored in reverse frame order.
 struct Frames(Vec<Frame<Bytes>>);
 
 impl Body for Frames {

@@ -1,4 +1,4 @@
-//! Sampling keeps whole traces, and a collector that is down harms nobody.
+//! Sampling keeps whole traces, and a collector outage does not affect streaming.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use weft_tests::{publisher, rtmp, wait};
 use super::collector::{Collector, attribute};
 
 #[test]
-fn sampling_keeps_whole_traces_and_a_node_that_stops_sends_its_last() {
+fn sampled_traces_are_flushed_on_shutdown() {
     let _limit = Deadline::seconds(120);
     let collector = Collector::start();
     let setup = collector
@@ -33,21 +33,21 @@ fn sampling_keeps_whole_traces_and_a_node_that_stops_sends_its_last() {
 }
 
 #[test]
-fn a_collector_that_is_down_is_named_once_and_used_when_it_is_back() {
+fn collector_outage_logs_once_and_recovers() {
     let _limit = Deadline::seconds(120);
     let collector = Collector::down();
     let endpoint = format!("http://user:hunter2@{}", collector.address);
     let cluster =
         Cluster::with(&[collector.node("a", "http/protobuf").with_variable("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint)]);
     let node = &cluster.nodes[0];
-    // Each look makes a span: a reader of a path that nobody publishes.
+    // Each poll creates a span by reading a path that has no publisher.
     let make_span = || {
         drop(rtmp::Connection::open(node.rtmp_address(), "none", false, None).map(|mut reader| reader.begun().is_ok()));
     };
-    let wait_for = |what: &str, is: &dyn Fn() -> bool| {
+    let wait_for = |what: &str, condition: &dyn Fn() -> bool| {
         cluster.wait(what, |_| {
             make_span();
-            is()
+            condition()
         });
     };
     wait_for("the warning", &|| node.log().contains("cannot export traces"));

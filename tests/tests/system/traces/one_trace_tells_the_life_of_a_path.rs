@@ -13,7 +13,7 @@ use weft_tests::wait;
 use super::collector::{Collector, ancestors, attribute};
 
 #[test]
-fn across_three_nodes_and_the_death_of_its_owner() {
+fn trace_spans_three_nodes_and_failover() {
     let _limit = Deadline::seconds(240);
     let collector = Collector::start();
     let nodes = [("a", "grpc"), ("b", "http/protobuf"), ("c", "grpc")];
@@ -25,7 +25,7 @@ fn across_three_nodes_and_the_death_of_its_owner() {
 
     let reader =
         Browser::open_webrtc(Role::Read, &format!("{}/cam/", cluster.nodes[2].webrtc()), &screenshot("traced"));
-    reader.wait_for("pictures", 60, |state| number(state, "shown") > 0.0);
+    reader.wait_for("video frames", 60, |state| number(state, "shown") > 0.0);
     collector.wait("path > subscribe@c > open relay@c > serve relay@a");
     collector.wait("path > subscribe@c > first frame out@c");
 
@@ -36,7 +36,7 @@ fn across_three_nodes_and_the_death_of_its_owner() {
     collector.wait("path > open relay@c > serve relay@b");
     collector.wait("path > open relay@c > first frame relayed@c");
     let shown = number(&reader.state().unwrap(), "shown");
-    reader.wait_for("the standby's pictures", 60, |state| number(state, "shown") > shown + 10.0);
+    reader.wait_for("video from the standby", 60, |state| number(state, "shown") > shown + 10.0);
 
     let (life, failover) = (collector.wait("path"), collector.wait("failover > new owner@b"));
     assert_eq!((&failover.links[0].trace_id, &failover.links[0].span_id), (&life.trace_id, &life.span_id));

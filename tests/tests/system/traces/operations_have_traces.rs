@@ -16,7 +16,7 @@ fn is_linked(span: &Span) -> bool {
 }
 
 #[test]
-fn whatever_the_log_level_and_linked_to_their_callers() {
+fn linked_to_callers_at_any_log_level() {
     let _limit = Deadline::seconds(180);
     let collector = Collector::start();
     let setup =

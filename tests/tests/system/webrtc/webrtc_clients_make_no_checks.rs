@@ -1,4 +1,5 @@
-//! Clients that are connected and then never ask whether they may go on (RFC 7675): their media and their reports say that they are there.
+//! Clients that send no consent checks (RFC 7675) stay connected, because their media and reports show that they are
+//! alive.
 
 use std::process::Command;
 
@@ -9,8 +10,8 @@ use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{rust_files, tools};
 
-/// Pictures of 36 seconds: a way without any sign of life is good for 30.
-const PICTURES: u64 = 900;
+/// 36 seconds of video, longer than the 30 s timeout of a silent connection.
+const FRAMES: u64 = 900;
 
 fn start(arguments: &[&str]) -> Aiortc {
     let mut python = Command::new(tools::python());
@@ -19,13 +20,13 @@ fn start(arguments: &[&str]) -> Aiortc {
 }
 
 #[test]
-fn both_ends_go_on_for_longer_than_a_silent_way_lasts() {
+fn sessions_outlast_the_consent_timeout() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("webrtcTrackGatherTimeout: 10s");
     let mut publisher = start(&["publish", &server.whip("cam")]);
     server.wait_ready("cam");
     let mut reader = start(&["read", &server.whep("cam")]);
-    reader.wait_played(PICTURES, 80);
+    reader.wait_played(FRAMES, 80);
     publisher.process.assert_running();
     reader.process.assert_running();
 }

@@ -1,4 +1,4 @@
-//! Clients of WebRTC that are no browsers, both ways: aiortc, and the WHIP muxer of ffmpeg 9.
+//! Publishing and playing with non-browser WebRTC clients: aiortc and the WHIP muxer of ffmpeg 9.
 
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
@@ -9,12 +9,12 @@ use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{decoded, ffmpeg, wait};
 
-/// A server that waits for sound for longer than a client on a busy machine needs: sound that comes later is left out for good.
-fn patient() -> Server {
+/// Starts a server that waits long enough for the audio of a slow client, because a late track is dropped permanently.
+fn start_server() -> Server {
     Server::with("webrtcTrackGatherTimeout: 10s")
 }
 
-/// What the API says of the tracks of a path.
+/// Returns the sorted codec names that the API reports for a path.
 fn codecs(server: &Server, path: &str) -> Vec<String> {
     let tracks = server.path(path).expect("the path exists")["tracks"].clone();
     let mut names: Vec<String> =
@@ -23,10 +23,10 @@ fn codecs(server: &Server, path: &str) -> Vec<String> {
     names
 }
 
-/// aiortc publishes; aiortc and ffmpeg, over RTSP, play.
-fn carry(video: &str, audio: &str, names: [&str; 2]) {
+/// Publishes with aiortc, then plays with aiortc and with ffmpeg over RTSP.
+fn check_codecs(video: &str, audio: &str, names: [&str; 2]) {
     let _limit = Deadline::seconds(120);
-    let server = patient();
+    let server = start_server();
     let mut publisher = Aiortc::publish(&server.whip("cam"), video, audio);
     server.wait_ready("cam");
     assert_eq!(codecs(&server, "cam"), names);
@@ -45,18 +45,18 @@ fn carry(video: &str, audio: &str, names: [&str; 2]) {
 
 #[test]
 fn h264_and_opus_from_aiortc() {
-    carry("h264", "opus", ["H264", "Opus"]);
+    check_codecs("h264", "opus", ["H264", "Opus"]);
 }
 
 #[test]
 fn vp8_and_g711_from_aiortc() {
-    carry("vp8", "pcmu", ["G711", "VP8"]);
+    check_codecs("vp8", "pcmu", ["G711", "VP8"]);
 }
 
 #[test]
-fn what_ffmpeg_publishes_over_whip_is_played_over_whep_and_rtsp() {
+fn ffmpeg_whip_to_whep_and_rtsp() {
     let _limit = Deadline::seconds(120);
-    let server = patient();
+    let server = start_server();
     let mut publisher = ffmpeg_whip(&server.whip("cam"));
     server.wait_ready("cam");
     assert_eq!(codecs(&server, "cam"), ["H264", "Opus"]);
@@ -67,7 +67,7 @@ fn what_ffmpeg_publishes_over_whip_is_played_over_whep_and_rtsp() {
 }
 
 #[test]
-fn what_ffmpeg_publishes_over_rtsp_is_played_by_aiortc() {
+fn ffmpeg_rtsp_to_aiortc() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let media = Media::new(Video::Vp8, Audio::Opus);
@@ -77,9 +77,9 @@ fn what_ffmpeg_publishes_over_rtsp_is_played_by_aiortc() {
     reader.wait_played(50, 30);
 }
 
-/// Players would wait for what does not come.
+/// Otherwise players would wait forever for the track.
 #[test]
-fn a_track_of_which_nothing_comes_is_left_out() {
+fn track_without_media_is_dropped() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
     let _publisher = Aiortc::publish_silent(&server.whip("cam"));
@@ -89,21 +89,21 @@ fn a_track_of_which_nothing_comes_is_left_out() {
     decoded::wait(&server.rtsp("cam"), 25, 0);
 }
 
-/// Its sound is AAC, which WebRTC does not carry.
+/// The audio is AAC, which WebRTC cannot carry.
 #[test]
-fn pictures_without_their_sound_are_played_by_aiortc() {
+fn aiortc_plays_video_without_aac() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let _publisher = ffmpeg::publish_rtmp(&server, "cam", 25);
     server.wait_ready("cam");
     let reader = Aiortc::read(&server.whep("cam"));
-    reader.wait_for("pictures", 30, |said| said["frames"].as_u64() >= Some(50));
+    reader.wait_for("video frames", 30, |status| status["frames"].as_u64() >= Some(50));
 }
 
 #[test]
-fn who_publishes_again_goes_on_for_those_who_play() {
+fn readers_survive_republishing() {
     let _limit = Deadline::seconds(120);
-    let server = patient();
+    let server = start_server();
     let first = Aiortc::publish(&server.whip("cam"), "h264", "opus");
     server.wait_ready("cam");
     let mut reader = Aiortc::read(&server.whep("cam"));

@@ -1,5 +1,5 @@
-//! WebRTC in Chromium: its camera published on one node and played on another, what other protocols publish, and nodes that die
-//! under both pages.
+//! WebRTC in Chromium: publishing and playing across nodes, playing streams from other protocols, and failover of both
+//! pages.
 
 use std::time::{Duration, Instant};
 
@@ -16,21 +16,21 @@ use weft_tests::server::Server;
 use weft_tests::urls::Urls;
 use weft_tests::{clients, decoded, ffmpeg, http, wait};
 
-/// RTMP has an application and a stream in it.
+/// RTMP needs both an application and a stream name.
 const PATH: &str = "live/cam";
 
-/// Within this a page is back whose node has died. Measured: 1.2 s (2.0 s where it is only silent); the rest is for a
-/// machine that is busy with other tests.
-const BACK: Duration = Duration::from_secs(3);
+/// The time in which a page must recover after its node dies. Measured: 1.2 s, or 2.0 s if the node only hangs. The
+/// rest is margin for a busy machine.
+const FAILOVER_MAX: Duration = Duration::from_secs(3);
 
-/// A browser on a busy machine may send pictures long before sound, which would be left out then for good.
-const PATIENT: &str = "webrtcTrackGatherTimeout: 10s";
+/// On a busy machine a browser may send audio long after video, and a late track is dropped permanently.
+const LONG_GATHER_TIMEOUT: &str = "webrtcTrackGatherTimeout: 10s";
 
-fn three() -> Cluster {
-    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(PATIENT)))
+fn start_cluster() -> Cluster {
+    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(LONG_GATHER_TIMEOUT)))
 }
 
-/// The page that plays, with sound, and knows other nodes.
+/// Returns the URL of the player page, unmuted and with `others` as fallback nodes.
 fn reader_page(of: &dyn Urls, others: &[&Node]) -> String {
     let others: Vec<String> = others.iter().map(|node| node.webrtc()).collect();
     format!("{}/{PATH}/?muted=false&nodes={}", of.webrtc(), others.join(","))
@@ -41,13 +41,13 @@ fn publisher_page(of: &dyn Urls, others: &[&Node]) -> String {
     format!("{}/{PATH}/publish?nodes={}", of.webrtc(), others.join(","))
 }
 
-/// Pictures and sound come and nothing is said against it.
+/// Whether the page is playing and shows no status message.
 fn plays(state: &Value) -> bool {
     state["say"] == "" && state["state"] == "playing" && state["paused"] == false && number(state, "shown") > 25.0
 }
 
 fn wait_playing(reader: &Browser) -> Value {
-    reader.wait_for("a playing stream with sound", 60, |state| plays(state) && number(state, "level") > 0.0)
+    reader.wait_for("a playing stream with audio", 60, |state| plays(state) && number(state, "level") > 0.0)
 }
 
 fn wait_ready(cluster: &Cluster, at: usize) {
@@ -57,9 +57,9 @@ fn wait_ready(cluster: &Cluster, at: usize) {
 }
 
 #[test]
-fn from_its_camera_on_one_node_to_everything_on_another() {
+fn camera_on_one_node_to_everything() {
     let _limit = Deadline::seconds(240);
-    let cluster = three();
+    let cluster = start_cluster();
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[1]);
     let publisher = Browser::open_webrtc(Role::Publish, &publisher_page(near, &[]), &screenshot("webrtc-publisher"));
     publisher
@@ -71,60 +71,59 @@ fn from_its_camera_on_one_node_to_everything_on_another() {
         decoded::wait(&url, 25, 25);
     }
     let before = number(&wait_playing(&reader), "shown");
-    reader.wait_for("the page to go on", 20, |state| plays(state) && number(state, "shown") > before + 25.0);
+    reader.wait_for("playback to continue", 20, |state| plays(state) && number(state, "shown") > before + 25.0);
     for page in [&publisher, &reader] {
         let picture = std::fs::read(page.screenshot()).expect("a screenshot");
-        assert!(picture.len() > 5_000, "the picture is not one colour");
+        assert!(picture.len() > 5_000, "the screenshot is blank");
     }
 }
 
 #[test]
-fn pictures_are_shown_soon_after_they_are_drawn() {
+fn canvas_to_canvas_latency_is_low() {
     let _limit = Deadline::seconds(150);
-    let cluster = three();
+    let cluster = start_cluster();
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[1]);
     let publisher = Browser::open_webrtc(Role::Clock, &publisher_page(near, &[]), &screenshot("webrtc-clock"));
     publisher.wait_for("the clock to be published", 60, |state| number(state, "frames") > 25.0);
     wait_ready(&cluster, 1);
     let reader = Browser::open_webrtc(Role::Read, &reader_page(far, &[]), &screenshot("webrtc-clock-reader"));
-    // From the drawing in one browser to the showing in another, both encoding and decoding on this machine.
+    // Measured from drawing in one browser to display in the other, with encoding and decoding both on this machine.
     let state = reader.wait_for("less than half a second of latency", 60, |state| {
         plays(state) && number(state, "level") > 0.0 && state["latency"].as_f64().is_some_and(|latency| latency < 500.0)
     });
-    tell(&format!("from canvas to canvas over two nodes: {} ms (median of 100 pictures)", state["latency"]));
+    tell(&format!("from canvas to canvas over two nodes: {} ms (median of 100 frames)", state["latency"]));
 }
 
-/// What ffmpeg publishes over another protocol, and what the page notes.
-fn shows(note: &str, publish: impl FnOnce(&Server)) {
+/// Plays a stream that ffmpeg publishes over another protocol, and checks the note on the page.
+fn check_playback(note: &str, publish: impl FnOnce(&Server)) {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     publish(&server);
     server.wait_ready(PATH);
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-from-ffmpeg"));
-    reader.wait_for("what is left out", 60, |state| state["state"] == "playing" && state["note"] == note);
+    reader.wait_for("the note about skipped tracks", 60, |state| state["state"] == "playing" && state["note"] == note);
     let state = reader.wait_for("a playing stream", 60, plays);
     assert_eq!((&state["video"], &state["width"]), (&"video/H264".into(), &320.into()), "{state}");
 }
 
 #[test]
-fn what_is_published_over_rtsp() {
+fn plays_rtsp_stream() {
     let mut publisher = None;
-    shows("", |server| publisher = Some(ffmpeg::publish_opus(server, PATH)));
+    check_playback("", |server| publisher = Some(ffmpeg::publish_opus(server, PATH)));
 }
 
-/// Browsers have no AAC in WebRTC: the picture comes without sound, and the page says why.
+/// Browsers do not support AAC in WebRTC, so the video plays without audio and the page explains why.
 #[test]
-fn what_is_published_over_rtmp() {
+fn plays_rtmp_stream() {
     let mut publisher = None;
-    shows("This browser cannot play the audio (AAC) here.", |server| {
+    check_playback("This browser cannot play the audio (AAC) here.", |server| {
         publisher = Some(ffmpeg::publish_rtmp(server, PATH, 1));
     });
 }
 
-/// A page that waits for a picture as well would say nothing. L16 and Opus of six channels are what browsers take and do not
-/// offer.
+/// The page must not wait for video. Browsers accept L16 and six-channel Opus even though they do not offer them.
 #[test]
-fn sound_alone_in_codecs_that_are_offered_and_in_those_that_are_not() {
+fn audio_only_in_every_codec() {
     let _limit = Deadline::seconds(300);
     let server = Server::start();
     let of_ffmpeg = [
@@ -141,7 +140,7 @@ fn sound_alone_in_codecs_that_are_offered_and_in_those_that_are_not() {
         server.wait_ready(path);
         let page = format!("{}/{path}/?muted=false", server.webrtc());
         let reader = Browser::open_webrtc(Role::Read, &page, &screenshot("webrtc-sound"));
-        reader.wait_for(&format!("sound in {name}"), 60, |state| {
+        reader.wait_for(&format!("audio in {name}"), 60, |state| {
             state["audio"] == name
                 && state["view"] == "sound"
                 && state["paused"] == false
@@ -151,9 +150,9 @@ fn sound_alone_in_codecs_that_are_offered_and_in_those_that_are_not() {
     }
 }
 
-/// Besides H.264. Chromium has no H.265 here.
+/// Other tests cover H.264. This Chromium build has no H.265.
 #[test]
-fn pictures_in_every_codec_that_the_browser_has() {
+fn plays_every_video_codec() {
     let _limit = Deadline::seconds(150);
     let server = Server::start();
     for (video, name) in [(Video::Vp8, "video/VP8"), (Video::Vp9, "video/VP9"), (Video::Av1, "video/AV1")] {
@@ -162,23 +161,23 @@ fn pictures_in_every_codec_that_the_browser_has() {
         server.wait_ready(&path);
         let page = format!("{}/{path}/", server.webrtc());
         let reader = Browser::open_webrtc(Role::Read, &page, &screenshot("webrtc-codec"));
-        let state = reader.wait_for(&format!("pictures in {name}"), 60, plays);
+        let state = reader.wait_for(&format!("video in {name}"), 60, plays);
         assert_eq!((&state["video"], &state["width"]), (&name.into(), &320.into()), "{state}");
     }
 }
 
-/// Besides VP8, with which the other tests do.
+/// Other tests cover VP8.
 #[test]
-fn a_browser_publishes_in_every_codec_that_it_has() {
+fn publishes_every_video_codec() {
     let _limit = Deadline::seconds(300);
-    let server = Server::with(PATIENT);
+    let server = Server::with(LONG_GATHER_TIMEOUT);
     for (codec, name) in [("h264", "H264"), ("vp9", "VP9"), ("av1", "AV1")] {
         let path = format!("live/{codec}");
         let page = format!("{}/{path}/publish", server.webrtc());
         let publisher = Browser::publish_clock(&page, codec, &screenshot("webrtc-publishes"));
         publisher.wait_sending();
         server.wait_ready(&path);
-        let tracks = server.path(&path).expect("it lives")["tracks"].clone();
+        let tracks = server.path(&path).expect("the path exists")["tracks"].clone();
         let has = |codec: &str| tracks.as_array().is_some_and(|tracks| tracks.contains(&codec.into()));
         assert!(has(name) && has("Opus"), "{tracks}");
         decoded::wait(&server.rtsp(&path), 25, 25);
@@ -186,11 +185,11 @@ fn a_browser_publishes_in_every_codec_that_it_has() {
 }
 
 #[test]
-fn words_when_nobody_publishes_and_a_picture_when_somebody_does() {
+fn shows_message_until_stream_starts() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-waiting"));
-    reader.wait_for("words", 30, |state| {
+    reader.wait_for("a status message", 30, |state| {
         state["say"].as_str().is_some_and(|say| say.starts_with("This stream is not live yet"))
     });
     reader.screenshot();
@@ -198,9 +197,9 @@ fn words_when_nobody_publishes_and_a_picture_when_somebody_does() {
     wait_playing(&reader);
 }
 
-/// The server does not know what its addresses are called there, and the page has no slash behind it.
+/// The server does not know its public URL, and the page URL has no trailing slash.
 #[test]
-fn a_page_behind_a_proxy_that_has_the_server_below_a_path() {
+fn page_behind_proxy_with_path_prefix() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let _publisher = ffmpeg::publish_opus(&server, PATH);
@@ -210,33 +209,33 @@ fn a_page_behind_a_proxy_that_has_the_server_below_a_path() {
 }
 
 #[test]
-fn words_when_media_cannot_come_and_a_picture_when_it_can() {
+fn shows_message_while_udp_is_blocked() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("chaos: yes");
     let _publisher = ffmpeg::publish_opus(&server, PATH);
     server.wait_ready(PATH);
     let limit = Duration::from_secs(5);
     let fault = r#"{"peer": "*", "plane": "webrtc", "partition": true, "durationSeconds": 100}"#;
-    let answer = http::send("POST", server.api_address(), "/cluster/faults", fault, limit).expect("an answer");
+    let answer = http::send("POST", server.api_address(), "/cluster/faults", fault, limit).expect("a response");
     assert_eq!(answer.status, 200, "{}", answer.body);
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-unreachable"));
-    let words = format!("UDP port {} of 127.0.0.1 cannot be reached", server.ports().ice);
-    reader.wait_for("words", 40, |state| state["say"].as_str().is_some_and(|say| say.starts_with(&words)));
-    http::send("DELETE", server.api_address(), "/cluster/faults", "", limit).expect("an answer");
+    let message = format!("UDP port {} of 127.0.0.1 cannot be reached", server.ports().ice);
+    reader.wait_for("a status message", 40, |state| state["say"].as_str().is_some_and(|say| say.starts_with(&message)));
+    http::send("DELETE", server.api_address(), "/cluster/faults", "", limit).expect("a response");
     wait_playing(&reader);
 }
 
-/// Publishes at the first node, plays at the second, and does something to the second: the page is back on the third. A browser
-/// that gets no time shows nothing either: then it is done again.
-fn moves(leave: impl Fn(&mut Node) -> Instant) {
+/// Publishes on the first node, plays on the second, and applies `leave` to the second. The page must resume on the
+/// third. A stalled browser also causes a gap, so this takes the best of three runs.
+fn check_failover(leave: impl Fn(&mut Node) -> Instant) {
     let _limit = Deadline::seconds(420);
-    let least = least_of_three(BACK, || gap_of_a_move(&leave));
-    assert_timing!(least < BACK, "{least:?} between two pictures");
+    let least = least_of_three(FAILOVER_MAX, || failover_gap(&leave));
+    assert_timing!(least < FAILOVER_MAX, "{least:?} between two frames");
 }
 
-/// The longest time between two pictures.
-fn gap_of_a_move(leave: impl Fn(&mut Node) -> Instant) -> Duration {
-    let mut cluster = three();
+/// Returns the longest gap between two frames during a failover.
+fn failover_gap(leave: impl Fn(&mut Node) -> Instant) -> Duration {
+    let mut cluster = start_cluster();
     let publisher =
         Browser::open_webrtc(Role::Clock, &publisher_page(&cluster.nodes[0], &[]), &screenshot("webrtc-moves"));
     publisher.wait_for("the clock to be published", 60, |state| number(state, "frames") > 25.0);
@@ -252,24 +251,24 @@ fn gap_of_a_move(leave: impl Fn(&mut Node) -> Instant) -> Duration {
             && state["endpoint"].as_str().is_some_and(|endpoint| endpoint.starts_with(&third))
             && number(state, "frames") > 10.0
     });
-    tell(&format!("between two pictures: {:.0} ms at most", number(&state, "gap")));
+    tell(&format!("longest gap between frames: {:.0} ms", number(&state, "gap")));
     Duration::from_millis(number(&state, "gap") as u64)
 }
 
 #[test]
-fn a_page_whose_node_is_killed_is_back_on_another_one() {
-    moves(Node::kill);
+fn player_fails_over_when_node_dies() {
+    check_failover(Node::kill);
 }
 
 #[test]
-fn a_page_whose_node_says_nothing_any_more_is_back_on_another_one() {
-    moves(|node| node.freeze());
+fn player_fails_over_when_node_hangs() {
+    check_failover(|node| node.freeze());
 }
 
 #[test]
-fn a_publisher_whose_node_is_killed_goes_on_on_another_one() {
+fn publisher_fails_over_when_node_dies() {
     let _limit = Deadline::seconds(180);
-    let mut cluster = three();
+    let mut cluster = start_cluster();
     let page = publisher_page(&cluster.nodes[0], &[&cluster.nodes[1]]);
     let publisher = Browser::open_webrtc(Role::Clock, &page, &screenshot("webrtc-publisher-moves"));
     publisher.wait_for("the clock to be published", 60, |state| number(state, "frames") > 25.0);
@@ -281,15 +280,15 @@ fn a_publisher_whose_node_is_killed_goes_on_on_another_one() {
     publisher.wait_for("the publisher to be on another node", 30, |state| {
         state["state"] == "playing" && state["endpoint"].as_str().is_some_and(|endpoint| endpoint.starts_with(&second))
     });
-    // The same session: its pictures are counted on.
-    let state = reader.wait_for("the page to play on", 30, |state| {
+    // The reader keeps its session, so its frame count continues.
+    let state = reader.wait_for("playback to continue", 30, |state| {
         plays(state) && number(state, "frames") > number(&before, "frames") + 50.0 && number(state, "age") < 500.0
     });
-    tell(&format!("between two pictures: {:.0} ms at most", number(&state, "gap")));
+    tell(&format!("longest gap between frames: {:.0} ms", number(&state, "gap")));
 }
 
 #[test]
-fn layers_of_a_picture_are_tracks() {
+fn simulcast_layers_become_tracks() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let page = format!("{}/{PATH}/publish", server.webrtc());
@@ -301,10 +300,10 @@ fn layers_of_a_picture_are_tracks() {
         let known = tracks.as_array().into_iter().flatten();
         known.filter_map(|track| track["codecProps"]["width"].as_u64()).collect()
     };
-    wait::until("three pictures of different sizes", 30, || (widths() == [1280, 640, 320]).then_some(()));
-    // Who wants one picture gets the first.
+    wait::until("three layers of different sizes", 30, || (widths() == [1280, 640, 320]).then_some(()));
+    // A reader that wants one video track gets the first.
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-layers-reader"));
-    reader.wait_for("the largest picture", 60, |state| {
+    reader.wait_for("the largest layer", 60, |state| {
         state["width"] == 1280 && number(state, "shown") > 25.0 && state["state"] == "playing"
     });
 }

@@ -1,4 +1,4 @@
-//! WebRTC in Firefox: what others publish, and its own camera. It has no H.264 unless a plugin was fetched from its makers.
+//! Playing and publishing WebRTC in Firefox, which has no H.264 unless it has downloaded a plugin.
 
 use serde_json::Value;
 use weft_tests::browser::{Browser, Role, number, screenshot};
@@ -11,7 +11,7 @@ use weft_tests::server::Server;
 
 const PATH: &str = "live/cam";
 
-/// A node whose media goes over this machine's other addresses: over the loopback Firefox does not go.
+/// Starts a node that offers the machine's other addresses, because Firefox does not use loopback for media.
 fn server(more: &str) -> Server {
     let loopback =
         ["webrtcLocalUDPAddress: 127.0.0.1:", "webrtcIPsFromInterfaces: no\nwebrtcAdditionalHosts: [127.0.0.1]\n"];
@@ -26,10 +26,10 @@ fn plays(state: &Value) -> bool {
     state["say"] == "" && state["state"] == "playing" && number(state, "frames") > 25.0
 }
 
-/// Its receivers are made anew when keys are agreed and lose what comes before that. It shows something all the same, and does not
-/// wait for the next random access point, which is up to nine seconds away.
+/// Firefox recreates its receivers after the key exchange and drops earlier packets. It must still show video without
+/// waiting for the next keyframe, which is up to nine seconds away.
 #[test]
-fn pictures_are_shown_before_the_next_random_access_point() {
+fn video_starts_before_next_keyframe() {
     let _limit = Deadline::seconds(240);
     let server = server("");
     let media = Media::new(Video::Vp8, Audio::Opus).with_group_seconds(9);
@@ -39,14 +39,14 @@ fn pictures_are_shown_before_the_next_random_access_point() {
         let page = format!("{}/{PATH}/?muted=false", server.webrtc());
         let reader = Browser::open_firefox(Role::Read, &page, &screenshot("webrtc-firefox"));
         reader.wait_for("a connection", 60, |state| state["state"] == "connected" || state["state"] == "playing");
-        reader.wait_for("a picture", 4, |state| number(state, "frames") > 0.0);
-        let state = reader.wait_for("pictures with sound", 20, |state| plays(state) && number(state, "level") > 0.0);
+        reader.wait_for("the first frame", 4, |state| number(state, "frames") > 0.0);
+        let state = reader.wait_for("video with audio", 20, |state| plays(state) && number(state, "level") > 0.0);
         assert_eq!((&state["video"], &state["audio"]), (&"video/VP8".into(), &"audio/opus".into()), "{state}");
     }
 }
 
 #[test]
-fn its_camera_is_published() {
+fn firefox_publishes_its_camera() {
     let _limit = Deadline::seconds(240);
     let server = server("webrtcTrackGatherTimeout: 10s\n");
     let page = format!("{}/{PATH}/publish", server.webrtc());
