@@ -1,4 +1,4 @@
-"""What a hanging endpoint and wrong passwords do to a node: python3 tests/auth_load.py WEFT
+"""Measures a node with a hanging auth endpoint and with wrong passwords: python3 tests/auth_load.py WEFT
 
 Each request is an RTSP `DESCRIBE` on a new connection, from an address in 127.0.0.0/8.
 """
@@ -19,7 +19,7 @@ USERS = "authInternalUsers: [{user: ann, pass: right, permissions: [{action: pub
 
 
 class Endpoint(http.server.BaseHTTPRequestHandler):
-    """Lets everybody in, until it hangs."""
+    """Accepts every request until `hangs` is set."""
 
     hangs = False
 
@@ -35,7 +35,7 @@ class Endpoint(http.server.BaseHTTPRequestHandler):
 
 
 def connect(rtsp, number, login, path="cam"):
-    """From the address with this number."""
+    """Connects from the loopback address with this number."""
     source = f"127.{1 + (number >> 16)}.{number >> 8 & 255}.{number & 255}"
     return RtspClient(rtsp, path, source, f"Authorization: Basic {base64.b64encode(login.encode()).decode()}\r\n")
 

@@ -1,4 +1,4 @@
-"""What the benchmark scripts share: processes, ports, waiting, and a bare RTSP client."""
+"""Helpers shared by the benchmark scripts: processes, ports, waiting, and a minimal RTSP client."""
 
 import re
 import resource
@@ -10,14 +10,14 @@ from pathlib import Path
 
 
 def start(stack, command, **options):
-    """A process that ends with `stack`."""
+    """Starts a process that is killed when `stack` exits."""
     process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, **options))
     stack.callback(process.kill)
     return process
 
 
 def start_node(stack, command, keys, **options):
-    """A node that serves only RTSP over TCP, and its address."""
+    """Starts a node that serves only RTSP over TCP, and returns it with its address."""
     folder, rtsp = Path(stack.enter_context(tempfile.TemporaryDirectory())), free_address()
     (folder / "weft.yml").write_text(
         "dataDir: data\nlogLevel: error\napi: no\nrtmp: no\nhls: no\nwebrtc: no\nrtspTransports: [tcp]\n"
@@ -34,7 +34,7 @@ def allow_descriptors():
 
 
 def cpu_seconds(process):
-    """By thread id, because threads of the blocking pool come and go."""
+    """Returns CPU time by thread id, because threads of the blocking pool come and go."""
     files = Path(f"/proc/{process.pid}").glob("task/*/schedstat")
     return {int(file.parent.name): int(file.read_text().split()[0]) / 1e9 for file in files}
 
@@ -43,7 +43,7 @@ GIVEN_PORTS = set()
 
 
 def free_address():
-    """Never the same twice: the system may offer a port again before a server has bound it."""
+    """Returns a new address each time, even if the system offers a port again before a server has bound it."""
     while True:
         with socket.create_server(("127.0.0.1", 0)) as listener:
             port = listener.getsockname()[1]
@@ -71,7 +71,7 @@ def quantiles(seconds):
 
 
 class RtspClient:
-    """One connection, about one path."""
+    """An RTSP connection for a single path."""
 
     INTERLEAVED = "Transport: RTP/AVP/TCP;unicast;interleaved=0-1"
     SDP = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=x\r\nt=0 0\r\nm=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n"
@@ -93,7 +93,7 @@ class RtspClient:
         self.socket.sendall(f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode())
 
     def ask(self, method, **request):
-        """The status of the answer."""
+        """Sends a request and returns the response status."""
         self.send(method, **request)
         answer = self.socket.recv(9000).decode()
         if session := re.search(r"Session: [^;\r]+", answer):
@@ -101,7 +101,7 @@ class RtspClient:
         return int(answer.split()[1])
 
     def publish(self):
-        """A track that stays silent."""
+        """Publishes a track without sending media."""
         assert self.ask("ANNOUNCE", headers="Content-Type: application/sdp\r\n", body=self.SDP) == 200
         assert self.ask("SETUP", headers=f"{self.INTERLEAVED};mode=record\r\n", track="/trackID=0") == 200
         assert self.ask("RECORD") == 200

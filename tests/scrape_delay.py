@@ -1,11 +1,12 @@
-"""How long joins take while a node with 10,000 paths is scraped without pause: python3 tests/scrape_delay.py WEFT [ROUNDS] [--apart]
+"""Measures join times under constant scrapes of 10,000 paths: python3 tests/scrape_delay.py WEFT [ROUNDS] [--apart]
 
-Three kinds of round alternate: a quiet machine, a shell loop that keeps one core as busy as the scrapes do, and scrapes. What the
-last has over the second is what joins wait for the page. The scraper stands for a Prometheus on another machine, so it runs at the
-lowest priority.
+Three kinds of round alternate: an idle machine, a shell loop that keeps one core as busy as the scrapes do, and
+scrapes. The difference between the last two is the delay caused by rendering the page. The scraper stands in for a
+Prometheus on another machine, so it runs at the lowest priority.
 
-On a small machine, joins also wait for a core. `--apart` (as root) rules that out: the thread that renders and the load get one core,
-the rest of the node and the client another, and no other process goes before the node or the client. Locks and queues are what is left.
+On a small machine, joins also wait for a core. `--apart` (as root) rules that out: the rendering thread and the load
+share one core, while the rest of the node and the client share another, and the node and client run at real-time
+priority. Only locks and queues remain as causes of delay.
 """
 
 import argparse
@@ -49,11 +50,11 @@ def describe_pages(node, metrics):
 
 
 def set_apart(stack, node, renderer):
-    # A virtual core that sleeps takes milliseconds to wake.
+    # An idle virtual core takes milliseconds to wake up.
     start(stack, [*IDLE, "taskset", "-c", str(JOIN_CORE), *BUSY_LOOP])
     for thread in [os.getpid(), *cpu_seconds(node)]:
         os.sched_setaffinity(thread, [SCRAPE_CORE if thread == renderer else JOIN_CORE])
-        # The blocking pool does chores, such as the console's history, and must still give way to a join.
+        # The blocking pool does background work, such as the console's history, which must still yield to a join.
         if not Path(f"/proc/{thread}/comm").read_text().startswith("tokio"):
             os.sched_setscheduler(thread, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
 

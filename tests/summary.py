@@ -1,4 +1,4 @@
-"""Judges a run of tests/run by its stages and nextest's JUnit reports.
+"""Evaluates a run of tests/run from its stages and nextest's JUnit reports.
 
     summary.py retry RUN                    prints a filterset of the tests that failed only by timing
     summary.py report RUN TARGET SECONDS    keeps logs, prints times and failures, and exits with 1 if anything failed
@@ -12,20 +12,20 @@ from pathlib import Path
 from typing import NamedTuple
 from xml.etree import ElementTree
 
-# Only the tests of this program get a second try.
+# Only the tests in this binary are retried.
 SYSTEM = "weft-tests::system"
 
-# More failures are not chance, and trying them one by one would take longer than the run did.
+# More failures than this are not flakiness, and retrying them one by one would take longer than the run itself.
 RETRIES_MAX = 20
 
-# The marks of tests/src/failure.rs.
+# The markers defined in tests/src/failure.rs.
 TIMING = "[timing]"
 FATAL = "[fatal]"
 
 # The first line of each panic's message.
 PANIC = re.compile(r"^.*thread '.*panicked at .*\n(.*)", re.MULTILINE)
 
-# Joining a thread that has panicked causes another panic, which says nothing new.
+# Joining a thread that has panicked causes a second panic, which adds no information.
 ECHO = re.compile(r": Any \{ \.\. \}$|^a scoped thread panicked$")
 
 
@@ -36,7 +36,7 @@ class Result(NamedTuple):
 
 
 def read(run, attempt):
-    """The results of the first or the second try, by program and name."""
+    """Returns the results of the first or second attempt, keyed by binary and test name."""
     cases = (case for file in run.glob(f"{attempt}*.xml") for case in ElementTree.parse(file).iter("testcase"))
     return {
         (case.get("classname"), case.get("name")): Result(
@@ -50,7 +50,7 @@ def read(run, attempt):
 
 
 def may_retry(test, result):
-    """Whether a whole-system test has failed, and only by timing."""
+    """Whether this is a whole-system test that failed only because of timing."""
     if test[0] != SYSTEM or result.passed or FATAL in result.output:
         return False
     causes = [message for message in PANIC.findall(result.output) if not ECHO.search(message)]

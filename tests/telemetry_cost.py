@@ -1,4 +1,4 @@
-"""What metrics and traces add to a server's CPU: python3 tests/telemetry_cost.py WEFT WEFT_CHAOS [CYCLES]
+"""Measures the CPU cost of metrics and traces: python3 tests/telemetry_cost.py WEFT WEFT_CHAOS [CYCLES]
 
 Two servers share one core and carry the same load at the same time, so a change in the machine's speed hits both. A cycle has three
 rounds: telemetry on in the first server, in the second, and in neither, which shows the method's own error.
@@ -35,14 +35,14 @@ class Collector(http.server.BaseHTTPRequestHandler):
 
 
 class LoadedServer:
-    """A node and its load, which end with `stack`."""
+    """A node and its load generator, both killed when `stack` exits."""
 
     def __init__(self, stack, is_on, collector):
         self.is_on, self.metrics = is_on, free_address()
         keys = f"metrics: {'yes' if is_on else 'no'}\nmetricsAddress: {self.metrics}\n"
         traces = {"OTEL_EXPORTER_OTLP_ENDPOINT": collector} if is_on else {}
         self.node, rtsp = start_node(stack, ["taskset", "-c", str(SERVER_CORE), WEFT], keys, env=traces)
-        # One connection for all scrapes, as Prometheus has.
+        # Reuse one connection for all scrapes, as Prometheus does.
         self.scraper = stack.enter_context(contextlib.closing(http.client.HTTPConnection(self.metrics)))
         load = f"load -q --publish rtsp://{rtsp}/load --readers {READERS} --join-rate 500/s --duration 5m"
         self.load = start(stack, [CHAOS, *load.split()])
@@ -56,7 +56,7 @@ class LoadedServer:
 
 
 def measure(switches, collector):
-    """Each server's CPU, in percent of a core."""
+    """Returns each server's CPU usage in percent of a core."""
     with contextlib.ExitStack() as stack:
         servers = [LoadedServer(stack, is_on, collector) for is_on in switches]
         wait_until(lambda: all(server.has_readers() for server in servers))

@@ -1,12 +1,11 @@
-"""A WebRTC client made of aiortc: publishes to a WHIP endpoint, or plays a WHEP endpoint.
+"""A WebRTC client based on aiortc that publishes to a WHIP endpoint or plays from a WHEP endpoint.
 
     python rtc.py publish URL [--video h264|vp8] [--audio opus|pcmu|pcma|g722] [--silent]
     python rtc.py read URL [--wish]
 
-Five times a second it says on a line of JSON what it did: packets sent, pictures and sounds received, and how bright and how
-loud they are. With --silent it publishes a track of sound and sends
-nothing of it. With --wish it says every three seconds that it lost pictures of H.264 for good, and how long it was until the next
-keyframe. It ends on SIGTERM, and tells the server.
+Five times a second it prints a line of JSON: packets sent, video and audio frames received, brightness and loudness.
+With --silent it negotiates an audio track but sends nothing on it. With --wish it reports unrecoverable H.264 loss
+every three seconds and measures the time to the next keyframe. On SIGTERM it deletes the session and exits.
 """
 
 import argparse
@@ -28,12 +27,12 @@ from aiortc.mediastreams import MediaStreamError
 from aiortc.rtcrtpsender import RTCRtpSender
 
 WIDTH, HEIGHT, FRAMES_A_SECOND = 320, 240, 25
-SAMPLES = 960  # of sound in a frame: 20 ms at 48 kHz
+SAMPLES = 960  # per audio frame: 20 ms at 48 kHz
 HERTZ = 440
 
 
 class Paced(MediaStreamTrack):
-    """Frames at their times."""
+    """A track that produces frames in real time."""
 
     def __init__(self, seconds):
         super().__init__()
@@ -48,7 +47,7 @@ class Paced(MediaStreamTrack):
 
 
 class Picture(Paced):
-    """Bars that move, bright enough to be told from black."""
+    """Moving bars, bright enough to distinguish from black."""
 
     kind = "video"
 
@@ -67,7 +66,7 @@ class Picture(Paced):
 
 
 class Silence(MediaStreamTrack):
-    """A track of which nothing comes."""
+    """A track that never produces a frame."""
 
     kind = "audio"
 
@@ -76,7 +75,7 @@ class Silence(MediaStreamTrack):
 
 
 class Tone(Paced):
-    """A sine on both channels."""
+    """A sine wave on both channels."""
 
     kind = "audio"
 
@@ -94,7 +93,7 @@ class Tone(Paced):
 
 
 class Seen:
-    """What came."""
+    """Statistics of the received media."""
 
     def __init__(self):
         self.frames, self.sounds, self.bright, self.loud, self.width, self.rate = 0, 0, 0.0, 0.0, 0, 0
@@ -123,7 +122,7 @@ class Seen:
 
 
 class Wishes:
-    """Says that pictures were lost for good, and takes the time until a keyframe comes."""
+    """Reports unrecoverable frame loss and measures the time until a keyframe arrives."""
 
     def __init__(self, receiver):
         self.receiver, self.newest, self.wished, self.millis = receiver, None, None, []
@@ -156,7 +155,7 @@ class Wishes:
                 continue
             source, number = self.newest
             self.wished = time.monotonic()
-            # What is asked for twice was sent in vain.
+            # A repeated NACK tells the server that the retransmission did not help.
             for _ in range(2):
                 await self.receiver._send_rtcp_nack(source, [number])
             while self.wished:
@@ -165,7 +164,7 @@ class Wishes:
 
 
 def ask(method, url, body=None):
-    """An answer's status, Location and text."""
+    """Sends a request and returns the status, Location header and body of the response."""
     headers = {"Content-Type": "application/sdp"} if body else {}
     request = urllib.request.Request(url, data=body and body.encode(), method=method, headers=headers)
     try:
@@ -176,7 +175,7 @@ def ask(method, url, body=None):
 
 
 def prefer(transceiver, kind, codec):
-    """Puts a codec before the others, and keeps what belongs to all of them."""
+    """Restricts the transceiver to one codec, plus RTX."""
     codecs = RTCRtpSender.getCapabilities(kind).codecs
     is_wanted = lambda one: one.mimeType.lower() == f"{kind}/{codec}"
     is_rest = lambda one: one.mimeType.lower().endswith("/rtx")
@@ -188,7 +187,7 @@ def say(**what):
 
 
 async def count(pc, seen):
-    """What went out or came in so far."""
+    """Returns the send and receive statistics so far."""
     sent = {"video": 0, "audio": 0}
     for sender in pc.getSenders():
         for entry in (await sender.getStats()).values():
@@ -211,7 +210,7 @@ async def main():
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, over.set)
 
-    # By default aiortc asks a public STUN server.
+    # By default aiortc contacts a public STUN server.
     pc, seen, takers, wishes = RTCPeerConnection(RTCConfiguration(iceServers=[])), Seen(), [], None
     if options.role == "publish":
         sound = Silence() if options.silent else Tone()

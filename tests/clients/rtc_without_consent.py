@@ -1,4 +1,4 @@
-"""rtc.py as a client that makes no checks once it is connected: GStreamer with the libnice of Debian 12, ffmpeg's first WHIP muxer."""
+"""Runs rtc.py without consent checks, like GStreamer with Debian 12's libnice or ffmpeg's first WHIP muxer."""
 
 import pathlib
 import runpy

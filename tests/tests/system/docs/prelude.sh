@@ -1,4 +1,4 @@
-# Runs ahead of the commands from the pages. `$weft`, `$chaos`, `$ffmpeg` and `$ffprobe` name the programs.
+# Runs before the commands from the documentation. `$weft`, `$chaos`, `$ffmpeg` and `$ffprobe` name the programs.
 set -eux
 shopt -s expand_aliases
 
