@@ -1,12 +1,12 @@
 //! The `/v3` API and its OpenAPI description.
 
-mod backends_edit_paths;
-mod commands_and_files_need_credentials;
-mod readers_count_from_setup;
-mod routes_keep_to_their_description;
-mod sessions_are_kicked;
-mod the_console_shows_the_cluster;
-mod the_only_node_stays;
+mod console;
+mod guarded_keys;
+mod kick;
+mod last_node;
+mod openapi;
+mod path_edits;
+mod reader_limit;
 
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! Clusters form, relay streams and recover.
 
-mod any_node_answers_for_the_cluster;
-mod any_node_takes_and_any_node_serves;
-mod clusters_find_their_way_back;
-mod clusters_hold_in_a_network_that_is_split;
-mod clusters_recover_within_their_times;
-mod clusters_survive_full_disks_and_lost_nodes;
-mod clusters_whose_nodes_are_far_apart_hold;
-mod nodes_form_a_cluster_and_let_others_in;
-mod paths_share_a_narrow_way;
+mod disk_and_node_loss;
+mod formation;
+mod high_latency;
+mod low_bandwidth;
+mod merged_api;
+mod partitions;
+mod recovery_times;
+mod rejoin;
+mod relays;

@@ -1,5 +1,5 @@
 //! Checks that the documentation's examples work and its references exist.
 
-mod examples_work_as_written;
+mod examples;
 mod pages;
-mod references_hold;
+mod references;

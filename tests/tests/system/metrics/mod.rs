@@ -1,10 +1,10 @@
 //! The Prometheus metrics endpoint.
 
-mod failures_are_counted;
-mod frames_are_timed;
-mod prometheus_scrapes_a_cluster;
-mod scrapes_are_guarded;
-mod series_are_those_of_mediamtx;
+mod failures;
+mod latency;
+mod mediamtx_series;
+mod prometheus_server;
+mod scrape_access;
 
 use std::net::SocketAddr;
 

@@ -1,11 +1,11 @@
 //! Recording, its hooks and its API, and playback.
 
-mod a_full_disk_stops_only_the_recording;
-mod dates_follow_arrival;
+mod dates;
 mod disk_reserves;
-mod files_hold_what_was_published;
-mod playback_serves_any_interval;
-mod recordings_follow_their_owner;
+mod files;
+mod full_disk;
+mod ownership;
+mod playback;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! HTTPS, automatic certificates, and TLS in the command-line tools.
 
-mod certificates_come_by_acme;
-mod commands_speak_https_and_log_in;
-mod https_ports_redirect_and_reload;
+mod acme;
+mod https_commands;
+mod https_ports;
 mod pebble;
 
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! Traces, as a collector receives them.
 
 mod collector;
-mod exports_are_bounded;
-mod one_trace_tells_the_life_of_a_path;
-mod operations_have_traces;
+mod export_limits;
+mod operations;
+mod path_lifetime;

@@ -4,7 +4,7 @@
 //! By default each variant takes 30 s. To run longer:
 //!
 //! ```sh
-//! WEFT_HLS_MINUTES=10 tests/run measure hls_playlists_keep_the_rules
+//! WEFT_HLS_MINUTES=10 tests/run measure conformance
 //! ```
 
 use std::sync::atomic::{AtomicBool, Ordering};

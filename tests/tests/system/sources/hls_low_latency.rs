@@ -1,7 +1,7 @@
 //! An LL-HLS source lags its origin by parts, and falls back to segments when parts are unavailable.
 //!
 //! ```text
-//! tests/run measure hls_is_pulled_part_by_part
+//! tests/run measure hls_low_latency
 //! ```
 
 use std::time::{Duration, Instant};

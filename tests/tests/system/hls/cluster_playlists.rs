@@ -4,7 +4,7 @@
 //! By default each variant takes half a minute. To run longer:
 //!
 //! ```sh
-//! WEFT_HLS_MINUTES=10 tests/run measure any_node_lists_the_same_segments
+//! WEFT_HLS_MINUTES=10 tests/run measure cluster_playlists
 //! ```
 
 use std::collections::BTreeMap;

@@ -122,7 +122,7 @@ fn tolerance(publisher: (Client, Transport), reader: (Client, Transport)) -> Tol
 /// Renders `CLIENTS.md` from the cases.
 fn table() -> String {
     let mut text = String::from(
-        "<!-- Checked by tests/tests/system/streams/clients_carry_every_codec_unaltered.rs; made by the same with WEFT_WRITE_CLIENTS=1. -->\n\n\
+        "<!-- Checked by tests/tests/system/streams/codecs.rs; made by the same with WEFT_WRITE_CLIENTS=1. -->\n\n\
          # Tested clients\n\n\
          Each row is a test: one client publishes a file, and the readers record it. In steady state every NAL unit, OBU\n\
          and audio frame read is the one sent, in order and with none missing, at the same time after the first (1 ms; 1.5 ms\n\
@@ -157,7 +157,7 @@ const WEBRTC: &str = "
 ## WebRTC
 
 These tests count decoded, non-black frames and non-silent audio at the player. They are in
-`webrtc_plays_in_a_browser.rs`, `webrtc_plays_in_firefox.rs` and `webrtc_clients_publish_and_play.rs`; *page* is the node's
+`browser.rs`, `firefox.rs` and `publish_and_play.rs`; *page* is the node's
 built-in page.
 
 | Published by | Video | Audio | Read by |

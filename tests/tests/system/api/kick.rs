@@ -17,7 +17,7 @@ use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
 use weft_tests::{http, rtmp, tools, wait};
 
-use super::readers_count_from_setup::set_up;
+use super::reader_limit::set_up;
 
 /// Waits for an item in this state, or for any if its list has no states.
 fn item(server: &Server, list: &str, state: &str) -> Value {
