@@ -36,7 +36,10 @@ impl Disk {
     fn named(name: &str, paths: &str) -> Self {
         let folder = TempDir::new().unwrap();
         let defaults = format!("pathDefaults: {{recordPath: '{}/r/%path/{name}'}}", folder.path().display());
-        Self { node: TestNode::start(&format!("{defaults}\n{paths}")), folder, open_files: OpenFiles::default() }
+        let node = TestNode::start(&format!("{defaults}\n{paths}"));
+        // Starting a node pauses the clock, which must be running again before a test starts the next one.
+        tokio::time::resume();
+        Self { node, folder, open_files: OpenFiles::default() }
     }
 
     fn writer(&self) -> SegmentWriter {
