@@ -2,8 +2,8 @@
 //!
 //! Before authentication, [`HALF_OPEN_NODE_MAX`] connections with up to 16 KB of buffered head each take 64 MB. An
 //! established connection buffers one incomplete message or frame (64 KB at most) and one shared batch of units. A
-//! publisher also holds up to [`BEGUN_BYTES`] of an incomplete unit, and all publishers share another
-//! [`BEGUN_SHARED_BYTES_MAX`].
+//! publisher also holds up to [`PARTIAL_UNIT_BYTES`] of an incomplete unit, and all publishers share another
+//! [`PARTIAL_UNIT_SHARED_BYTES_MAX`].
 
 use std::time::Duration;
 
@@ -59,18 +59,18 @@ pub const ALIGN_UNITS_MAX: usize = 512;
 
 /// Bytes of incomplete messages and units per publisher: one keyframe at 2 Mbit/s. Any excess comes from the shared
 /// budget.
-pub const BEGUN_BYTES: usize = 64 << 10;
+pub const PARTIAL_UNIT_BYTES: usize = 64 << 10;
 
 /// The shared budget for incomplete units: one unit of the maximum size, or twenty 4K keyframes in flight. When it is
 /// exhausted, reading from a publisher pauses until another unit completes. The chunks that hold these bytes can take
 /// twice as much memory.
-pub const BEGUN_SHARED_BYTES_MAX: usize = 16 << 20;
+pub const PARTIAL_UNIT_SHARED_BYTES_MAX: usize = 16 << 20;
 
 /// Delay before reading resumes from a publisher that found the shared budget exhausted.
-pub const ROOM_AGAIN: Duration = Duration::from_millis(20);
+pub const THROTTLE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a publisher may hold part of the shared budget without completing a unit. 16 MB takes 20 s at 6 Mbit/s.
-pub const BEGUN_WITHIN: Duration = Duration::from_secs(20);
+pub const PARTIAL_UNIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Bytes of one chunk that a publisher's packets are read into.
 pub const PUBLISHER_CHUNK_BYTES: usize = 64 << 10;
@@ -82,7 +82,7 @@ pub const REQUEST_CHUNK_BYTES: usize = 1024;
 pub const PROXY_HEADER_BYTES_MAX: usize = 2048;
 
 /// Time for a stopping node to hand over leadership and promote remote standbys: a few round trips and an election.
-pub const HAND_OVER_WITHIN: Duration = Duration::from_millis(700);
+pub const HANDOVER_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// How long shutdown waits for sessions to end.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
@@ -207,7 +207,7 @@ pub const CONSOLE_SEARCH_BYTES_MAX: usize = 900;
 pub const CONSOLE_LIST_BYTES_MAX: usize = 1900 << 10;
 
 /// Time limit for receiving a request's body.
-pub const HTTP_BODY_WITHIN: Duration = Duration::from_secs(10);
+pub const HTTP_BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Concurrent requests on one HTTP/2 connection.
 pub const HTTP2_STREAMS_MAX: u32 = 64;

@@ -1,13 +1,13 @@
 //! Sanitizes untrusted text for terminals and logs. Letters of all languages are preserved.
 
 /// Escapes characters that could move the cursor, change colours, start a new line or change the text direction.
-pub fn harmless(text: &str) -> String {
-    let mut harmless = String::with_capacity(text.len());
-    escape(&mut harmless, text);
-    harmless
+pub fn sanitize(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    escape(&mut escaped, text);
+    escaped
 }
 
-/// Appends a text, escaped as by [`harmless`].
+/// Appends a text, escaped as by [`sanitize`].
 pub fn escape(into: &mut String, text: &str) {
     for c in text.chars() {
         if is_dangerous(c) {
@@ -56,6 +56,6 @@ mod tests {
 
     #[test]
     fn escapes_controls_and_keeps_letters() {
-        assert_eq!(harmless("Büro 東京 \u{1b}[31m\n\u{202e}"), r"Büro 東京 \u{1b}[31m\n\u{202e}");
+        assert_eq!(sanitize("Büro 東京 \u{1b}[31m\n\u{202e}"), r"Büro 東京 \u{1b}[31m\n\u{202e}");
     }
 }

@@ -45,7 +45,7 @@ impl LivenessTimings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerHealth {
     /// The node was heard from recently, or there is not enough information yet.
-    Lives,
+    Alive,
     /// The node is silent, or its lifeline connection was reset.
     Suspect,
     /// The node has been silent for `down_after`, and the observer ran throughout that time.
@@ -133,7 +133,7 @@ impl FailureDetector {
     /// Returns the health of an incarnation. Unknown nodes and incarnations are assumed to be alive.
     pub fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
         let Some(peer) = self.peers.get(&node).filter(|peer| peer.incarnation == incarnation) else {
-            return PeerHealth::Lives;
+            return PeerHealth::Alive;
         };
         // Only silence within the observation window counts.
         let silent = now.since(peer.heard.max(self.since));
@@ -142,7 +142,7 @@ impl FailureDetector {
         match () {
             () if awake && silent >= self.timings.down_after => PeerHealth::Down,
             () if peer.cut || awake && silent >= self.timings.suspect_after => PeerHealth::Suspect,
-            () => PeerHealth::Lives,
+            () => PeerHealth::Alive,
         }
     }
 
@@ -187,7 +187,7 @@ mod tests {
         run(&mut detector, 1050, 1550);
         assert_eq!(
             (detector.health(B, 2, at(1550)), detector.health(B, 1, at(1550))),
-            (PeerHealth::Suspect, PeerHealth::Lives)
+            (PeerHealth::Suspect, PeerHealth::Alive)
         );
         detector.expect(B, 2, at(1550));
         run(&mut detector, 1600, 1600);
@@ -203,7 +203,7 @@ mod tests {
         // `expect` has no effect after a heartbeat.
         detector.heard(B, 1, at(1700));
         detector.expect(B, 1, at(1750));
-        assert_eq!(detector.health(B, 1, at(1750)), PeerHealth::Lives);
+        assert_eq!(detector.health(B, 1, at(1750)), PeerHealth::Alive);
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
         let mut detector = watching();
         detector.set_timings(far);
         run(&mut detector, 1050, 1600);
-        assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Lives);
+        assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Alive);
         run(&mut detector, 1650, 2300);
         assert_eq!(detector.health(B, 1, at(2300)), PeerHealth::Down);
     }
@@ -225,13 +225,13 @@ mod tests {
     fn silent_node_becomes_suspect_then_down() {
         let mut detector = watching();
         run(&mut detector, 1050, 1250);
-        assert_eq!(detector.health(B, 1, at(1290)), PeerHealth::Lives);
+        assert_eq!(detector.health(B, 1, at(1290)), PeerHealth::Alive);
         run(&mut detector, 1300, 1550);
         assert_eq!(detector.health(B, 1, at(1550)), PeerHealth::Suspect);
         run(&mut detector, 1600, 1600);
         assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Down);
         detector.heard(B, 1, at(1610));
-        assert_eq!(detector.health(B, 1, at(1610)), PeerHealth::Lives);
+        assert_eq!(detector.health(B, 1, at(1610)), PeerHealth::Alive);
     }
 
     #[test]
@@ -239,7 +239,7 @@ mod tests {
         let mut detector = watching();
         // The observer is paused for a minute and ticks before it reads the queued heartbeats.
         detector.tick(at(61_000));
-        assert_eq!((detector.health(B, 1, at(61_000)), detector.interruptions()), (PeerHealth::Lives, 1));
+        assert_eq!((detector.health(B, 1, at(61_000)), detector.interruptions()), (PeerHealth::Alive, 1));
         run(&mut detector, 61_050, 61_550);
         assert_eq!(detector.health(B, 1, at(61_550)), PeerHealth::Suspect, "silence counts from the end of the pause");
     }
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn no_suspicion_while_tick_is_overdue() {
         let detector = watching();
-        assert_eq!(detector.health(B, 1, at(61_000)), PeerHealth::Lives);
+        assert_eq!(detector.health(B, 1, at(61_000)), PeerHealth::Alive);
     }
 
     #[test]
@@ -256,9 +256,9 @@ mod tests {
         detector.cut(B, 1);
         assert_eq!(detector.health(B, 1, at(1001)), PeerHealth::Suspect);
         detector.heard(B, 1, at(1002));
-        assert_eq!(detector.health(B, 1, at(1002)), PeerHealth::Lives, "a heartbeat clears the suspicion");
+        assert_eq!(detector.health(B, 1, at(1002)), PeerHealth::Alive, "a heartbeat clears the suspicion");
         detector.cut(B, 0);
-        assert_eq!(detector.health(B, 1, at(1003)), PeerHealth::Lives, "the lifeline of an older process");
+        assert_eq!(detector.health(B, 1, at(1003)), PeerHealth::Alive, "the lifeline of an older process");
     }
 
     #[test]
@@ -268,7 +268,7 @@ mod tests {
         detector.heard(B, 1, at(1200));
         run(&mut detector, 1050, 1700);
         assert_eq!(detector.health(B, 2, at(1700)), PeerHealth::Down);
-        assert_eq!(detector.health(B, 3, at(1700)), PeerHealth::Lives);
+        assert_eq!(detector.health(B, 3, at(1700)), PeerHealth::Alive);
         assert_eq!(detector.incarnation(B), Some(2));
     }
 }

@@ -44,12 +44,12 @@ impl HealthVotes {
         let (mut down, mut suspect) = (0, 0);
         for vote in others.filter(valid) {
             down += usize::from(vote.health == PeerHealth::Down);
-            suspect += usize::from(vote.health != PeerHealth::Lives);
+            suspect += usize::from(vote.health != PeerHealth::Alive);
         }
         match () {
             () if down > voters.len() / 2 => PeerHealth::Down,
             () if suspect >= SUSPECT_VOTES_MIN => PeerHealth::Suspect,
-            () => PeerHealth::Lives,
+            () => PeerHealth::Alive,
         }
     }
 
@@ -110,27 +110,27 @@ mod tests {
     #[test]
     fn suspicion_requires_two_votes() {
         let health = |reports: &[PeerHealth]| votes_from(reports).verdict(NodeId(1), 7, &voters(5), at(100));
-        assert_eq!(health(&[PeerHealth::Suspect]), PeerHealth::Lives);
+        assert_eq!(health(&[PeerHealth::Suspect]), PeerHealth::Alive);
         assert_eq!(health(&[PeerHealth::Suspect, PeerHealth::Down]), PeerHealth::Suspect);
     }
 
     #[test]
     fn stale_and_unrelated_votes_are_ignored() {
         let votes = votes_from(&[PeerHealth::Down, PeerHealth::Down]);
-        assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(201)), PeerHealth::Lives);
-        assert_eq!(votes.verdict(NodeId(1), 8, &voters(3), at(100)), PeerHealth::Lives);
+        assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(201)), PeerHealth::Alive);
+        assert_eq!(votes.verdict(NodeId(1), 8, &voters(3), at(100)), PeerHealth::Alive);
         let others = [1, 2, 9].map(NodeId).into();
-        assert_eq!(votes.verdict(NodeId(1), 7, &others, at(100)), PeerHealth::Lives);
+        assert_eq!(votes.verdict(NodeId(1), 7, &others, at(100)), PeerHealth::Alive);
     }
 
     #[test]
     fn ignores_self_votes_and_replaces_old_ones() {
         let mut votes = votes_from(&[PeerHealth::Down]);
         votes.vote(NodeId(1), NodeId(1), 7, PeerHealth::Down, at(0));
-        assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(100)), PeerHealth::Lives);
+        assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(100)), PeerHealth::Alive);
         votes.vote(NodeId(3), NodeId(1), 7, PeerHealth::Down, at(50));
         assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(100)), PeerHealth::Down);
-        votes.vote(NodeId(3), NodeId(1), 7, PeerHealth::Lives, at(60));
-        assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(100)), PeerHealth::Lives);
+        votes.vote(NodeId(3), NodeId(1), 7, PeerHealth::Alive, at(60));
+        assert_eq!(votes.verdict(NodeId(1), 7, &voters(3), at(100)), PeerHealth::Alive);
     }
 }

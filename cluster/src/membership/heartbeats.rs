@@ -97,7 +97,7 @@ impl Heartbeats {
             .filter_map(|(node, member)| {
                 let incarnation = member.incarnation;
                 match self.window.health(node, incarnation, now) {
-                    PeerHealth::Lives => None,
+                    PeerHealth::Alive => None,
                     PeerHealth::Suspect => Some(HealthReport { node, incarnation, down: false }),
                     PeerHealth::Down => Some(HealthReport { node, incarnation, down: true }),
                 }
@@ -117,7 +117,7 @@ impl Heartbeats {
             return;
         }
         match self.window.health(from, beat.incarnation, now) {
-            PeerHealth::Lives => {}
+            PeerHealth::Alive => {}
             PeerHealth::Suspect => FalseAlarm::Suspected.count(),
             PeerHealth::Down => FalseAlarm::VotedDown.count(),
         }
@@ -178,7 +178,7 @@ impl Heartbeats {
         let heard = self.heard.get(&node).is_some_and(|(_, _, came)| now.since(*came) < self.timings.suspect_after);
         heard
             && self.window.incarnation(node) == Some(incarnation)
-            && self.window.health(node, incarnation, now) == PeerHealth::Lives
+            && self.window.health(node, incarnation, now) == PeerHealth::Alive
     }
 
     /// The members that this node considers suspect or down.

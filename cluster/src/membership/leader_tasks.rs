@@ -168,10 +168,10 @@ impl LeaderTasks {
                 continue;
             }
             match heartbeats.verdict(node, member.incarnation, &raft_status.voters, now) {
-                PeerHealth::Lives => {}
+                PeerHealth::Alive => {}
                 PeerHealth::Suspect => {
                     let is_healthy = |claim: &ClaimId| {
-                        heartbeats.verdict(claim.node, claim.incarnation, &raft_status.voters, now) == PeerHealth::Lives
+                        heartbeats.verdict(claim.node, claim.incarnation, &raft_status.voters, now) == PeerHealth::Alive
                     };
                     actions.extend(promotions(state, node, is_healthy));
                 }

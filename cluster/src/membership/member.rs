@@ -315,7 +315,7 @@ impl<T: Transport> Member<T> {
             wall_micros,
         ));
         // A node that the others cannot hear is not part of the quorum, even if it hears them.
-        let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Lives;
+        let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Alive;
         let is_part = is_heard && self.reaches_quorum(&raft_status, &state, &inner, now);
         let unseen = inner.heartbeats.unseen(state.members(), now);
         inner.note(&raft_status);

@@ -78,7 +78,7 @@ impl<T: Transport> Member<T> {
             // A verdict needs a quorum. Without one, use the local view to show which voters are missing.
             let is_missing = id != self.shared.id && !inner.heartbeats.lives(id, incarnation, now);
             (!quorum && is_missing && raft_status.voters.contains(&id))
-                || inner.heartbeats.verdict(id, incarnation, &raft_status.voters, now) != PeerHealth::Lives
+                || inner.heartbeats.verdict(id, incarnation, &raft_status.voters, now) != PeerHealth::Alive
         };
         let node = |(id, member): (NodeId, &crate::ownership::MemberRecord)| NodeStatus {
             id,

@@ -237,7 +237,7 @@ impl Registry {
         self.host_if_owned(shared.stream.path(), ctx);
         let reaching = self.reach(&shared);
         let reached = reaching.into_actor(self).map(move |before, this, ctx| {
-            shared.stream.go_on_after(&before, this.directory.clock.now());
+            shared.stream.resume_after(&before, this.directory.clock.now());
             this.standby_paths.pending_requests.remove(shared.stream.path());
             this.tell(&shared, ActivateStandby, ctx);
         });

@@ -196,7 +196,7 @@ impl Registry {
         // Keep the path alive while other nodes are queried.
         shared.pending.fetch_add(1, Ordering::AcqRel);
         Box::pin(reaching.into_actor(self).then(move |before, this, ctx| {
-            shared.stream.go_on_after(&before, this.directory.clock.now());
+            shared.stream.resume_after(&before, this.directory.clock.now());
             shared.pending.fetch_sub(1, Ordering::AcqRel);
             let answer = this.forward(shared.clone(), make, ctx);
             answer.map(|answer, _, _| {

@@ -66,14 +66,14 @@ impl<T: Transport> QueryClient<T> {
     }
 
     /// Queries all other members and waits up to `within`. Members known to be down count as missing immediately.
-    pub async fn ask_all(&self, question: &[u8], within: Duration) -> QueryResponses {
+    pub async fn query_all(&self, question: &[u8], within: Duration) -> QueryResponses {
         let QueryTargets { ask, missing } = round(self.me, &self.state.read());
         let asked = ask.into_iter().map(|(node, name)| (node, name, question.to_vec())).collect();
         self.gather(asked, missing, within).await
     }
 
     /// Sends each of the given nodes its own query.
-    pub async fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> QueryResponses {
+    pub async fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> QueryResponses {
         let named = |(node, question)| (node, label(&self.state.read(), node), question);
         let asked = questions.into_iter().map(named).collect();
         self.gather(asked, Vec::new(), within).await

@@ -209,7 +209,7 @@ impl Stream {
     }
 
     /// Makes this node's timestamps and numbers continue after the path's history.
-    pub(crate) fn go_on_after(&self, before: &PriorProgress, now: Now) {
+    pub(crate) fn resume_after(&self, before: &PriorProgress, now: Now) {
         match before {
             PriorProgress::Nothing => self.writer.lock().begin_new(now),
             PriorProgress::Unknown => self.writer.lock().begin_anew(now),

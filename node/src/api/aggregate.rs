@@ -20,10 +20,10 @@ use crate::session::record::{CollectionKind, KickScope};
 /// Sends requests to the other nodes.
 pub trait PeerNodes: Send + Sync {
     /// Sends the same request to every peer.
-    fn ask_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+    fn query_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 
     /// Sends a separate request to each of the given peers.
-    fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+    fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 
     /// Returns the label of a path's committed owner.
     fn owner(&self, path: &str) -> Option<String>;
@@ -134,7 +134,7 @@ impl Aggregator {
         let request =
             PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()], queries: self.queries };
         let mut parts: Vec<(String, Value)> = own.map(|own| (self.source.info().node, own)).into_iter().collect();
-        for (_, from, rows) in fan_out.rows(others.ask_all(encode_request(&request), PEER_TIMEOUT).await) {
+        for (_, from, rows) in fan_out.rows(others.query_all(encode_request(&request), PEER_TIMEOUT).await) {
             parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));
         }
         parts.sort_by(|a, b| a.0.cmp(&b.0));
@@ -166,7 +166,7 @@ impl Aggregator {
             return if was_here { Ok(()) } else { Err(ApiError::not_found(kind)) };
         };
         let request = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
-        let QueryResponses { parts, missing } = others.ask_all(encode_request(&request), PEER_TIMEOUT).await;
+        let QueryResponses { parts, missing } = others.query_all(encode_request(&request), PEER_TIMEOUT).await;
         let mut missing: MissingNodes = missing.into_iter().collect();
         let mut was_anywhere = was_here;
         for NodeResponse { name, answer, .. } in parts {

@@ -43,13 +43,13 @@ impl FakePeers {
 }
 
 impl PeerNodes for FakePeers {
-    fn ask_all(&self, question: Vec<u8>, _: Duration) -> BoxFuture<'_, QueryResponses> {
+    fn query_all(&self, question: Vec<u8>, _: Duration) -> BoxFuture<'_, QueryResponses> {
         let parts = self.nodes.keys().map(|id| self.respond(*id, &question)).collect();
         let missing = self.missing.iter().map(|&name| name.into()).collect();
         Box::pin(std::future::ready(QueryResponses { parts, missing }))
     }
 
-    fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, _: Duration) -> BoxFuture<'_, QueryResponses> {
+    fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, _: Duration) -> BoxFuture<'_, QueryResponses> {
         let parts = questions.iter().map(|(id, question)| self.respond(id.0, question)).collect();
         Box::pin(std::future::ready(QueryResponses { parts, missing: Vec::new() }))
     }

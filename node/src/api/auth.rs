@@ -70,11 +70,11 @@ impl AuthRoutes {
             .with_state(self)
     }
 
-    async fn ask_all(self, request: AuthPeerRequest) -> AuthView {
+    async fn query_all(self, request: AuthPeerRequest) -> AuthView {
         let mut items = vec![NodeAuthView { node: self.node, counters: handle(&self.manager, request) }];
         let mut missing_nodes = MissingNodes::new();
         if let Some(others) = self.others {
-            let responses = others.ask_all(json!(request).to_string().into(), PEER_TIMEOUT).await;
+            let responses = others.query_all(json!(request).to_string().into(), PEER_TIMEOUT).await;
             missing_nodes.extend(responses.missing);
             for part in responses.parts {
                 match serde_json::from_slice(&part.answer) {
@@ -89,12 +89,12 @@ impl AuthRoutes {
 }
 
 async fn refresh(State(routes): State<AuthRoutes>) -> Json<RefreshBody> {
-    let missing = routes.ask_all(AuthPeerRequest::RefreshJwks).await.missing_nodes;
+    let missing = routes.query_all(AuthPeerRequest::RefreshJwks).await.missing_nodes;
     Json(RefreshBody { status: "ok", missing_nodes: missing.into_iter().collect() })
 }
 
 async fn counters(State(routes): State<AuthRoutes>) -> Json<AuthView> {
-    Json(routes.ask_all(AuthPeerRequest::AuthCounters).await)
+    Json(routes.query_all(AuthPeerRequest::AuthCounters).await)
 }
 
 fn handle(manager: &AuthManager, request: AuthPeerRequest) -> AuthCounters {

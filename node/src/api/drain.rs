@@ -138,7 +138,7 @@ async fn ask(
     }
     let others = aggregator.others.as_ref().ok_or_else(no_response)?;
     let QueryResponses { parts, .. } =
-        others.ask_each(vec![(id, encode_request(&PeerRequest::Drain(request)))], PEER_TIMEOUT).await;
+        others.query_each(vec![(id, encode_request(&PeerRequest::Drain(request)))], PEER_TIMEOUT).await;
     let view = parts.first().and_then(|part| serde_json::from_slice(&part.answer).ok());
     view.map(Json).ok_or_else(no_response)
 }

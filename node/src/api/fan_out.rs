@@ -56,7 +56,7 @@ impl FanOut {
         let queries = self.queries;
         let request = |after| encode_request(&PeerRequest::List { kind: kind.name.to_owned(), after, whole, queries });
         let mut all = Vec::new();
-        let mut responses = others.ask_all(request(None), self.left()).await;
+        let mut responses = others.query_all(request(None), self.left()).await;
         loop {
             let mut next = Vec::new();
             for (node, name, Rows { rows, more }) in self.rows(responses) {
@@ -74,7 +74,7 @@ impl FanOut {
             if next.is_empty() {
                 return all;
             }
-            responses = others.ask_each(next, self.left()).await;
+            responses = others.query_each(next, self.left()).await;
         }
     }
 
@@ -95,7 +95,7 @@ impl FanOut {
                 })
             };
             let requests = wanted.iter().map(|(node, names)| (*node, request(names))).collect();
-            let responses = others.ask_each(requests, self.left()).await;
+            let responses = others.query_each(requests, self.left()).await;
             let responses: BTreeMap<NodeId, Rows> =
                 self.rows(responses).into_iter().map(|(node, _, rows)| (node, rows)).collect();
             let mut bodies: BTreeMap<(NodeId, String), Value> = BTreeMap::new();

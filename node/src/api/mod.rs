@@ -52,7 +52,7 @@ use utoipa::ToSchema;
 use self::openapi::{Routes, Schema, get};
 use crate::auth::{AuthManager, Authenticator};
 use crate::config::network::IpRange;
-use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_WITHIN, HTTP_LARGE_BODIES_MAX};
+use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOUT, HTTP_LARGE_BODIES_MAX};
 use crate::record::Archive;
 
 pub use aggregate::PeerNodes;
@@ -245,7 +245,7 @@ async fn buffer_body(request: Request, next: Next) -> Response {
         let _permit = if is_large { LARGE.acquire().await.ok() } else { None };
         to_bytes(body, HTTP_BODY_BYTES_MAX).await
     };
-    match tokio::time::timeout(HTTP_BODY_WITHIN, whole).await {
+    match tokio::time::timeout(HTTP_BODY_TIMEOUT, whole).await {
         Ok(Ok(body)) => next.run(Request::from_parts(parts, Body::from(body))).await,
         Ok(Err(_)) => failure(StatusCode::PAYLOAD_TOO_LARGE, "the request's body is too long, or ended early"),
         Err(_) => failure(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),

@@ -61,7 +61,7 @@ async fn move_source(
     let is_accepted = match (mover, &aggregator.others) {
         (MoveTarget::This, _) => aggregator.source.take_source(&path),
         (MoveTarget::Other(to), Some(others)) => {
-            let answers = others.ask_each(vec![(to, take_source(&path))], PEER_TIMEOUT).await;
+            let answers = others.query_each(vec![(to, take_source(&path))], PEER_TIMEOUT).await;
             answers.parts.iter().any(|part| serde_json::from_slice::<bool>(&part.answer).is_ok_and(|accepted| accepted))
         }
         (MoveTarget::Other(_), None) => false,

@@ -182,7 +182,7 @@ impl DrainContext {
             let _span = trace.span("move sources").set_number("weft.count", questions.len() as u64);
             let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
             // Moves that time out or are refused are retried in the next round.
-            let _ = self.cluster.query_client().ask_each(questions, COMMIT_TIMEOUT).await;
+            let _ = self.cluster.query_client().query_each(questions, COMMIT_TIMEOUT).await;
         }
     }
 

@@ -65,7 +65,7 @@ pub(super) fn answer(hooks: &Hooks, request: &ReaderQueryRequest) -> Option<Vec<
 impl HookPeers for Cluster {
     async fn reader_query(&self, path: &PathName) -> Option<String> {
         let question = serde_json::to_vec(&ReaderQueryRequest { reader_query_of: path.to_string() }).ok()?;
-        let responses = self.query_client().ask_all(&question, QUERY_TIMEOUT).await;
+        let responses = self.query_client().query_all(&question, QUERY_TIMEOUT).await;
         let mut queries = responses.parts.iter().filter_map(|part| serde_json::from_slice::<String>(&part.answer).ok());
         queries.find(|query| !query.is_empty())
     }

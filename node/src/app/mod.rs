@@ -45,7 +45,7 @@ use crate::auth::AuthManager;
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::exit::Exit;
 use crate::hooks::Hooks;
-use crate::limits::{HAND_OVER_WITHIN, SHUTDOWN_TIMEOUT};
+use crate::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
 use crate::metrics::MetricsServer;
 use crate::playback::PlaybackServer;
 use crate::record::Recorders;
@@ -169,9 +169,9 @@ impl Node {
         // publishers are disconnected.
         let hand_over = async {
             self.cluster.resign().await;
-            self.cluster.hand_to_standbys(HAND_OVER_WITHIN).await
+            self.cluster.hand_to_standbys(HANDOVER_TIMEOUT).await
         };
-        if let Ok(Ok(paths @ 1..)) = tokio::time::timeout(HAND_OVER_WITHIN, hand_over).await {
+        if let Ok(Ok(paths @ 1..)) = tokio::time::timeout(HANDOVER_TIMEOUT, hand_over).await {
             info!(paths, "paths handed over to standbys on other nodes");
         }
         self.hooks.stop_paths();

@@ -41,12 +41,12 @@ impl MeshPeers {
 }
 
 impl PeerNodes for MeshPeers {
-    fn ask_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
-        async move { self.cluster.query_client().ask_all(&question, within).await }.boxed()
+    fn query_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        async move { self.cluster.query_client().query_all(&question, within).await }.boxed()
     }
 
-    fn ask_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses> {
-        self.cluster.query_client().ask_each(questions, within).boxed()
+    fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        self.cluster.query_client().query_each(questions, within).boxed()
     }
 
     fn owner(&self, path: &str) -> Option<String> {

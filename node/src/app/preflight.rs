@@ -73,7 +73,7 @@ fn challenge_port(loaded: &LoadedConfig) -> Option<(Problem, bool)> {
     let (cause, is_certain) = match TcpListener::bind(address).err()?.kind() {
         ErrorKind::PermissionDenied => (format!("this user may not bind it; {PRIVILEGED_PORT_HINT}"), true),
         ErrorKind::AddrInUse => {
-            let holder = ports::who_holds(address, IpProtocol::Tcp);
+            let holder = ports::port_owner(address, IpProtocol::Tcp);
             if holder.as_ref().is_some_and(|holder| holder.name == "weft") {
                 return None;
             }

@@ -147,7 +147,7 @@ impl Node {
 
 fn log_start(config: &Config, state: &NodeState) {
     info!(id = %state.id, incarnation = state.incarnation, "node starting");
-    if config.mode != Mode::Standalone && machine::ends_with_its_container(&config.data_dir) {
+    if config.mode != Mode::Standalone && machine::is_ephemeral(&config.data_dir) {
         warn!(
             folder = %config.data_dir.display(),
             "the data folder is not on a volume and is lost with this container: mount a volume, or the node joins \

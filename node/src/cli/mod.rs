@@ -94,7 +94,7 @@ fn usage(error: &clap::Error) -> Exit {
 /// Converts a read-only command's result to an exit code. The error is escaped because it may quote a camera.
 fn finish(result: Result<(), ApiClientError>) -> Exit {
     let Err(error) = result else { return Exit::Ok };
-    error.to_string().lines().for_each(|line| complain(&crate::text::harmless(line)));
+    error.to_string().lines().for_each(|line| complain(&crate::text::sanitize(line)));
     Exit::Failure
 }
 

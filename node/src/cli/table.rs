@@ -8,7 +8,7 @@ use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use serde_json::Value;
 
 use crate::clock;
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// Formats a JSON value for a table cell.
 pub(super) fn text(value: &Value) -> String {
@@ -24,7 +24,7 @@ pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(heads);
     for row in rows {
-        table.add_row(row.iter().map(|cell| harmless(cell)));
+        table.add_row(row.iter().map(|cell| sanitize(cell)));
     }
     // A serial line or a new pseudo-terminal has no size.
     if std::io::stdout().is_terminal() && table.width().is_some_and(|width| width > 0) {
@@ -53,7 +53,7 @@ pub(super) fn bit_rate(bits: f64) -> String {
 /// Wraps a text at 80 columns, with a prefix and a matching hanging indent.
 pub(super) fn wrapped(prefix: &str, text: &str) -> String {
     let mut lines = vec![String::new()];
-    for word in text.split_whitespace().map(harmless) {
+    for word in text.split_whitespace().map(sanitize) {
         match lines.last_mut() {
             Some(line) if line.is_empty() => *line = word,
             Some(line) if prefix.len() + line.len() + word.len() < 80 => line.extend([" ", &word]),

@@ -8,7 +8,7 @@ use super::json;
 use super::keys::Kind;
 use super::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size};
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// Validates a value. Returns `None` if it is invalid, which adds to `problems`, or null, which keeps the default.
 pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
@@ -38,7 +38,7 @@ fn wrong(node: &YamlNode, name: &str, kind: &Kind, found: &str, problems: &mut V
 
 /// Describes what was found, without repeating a secret.
 fn found(text: &str, style: Quoting, kind: &Kind) -> String {
-    let shown = harmless(&text.chars().take(40).collect::<String>());
+    let shown = sanitize(&text.chars().take(40).collect::<String>());
     let numeric = matches!(kind, Kind::Bool | Kind::Int(..) | Kind::PowerOfTwo | Kind::Float | Kind::Port);
     match kind {
         _ if text.is_empty() => "nothing".to_owned(),

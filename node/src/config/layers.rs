@@ -14,7 +14,7 @@ use super::keys::{self, DeprecatedKey, Key, KeyTable, Kind, Precondition, Replac
 use super::misplaced;
 use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Value};
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// A value and its origin.
 #[derive(Clone, Debug)]
@@ -232,7 +232,7 @@ impl Layers {
                 self.problem(origin, format!("`{name}` is not a regular expression: {reason}"));
             }
         } else if let Err(error) = PathName::new(name) {
-            self.problem(origin, format!("`{}` cannot be a path: {error}", harmless(name)));
+            self.problem(origin, format!("`{}` cannot be a path: {error}", sanitize(name)));
         }
         self.paths.insert(name.to_owned(), PathLayer { origin: origin.clone(), values: Values::new() });
     }

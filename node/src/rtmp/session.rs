@@ -294,7 +294,7 @@ impl StreamSession for Session {
         Ok(())
     }
 
-    fn say_goodbye(&mut self) {
+    fn on_close(&mut self) {
         self.end_stream(None);
     }
 }

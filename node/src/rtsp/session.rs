@@ -300,7 +300,7 @@ impl StreamSession for Session {
         Poll::Ready(self.flush())
     }
 
-    fn say_goodbye(&mut self) {
+    fn on_close(&mut self) {
         match &mut self.activity {
             Activity::Playing(player) => player.send_byes(&mut self.connection.write_queue),
             Activity::Recording(recording) => {

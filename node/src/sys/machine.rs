@@ -23,7 +23,7 @@ pub fn is_container() -> bool {
 }
 
 /// Whether a directory is on the container's root file system rather than a volume, and so is lost with it.
-pub fn ends_with_its_container(folder: &Path) -> bool {
+pub fn is_ephemeral(folder: &Path) -> bool {
     use std::os::unix::fs::MetadataExt as _;
     let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev()).ok();
     is_container() && device(folder).is_some() && device(folder) == device(Path::new("/"))

@@ -8,7 +8,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// A transport protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl fmt::Display for PortOwner {
 }
 
 /// Finds the process that holds this address or an overlapping one.
-pub fn who_holds(address: SocketAddr, proto: IpProtocol) -> Option<PortOwner> {
+pub fn port_owner(address: SocketAddr, proto: IpProtocol) -> Option<PortOwner> {
     find(&conflicting_inodes(address, proto))
 }
 
@@ -92,7 +92,7 @@ fn find(inodes: &[u64]) -> Option<PortOwner> {
 
 /// Describes an address that could not be bound: `port 8554 (TCP) is already in use by ffmpeg (pid 123)`.
 pub fn taken(address: SocketAddr, proto: IpProtocol) -> String {
-    in_use_message(address, proto, who_holds(address, proto))
+    in_use_message(address, proto, port_owner(address, proto))
 }
 
 fn in_use_message(address: SocketAddr, proto: IpProtocol, holder: Option<PortOwner>) -> String {
@@ -159,7 +159,7 @@ fn inode(descriptor: &Path) -> Option<u64> {
 fn name(pid: u32) -> String {
     let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
     // A process chooses its own name; keep terminals and logs safe from it.
-    harmless(name.trim_end())
+    sanitize(name.trim_end())
 }
 
 #[cfg(test)]
@@ -172,12 +172,12 @@ mod tests {
         let udp = std::net::UdpSocket::bind("[::]:0").unwrap();
         let ports = [(tcp.local_addr(), IpProtocol::Tcp), (udp.local_addr(), IpProtocol::Udp)];
         for (address, proto) in ports.map(|(address, proto)| (address.unwrap(), proto)) {
-            assert_eq!(who_holds(address, proto).unwrap().pid, std::process::id());
+            assert_eq!(port_owner(address, proto).unwrap().pid, std::process::id());
             assert!(taken(address, proto).ends_with("is already in use by another server of this configuration"));
         }
         let free = tcp.local_addr().unwrap();
         drop(tcp);
-        assert_eq!(who_holds(free, IpProtocol::Tcp), None);
+        assert_eq!(port_owner(free, IpProtocol::Tcp), None);
     }
 
     #[test]
@@ -187,7 +187,7 @@ mod tests {
         for (ip, is_held) in
             [("127.0.0.2", false), ("::1", false), ("127.0.0.1", true), ("0.0.0.0", true), ("::", true)]
         {
-            assert_eq!(who_holds(at(ip), IpProtocol::Tcp).is_some(), is_held, "{ip}");
+            assert_eq!(port_owner(at(ip), IpProtocol::Tcp).is_some(), is_held, "{ip}");
         }
         let overlap = |a: &str, b: &str| overlap(a.parse().unwrap(), b.parse().unwrap());
         assert!(overlap("::", "10.0.0.1") && overlap("::ffff:10.0.0.1", "10.0.0.1") && !overlap("0.0.0.0", "::1"));

@@ -11,7 +11,7 @@ use tracing::Level;
 use tracing::field::{Field, Visit};
 
 use crate::clock::{rfc3339, rfc3339_millis};
-use crate::text::{escape, harmless};
+use crate::text::{escape, sanitize};
 
 /// An event on its way to the log thread.
 #[derive(Debug)]
@@ -128,7 +128,7 @@ pub(super) fn text(record: &LogRecord) -> String {
 
 /// `message key=value`.
 pub(super) fn body(fields: &LogFields) -> String {
-    let mut line = harmless(&fields.message);
+    let mut line = sanitize(&fields.message);
     for (name, value) in &fields.others {
         let _ = write!(line, " {name}=");
         match value {
@@ -151,9 +151,9 @@ pub(super) fn json(LogRecord { time, level, fields }: &LogRecord) -> String {
     let mut object = Map::new();
     object.insert("timestamp".into(), rfc3339(*time).into());
     object.insert("level".into(), word(*level).into());
-    object.insert("message".into(), harmless(&fields.message).into());
+    object.insert("message".into(), sanitize(&fields.message).into());
     for (name, value) in &fields.others {
-        let value = if let Value::String(text) = value { harmless(text).into() } else { value.clone() };
+        let value = if let Value::String(text) = value { sanitize(text).into() } else { value.clone() };
         // A field must not overwrite the three keys above.
         let name = if object.contains_key(*name) { format!("field_{name}") } else { (*name).to_owned() };
         object.insert(name, value);

@@ -11,7 +11,7 @@ use super::lines::{self, LogRecord};
 use crate::clock::rfc3339_millis;
 use crate::sys::log_socket::LogSocket;
 use crate::sys::machine;
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// A syslog server on another host.
 pub(super) struct RemoteSyslog {
@@ -48,7 +48,7 @@ pub(super) fn send_journal(socket: &LogSocket, name: &str, record: &LogRecord) -
     let (message, severity) = (lines::body(&record.fields), severity(record.level));
     let mut entry = format!("MESSAGE={message}\nPRIORITY={severity}\nSYSLOG_IDENTIFIER={name}\n");
     for (field, value) in record.fields.iter() {
-        let value = value.as_str().map_or_else(|| value.to_string(), harmless);
+        let value = value.as_str().map_or_else(|| value.to_string(), sanitize);
         let _ = writeln!(entry, "WEFT_{}={value}", field.to_ascii_uppercase().replace('.', "_"));
     }
     socket.send(entry.as_bytes())

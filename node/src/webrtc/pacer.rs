@@ -65,7 +65,7 @@ impl Pacer {
     /// Bits per second, if known.
     fn rate(&self, now: Now) -> Option<u64> {
         let estimator = self.estimator.as_ref().filter(|_| self.is_estimated)?;
-        Some(if estimator.is_unheard(now) { LEAST } else { estimator.estimate().max(1) })
+        Some(if estimator.is_feedback_overdue(now) { LEAST } else { estimator.estimate().max(1) })
     }
 
     /// Bytes of video that may be sent now; `None` without an estimate. Video that waits too long in the log is skipped
@@ -88,7 +88,7 @@ impl Pacer {
     /// Handles transport-wide feedback. Returns true if it ends a feedback outage, which resets the budget.
     pub(super) fn handle_input(&mut self, feedback: &TransportFeedback<'_>, now: Now) -> bool {
         let Some(estimator) = &mut self.estimator else { return false };
-        let is_back = estimator.is_unheard(now);
+        let is_back = estimator.is_feedback_overdue(now);
         if is_back {
             self.busy_until = now;
         }

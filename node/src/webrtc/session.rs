@@ -383,7 +383,7 @@ impl DatagramSession for Session {
         Ok(())
     }
 
-    fn say_goodbye(&mut self) {
+    fn on_close(&mut self) {
         if let Activity::Playing(player) = &self.activity
             && self.dtls.is_established()
         {

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use weft_proto::time::Now;
 
 use crate::limits::{
-    AUTH_WAITING_ADDRESS_MAX, AUTH_WAITING_NODE_MAX, BEGUN_BYTES, BEGUN_SHARED_BYTES_MAX, BEGUN_WITHIN,
-    CONNECTIONS_MAX, HALF_OPEN_ADDRESS_MAX, HALF_OPEN_NODE_MAX,
+    AUTH_WAITING_ADDRESS_MAX, AUTH_WAITING_NODE_MAX, CONNECTIONS_MAX, HALF_OPEN_ADDRESS_MAX, HALF_OPEN_NODE_MAX,
+    PARTIAL_UNIT_BYTES, PARTIAL_UNIT_SHARED_BYTES_MAX, PARTIAL_UNIT_TIMEOUT,
 };
 
 /// Counts the connections of a node.
@@ -116,7 +116,7 @@ impl AdmissionGuard {
     /// This stops clients from exhausting memory with frames that they never complete.
     pub fn hold(&mut self, bytes: usize, now: impl FnOnce() -> Now) -> bool {
         let (held, since) = &mut self.incomplete;
-        let wanted = bytes.saturating_sub(BEGUN_BYTES);
+        let wanted = bytes.saturating_sub(PARTIAL_UNIT_BYTES);
         if wanted <= *held {
             // All workers share the counter, so avoid writing to it for readers, which hold nothing.
             if wanted < *held {
@@ -128,7 +128,7 @@ impl AdmissionGuard {
         }
         since.get_or_insert_with(now);
         let more = wanted - *held;
-        if self.admission.incomplete.fetch_add(more, Ordering::Relaxed) + more > BEGUN_SHARED_BYTES_MAX {
+        if self.admission.incomplete.fetch_add(more, Ordering::Relaxed) + more > PARTIAL_UNIT_SHARED_BYTES_MAX {
             self.admission.incomplete.fetch_sub(more, Ordering::Relaxed);
             return false;
         }
@@ -137,8 +137,8 @@ impl AdmissionGuard {
     }
 
     /// Whether a large frame has been incomplete for too long.
-    pub fn is_endless(&self, now: Now) -> bool {
-        self.incomplete.1.is_some_and(|since| now.since(since) > BEGUN_WITHIN)
+    pub fn is_overdue(&self, now: Now) -> bool {
+        self.incomplete.1.is_some_and(|since| now.since(since) > PARTIAL_UNIT_TIMEOUT)
     }
 
     /// Whether [`Self::establish`] was called.
@@ -165,14 +165,14 @@ mod tests {
         let admit = || admission.admit("10.0.0.1".parse().unwrap()).unwrap();
         let (mut greedy, mut modest) = (admit(), admit());
         let at = |seconds: u64| Now::from_micros(seconds * 1_000_000);
-        assert!(greedy.hold(BEGUN_SHARED_BYTES_MAX, || at(1)));
-        assert!(modest.hold(BEGUN_BYTES, || at(1)), "each has its own allowance");
-        assert!(!modest.hold(BEGUN_BYTES + (1 << 20), || at(2)), "the rest is shared");
-        assert!(!greedy.is_endless(at(2)));
-        assert!(greedy.is_endless(at(30)));
+        assert!(greedy.hold(PARTIAL_UNIT_SHARED_BYTES_MAX, || at(1)));
+        assert!(modest.hold(PARTIAL_UNIT_BYTES, || at(1)), "each has its own allowance");
+        assert!(!modest.hold(PARTIAL_UNIT_BYTES + (1 << 20), || at(2)), "the rest is shared");
+        assert!(!greedy.is_overdue(at(2)));
+        assert!(greedy.is_overdue(at(30)));
         drop(greedy);
-        assert!(modest.hold(BEGUN_BYTES + (1 << 20), || at(3)));
-        assert!(modest.hold(0, || at(4)) && !modest.is_endless(at(90)), "the frame was completed");
+        assert!(modest.hold(PARTIAL_UNIT_BYTES + (1 << 20), || at(3)));
+        assert!(modest.hold(0, || at(4)) && !modest.is_overdue(at(90)), "the frame was completed");
         assert_eq!(admission.incomplete.load(Ordering::Relaxed), 0);
     }
 

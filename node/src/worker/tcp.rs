@@ -117,7 +117,7 @@ impl WriteQueue {
 
     /// Whether so many replies are unread that reading from the peer must pause. Otherwise a peer that sends requests
     /// and never reads would exhaust memory.
-    pub const fn is_owed(&self) -> bool {
+    pub const fn is_backlogged(&self) -> bool {
         self.answers >= ANSWER_BYTES_MAX
     }
 

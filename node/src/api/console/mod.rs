@@ -190,7 +190,8 @@ impl Console {
 
     async fn gather(self: &Arc<Self>, request: ReportRequest) {
         let (question, has_sessions) = (serde_json::to_vec(&request).unwrap_or_default(), request.wants_sessions());
-        let (own, others) = tokio::join!(self.report(request), self.backends.others.ask_all(question, REPORT_INTERVAL));
+        let (own, others) =
+            tokio::join!(self.report(request), self.backends.others.query_all(question, REPORT_INTERVAL));
         self.off_thread(move |console| {
             let Some(status) = console.live.borrow().status.clone() else { return };
             let others = others.parts.into_iter();

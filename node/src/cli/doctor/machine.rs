@@ -14,13 +14,13 @@ use crate::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
 
 /// Finds the process that holds one of the ports and uses this data folder.
 pub(super) fn running_node(config: &Config, folder: &Path) -> Option<u32> {
-    let holders = sockets(config).filter_map(|(_, address, protocol)| ports::who_holds(address, protocol));
+    let holders = sockets(config).filter_map(|(_, address, protocol)| ports::port_owner(address, protocol));
     holders.map(|holder| holder.pid).find(|pid| has_file_open_in(*pid, folder))
 }
 
 pub(super) fn ports(config: &Config, node: Option<u32>) -> Vec<Diagnosis> {
     let check = |(Listener { key, .. }, address, protocol): (Listener, SocketAddr, IpProtocol)| {
-        let message = match (ports::taken_by_another(address, protocol), ports::who_holds(address, protocol)) {
+        let message = match (ports::taken_by_another(address, protocol), ports::port_owner(address, protocol)) {
             (_, Some(holder)) if Some(holder.pid) == node => return None,
             (Some(taken), Some(_)) => format!("{taken}: stop it, or change `{key}`"),
             (Some(taken), None) => format!("{taken}: run this as root to see which"),

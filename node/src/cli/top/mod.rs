@@ -18,7 +18,7 @@ use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
 use crate::sys::signal;
-use crate::text::harmless;
+use crate::text::sanitize;
 
 #[derive(Debug, Args)]
 pub(super) struct TopArgs {
@@ -97,7 +97,7 @@ fn draw(text: &str, footer: &str) -> io::Result<()> {
     for (line, row) in text.lines().chain(std::iter::repeat("")).zip(0..rows - 1) {
         queue!(frame, MoveTo(0, row), Clear(ClearType::CurrentLine), Print(format_args!("{line:.width$}")))?;
     }
-    queue!(frame, MoveTo(0, rows - 1), Print(format!("{:width$.width$}", harmless(footer)).reverse()))?;
+    queue!(frame, MoveTo(0, rows - 1), Print(format!("{:width$.width$}", sanitize(footer)).reverse()))?;
     io::stdout().write_all(&frame).and_then(|()| io::stdout().flush())
 }
 

@@ -10,7 +10,7 @@ use crate::cli::filter::ListFilter;
 use crate::cli::list::ItemList;
 use crate::cli::paths;
 use crate::cli::table::{bit_rate, table, text};
-use crate::text::harmless;
+use crate::text::sanitize;
 
 pub(super) struct ClusterSample {
     pub(super) at: Instant,
@@ -87,7 +87,7 @@ impl TopView {
         let nodes = table(&["NODE", "ZONE", "STATE", "ROLE", "PATHS", "READERS", "RTT"], nodes);
         let paths =
             table(&["PATH", "NODE", "STATE", "SOURCE", "READERS", "IN", "OUT"], paths.into_iter().map(path_row));
-        format!("{}\n\n{nodes}\n\n{paths}", harmless(&head))
+        format!("{}\n\n{nodes}\n\n{paths}", sanitize(&head))
     }
 
     /// Returns the filtered, sorted paths. Ties stay in name order.

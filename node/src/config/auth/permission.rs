@@ -10,7 +10,7 @@ use weft_proto::id::PathName;
 use crate::config::network::IpRange;
 use crate::config::paths::is_catch_all;
 use crate::config::{Paths, pattern, suggestion};
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// An action that needs permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -113,12 +113,12 @@ impl Permission {
     pub fn parse(record: &Json) -> Result<Self, String> {
         let fields = record.as_object().ok_or("a permission is a map like `{action: read, path: cam}`")?;
         if let Some(unknown) = fields.keys().find(|field| !["action", "path"].contains(&field.as_str())) {
-            return Err(format!("a permission has `action` and `path`, not `{}`", harmless(unknown)));
+            return Err(format!("a permission has `action` and `path`, not `{}`", sanitize(unknown)));
         }
         let (name, names) = (record["action"].as_str().unwrap_or_default(), Action::ALL.map(Action::as_str));
         let action = Action::ALL.into_iter().find(|action| action.as_str() == name).ok_or_else(|| {
             let hint = suggestion(name, names);
-            format!("`action` expects one of {}, found `{}`{hint}", names.join(", "), harmless(name))
+            format!("`action` expects one of {}, found `{}`{hint}", names.join(", "), sanitize(name))
         })?;
         let paths = match &record["path"] {
             Json::Null => PathPattern::All,
@@ -139,7 +139,7 @@ impl PathPattern {
         match text.strip_prefix('~') {
             Some(expression) => pattern::compile(expression)
                 .map(Self::Regex)
-                .map_err(|_| format!("`{}` is not a regular expression", harmless(text))),
+                .map_err(|_| format!("`{}` is not a regular expression", sanitize(text))),
             None if text.is_empty() => Ok(Self::All),
             None => Ok(Self::Exact(text.to_owned())),
         }

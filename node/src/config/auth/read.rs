@@ -18,7 +18,7 @@ use crate::config::network::IpRange;
 use crate::config::paths::is_catch_all;
 use crate::config::value::Value;
 use crate::config::{KeySet, Origin, Paths, Problem, keys, rules, sources};
-use crate::text::harmless;
+use crate::text::sanitize;
 
 /// Returns the configuration and the problems of the entries that were skipped.
 pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>) {
@@ -229,7 +229,7 @@ impl UserEntry {
 
 fn networks(ips: &Json) -> Result<Vec<IpRange>, String> {
     let expected = "expected a list of addresses like `10.0.0.1` or blocks like `10.0.0.0/8`";
-    let parse = |text: &str| IpRange::parse(text).ok_or_else(|| format!("{expected}, found `{}`", harmless(text)));
+    let parse = |text: &str| IpRange::parse(text).ok_or_else(|| format!("{expected}, found `{}`", sanitize(text)));
     match ips {
         Json::Null => Ok(Vec::new()),
         Json::Array(ips) => ips.iter().map(|ip| parse(ip.as_str().unwrap_or_default())).collect(),

@@ -175,7 +175,7 @@ impl<'a> RenditionLoader<'a> {
                         edge_skips = EDGE_SKIPS;
                     }
                     if let LoadOutcome::NoPart { partly } = self.segment(&segment, is_part).await? {
-                        tracker.leave_parts(partly);
+                        tracker.disable_parts(partly);
                     }
                     if tracker.part_target().is_none() {
                         let is_behind = tracker.is_live() && tracker.ahead() > distance;

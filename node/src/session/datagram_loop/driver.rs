@@ -42,7 +42,7 @@ impl<S: DatagramSession> DatagramLoop<S> {
             }
         };
         self.session.flow().record.log_end(&end);
-        self.session.say_goodbye();
+        self.session.on_close();
         end
     }
 

@@ -76,7 +76,7 @@ pub trait DatagramSession: Sized + 'static {
     fn check_idle(&mut self, now: Now) -> Result<(), SessionEnd>;
 
     /// Sends the protocol's closing messages, without waiting for the socket.
-    fn say_goodbye(&mut self);
+    fn on_close(&mut self);
 }
 
 /// The state that a session `S` shares with its loop.

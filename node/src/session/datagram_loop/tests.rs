@@ -96,7 +96,7 @@ impl DatagramSession for TestPublisher {
         Ok(())
     }
 
-    fn say_goodbye(&mut self) {
+    fn on_close(&mut self) {
         self.observed.said_goodbye.set(true);
     }
 }

@@ -11,7 +11,9 @@ use weft_cluster::path::PublisherEvent;
 use weft_proto::time::Now;
 
 use super::StreamSession;
-use crate::limits::{HANDSHAKE_TIMEOUT, PUBLISHER_CHUNK_BYTES, READ_AHEAD_BYTES_MAX, REQUEST_CHUNK_BYTES, ROOM_AGAIN};
+use crate::limits::{
+    HANDSHAKE_TIMEOUT, PUBLISHER_CHUNK_BYTES, READ_AHEAD_BYTES_MAX, REQUEST_CHUNK_BYTES, THROTTLE_RETRY_INTERVAL,
+};
 use crate::session::permit::Role;
 use crate::session::{SessionEnd, SessionTimer};
 use crate::worker::admission::AdmissionGuard;
@@ -61,7 +63,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         };
         self.session.connection().record.log_end(&end);
         if end.needs_goodbye() {
-            self.session.say_goodbye();
+            self.session.on_close();
         }
         // Release the path immediately, however slowly the client reads the last bytes.
         let mut write_queue = std::mem::take(&mut self.session.connection().write_queue);
@@ -120,7 +122,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let resume_at = self.session.reading().and_then(|reading| reading.resume_at);
         let connection = self.session.connection();
-        let retry_at = connection.is_throttled.then(|| connection.now().after(ROOM_AGAIN));
+        let retry_at = connection.is_throttled.then(|| connection.now().after(THROTTLE_RETRY_INTERVAL));
         self.timer.arm(self.session.next_timeout().into_iter().chain(resume_at).chain(retry_at));
         ready!(self.timer.poll(cx));
         let now = self.session.connection().now();
@@ -169,7 +171,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     fn poll_input(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let connection = self.session.connection();
-        if connection.write_queue.is_owed() || connection.is_throttled {
+        if connection.write_queue.is_backlogged() || connection.is_throttled {
             return Poll::Pending;
         }
         if connection.is_waiting() {
@@ -178,7 +180,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if !self.has_input {
             ready!(self.poll_read(cx))?;
         }
-        while self.has_input && !self.session.connection().write_queue.is_owed() {
+        while self.has_input && !self.session.connection().write_queue.is_backlogged() {
             self.has_input = self.session.on_message()?;
             if self.session.connection().is_waiting() {
                 break;
@@ -231,7 +233,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         if is_over(connection.blocked_since, connection.services.config.load().write_timeout) {
             return Err(SessionEnd::TimedOut("the client is not reading"));
         }
-        if self.admitted.is_endless(now) {
+        if self.admitted.is_overdue(now) {
             return Err(SessionEnd::TimedOut("incomplete message"));
         }
         // An on-demand source may take longer to start than the idle timeout.

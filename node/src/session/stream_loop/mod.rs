@@ -89,5 +89,5 @@ pub trait StreamSession: Sized + 'static {
     }
 
     /// Queues the protocol's closing messages.
-    fn say_goodbye(&mut self) {}
+    fn on_close(&mut self) {}
 }

@@ -98,7 +98,7 @@ pub enum EncryptionMethod {
 
 impl EncryptionKey {
     /// The initialisation vector of a segment (section 5.2).
-    pub fn vector_of(&self, sequence: u64) -> [u8; 16] {
+    pub fn iv_for(&self, sequence: u64) -> [u8; 16] {
         self.vector.unwrap_or_else(|| u128::from(sequence).to_be_bytes())
     }
 }

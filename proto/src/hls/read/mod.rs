@@ -29,10 +29,10 @@ pub enum RemotePlaylist {
 pub enum PlaylistError {
     /// The `#EXTM3U` header is missing.
     #[error("not a playlist: it does not begin with #EXTM3U")]
-    NotOne,
+    MissingHeader,
     /// The input is not valid UTF-8.
     #[error("the playlist is not valid UTF-8")]
-    NotText,
+    InvalidUtf8,
     /// The playlist has too many lines, or a URI is too long.
     #[error("the playlist is too large")]
     TooLarge,
@@ -47,12 +47,12 @@ impl RemotePlaylist {
     /// # Errors
     /// Fails if the input is not a valid playlist or exceeds the size limits.
     pub fn parse(bytes: &[u8]) -> Result<Self, PlaylistError> {
-        let text = core::str::from_utf8(bytes).map_err(|_| PlaylistError::NotText)?;
+        let text = core::str::from_utf8(bytes).map_err(|_| PlaylistError::InvalidUtf8)?;
         // Section 4.1 forbids a byte order mark, but some editors add one.
         let text = text.trim_start_matches('\u{feff}');
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         if !lines.next().is_some_and(|line| line.starts_with("#EXTM3U")) {
-            return Err(PlaylistError::NotOne);
+            return Err(PlaylistError::MissingHeader);
         }
         let is_too_long = |line: &str| !line.starts_with('#') && line.len() > HLS_PLAYLIST_URI_BYTES_MAX;
         if lines.clone().count() > HLS_PLAYLIST_LINES_MAX || lines.clone().any(is_too_long) {

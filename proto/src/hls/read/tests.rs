@@ -42,12 +42,12 @@ fn key_applies_until_replaced() {
     assert_eq!((keys[0], keys[4]), (None, None));
     let key = keys[1].unwrap();
     assert_eq!(
-        (&key.method, key.uri.as_str(), key.vector_of(7)),
+        (&key.method, key.uri.as_str(), key.iv_for(7)),
         (&EncryptionMethod::Aes128, "k?a=1,2", 16u128.to_be_bytes())
     );
     assert_eq!(keys[2], keys[1]);
     assert_eq!(keys[3].unwrap().method, EncryptionMethod::Other("SAMPLE-AES".into()));
-    assert_eq!(keys[3].unwrap().vector_of(7), 7u128.to_be_bytes());
+    assert_eq!(keys[3].unwrap().iv_for(7), 7u128.to_be_bytes());
 }
 
 const MULTIVARIANT: &str = "#EXTM3U\n\
@@ -145,8 +145,8 @@ fn renditions_alone_yield_no_variant() {
 #[test]
 fn malformed_playlists_are_rejected() {
     let error = |text: &str| RemotePlaylist::parse(text.as_bytes()).unwrap_err();
-    assert_eq!(error("<html>"), PlaylistError::NotOne);
-    assert_eq!(RemotePlaylist::parse(&[0xff]).unwrap_err(), PlaylistError::NotText);
+    assert_eq!(error("<html>"), PlaylistError::MissingHeader);
+    assert_eq!(RemotePlaylist::parse(&[0xff]).unwrap_err(), PlaylistError::InvalidUtf8);
     assert_eq!(error("#EXTM3U\n#EXTINF:x,\na.ts"), PlaylistError::Tag("EXTINF"));
     assert_eq!(error("#EXTM3U\n#EXTINF:-1,\na.ts"), PlaylistError::Tag("EXTINF"));
     assert_eq!(error("#EXTM3U\n#EXT-X-BYTERANGE:5\na.ts"), PlaylistError::Tag("EXT-X-BYTERANGE"));

@@ -127,7 +127,7 @@ impl PlaylistTracker {
     }
 
     /// Falls back to whole segments after a part has failed. `partly` is true if some of that part was read.
-    pub fn leave_parts(&mut self, partly: bool) {
+    pub fn disable_parts(&mut self, partly: bool) {
         self.without_parts = true;
         self.next = self.next.map(|next| match next {
             // Nothing was read from this segment, so fetch it whole.

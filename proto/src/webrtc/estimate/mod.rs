@@ -203,7 +203,7 @@ impl BandwidthEstimator {
 
     /// Whether the receiver has stopped sending feedback for new packets. Until it resumes, send only enough to prompt
     /// more feedback.
-    pub fn is_unheard(&self, now: Now) -> bool {
+    pub fn is_feedback_overdue(&self, now: Now) -> bool {
         self.reported.is_some() && self.unacked_since.is_some_and(|since| now.since(since) > FEEDBACK_TIMEOUT)
     }
 

@@ -322,11 +322,11 @@ fn detects_missing_feedback_and_recovers() {
     watch(&mut simulation, 5_000);
     let now = Now::from_micros(simulation.now);
     simulation.estimator.unacked_since.get_or_insert(now);
-    assert!(!simulation.estimator.is_unheard(now.after(Duration::from_millis(4_500))));
-    assert!(simulation.estimator.is_unheard(now.after(Duration::from_millis(5_100))));
+    assert!(!simulation.estimator.is_feedback_overdue(now.after(Duration::from_millis(4_500))));
+    assert!(simulation.estimator.is_feedback_overdue(now.after(Duration::from_millis(5_100))));
     watch(&mut simulation, 3_000);
-    assert!(!simulation.estimator.is_unheard(Now::from_micros(simulation.now)));
-    assert!(!BandwidthEstimator::default().is_unheard(now), "nothing was sent");
+    assert!(!simulation.estimator.is_feedback_overdue(Now::from_micros(simulation.now)));
+    assert!(!BandwidthEstimator::default().is_feedback_overdue(now), "nothing was sent");
 }
 
 #[test]

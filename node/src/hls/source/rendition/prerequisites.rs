@@ -51,6 +51,6 @@ impl RenditionLoader<'_> {
                 bytes
             }
         };
-        Decryptor::new(&bytes, key.vector_of(sequence)).map_err(|failed| undecryptable(failed).end)
+        Decryptor::new(&bytes, key.iv_for(sequence)).map_err(|failed| undecryptable(failed).end)
     }
 }

@@ -175,7 +175,7 @@ fn failed_part_falls_back_to_segments() {
         let mut tracker = PlaylistTracker::default();
         tracker.take(in_parts(9, parts, &[0]), at(0), at(0));
         read(&mut tracker);
-        tracker.leave_parts(partly);
+        tracker.disable_parts(partly);
         assert_eq!(tracker.step(), TrackerAction::Reload(at(2_000)));
         tracker.take(in_parts(11, 2, &[0]), at(4_000), at(4_000));
         read(&mut tracker)
