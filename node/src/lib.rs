@@ -1,42 +1,27 @@
-//! A Weft node: protocol servers, HTTP API, configuration and command line.
+//! The internals of the `weft` program: protocol servers, HTTP API, configuration and command line.
 //!
-//! A module may use only modules in lower layers, and those listed before it in its own layer:
+//! This is not a library. It exports only what `main.rs` needs, and those items may change in any release. To embed
+//! Weft in another program, use `weft_cluster`.
 //!
-//! 0. [`limits`], [`clock`], [`text`], [`exit`]
-//! 1. [`sys`], [`config`], [`telemetry`], [`worker`], [`outbound`], [`auth`], [`egress`], [`ingress`], [`inspect`],
-//!    [`web`]
-//! 2. [`filler`], [`hooks`], [`record`], [`source`], [`session`], [`server`]
-//! 3. [`api`], [`acme`], [`metrics`], [`playback`] and the protocols, none of which uses another
-//! 4. [`app`], whose `servers.rs` is the only place that imports the protocols
-//! 5. [`cli`]
+//! The modules form layers, which `tests/tests/house_rules.rs` lists and enforces.
 
-pub mod acme;
-pub mod api;
-pub mod app;
-pub mod auth;
-pub mod cli;
-pub mod clock;
-pub mod config;
-pub mod egress;
-pub mod exit;
-pub mod filler;
-pub mod hls;
-pub mod hooks;
-pub mod ingress;
-pub mod inspect;
-pub mod limits;
-pub mod metrics;
-pub mod outbound;
-pub mod playback;
-pub mod record;
-pub mod rtmp;
-pub mod rtsp;
-pub mod server;
-pub mod session;
-pub mod source;
-pub mod sys;
-pub mod telemetry;
-pub mod text;
-pub mod web;
-pub mod webrtc;
-pub mod worker;
+#![allow(unreachable_pub, reason = "all modules are private, so `pub` means visible to the layers above")]
+
+mod admin;
+mod app;
+mod auth;
+mod base;
+mod cli;
+mod config;
+mod hooks;
+mod io;
+mod media;
+mod protocols;
+mod recording;
+mod serve;
+
+pub use app::{greet, serve};
+pub use base::exit::Exit;
+pub use base::sys::reaper;
+pub use cli::{complain, run};
+pub use io::telemetry::{heap, logs, panics};

@@ -58,7 +58,7 @@ fn names(line: &str, words: &[&str]) -> Option<String> {
 fn protocols() -> Vec<String> {
     let list = std::fs::read_to_string(root().join(SERVERS)).expect("the list of protocols");
     let found: Vec<String> =
-        list.split("Protocol::of::<crate::").skip(1).map(|rest| first_word(rest).to_owned()).collect();
+        list.split("Protocol::of::<crate::protocols::").skip(1).map(|rest| first_word(rest).to_owned()).collect();
     assert!(found.iter().any(|protocol| protocol == "rtsp"), "{SERVERS} is no longer understood");
     found
 }
@@ -73,24 +73,36 @@ fn module_path(file: &RustFile) -> Vec<String> {
     path.iter().skip(2).map(|part| part.to_string_lossy().into_owned()).filter(|part| part != "mod").collect()
 }
 
-/// Each top-level module stands on one of `floors`, lowest first, and uses only modules of lower ones.
-fn assert_floors(folder: &str, floors: &[&str]) {
-    let floor = |module: &str| floors.iter().position(|floor| floor.split(' ').any(|name| name == module));
+/// Asserts that every module is in one of `layers`, listed lowest first, and imports only from lower layers.
+fn assert_layers(folder: &str, layers: &[&str]) {
+    let modules: Vec<(usize, &str)> =
+        layers.iter().enumerate().flat_map(|(layer, names)| names.split(' ').map(move |name| (layer, name))).collect();
+    let module_of = |path: &str| {
+        let starts_with = |name| path.strip_prefix(name).is_some_and(|rest| first_word(rest).is_empty());
+        modules.iter().copied().find(|(_, name)| starts_with(*name))
+    };
     assert_nowhere(&production(folder), |file, line| {
         let path = module_path(file);
-        let own = path[0].as_str();
-        if ["lib", "main"].contains(&own) {
+        let name = path.join("::");
+        let Some((own_layer, own)) = module_of(&name) else {
+            let is_parent = modules.iter().any(|(_, module)| module.starts_with(&format!("{name}::")));
+            assert!(is_parent || ["lib", "main"].contains(&name.as_str()), "{folder}: `{name}` is in no layer");
             return None;
+        };
+        // Rewrite relative paths that leave the module as absolute ones.
+        let mut line = line.replace(&"super::".repeat(path.len()), "crate::");
+        if own.contains("::") {
+            line = line.replace(&"super::".repeat(path.len() - 1), &format!("crate::{}::", path[0]));
         }
-        let own_floor = floor(own).unwrap_or_else(|| panic!("{folder}/{own} stands on no floor"));
-        let line = line.replace(&"super::".repeat(path.len()), "crate::");
-        let mut used = line.split("crate::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
-            Some(list) => list.split(", ").map(first_word).collect(),
-            None => vec![first_word(rest)],
+        let mut imports = line.split("crate::").skip(1).flat_map(|rest| match rest.split_once('{') {
+            Some((parent, list)) if parent.is_empty() || parent.ends_with("::") => {
+                list.split(", ").map(|item| format!("{parent}{item}")).collect()
+            }
+            _ => vec![rest.to_owned()],
         });
-        // What the root exports stands on no floor: using it would hide where it comes from.
-        let above = used.find(|used| *used != own && floor(used).is_none_or(|floor| floor >= own_floor));
-        above.map(|used| format!("`{own}` uses `{used}`"))
+        // Items re-exported at the root are in no layer: importing them would hide where they come from.
+        let is_allowed = |import: &str| module_of(import).is_some_and(|(layer, name)| name == own || layer < own_layer);
+        imports.find(|import| !is_allowed(import)).map(|import| format!("`{own}` imports `{import}`"))
     });
 }
 
@@ -165,28 +177,33 @@ fn cluster_names_no_protocol() {
 }
 
 #[test]
-fn modules_of_the_node_use_only_lower_floors() {
-    // The API and the protocols share a floor, so none of them uses another.
-    let servers = format!("acme api metrics playback {}", protocols().join(" "));
-    let floors = [
-        "limits clock text exit",
-        "sys",
-        "config outbound",
-        "telemetry worker",
+fn node_modules_use_only_lower_layers() {
+    // The protocols share a layer, so none of them imports another.
+    let protocols: Vec<String> = protocols().iter().map(|name| format!("protocols::{name}")).collect();
+    let layers = [
+        "base::limits base::clock base::text base::exit",
+        "base::sys",
+        "config",
+        "io::client io::telemetry io::worker",
+        "media::egress media::filler media::ingress media::inspect",
         "auth",
-        "egress filler hooks ingress inspect web",
-        "record source session",
-        "server",
-        &servers,
+        "hooks",
+        "serve::http",
+        "serve::pull serve::session",
+        "serve::server",
+        &protocols.join(" "),
+        "recording::record",
+        "recording::playback",
+        "admin::acme admin::api admin::metrics",
         "app",
         "cli",
     ];
-    assert_floors("node/src", &floors);
+    assert_layers("node/src", &layers);
 }
 
 #[test]
-fn modules_of_the_cluster_use_only_lower_floors() {
-    let floors = [
+fn cluster_modules_use_only_lower_layers() {
+    let layers = [
         "clock failpoints limits metrics sys trace",
         "identity ownership stream",
         "liveness mesh path placement",
@@ -196,12 +213,12 @@ fn modules_of_the_cluster_use_only_lower_floors() {
         "fabric",
         "simulation",
     ];
-    assert_floors("cluster/src", &floors);
+    assert_layers("cluster/src", &layers);
 }
 
 #[test]
-fn modules_of_proto_use_only_lower_floors() {
-    let floors = [
+fn proto_modules_use_only_lower_layers() {
+    let layers = [
         "limits bits query time",
         "id credentials forwarded",
         "media",
@@ -213,17 +230,17 @@ fn modules_of_proto_use_only_lower_floors() {
         "rtsp rtmp hls recording webrtc",
         "wire",
     ];
-    assert_floors("proto/src", &floors);
+    assert_layers("proto/src", &layers);
 }
 
 #[test]
 fn only_the_list_of_servers_names_protocols() {
     let protocols = protocols();
-    // `egress` packs each protocol's format once for all readers, and `limits` adds up the bounds of all.
+    // `limits` adds up the bounds of all protocols, and `egress` knows the client libraries of each.
     let may_name = |file: &RustFile| {
-        let module = &module_path(file)[0];
-        protocols.contains(module)
-            || ["egress", "limits", "lib"].contains(&module.as_str())
+        ["protocols", "media/egress", "base/limits.rs"]
+            .iter()
+            .any(|path| file.path.starts_with(format!("node/src/{path}")))
             || file.path.ends_with(SERVERS)
     };
     let others: Vec<RustFile> = production("node/src").into_iter().filter(|file| !may_name(file)).collect();
@@ -253,7 +270,7 @@ fn only_sys_knows_the_operating_system() {
         "target_os",
     ];
     let files = CRATES.iter().flat_map(|name| production(&format!("{name}/src")));
-    let others: Vec<RustFile> = files.filter(|file| module_path(file)[0] != "sys").collect();
+    let others: Vec<RustFile> = files.filter(|file| !module_path(file).contains(&"sys".to_owned())).collect();
     assert_nowhere(&others, |_, line| names(line, &words));
 }
 

@@ -9,7 +9,7 @@ use crate::auth::{Action, AuthManager, local_token};
 use crate::config::Config;
 use crate::config::auth::AuthMethod;
 use crate::config::network::is_public;
-use crate::worker::admission::Admission;
+use crate::io::worker::admission::Admission;
 
 /// Creates the node's authenticator.
 pub(super) fn start(config: &Config, admission: Arc<Admission>) -> Arc<AuthManager> {

@@ -16,13 +16,13 @@ use weft_proto::time::WallClock;
 
 use super::drain::Drain;
 use super::policy::ConfigPolicy;
-use crate::api::{
+use crate::admin::api::{
     ApiFuture, ApiSource, CodecProps, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef, Readiness,
     RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
 use crate::config::PathSource;
-use crate::session::record::Collection;
-use crate::source::SourceRegistry;
+use crate::serve::pull::SourceRegistry;
+use crate::serve::session::registry::Collection;
 
 /// This node's [`ApiSource`].
 pub(super) struct NodeApi {

@@ -18,9 +18,9 @@ use weft_cluster::relay::{RelayConfig, Relays};
 use weft_cluster::{Clock, Fabric, NodeState, Storage};
 
 use super::StartError;
+use crate::base::sys::machine;
 use crate::config::{BootstrapConfig, ClusterTimings, Config, Mode};
-use crate::sys::machine;
-use crate::worker::WorkerPool;
+use crate::io::worker::WorkerPool;
 
 /// The node's label.
 pub(super) fn name(config: &Config) -> String {

@@ -13,7 +13,7 @@ use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
-use crate::api::{
+use crate::admin::api::{
     ClusterError, ClusterFuture, ClusterSource, MoveTarget, NamedNode, NodeView, PathView, RelayLinkView, StatusView,
     Timestamp, TokenView, WhyView,
 };

@@ -10,7 +10,7 @@ use weft_proto::id::PathName;
 
 use super::cluster_api::label;
 use super::control::ApiBackends;
-use crate::api::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
+use crate::admin::api::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
 
 /// Starts the console's tasks on this thread.
 pub(super) fn start(api: &ApiBackends, fabric: &Fabric) -> Arc<Console> {

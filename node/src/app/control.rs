@@ -18,14 +18,14 @@ use tracing::debug;
 
 use super::configuration::ConfigManager;
 use super::{api, cluster_api, faults, peer_queries};
-use crate::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
+use crate::admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::AuthManager;
+use crate::base::sys::{self, machine};
 use crate::config::Config;
-use crate::record::Archive;
-use crate::server::{Generation, ServerError, Sockets};
-use crate::sys::{self, machine};
-use crate::web::{self, HttpHandler, HttpOptions};
-use crate::worker::admission::Admission;
+use crate::io::worker::admission::Admission;
+use crate::recording::record::Archive;
+use crate::serve::http::{self, HttpHandler, HttpOptions};
+use crate::serve::server::{Generation, ServerError, Sockets};
 
 /// The file in the data folder that holds the API's address. Admin commands send the folder's token only there.
 pub(crate) const API_ADDRESS_FILE: &str = "api.address";
@@ -157,7 +157,7 @@ fn accept(router: Router, admission: Arc<Admission>, config: &Config, sockets: &
     let mut listeners = sockets.take_listeners(&generation);
     let handler = ApiHandler { router };
     let options = HttpOptions { admission, tls: listeners.tls().cloned(), write_timeout: config.write_timeout };
-    listeners.accept("apiAddress", |listener| web::accept(Rc::new(handler), options, listener));
+    listeners.accept("apiAddress", |listener| http::accept(Rc::new(handler), options, listener));
     generation
 }
 

@@ -12,7 +12,7 @@ use weft_cluster::ownership::MemberState;
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_cluster::{Fabric, Occupants};
 
-use crate::api::{DrainCommand, DrainView, take_source};
+use crate::admin::api::{DrainCommand, DrainView, take_source};
 
 /// Controls this node's drain. Cheap to clone.
 #[derive(Clone)]

@@ -10,7 +10,7 @@ use weft_cluster::mesh::faults::{
 use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::{Clock, DiskFault, DiskFaultLease, DiskFaults};
 
-use crate::api::{
+use crate::admin::api::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
 };
 
@@ -242,7 +242,7 @@ mod tests {
     use weft_cluster::mesh::faults::{Bandwidth, BurstLoss, Fault};
 
     use super::{fault, kind};
-    use crate::api::{FaultError, FaultKind};
+    use crate::admin::api::{FaultError, FaultKind};
 
     #[test]
     fn fault_conversion_round_trips() {

@@ -14,7 +14,7 @@ use weft_proto::id::PathName;
 
 use crate::config::Config;
 use crate::hooks::{HookPeers, Hooks};
-use crate::session::record::{Collection, CollectionKind, CollectionRow, FieldType};
+use crate::serve::session::registry::{Collection, CollectionKind, CollectionRow, FieldType};
 
 /// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
 #[derive(Serialize, Deserialize)]

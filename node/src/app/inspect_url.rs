@@ -14,9 +14,9 @@ use super::servers::PROTOCOLS;
 use crate::auth::AuthManager;
 use crate::config::{Config, PathSource};
 use crate::hooks::Hooks;
-use crate::inspect::{self, StreamReport};
-use crate::session::Services;
-use crate::source::{PullContext, SourceRegistry};
+use crate::media::inspect::{self, StreamReport};
+use crate::serve::pull::{PullContext, SourceRegistry};
+use crate::serve::session::Services;
 
 /// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
 pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {

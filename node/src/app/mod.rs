@@ -40,21 +40,21 @@ pub use self::servers::register_protocols;
 pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
-use crate::acme::AcmeService;
+use crate::admin::acme::AcmeService;
+use crate::admin::metrics::MetricsServer;
 use crate::auth::AuthManager;
+use crate::base::exit::Exit;
+use crate::base::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
+use crate::base::sys::{machine, signal};
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
-use crate::exit::Exit;
 use crate::hooks::Hooks;
-use crate::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
-use crate::metrics::MetricsServer;
-use crate::playback::PlaybackServer;
-use crate::record::Recorders;
-use crate::server::{RunningServer, ServerError};
-use crate::sys::{machine, signal};
-use crate::telemetry::logs::LogLevels;
-use crate::telemetry::traces::Traces;
-use crate::worker::WorkerPool;
-use crate::worker::bind::BindError;
+use crate::io::telemetry::logs::LogLevels;
+use crate::io::telemetry::traces::Traces;
+use crate::io::worker::WorkerPool;
+use crate::io::worker::bind::BindError;
+use crate::recording::playback::PlaybackServer;
+use crate::recording::record::Recorders;
+use crate::serve::server::{RunningServer, ServerError};
 
 /// Runs a node until a termination signal arrives. The configuration is reloaded from `source` when it changes.
 pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exit {

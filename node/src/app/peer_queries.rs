@@ -14,8 +14,8 @@ use weft_proto::id::PathName;
 
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
-use crate::acme::{AcmeQuery, AcmeState};
-use crate::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
+use crate::admin::acme::{AcmeQuery, AcmeState};
+use crate::admin::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
 
 /// Any query. Only the inner value is on the wire, so the inner names must be unique.

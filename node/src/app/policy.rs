@@ -9,9 +9,9 @@ use weft_cluster::stream::{LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
+use crate::admin::metrics::ConfiguredPaths;
 use crate::config::hooks::HookKind;
 use crate::config::{Config, PathConfig, PathSource};
-use crate::metrics::ConfiguredPaths;
 
 /// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);

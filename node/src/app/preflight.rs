@@ -8,11 +8,11 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, absolute};
 
 use super::cluster;
-use crate::acme::PRIVILEGED_PORT_HINT;
+use crate::admin::acme::PRIVILEGED_PORT_HINT;
+use crate::base::sys::ports::{self, IpProtocol};
 use crate::config::section::CertificateFiles;
 use crate::config::{LoadedConfig, Problem, pem};
-use crate::server::{check_certificate, resolve};
-use crate::sys::ports::{self, IpProtocol};
+use crate::serve::server::{check_certificate, resolve};
 
 /// Lists the missing prerequisites, each with the key that requires it.
 pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
@@ -55,7 +55,7 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
         missing.push(problem("acmeCAFile", format!("`acmeCAFile`: {error}")));
     }
     missing.extend(challenge_port(loaded).and_then(|(problem, is_certain)| is_certain.then_some(problem)));
-    for (name, mistake) in crate::filler::unplayable(config) {
+    for (name, mistake) in crate::media::filler::unplayable(config) {
         missing.push(problem(&format!("paths.{name}.alwaysAvailableFile"), format!("path `{name}`: {mistake}")));
     }
     missing.dedup();

@@ -14,7 +14,7 @@ use weft_cluster::trace::{SpanKey, Trace};
 use super::reload_guard::{CONFIRM_AFTER, ReloadRisk};
 use super::{Node, access, control};
 use crate::config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
-use crate::server::{PreparedServer, ServerError, Sockets};
+use crate::serve::server::{PreparedServer, ServerError, Sockets};
 
 /// The resources that the servers need for the next configuration.
 pub(super) struct PreparedReload {

@@ -2,14 +2,14 @@
 //! the protocols separately.
 
 use crate::config::section;
-use crate::server::Protocol;
+use crate::serve::server::Protocol;
 
 /// The protocols, in the order in which the documentation lists their keys.
 pub(super) static PROTOCOLS: &[Protocol] = &[
-    Protocol::of::<crate::rtsp::RtspServer>(),
-    Protocol::of::<crate::rtmp::RtmpServer>(),
-    Protocol::of::<crate::hls::HlsServer>(),
-    Protocol::of::<crate::webrtc::WebrtcServer>(),
+    Protocol::of::<crate::protocols::rtsp::RtspServer>(),
+    Protocol::of::<crate::protocols::rtmp::RtmpServer>(),
+    Protocol::of::<crate::protocols::hls::HlsServer>(),
+    Protocol::of::<crate::protocols::webrtc::WebrtcServer>(),
 ];
 
 /// Registers the protocols' configuration keys. Must be called before a configuration is loaded.

@@ -12,12 +12,12 @@ use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 
 use crate::config::{Config, PathSource, SourceConfig};
-use crate::filler::Fillers;
 use crate::hooks::Hooks;
-use crate::server::ProtocolClient;
-use crate::session::Services;
-use crate::source::{PullContext, SourceRegistry, keep};
-use crate::worker::WorkerPool;
+use crate::io::worker::WorkerPool;
+use crate::media::filler::Fillers;
+use crate::serve::pull::{PullContext, SourceRegistry, keep};
+use crate::serve::server::ProtocolClient;
+use crate::serve::session::Services;
 
 /// The protocol clients, by source kind.
 type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;

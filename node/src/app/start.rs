@@ -16,20 +16,20 @@ use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershi
 use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
 use super::{Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, peer_queries, sources};
-use crate::acme::AcmeService;
+use crate::admin::acme::AcmeService;
+use crate::admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
 use crate::auth::AuthManager;
+use crate::base::sys::machine;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::hooks::HookAuthenticator;
-use crate::metrics::{MetricSources, MetricsServer, ScrapeHandler};
-use crate::playback::{PlaybackHandler, PlaybackServer};
-use crate::record::{Archive, Recorders};
-use crate::server::{RunningServer, Sockets};
-use crate::session::Services;
-use crate::source::SourceRegistry;
-use crate::sys::machine;
-use crate::telemetry::logs::LogLevels;
-use crate::telemetry::traces::Traces;
-use crate::worker::WorkerPool;
+use crate::io::telemetry::logs::LogLevels;
+use crate::io::telemetry::traces::Traces;
+use crate::io::worker::WorkerPool;
+use crate::recording::playback::{PlaybackHandler, PlaybackServer};
+use crate::recording::record::{Archive, Recorders};
+use crate::serve::pull::SourceRegistry;
+use crate::serve::server::{RunningServer, Sockets};
+use crate::serve::session::Services;
 
 impl Node {
     pub(super) async fn start(

@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 
-use crate::sys;
-use crate::sys::signal::ReloadSignal;
+use crate::base::sys;
+use crate::base::sys::signal::ReloadSignal;
 
 /// Debounce time, because editors write a file in several steps.
 const DEBOUNCE: Duration = Duration::from_millis(200);

@@ -11,9 +11,9 @@ use tracing::warn;
 use url::Url;
 
 use super::AuthError;
+use crate::base::limits::{AUTH_RESPONSE_BYTES_MAX, AUTH_SERVER_TIMEOUT};
 use crate::config::auth::AuthServerConfig;
-use crate::limits::{AUTH_RESPONSE_BYTES_MAX, AUTH_SERVER_TIMEOUT};
-use crate::outbound::{HttpClient, HttpClientError};
+use crate::io::client::{HttpClient, HttpClientError};
 
 /// Sends requests to one URL and logs failures.
 pub(super) struct AuthServerClient {

@@ -14,9 +14,9 @@ use weft_proto::id::PathName;
 
 use super::client::AuthServerClient;
 use super::{Action, AuthError, AuthRequest, Credentials, RecentMap};
+use crate::base::limits::AUTH_RECHECKS_MAX;
 use crate::config::auth::{EndpointConfig, StoredSecret};
-use crate::limits::AUTH_RECHECKS_MAX;
-use crate::worker::admission::Admission;
+use crate::io::worker::admission::Admission;
 
 /// The body of the POST, as MediaMTX sends it.
 #[derive(Clone, Serialize, Deserialize)]

@@ -16,7 +16,7 @@ use super::AuthError;
 use super::client::AuthServerClient;
 use super::jwk::{JwkError, VerifyingKey, is_for_encryption};
 use crate::config::auth::IssuerConfig;
-use crate::worker::admission::WaitGuard;
+use crate::io::worker::admission::WaitGuard;
 
 /// The keys of one issuer. They stay in use while its server is down.
 pub(super) struct JwksCache {

@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 use super::jwks::{Jwks, JwksCache};
 use super::{AuthError, Grant};
 use crate::config::auth::{Access, IssuerConfig, Permission};
-use crate::worker::admission::Admission;
+use crate::io::worker::admission::Admission;
 
 /// An issuer and its keys.
 pub(super) struct JwtIssuer {

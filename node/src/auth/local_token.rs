@@ -7,7 +7,7 @@ use std::path::Path;
 
 use uuid::Uuid;
 
-use crate::sys::fs::private_file;
+use crate::base::sys::fs::private_file;
 
 /// The token's file name in the data folder.
 pub const FILE: &str = "api.token";

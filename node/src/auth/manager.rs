@@ -19,7 +19,7 @@ use super::{
     Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease, jwt, local_token, same,
 };
 use crate::config::auth::{Access, AuthConfig, UserConfig};
-use crate::worker::admission::Admission;
+use crate::io::worker::admission::Admission;
 
 /// Enforces an [`AuthConfig`].
 pub struct AuthManager {

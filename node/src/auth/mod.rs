@@ -32,7 +32,6 @@ use uuid::Uuid;
 use weft_proto::credentials::{ClientCredentials, query_token};
 use weft_proto::id::PathName;
 
-pub use self::endpoint::EndpointRequest;
 pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
 pub use self::manager::{AuthCounters, AuthManager};

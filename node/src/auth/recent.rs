@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 
-use crate::limits::AUTH_RECENT_MAX;
+use crate::base::limits::AUTH_RECENT_MAX;
 
 /// Keeps at least the [`AUTH_RECENT_MAX`] most recently written entries, and at most twice as many.
 #[derive(Debug)]

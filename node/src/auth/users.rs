@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use super::throttle::LoginAttempt;
 use super::{AuthError, Credentials, RecentMap, same};
 use crate::config::auth::{Access, StoredSecret, UserConfig};
-use crate::worker::admission::Admission;
+use crate::io::worker::admission::Admission;
 
 /// Verifies argon2 hashes off the worker threads. Survives reloads.
 pub(super) struct Argon2Pool {

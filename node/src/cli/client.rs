@@ -12,7 +12,7 @@ use url::{Position, Url};
 use super::args::ApiArgs;
 use super::local_node;
 use crate::config::LoadSource;
-use crate::outbound::{HttpClient, HttpClientError, Trust};
+use crate::io::client::{HttpClient, HttpClientError, Trust};
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]

@@ -15,8 +15,8 @@ use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
 use super::{complain, drain, refuse, say};
+use crate::base::exit::Exit;
 use crate::config::{Config, LoadSource};
-use crate::exit::Exit;
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -171,7 +171,7 @@ fn backup_to_stdout(client: &ApiClient) -> Result<(), String> {
 fn backup(client: &ApiClient, file: &Path) -> Result<String, String> {
     let bytes = fetch_backup(client)?;
     let cannot = |error: io::Error| format!("cannot write {}: {error}", file.display());
-    let out = crate::sys::fs::private_file().create_new(true).open(file);
+    let out = crate::base::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;
     out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;
     Ok(format!("{} bytes written to {}", bytes.len(), file.display()))

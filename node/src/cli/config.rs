@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use super::{complain, refuse, say};
 use crate::app;
+use crate::base::exit::Exit;
 use crate::config::{Config, ConfigErrors, LoadSource, docs, sample};
-use crate::exit::Exit;
 
 /// Validates a file with the current environment and flags, and checks its prerequisites on this machine.
 pub(super) fn check(file: Option<PathBuf>, mut source: LoadSource) -> Exit {

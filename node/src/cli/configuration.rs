@@ -11,8 +11,8 @@ use super::change_summary::ChangeSummary;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{some, table, text, time};
 use super::{complain, say};
+use crate::base::exit::Exit;
 use crate::config::encoding;
-use crate::exit::Exit;
 
 /// Imports a file's shared keys into the cluster.
 pub(super) fn import(client: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {

@@ -10,7 +10,7 @@ use super::client::ApiClient;
 use super::cluster::finish;
 use super::say;
 use super::table::text;
-use crate::exit::Exit;
+use crate::base::exit::Exit;
 
 /// How often the drain's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

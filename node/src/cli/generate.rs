@@ -5,7 +5,7 @@ use std::path::Path;
 use clap_complete::Shell;
 
 use super::{args, complain, say};
-use crate::exit::Exit;
+use crate::base::exit::Exit;
 
 pub(super) fn completions(shell: Shell) -> Exit {
     let mut script = Vec::new();

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::client::{ApiClient, ApiClientError};
 use super::table::text;
 use super::{complain, say};
-use crate::exit::Exit;
+use crate::base::exit::Exit;
 
 /// Health checks run often and should fail fast. A healthy node responds within milliseconds, although `/ready` may
 /// briefly wait for other nodes.

@@ -9,9 +9,9 @@ use super::client::{ApiClient, ApiClientError};
 use super::table::{bit_rate, wrapped};
 use super::{finish, say};
 use crate::app;
+use crate::base::exit::Exit;
 use crate::config::{Config, LoadSource, Override, OverrideValue};
-use crate::exit::Exit;
-use crate::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
+use crate::media::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
 
 #[derive(Debug, Args)]
 pub(super) struct InspectArgs {

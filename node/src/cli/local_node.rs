@@ -8,8 +8,8 @@ use url::{Host, Url};
 
 use super::credentials::{bearer, only_line};
 use crate::app::API_ADDRESS_FILE;
+use crate::base::sys::fs::DATA_SEARCH;
 use crate::config::{Config, LoadSource};
-use crate::sys::fs::DATA_SEARCH;
 
 /// Returns a URL's address if it is certainly local. Names are not resolved, because a later lookup might differ.
 pub(super) fn address(url: &Url) -> Option<SocketAddr> {

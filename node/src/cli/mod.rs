@@ -28,8 +28,8 @@ use std::io::Write;
 
 use clap::error::ErrorKind;
 
+use crate::base::exit::Exit;
 use crate::config::{Config, ConfigErrors, LoadSource, LoadedConfig};
-use crate::exit::Exit;
 use args::{CliCommand, ConfigCommand};
 use client::{ApiClient, ApiClientError};
 
@@ -94,7 +94,7 @@ fn usage(error: &clap::Error) -> Exit {
 /// Converts a read-only command's result to an exit code. The error is escaped because it may quote a camera.
 fn finish(result: Result<(), ApiClientError>) -> Exit {
     let Err(error) = result else { return Exit::Ok };
-    error.to_string().lines().for_each(|line| complain(&crate::text::sanitize(line)));
+    error.to_string().lines().for_each(|line| complain(&crate::base::text::sanitize(line)));
     Exit::Failure
 }
 

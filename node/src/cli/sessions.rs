@@ -9,8 +9,8 @@ use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
 use super::table::{age, bytes, table, text};
+use crate::base::text::redact_query;
 use crate::config::network::IpRange;
-use crate::text::redact_query;
 
 #[derive(Debug, Args)]
 pub(super) struct SessionFilter {

@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use serde_json::Value;
 
-use crate::clock;
-use crate::text::sanitize;
+use crate::base::clock;
+use crate::base::text::sanitize;
 
 /// Formats a JSON value for a table cell.
 pub(super) fn text(value: &Value) -> String {

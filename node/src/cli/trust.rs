@@ -7,7 +7,7 @@ use clap::Args;
 use rustls::RootCertStore;
 
 use crate::config::{parse_fingerprint, pem};
-use crate::outbound::Trust;
+use crate::io::client::Trust;
 
 #[derive(Debug, Default, PartialEq, Args)]
 #[group(multiple = false)]

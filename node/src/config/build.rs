@@ -83,7 +83,7 @@ fn log(view: &KeySet, node: Option<String>) -> LogConfig {
         syslog: has("syslog").then(|| view.text("sysLogAddress")),
         journald: has("journald"),
         identifier: view.text("sysLogPrefix").replace(|c: char| !c.is_ascii_graphic(), "_"),
-        node: node.unwrap_or_else(crate::sys::machine::host_name),
+        node: node.unwrap_or_else(crate::base::sys::machine::host_name),
     }
 }
 

@@ -8,7 +8,7 @@ use super::json;
 use super::keys::Kind;
 use super::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size};
-use crate::text::sanitize;
+use crate::base::text::sanitize;
 
 /// Validates a value. Returns `None` if it is invalid, which adds to `problems`, or null, which keeps the default.
 pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {

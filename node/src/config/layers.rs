@@ -14,7 +14,7 @@ use super::keys::{self, DeprecatedKey, Key, KeyTable, Kind, Precondition, Replac
 use super::misplaced;
 use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Value};
-use crate::text::sanitize;
+use crate::base::text::sanitize;
 
 /// A value and its origin.
 #[derive(Clone, Debug)]

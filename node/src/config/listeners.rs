@@ -120,7 +120,7 @@ pub(super) fn overlap(a: &Address, b: &Address) -> bool {
         host => host.parse::<IpAddr>().ok(),
     };
     match (ip(a), ip(b)) {
-        (Some(a), Some(b)) => crate::sys::ports::overlap(a, b),
+        (Some(a), Some(b)) => crate::base::sys::ports::overlap(a, b),
         // Host names are not resolved here.
         _ => a.host == b.host,
     }

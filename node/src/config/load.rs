@@ -12,7 +12,7 @@ use super::model::Config;
 use super::settings::FlatSettings;
 use super::shared::KeyValues;
 use super::{build, encoding, env, rules, tree};
-use crate::sys::fs::CONFIG_SEARCH;
+use crate::base::sys::fs::CONFIG_SEARCH;
 
 /// The sources of a configuration. A running node keeps them for reloading.
 #[derive(Clone, Debug, Default)]

@@ -56,18 +56,16 @@ pub mod webhooks;
 
 pub use document::{Document, RevisionInfo};
 pub use edit::{Edit, EditError, EditFields, check_own, split, without_nulls};
-pub use effective::{EffectiveConfig, ImportedConfig, LocalConfig, import};
+pub use effective::{EffectiveConfig, LocalConfig, import};
 pub(crate) use error::suggestion;
-pub use error::{ConfigErrors, Location, Origin, Problem, SourceFile};
-pub use http_server::HttpServerConfig;
+pub use error::{ConfigErrors, Origin, Problem};
 pub use key_set::KeySet;
 pub use listeners::Listener;
 pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use model::{
-    BootstrapConfig, ClusterConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode,
-    PathConfig, PathSource, StreamConfig,
+    BootstrapConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };
 pub use paths::Paths;
-pub use settings::{ChangedKey, FlatSettings};
+pub use settings::ChangedKey;
 pub use shared::{Difference, KeyValues, SharedConfig};
-pub use sources::{OnDemandConfig, SourceConfig, fingerprint as parse_fingerprint};
+pub use sources::{SourceConfig, fingerprint as parse_fingerprint};

@@ -343,7 +343,7 @@ authInternalUsers: [{user: joe, pass: x}]
     let loaded = case.load();
     let config = &loaded.config;
     let servers: Vec<_> =
-        config.protocol_keys.records("webrtcICEServers2").iter().map(crate::webrtc::IceServer::of).collect();
+        config.protocol_keys.records("webrtcICEServers2").iter().map(crate::protocols::webrtc::IceServer::of).collect();
     let servers: Vec<_> = servers.iter().map(|one| (&*one.url, &*one.username, one.client_only)).collect();
     assert_eq!(
         servers,

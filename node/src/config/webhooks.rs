@@ -14,7 +14,7 @@ use super::layers::Layers;
 use super::rules::report;
 use super::section::Violation;
 use super::sources::fingerprint;
-use crate::limits::WEBHOOKS_MAX;
+use crate::base::limits::WEBHOOKS_MAX;
 
 pub(super) static KEYS: &[Key] = &[key(
     "webhooks",

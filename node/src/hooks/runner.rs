@@ -24,10 +24,10 @@ use weft_proto::id::PathName;
 
 use super::command_line::arguments;
 use super::subject::HookSubject;
+use crate::base::limits::{COMMANDS_WAITING_MAX, CONNECTION_COMMANDS_MAX, PATH_COMMANDS_MAX, READER_COMMANDS_MAX};
+use crate::base::sys::process::{ProcessGroup, ProcessGroupId};
 use crate::config::Config;
 use crate::config::hooks::{HookConfig, HookKind};
-use crate::limits::{COMMANDS_WAITING_MAX, CONNECTION_COMMANDS_MAX, PATH_COMMANDS_MAX, READER_COMMANDS_MAX};
-use crate::sys::process::{ProcessGroup, ProcessGroupId};
 
 /// The pause before a restart, as in MediaMTX.
 const RESTART_PAUSE: Duration = Duration::from_secs(5);

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use weft_proto::id::PathName;
 
 use super::command_line::escape_query;
+use crate::base::text::redact_query;
 use crate::config::Config;
 use crate::config::hooks::{HookConfig, HookKind};
-use crate::text::redact_query;
 
 /// The connection, reader or publisher that causes an event. Unknown fields are empty.
 #[derive(Clone, Default)]

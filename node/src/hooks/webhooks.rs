@@ -21,10 +21,10 @@ use tracing::{info, warn};
 use uuid::Uuid;
 
 use super::subject::HookSubject;
-use crate::clock::rfc3339_millis;
+use crate::base::clock::rfc3339_millis;
+use crate::base::limits::{WEBHOOK_QUEUE_MAX, WEBHOOK_RESPONSE_BYTES_MAX};
 use crate::config::webhooks::WebhookConfig;
-use crate::limits::{WEBHOOK_QUEUE_MAX, WEBHOOK_RESPONSE_BYTES_MAX};
-use crate::outbound::HttpClient;
+use crate::io::client::HttpClient;
 
 /// Seconds between the attempts for one event. In total they outlast a server restart.
 const RETRY_SECONDS: [u64; 6] = [1, 2, 4, 8, 16, 32];

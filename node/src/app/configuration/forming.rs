@@ -8,7 +8,7 @@ use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::{MemberState, NodeId};
 
 use super::ConfigManager;
-use crate::api::{ConfigSource, WriteRequest};
+use crate::admin::api::{ConfigSource, WriteRequest};
 use crate::config::Edit;
 
 /// How often to check which node should import, until one has.

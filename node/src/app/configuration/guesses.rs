@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use crate::api::ConfigError;
+use crate::admin::api::ConfigError;
 
 /// A leaky bucket of wrong guesses.
 #[derive(Default)]

@@ -27,7 +27,9 @@ use weft_cluster::raft::{Observer, ProposeError};
 use weft_cluster::trace::Trace;
 
 use self::guesses::GuessThrottle;
-use crate::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+use crate::admin::api::{
+    ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse,
+};
 use crate::config::{Difference, Document, Edit, EditError, EffectiveConfig, KeyValues, RevisionInfo, protected};
 
 pub(super) use deferred::DeferredOwnershipEvents;

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use tracing::{error, warn};
 
 use super::LocalEditRequest;
-use crate::api::ConfigError;
+use crate::admin::api::ConfigError;
 use crate::app::Node;
 use crate::app::reload_guard::ReloadRisk;
+use crate::base::sys;
 use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
-use crate::sys;
 
 /// The file's name in the data folder.
 const FILE: &str = "edits.json";

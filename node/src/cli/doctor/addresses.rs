@@ -5,10 +5,10 @@ use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use super::{CheckStatus, Diagnosis, or_ok};
+use crate::base::sys::machine;
 use crate::config::network::is_public;
 use crate::config::value::Address;
 use crate::config::{Config, Mode};
-use crate::sys::machine;
 
 /// Returns the local URL of the configured API.
 pub(super) fn own_api(config: &Config) -> String {

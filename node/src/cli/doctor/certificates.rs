@@ -7,7 +7,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 use x509_parser::time::ASN1Time;
 
 use super::{CheckStatus, Diagnosis, data_folder, or_ok};
-use crate::acme;
+use crate::admin::acme;
 use crate::config::{Config, pem};
 
 /// Skips unreadable files, which the configuration check reports.

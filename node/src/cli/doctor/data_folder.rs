@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf, absolute};
 use std::time::{Duration, Instant};
 
 use super::{CheckStatus, Diagnosis, or_ok};
+use crate::base::sys::fs::private_file;
+use crate::base::sys::{machine, resources};
 use crate::cli::table::bytes;
-use crate::sys::fs::private_file;
-use crate::sys::{machine, resources};
 
 pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
     let folder = absolute(folder).unwrap_or_else(|_| folder.to_owned());

@@ -5,12 +5,12 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 
 use super::{CheckStatus, Diagnosis, or_ok};
+use crate::base::limits::CONNECTIONS_MAX;
+use crate::base::sys::ports::{self, IpProtocol};
+use crate::base::sys::resources::{descriptor_limit, has_file_open_in, sysctl};
 use crate::config::{Config, Listener};
-use crate::limits::CONNECTIONS_MAX;
-use crate::server::resolve;
-use crate::sys::ports::{self, IpProtocol};
-use crate::sys::resources::{descriptor_limit, has_file_open_in, sysctl};
-use crate::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
+use crate::io::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
+use crate::serve::server::resolve;
 
 /// Finds the process that holds one of the ports and uses this data folder.
 pub(super) fn running_node(config: &Config, folder: &Path) -> Option<u32> {

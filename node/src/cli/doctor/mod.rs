@@ -14,8 +14,8 @@ use super::client::ApiClient;
 use super::table::wrapped;
 use super::{local_node, refuse, say};
 use crate::app;
+use crate::base::exit::Exit;
 use crate::config::{Config, LoadSource};
-use crate::exit::Exit;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

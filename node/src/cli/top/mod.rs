@@ -17,8 +17,8 @@ use self::view::{ClusterSample, SortColumn, TopView};
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
-use crate::sys::signal;
-use crate::text::sanitize;
+use crate::base::sys::signal;
+use crate::base::text::sanitize;
 
 #[derive(Debug, Args)]
 pub(super) struct TopArgs {

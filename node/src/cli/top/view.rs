@@ -6,11 +6,11 @@ use std::time::Instant;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
+use crate::base::text::sanitize;
 use crate::cli::filter::ListFilter;
 use crate::cli::list::ItemList;
 use crate::cli::paths;
 use crate::cli::table::{bit_rate, table, text};
-use crate::text::sanitize;
 
 pub(super) struct ClusterSample {
     pub(super) at: Instant,

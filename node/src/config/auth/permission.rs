@@ -7,10 +7,10 @@ use regex::Regex;
 use serde_json::Value as Json;
 use weft_proto::id::PathName;
 
+use crate::base::text::sanitize;
 use crate::config::network::IpRange;
 use crate::config::paths::is_catch_all;
 use crate::config::{Paths, pattern, suggestion};
-use crate::text::sanitize;
 
 /// An action that needs permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

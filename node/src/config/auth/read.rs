@@ -13,12 +13,12 @@ use super::{
     AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
     StoredSecret, UserConfig,
 };
+use crate::base::text::sanitize;
 use crate::config::layers::{Layers, Setting};
 use crate::config::network::IpRange;
 use crate::config::paths::is_catch_all;
 use crate::config::value::Value;
 use crate::config::{KeySet, Origin, Paths, Problem, keys, rules, sources};
-use crate::text::sanitize;
 
 /// Returns the configuration and the problems of the entries that were skipped.
 pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>) {

@@ -8,7 +8,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::limits::{ARGON2_KIB_MAX, ARGON2_PASSES_MAX};
+use crate::base::limits::{ARGON2_KIB_MAX, ARGON2_PASSES_MAX};
 
 /// A secret in plaintext, or hashed as in MediaMTX.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,0 +1,43 @@
+//! `/cluster/inspect/PATH`: reads a stream for a few seconds and reports on it.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use serde::Deserialize;
+use tokio::sync::Semaphore;
+use weft_cluster::Fabric;
+use weft_proto::id::PathName;
+
+use super::ApiError;
+use super::openapi::{Routes, Schema, get};
+use crate::media::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, watch};
+
+#[derive(Deserialize)]
+struct InspectQuery {
+    seconds: Option<u64>,
+}
+
+pub(super) fn routes<S>(fabric: Fabric) -> Routes<S> {
+    let operation = get("/cluster/inspect/{*path}", "Measure a stream and list the players that cannot play it")
+        .query("seconds", "integer", "How long to read it, from 1 to 60")
+        .returns(Schema::of::<StreamReport>());
+    Routes::default().route(operation, inspect).with_state(fabric)
+}
+
+async fn inspect(
+    State(fabric): State<Fabric>,
+    Path(path): Path<String>,
+    Query(query): Query<InspectQuery>,
+) -> Result<Json<StreamReport>, ApiError> {
+    /// Limits concurrent inspections, which share the control thread.
+    static RUNNING: Semaphore = Semaphore::const_new(8);
+    let path = PathName::new(&path).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    let seconds @ 1..=SECONDS_MAX = query.seconds.unwrap_or(SECONDS_DEFAULT) else {
+        return Err(ApiError::BadRequest(format!("`seconds` expects a number from 1 to {SECONDS_MAX}")));
+    };
+    let _slot =
+        RUNNING.try_acquire().map_err(|_| ApiError::Unavailable("too many inspections: try again later".into()))?;
+    let report = watch(&fabric, path, Duration::from_secs(seconds)).await;
+    report.map(Json).map_err(|error| ApiError::NotFound(error.to_string()))
+}

@@ -1,0 +1,123 @@
+//! `/v3/recordings`: the recorded segments of all nodes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse as _, Response};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::ToSchema;
+use weft_proto::id::PathName;
+use weft_proto::time::parse_iso8601;
+
+use super::aggregate::MergedPage;
+use super::list::PageQuery;
+use super::openapi::{Operation, Routes, Schema, delete, get};
+use super::shapes::Timestamp;
+use super::source::{ApiError, ApiSource};
+use super::v3::{ScopeQuery, with_missing_nodes};
+use super::{OK, OkBody};
+use crate::base::clock::from_unix_micros;
+use crate::recording::record::{Archive, ArchiveError, ArchiveScope, Gathered};
+
+pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
+    let recording = Schema::of::<RecordingView>;
+    let [lists, gets, deletes] = [
+        get("/v3/recordings/list", "List the paths that have recordings").lists(recording()),
+        get("/v3/recordings/get/{*name}", "The segments of a path").returns(recording()),
+        delete("/v3/recordings/deletesegment", "Delete a segment")
+            .required_query("path", "string")
+            .required_query("start", "date-time")
+            .returns(Schema::of::<OkBody>()),
+    ]
+    .map(|operation: Operation| operation.query("local", "boolean", "Query only this node"));
+    Routes::default().route(lists, list).route(gets, one).route(deletes, delete_segment).with_state(archive)
+}
+
+#[derive(Serialize, ToSchema)]
+struct RecordingView {
+    name: String,
+    segments: Vec<RecordingSegmentView>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RecordingSegmentView {
+    start: Timestamp,
+}
+
+#[derive(Deserialize)]
+struct SegmentQuery {
+    path: String,
+    start: String,
+}
+
+async fn list(State(archive): State<Archive>, Query(query): Query<PageQuery>) -> Result<Response, ApiError> {
+    let (window, scope) = (query.window()?, scope(query.is_local()));
+    let Gathered { found: paths, mut missing } = archive.paths(scope).await?;
+    let (skip, take) = window.range();
+    let page: Vec<&PathName> = paths.iter().skip(skip).take(take).collect();
+    let mut items = Vec::new();
+    if let (Some(first), Some(last)) = (page.first(), page.last()) {
+        let mut starts = archive.starts(scope, first, last).await?;
+        missing.append(&mut starts.missing);
+        items.extend(page.iter().map(|path| json!(RecordingView::new(path, starts.found.remove(*path)))));
+    }
+    let page = window.page(MergedPage { count: paths.len(), items, missing: missing.clone() });
+    Ok(with_missing_nodes(&missing, Json(page).into_response()))
+}
+
+async fn one(
+    State(archive): State<Archive>,
+    Path(name): Path<String>,
+    Query(query): Query<ScopeQuery>,
+) -> Result<Response, ApiError> {
+    let path = configured(&archive, &name)?;
+    let Gathered { mut found, missing } = archive.starts(scope(query.is_local()), &path, &path).await?;
+    Ok(with_missing_nodes(&missing, Json(RecordingView::new(&path, found.remove(&path))).into_response()))
+}
+
+async fn delete_segment(
+    State(archive): State<Archive>,
+    Query(segment): Query<SegmentQuery>,
+    Query(query): Query<ScopeQuery>,
+) -> Result<Json<OkBody>, ApiError> {
+    let path = configured(&archive, &segment.path)?;
+    let start = parse_iso8601(&segment.start)
+        .ok_or_else(|| ApiError::BadRequest("invalid 'start' parameter: expected a time in RFC 3339".into()))?;
+    match archive.delete(scope(query.is_local()), &path, start.unix_micros()).await? {
+        Gathered { found: true, .. } => Ok(Json(OK)),
+        // 400, as in MediaMTX.
+        Gathered { missing, .. } if missing.is_empty() => Err(ApiError::BadRequest("there is no such segment".into())),
+        Gathered { missing, .. } => Err(ApiError::Unavailable(format!(
+            "segment not deleted, but it may be on a node that does not answer or cannot delete it: {}",
+            Vec::from_iter(missing).join(", ")
+        ))),
+    }
+}
+
+fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
+    let path = PathName::new(name).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    if !archive.is_configured(&path) {
+        return Err(ApiError::BadRequest(format!("path '{path}' is not configured")));
+    }
+    Ok(path)
+}
+
+const fn scope(is_local: bool) -> ArchiveScope {
+    if is_local { ArchiveScope::Local } else { ArchiveScope::Cluster }
+}
+
+impl RecordingView {
+    fn new(path: &PathName, starts: Option<BTreeSet<i64>>) -> Self {
+        let segment = |micros| RecordingSegmentView { start: Timestamp(from_unix_micros(micros)) };
+        Self { name: path.to_string(), segments: starts.into_iter().flatten().map(segment).collect() }
+    }
+}
+
+impl From<ArchiveError> for ApiError {
+    fn from(error: ArchiveError) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}

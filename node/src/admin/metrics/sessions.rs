@@ -1,0 +1,77 @@
+//! The series of sessions, connections and muxers, from the lists that their servers offer to the API.
+
+use super::filter::{ItemFilter, ScrapeFilter};
+use super::groups::{Figure, FigureValue, GROUPS, NOT_SERVED, SeriesGroup};
+use super::page::{LabelSet, MetricsPage};
+use crate::serve::session::registry::{Collection, CollectionRow, SessionCounters};
+
+pub(super) async fn write(
+    page: &mut MetricsPage,
+    collections: &[Collection],
+    filter: &ScrapeFilter,
+    per_session: bool,
+) {
+    for group in GROUPS {
+        let Some(wanted) = filter.of(group.name) else { continue };
+        let list = group.name.replace('_', "");
+        let collection = collections.iter().find(|collection| collection.kind.name == list);
+        let mut rows = collection.map(|collection| (collection.rows)()).unwrap_or_default();
+        rows.retain(|row| wanted.matches(&row.key.1));
+        if rows.is_empty() && wanted != ItemFilter::All {
+            continue;
+        }
+        let count = page.gauge(group.name, if collection.is_some() { "How many are open." } else { NOT_SERVED });
+        if !per_session && group.labels.contains(&"id") {
+            count.value(rows.len());
+            continue;
+        }
+        let items: Vec<_> = rows.into_iter().map(|row| (labels(group, &row), counters(&row))).collect();
+        count.each_or_zero(&items, |_| 1).await;
+        for figures in group.figures {
+            write_figures(page, group.name, figures, &items).await;
+        }
+    }
+}
+
+async fn write_figures(
+    page: &mut MetricsPage,
+    group: &str,
+    figures: &[Figure],
+    items: &[(LabelSet, SessionCounters<u64>)],
+) {
+    for Figure { suffixes, help, value } in figures {
+        for suffix in suffixes.split(' ') {
+            let name = [group, suffix].join("_");
+            match value {
+                FigureValue::Counter(value) => page.counter(&name, help).each_or_zero(items, value).await,
+                FigureValue::Gauge(value) => page.gauge(&name, help).each_or_zero(items, value).await,
+            }
+        }
+    }
+}
+
+/// Neither the query nor the user becomes a label: they may hold secrets.
+fn labels(group: &SeriesGroup, row: &CollectionRow) -> LabelSet {
+    let record = row.record.as_ref().filter(|_| group.labels.len() > 1);
+    let (status, peer) = record.map(|record| (record.status(), record.peer.to_string())).unwrap_or_default();
+    LabelSet::new(group.labels.iter().map(|&label| match label {
+        "path" => (label, status.path.as_str()),
+        "remoteAddr" => (label, peer.as_str()),
+        "state" => (label, status.state()),
+        _ => (label, row.key.1.as_str()),
+    }))
+}
+
+fn counters(row: &CollectionRow) -> SessionCounters<u64> {
+    if let Some(record) = &row.record {
+        return record.counters.snapshot();
+    }
+    // A muxer has no session record.
+    let item = (row.render)();
+    let count = |field: &str| item[field].as_u64().unwrap_or(0);
+    SessionCounters {
+        outbound_bytes: count("outboundBytes"),
+        outbound_discarded: count("outboundFramesDiscarded"),
+        ..SessionCounters::default()
+    }
+}

@@ -1,0 +1,5 @@
+//! The services that operators use.
+
+pub mod acme;
+pub mod api;
+pub mod metrics;

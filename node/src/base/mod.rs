@@ -1,0 +1,7 @@
+//! Limits, time, text, exit codes and operating system calls.
+
+pub mod clock;
+pub mod exit;
+pub mod limits;
+pub mod sys;
+pub mod text;

@@ -1,9 +1,0 @@
-//! Output that is produced on demand, once per stream, and shared by all readers of a protocol.
-
-pub mod chunks;
-pub mod reader_start;
-pub mod rtp;
-pub mod rtp_reader;
-pub mod segments;
-#[cfg(test)]
-mod tests;

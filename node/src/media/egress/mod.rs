@@ -1,0 +1,7 @@
+//! Output that is produced on demand, once per stream, and shared by all readers of a protocol.
+
+pub mod reader_start;
+pub mod rtp;
+pub mod rtp_reader;
+#[cfg(test)]
+pub mod tests;

@@ -1,0 +1,52 @@
+//! Tests that units are packetized once and that each reader's output parses.
+
+use std::sync::Arc;
+
+use weft_cluster::Subscription;
+use weft_cluster::stream::{Delivery, Join, Start, Times};
+use weft_proto::media::Payload;
+
+use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
+use crate::serve::session::testing::{TestNode, cam, frame, session_info};
+
+/// Publishes frames of the given sizes and returns a reader's deliveries.
+pub async fn delivered(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
+    let node = TestNode::start("");
+    let mut publication = node.publish().await;
+    for (number, size) in (0..).zip(sizes) {
+        let mut unit = frame(number);
+        unit.payload = Payload::single(vec![number; *size].into());
+        publication.push(unit);
+    }
+    publication.flush().unwrap();
+    let join = Join { from: Start::Everything, times: Times::True, pace: None };
+    let mut subscription =
+        node.services.fabric.subscribe(cam(), session_info(), join, node.worker.gate()).await.unwrap();
+    let mut all = Vec::new();
+    while subscription.read(&mut all).more {}
+    assert_eq!(all.len(), sizes.len());
+    (subscription, all)
+}
+
+#[actix::test]
+async fn readers_share_rtp_packets() {
+    let (subscription, all) = delivered(&[3000, 160]).await;
+    let egresses = RtpEgresses::new(WARM_BYTES);
+    let [one, other] = [(); 2].map(|()| egresses.of(subscription.stream(), subscription.tracks(), 1200));
+    let (first, second) = (one.pack(&all[0].entry), one.pack(&all[1].entry));
+    assert!(Arc::ptr_eq(&first, &other.pack(&all[0].entry)));
+    assert!(first.packets().all(|packet| packet.len() <= 1200));
+    assert_eq!(first.packets().map(|packet| packet.len() - 12).sum::<usize>(), 3000);
+    assert_eq!(second.first_sequence, first.first_sequence.wrapping_add(first.count()));
+}
+
+#[actix::test]
+async fn repacked_unit_keeps_sequence_numbers() {
+    let (subscription, all) = delivered(&[160; 200]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
+    let pack_all = || all.iter().map(|delivery| egress.pack(&delivery.entry).framed().to_vec()).collect::<Vec<_>>();
+    let first = Arc::downgrade(&egress.pack(&all[0].entry));
+    let before = pack_all();
+    assert!(first.upgrade().is_none(), "unused packets are freed");
+    assert_eq!(pack_all(), before);
+}

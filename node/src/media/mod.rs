@@ -1,0 +1,6 @@
+//! Conversion between packets and media units, done once per stream.
+
+pub mod egress;
+pub mod filler;
+pub mod ingress;
+pub mod inspect;

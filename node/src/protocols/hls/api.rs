@@ -1,0 +1,72 @@
+//! API representations of muxers and viewers. Field names and order match MediaMTX.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::segments::{Muxer, Muxers};
+use super::session::{Details, Sessions};
+use crate::base::clock::rfc3339;
+use crate::serve::session::registry::{
+    Collection, CollectionKind, CollectionRow, FieldType, KickScope, RowFields, SessionRecord,
+};
+
+pub(super) fn muxers(muxers: Arc<Muxers>) -> Collection {
+    let row = |one: Arc<Muxer>| CollectionRow::named(one.path().to_string(), move || muxer(&one));
+    let rows = move || muxers.list().into_iter().map(row).collect();
+    Collection::read_only(CollectionKind::by_path("hlsmuxers", "muxer").with_fields(MUXER_FIELDS), "hlsAddress", rows)
+}
+
+pub(super) fn sessions(sessions: Arc<Sessions>) -> Collection {
+    let row = |one: Arc<SessionRecord<Details>>| CollectionRow::of_session(one.id, one, session);
+    let listed = sessions.clone();
+    Collection {
+        kind: CollectionKind {
+            kick: Some(KickScope::AllNodes),
+            ..CollectionKind::by_id("hlssessions", "session").with_fields(SESSION_FIELDS)
+        },
+        listener: "hlsAddress",
+        rows: Box::new(move || listed.records().into_iter().map(row).collect()),
+        kick: Box::new(move |id| sessions.kick(id)),
+    }
+}
+
+const MUXER_FIELDS: RowFields = &[
+    (FieldType::Text, "path"),
+    (FieldType::Time, "created lastRequest"),
+    (FieldType::Count, "outboundBytes outboundFramesDiscarded bytesSent"),
+];
+
+fn muxer(muxer: &Muxer) -> Value {
+    let sent = muxer.outbound_bytes();
+    json!({
+        "path": muxer.path().as_str(),
+        "created": rfc3339(muxer.created()),
+        "lastRequest": rfc3339(muxer.last_request()),
+        "outboundBytes": sent,
+        "outboundFramesDiscarded": muxer.discarded(),
+        "bytesSent": sent,
+    })
+}
+
+const SESSION_FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr path query user userAgent"),
+    (FieldType::Time, "created"),
+    (FieldType::Flag, "isCDN"),
+    (FieldType::Count, "outboundBytes"),
+];
+
+fn session(record: &SessionRecord<Details>) -> Value {
+    let status = record.status();
+    json!({
+        "id": record.id,
+        "created": rfc3339(record.created),
+        "remoteAddr": record.peer,
+        "path": status.path,
+        "query": status.query,
+        "user": status.user,
+        "userAgent": status.user_agent,
+        "isCDN": record.details.is_cdn,
+        "outboundBytes": record.counters.snapshot().outbound_bytes,
+    })
+}

@@ -1,0 +1,20 @@
+//! HLS: playlists, segments and parts over HTTP, and the page that plays them.
+//!
+//! `server` holds the shared state, `request` handles one request, `session` tracks the viewers and `api` lists them.
+//! `segments` produces the content once for all viewers. `source` is the client that pulls from other servers.
+
+mod api;
+mod config;
+mod head;
+mod page;
+mod request;
+mod respond;
+mod segments;
+mod server;
+mod session;
+mod source;
+mod token;
+mod token_key;
+mod viewer;
+
+pub use server::HlsServer;

@@ -1,0 +1,195 @@
+//! HLS segments, parts and playlists, produced on demand once per path and shared by all viewers.
+//!
+//! Each path has one internal log reader, regardless of the number of viewers. [`Muxers::open`] spawns it on the worker
+//! that gets the first request. Its output is behind a briefly held lock, and viewers waiting for a part are woken
+//! together when it is ready.
+//!
+//! All nodes serve the same playlists. A new muxer adopts another node's window, fetches the bodies and appends its own
+//! segments. Segments lost in transit are fetched too (`peers`, `fetch`, `responder`).
+
+mod browser;
+mod fetch;
+mod muxer;
+mod peers;
+mod responder;
+mod task;
+
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use weft_cluster::path::{Identity, SessionInfo};
+use weft_cluster::stream::{Join, Start, Stream, Times};
+use weft_cluster::{Fabric, SubscribeError};
+use weft_proto::hls::{Variant, WindowLimits, left_out, renditions};
+use weft_proto::id::PathName;
+use weft_proto::media::Tracks;
+use weft_proto::time::Now;
+
+pub use browser::BrowserPlayer;
+pub use muxer::{Muxer, MuxerResponse};
+pub use responder::WindowResponder;
+
+use self::peers::{PeerClient, PeerWindow};
+use crate::io::worker::Worker;
+
+/// Muxer settings.
+#[derive(Clone, Debug)]
+pub struct MuxerConfig {
+    /// `hlsVariant`.
+    pub variant: Variant,
+    /// Limits on the playlist window.
+    pub window: WindowLimits,
+    /// `hlsSegmentMaxSize` in bytes.
+    pub segment_bytes_max: usize,
+    /// `hlsMuxerCloseAfter`, or `None` if muxers always run (`hlsAlwaysRemux`).
+    pub close_after: Option<Duration>,
+}
+
+/// An error opening a muxer.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The path cannot be read.
+    #[error(transparent)]
+    Subscribe(#[from] SubscribeError),
+    /// HLS can carry none of the tracks.
+    #[error("the stream has no track that HLS can carry, only {0}")]
+    Unplayable(String),
+}
+
+/// The muxers of a node.
+#[derive(Debug)]
+pub struct Muxers {
+    config: ArcSwap<MuxerConfig>,
+    running: Mutex<HashMap<PathName, Arc<Muxer>>>,
+    /// Muxers whose publisher has left, with the time they ended.
+    rests: Mutex<HashMap<PathName, (Arc<Muxer>, Instant)>>,
+}
+
+/// How long an ended muxer is still served. Listed segments must stay available (RFC 8216bis section 6.2.1), and
+/// players resume on their own when the publisher returns, whereas many never retry after an error.
+const ENDED_RETENTION: Duration = Duration::from_secs(60);
+
+/// Players waiting for a publisher poll at least this often.
+const PLAYER_POLL_MAX: Duration = Duration::from_secs(5);
+
+impl Muxers {
+    /// Creates an empty set.
+    pub fn new(config: MuxerConfig) -> Self {
+        Self { config: ArcSwap::from_pointee(config), running: Mutex::default(), rests: Mutex::default() }
+    }
+
+    /// The running muxer of a path.
+    pub fn find(&self, path: &PathName) -> Option<Arc<Muxer>> {
+        self.running.lock().get(path).filter(|muxer| !muxer.has_ended()).cloned()
+    }
+
+    /// Returns the ended muxer of a path whose publisher left recently.
+    pub fn rest(&self, path: &PathName) -> Option<Arc<Muxer>> {
+        let mut rests = self.rests.lock();
+        rests.retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
+        rests.get(path).map(|(muxer, _)| muxer.clone())
+    }
+
+    /// All running muxers.
+    pub fn list(&self) -> Vec<Arc<Muxer>> {
+        self.running.lock().values().filter(|muxer| !muxer.has_ended()).cloned().collect()
+    }
+
+    /// Sets the configuration for muxers started from now on.
+    pub fn set_config(&self, config: MuxerConfig) {
+        self.config.store(Arc::new(config));
+    }
+
+    /// Whether muxers run even without requests.
+    pub fn runs_always(&self) -> bool {
+        self.config.load().close_after.is_none()
+    }
+
+    /// The muxer of a path, started on this worker if there is none.
+    pub async fn open(
+        self: &Arc<Self>,
+        fabric: &Fabric,
+        worker: &Rc<Worker>,
+        path: &PathName,
+    ) -> Result<Arc<Muxer>, OpenError> {
+        if let Some(muxer) = self.find(path) {
+            return Ok(muxer);
+        }
+        let info = SessionInfo {
+            kind: "hlsMuxer",
+            id: String::new(),
+            identity: Identity { user: String::new(), address: None },
+        };
+        // Read the whole backlog with its original timestamps, so that a playlist is available immediately.
+        let join = Join { from: Start::Everything, times: Times::True, pace: None };
+        let subscription = fabric.subscribe_internal(path.clone(), info, join, worker.gate()).await?;
+        let tracks = subscription.stream().tracks().unwrap_or_else(|| subscription.tracks().clone());
+        let config = self.config.load_full();
+        let variant = config.variant;
+        let peers = PeerClient::new(fabric.clone(), path.clone(), variant, config.segment_bytes_max);
+        let window = match self.retained_window(subscription.stream(), variant, &tracks, fabric.clock().now()) {
+            Some(window) => Some(window),
+            None => peers.window().await,
+        };
+        let (chosen, before) = match window {
+            Some(PeerWindow { renditions, snapshot }) => (renditions, Some(snapshot)),
+            None => (renditions(variant, &tracks), None),
+        };
+        if chosen.is_empty() {
+            return Err(OpenError::Unplayable(labels(tracks.iter().map(|(_, track)| track.codec.label()))));
+        }
+        let muxer = {
+            let mut running = self.running.lock();
+            // Two workers may race to open the path; the first one wins.
+            if let Some(muxer) = running.get(path).filter(|muxer| !muxer.has_ended()) {
+                return Ok(muxer.clone());
+            }
+            let muxer = Muxer::new(subscription.stream().clone(), &config, (chosen, before), peers, fabric.clock());
+            running.insert(path.clone(), muxer.clone());
+            muxer
+        };
+        log_start(path, config.variant, &tracks);
+        actix_rt::spawn(task::run(self.clone(), config, muxer.clone(), subscription, worker.clone(), fabric.clock()));
+        Ok(muxer)
+    }
+
+    /// Returns the window that viewers kept polling while the publisher was away. A window rebuilt from the log would
+    /// be shorter and briefly lack the last segment, which stalls players for seconds.
+    fn retained_window(&self, stream: &Arc<Stream>, variant: Variant, tracks: &Tracks, now: Now) -> Option<PeerWindow> {
+        let (rest, renditions) = (self.rest(stream.path())?, renditions(variant, tracks));
+        let fits = Arc::ptr_eq(rest.stream(), stream) && rest.variant() == variant && rest.renditions() == renditions;
+        (fits && rest.idle(now) < PLAYER_POLL_MAX)
+            .then(|| PeerWindow { renditions, snapshot: rest.look(|state| state.window.snapshot()) })
+    }
+
+    /// Removes an ended muxer unless it has been replaced. If `rests` is set, its publisher left and it stays servable.
+    fn forget(&self, muxer: &Arc<Muxer>, rests: bool) {
+        let mut left = self.rests.lock();
+        left.retain(|_, (_, since)| since.elapsed() < ENDED_RETENTION);
+        if rests && muxer.has_playlists() {
+            left.insert(muxer.path().clone(), (muxer.clone(), Instant::now()));
+        }
+        drop(left);
+        let mut running = self.running.lock();
+        if running.get(muxer.path()).is_some_and(|other| Arc::ptr_eq(other, muxer)) {
+            running.remove(muxer.path());
+        }
+    }
+}
+
+fn log_start(path: &PathName, variant: Variant, tracks: &Tracks) {
+    let out = left_out(variant, tracks);
+    tracing::info!(%path, ?variant, "HLS muxer started");
+    if !out.is_empty() {
+        let tracks = labels(out.iter().map(|(_, track)| track.codec.label()));
+        tracing::warn!(%path, tracks, "skipping tracks that HLS cannot carry");
+    }
+}
+
+fn labels<'a>(labels: impl Iterator<Item = &'a str>) -> String {
+    labels.collect::<Vec<_>>().join(", ")
+}

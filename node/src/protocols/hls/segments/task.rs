@@ -1,0 +1,117 @@
+//! A path's internal reader, which feeds units from the log through the segmenter into the muxer.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use tracing::{info, warn};
+use weft_cluster::path::EndReason;
+use weft_cluster::{Clock, Subscription};
+use weft_proto::hls::{Segmenter, SegmenterInput};
+
+use super::{Muxer, MuxerConfig, Muxers};
+use crate::io::worker::{ReaderWaker, Worker};
+
+/// How often a muxer checks whether it is idle or the stream has ended.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long viewers wait for the segments that other nodes list. After that, missing ones are listed as gaps.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs until the stream ends or the muxer is idle.
+pub(super) async fn run(
+    muxers: Arc<Muxers>,
+    config: Arc<MuxerConfig>,
+    muxer: Arc<Muxer>,
+    mut subscription: Subscription,
+    worker: Rc<Worker>,
+    clock: Clock,
+) {
+    let mut segmenter = Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max);
+    let waker = ReaderWaker::new();
+    let _waker_registration = worker.listen(subscription.key(), &waker);
+    let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
+    let begun = clock.now();
+    let (why, rests) = loop {
+        feed(&muxer, &mut subscription, &mut segmenter).await;
+        if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
+            muxer.settle();
+        }
+        if muxer.has_open_end() {
+            once(&agreeing, &muxer, |muxer| async move { muxer.agree_on_ends().await });
+        }
+        if muxer.wants_any() {
+            once(&fetching, &muxer, |muxer| async move { muxer.fetch_missing().await });
+        }
+        if let Some(reason) = subscription.ended() {
+            break (reason.as_str(), reason == EndReason::PublisherGone);
+        }
+        let idle = |limit| muxer.idle(clock.now()) > limit;
+        if !muxers.runs_always() && config.close_after.is_some_and(idle) {
+            break ("no more requests", false);
+        }
+        let _ = tokio::time::timeout(
+            CHECK_INTERVAL,
+            poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending }),
+        )
+        .await;
+    };
+    let mut cuts = Vec::new();
+    segmenter.finish(&mut cuts);
+    muxer.take(cuts, 0);
+    muxer.end();
+    muxers.forget(&muxer, rests);
+    info!(path = %muxer.path(), why, "HLS muxer stopped");
+}
+
+/// Spawns `work` in the background unless it is already running.
+fn once<F: Future<Output = ()> + 'static>(
+    running: &Rc<Cell<bool>>,
+    muxer: &Arc<Muxer>,
+    work: impl FnOnce(Arc<Muxer>) -> F,
+) {
+    if !running.replace(true) {
+        let (work, running) = (work(muxer.clone()), running.clone());
+        actix_rt::spawn(async move {
+            work.await;
+            running.set(false);
+        });
+    }
+}
+
+/// Drains the log in batches, yielding to the worker's other sessions in between.
+async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Segmenter) {
+    let (mut batch, mut cuts) = (Vec::new(), Vec::new());
+    loop {
+        let state = subscription.read(&mut batch);
+        let skipped = subscription.take_skipped();
+        if skipped > 0 {
+            warn!(path = %muxer.path(), units = skipped, "HLS muxer was too slow, a segment becomes a gap");
+            muxer.lose(skipped);
+            segmenter.lost(&mut cuts);
+        }
+        for delivery in batch.drain(..) {
+            let entry = &*delivery.entry;
+            if entry.missed {
+                segmenter.missed(entry.position.epoch, &mut cuts);
+            }
+            let piece = SegmenterInput {
+                epoch: entry.position.epoch,
+                unit: &entry.unit,
+                dts_micros: entry.dts_micros,
+                marks: entry.marks,
+                tracks: &entry.tracks,
+            };
+            segmenter.set_publication(entry.publication);
+            segmenter.push(&piece, &mut cuts);
+        }
+        muxer.take(std::mem::take(&mut cuts), segmenter.held());
+        if !state.more {
+            return;
+        }
+        tokio::task::yield_now().await;
+    }
+}

@@ -1,0 +1,6 @@
+//! One module per protocol. None of them imports another.
+
+pub mod hls;
+pub mod rtmp;
+pub mod rtsp;
+pub mod webrtc;

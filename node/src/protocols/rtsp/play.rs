@@ -1,0 +1,248 @@
+//! The reading side of a session: sends the fabric's deliveries as RTP packets.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf as _, Bytes};
+use weft_cluster::stream::Delivery;
+use weft_proto::media::TrackId;
+use weft_proto::rtp::rtcp;
+use weft_proto::rtsp::machine::RtpInfo;
+use weft_proto::rtsp::write_interleaved_header;
+use weft_proto::time::Now;
+
+use super::server::UdpPair;
+use crate::io::worker::tcp::WriteQueue;
+use crate::io::worker::udp::{UdpPort, gso_runs};
+use crate::media::egress::rtp::FRAME_BYTES;
+use crate::media::egress::rtp_reader::{ReaderPackets, ReaderTrack, RtpReader};
+use crate::serve::session::reading::Reading;
+use crate::serve::session::registry::SessionCounters;
+
+/// The UDP destination of a track.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UdpTarget {
+    /// The destination of RTP packets.
+    pub(super) rtp: SocketAddr,
+    /// The destination of RTCP packets.
+    pub(super) rtcp: SocketAddr,
+}
+
+/// How packets reach the reader.
+pub(super) enum MediaTransport {
+    /// Interleaved on the RTSP connection.
+    Interleaved,
+    /// Over UDP, with separate ports for each track.
+    Udp {
+        /// The worker's sockets.
+        sockets: Rc<UdpPair>,
+        /// Destinations indexed by track, or `None` for tracks that are not set up.
+        targets: Vec<Option<UdpTarget>>,
+        /// Sends waiting for the socket to become writable.
+        pending: VecDeque<UdpSend>,
+    },
+}
+
+/// A queued UDP send.
+pub(super) struct UdpSend {
+    rtcp: bool,
+    to: SocketAddr,
+    bytes: Bytes,
+    segment: Option<usize>,
+}
+
+/// The state of a playing session.
+pub(super) struct Player {
+    pub(super) reading: Reading,
+    reader: RtpReader,
+    media_transport: MediaTransport,
+    /// The first batch, read before the PLAY response, and the time when the next is due.
+    first: Option<(Vec<Delivery>, Option<Now>)>,
+    started: bool,
+}
+
+impl Player {
+    pub(super) const fn new(reading: Reading, reader: RtpReader, media_transport: MediaTransport) -> Self {
+        Self { reading, reader, media_transport, first: None, started: false }
+    }
+
+    /// Reads the first batch and returns each track's RTP timestamp at its start, or at path time `now_micros` if it is
+    /// empty. Multi-track players need these before the first packet (RFC 2326 section 12.33).
+    pub(super) fn begin(&mut self, now_micros: i64) -> Vec<RtpInfo> {
+        let batch = self.reading.read();
+        let rate = |track| self.reader.tracks().find(|(id, _)| *id == track).map(|(_, track)| track.rate);
+        let shown = batch.iter().filter_map(|delivery| {
+            let rate = rate(delivery.entry.unit.track)?;
+            Some(rate.to_micros(delivery.pts(rate)))
+        });
+        let first = shown.min().unwrap_or(now_micros);
+        self.first = Some((batch, self.reading.resume_at.take()));
+        let info = |(id, track): (TrackId, &ReaderTrack)| RtpInfo {
+            track: usize::from(id.0),
+            sequence: None,
+            timestamp: (track.rate.from_micros(first) as u32).wrapping_add(track.rtp_stream.offset),
+        };
+        self.reader.tracks().map(info).collect()
+    }
+
+    /// Takes the next batch from the log and sends it.
+    pub(super) fn pump(&mut self, write_queue: &mut WriteQueue, counters: &SessionCounters) {
+        let mut batch = match self.first.take() {
+            Some((batch, resume_at)) => {
+                self.reading.resume_at = resume_at;
+                self.reading.wake();
+                batch
+            }
+            None => self.reading.read(),
+        };
+        let mut sent = 0;
+        for delivery in batch.drain(..) {
+            let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };
+            if !core::mem::replace(&mut self.started, true) {
+                // Players need the NTP-to-RTP mapping before the first packet for lip sync.
+                self.send_reports(write_queue, counters);
+            }
+            sent += self.send(id, &rewritten, write_queue, counters);
+        }
+        self.reading.recycle(batch);
+        self.reading.subscription.count_sent(sent);
+        if !self.is_interleaved() {
+            SessionCounters::add(&counters.outbound_bytes, sent);
+        }
+    }
+
+    fn send(
+        &mut self,
+        id: TrackId,
+        rewritten: &ReaderPackets,
+        write_queue: &mut WriteQueue,
+        counters: &SessionCounters,
+    ) -> usize {
+        let (ReaderPackets::Shared(packed) | ReaderPackets::Own(_, packed)) = rewritten;
+        SessionCounters::add(&counters.outbound_packets, usize::from(packed.count()));
+        match (&mut self.media_transport, rewritten) {
+            (MediaTransport::Interleaved, ReaderPackets::Shared(packed)) => write_queue.push(packed.framed().clone()),
+            (MediaTransport::Interleaved, ReaderPackets::Own(bytes, _)) => write_queue.push(bytes.clone()),
+            (MediaTransport::Udp { sockets, targets, pending }, _) => {
+                let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return 0 };
+                let plain = match rewritten {
+                    ReaderPackets::Shared(packed) => packed.plain().clone(),
+                    ReaderPackets::Own(framed, _) => strip_interleaved_headers(framed),
+                };
+                for (range, segment) in gso_runs(packed.packets().map(<[u8]>::len)) {
+                    let bytes = plain.slice(range);
+                    let send = UdpSend { rtcp: false, to: target.rtp, bytes, segment };
+                    send_or_queue(sockets, pending, send);
+                }
+            }
+        }
+        packed.framed().len()
+    }
+
+    /// Sends a sender report for each track.
+    pub(super) fn send_reports(&mut self, write_queue: &mut WriteQueue, counters: &SessionCounters) {
+        for (id, track) in self.reader.tracks() {
+            let Some(info) = self.reader.sender_info(track) else { continue };
+            let mut packet = Vec::with_capacity(64);
+            rtcp::write_sender_report(&mut packet, &info, &[], CNAME);
+            SessionCounters::add(&counters.outbound_rtcp, 1);
+            send_rtcp(&mut self.media_transport, id, track.channel + 1, packet, write_queue);
+        }
+    }
+
+    /// Sends an RTCP BYE for each track.
+    pub(super) fn send_byes(&mut self, write_queue: &mut WriteQueue) {
+        for (id, track) in self.reader.tracks() {
+            let mut packet = Vec::new();
+            rtcp::write_bye(&mut packet, track.rtp_stream.ssrc);
+            send_rtcp(&mut self.media_transport, id, track.channel + 1, packet, write_queue);
+        }
+    }
+
+    /// Flushes queued UDP sends. Always ready for interleaved transport.
+    pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let MediaTransport::Udp { sockets, pending, .. } = &mut self.media_transport else {
+            return Poll::Ready(Ok(()));
+        };
+        while let Some(send) = pending.front_mut() {
+            let port = if send.rtcp { &sockets.rtcp } else { &sockets.rtp };
+            match port.try_send(send.to, &send.bytes, send.segment) {
+                Ok(sent) if sent == send.bytes.len() => drop(pending.pop_front()),
+                Ok(sent) => send.bytes.advance(sent),
+                Err(_) => ready!(port.poll_writable(cx))?,
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Whether packets are interleaved on the RTSP connection.
+    pub(super) const fn is_interleaved(&self) -> bool {
+        matches!(self.media_transport, MediaTransport::Interleaved)
+    }
+
+    /// Whether sends are waiting for the UDP socket.
+    pub(super) fn is_blocked(&self) -> bool {
+        matches!(&self.media_transport, MediaTransport::Udp { pending, .. } if !pending.is_empty())
+    }
+}
+
+/// The RTCP CNAME. It is a constant so that it reveals nothing about the host.
+pub(super) const CNAME: &str = "weft";
+
+fn send_rtcp(
+    media_transport: &mut MediaTransport,
+    id: TrackId,
+    channel: u8,
+    packet: Vec<u8>,
+    write_queue: &mut WriteQueue,
+) {
+    match media_transport {
+        MediaTransport::Interleaved => {
+            if let Some(header) = write_interleaved_header(channel, packet.len()) {
+                write_queue.push([&header[..], &packet].concat().into());
+            }
+        }
+        MediaTransport::Udp { sockets, targets, pending } => {
+            let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return };
+            let send = UdpSend { rtcp: true, to: target.rtcp, bytes: packet.into(), segment: None };
+            send_or_queue(sockets, pending, send);
+        }
+    }
+}
+
+fn send_or_queue(sockets: &UdpPair, pending: &mut VecDeque<UdpSend>, mut send: UdpSend) {
+    let port: &UdpPort = if send.rtcp { &sockets.rtcp } else { &sockets.rtp };
+    if pending.is_empty()
+        && let Ok(sent) = port.try_send(send.to, &send.bytes, send.segment)
+    {
+        send.bytes.advance(sent);
+    }
+    if !send.bytes.is_empty() {
+        pending.push_back(send);
+    }
+}
+
+/// Strips the interleaved headers and concatenates the packets.
+fn strip_interleaved_headers(framed: &[u8]) -> Bytes {
+    let mut plain = Vec::with_capacity(framed.len());
+    let mut rest = framed;
+    while let Some((frame, after)) = rest.split_first_chunk::<FRAME_BYTES>() {
+        let (packet, after) = after.split_at(usize::from(u16::from_be_bytes([frame[2], frame[3]])).min(after.len()));
+        plain.extend_from_slice(packet);
+        rest = after;
+    }
+    plain.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interleaved_headers_are_stripped() {
+        assert_eq!(strip_interleaved_headers(b"$\x00\x00\x02ab$\x00\x00\x01c"), &b"abc"[..]);
+    }
+}

@@ -1,0 +1,124 @@
+//! RTSP server state shared per node and per worker.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use futures_util::future::LocalBoxFuture;
+use weft_proto::rtsp::Ports;
+use weft_proto::rtsp::machine::ServerCapabilities;
+
+use super::api::{self, Details};
+use super::config::{SECTION, Settings};
+use super::multicast::MulticastGroups;
+use super::session::Session;
+use super::udp::{PortKind, RtspRouters};
+use crate::config::Config;
+use crate::config::section::ProtocolSection;
+use crate::io::worker::Worker;
+use crate::io::worker::udp::UdpPort;
+use crate::media::egress::rtp::{RtpEgresses, WARM_BYTES};
+use crate::serve::pull::{PullContext, SourceEnd};
+use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use crate::serve::session::Services;
+use crate::serve::session::registry::{Collection, SessionTable};
+
+/// The RTSP server.
+pub struct RtspServer {
+    pub(super) services: Arc<Services>,
+    /// Sessions pick up changes on their next request.
+    pub(super) settings: ArcSwap<Settings>,
+    pub(super) sessions: Arc<SessionTable<Details>>,
+    /// Packets shared by readers.
+    pub(super) egresses: RtpEgresses,
+    /// Maps UDP senders to sessions.
+    pub(super) routers: RtspRouters,
+    /// Multicast groups in use.
+    pub(super) groups: MulticastGroups,
+}
+
+/// The server on one worker.
+pub(super) struct LocalServer {
+    pub(super) server: Arc<RtspServer>,
+    pub(super) worker: Rc<Worker>,
+    /// The worker's UDP sockets, unless UDP is disabled.
+    pub(super) udp: Option<Rc<UdpPair>>,
+}
+
+/// A worker's UDP sockets.
+#[derive(Debug)]
+pub(super) struct UdpPair {
+    pub(super) rtp: Rc<UdpPort>,
+    pub(super) rtcp: Rc<UdpPort>,
+}
+
+impl ProtocolServer for RtspServer {
+    const SECTION: &'static ProtocolSection = &SECTION;
+
+    type Settings = Settings;
+
+    fn prepare(config: &Config, _: &Sockets) -> Result<Settings, ServerError> {
+        Ok(Settings::of(config))
+    }
+
+    fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
+        Ok(Self {
+            services,
+            settings: ArcSwap::from_pointee(settings),
+            sessions: Arc::default(),
+            egresses: RtpEgresses::new(WARM_BYTES),
+            routers: RtspRouters::default(),
+            groups: MulticastGroups::default(),
+        })
+    }
+
+    fn commit(&self, settings: Settings) {
+        self.settings.store(Arc::new(settings));
+    }
+
+    fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
+        let [rtp, rtcp] = [("rtpAddress", PortKind::Rtp), ("rtcpAddress", PortKind::Rtcp)].map(|(key, port)| {
+            let server = self.clone();
+            listeners.receive(key, UdpPort::new, async move |socket| {
+                socket.receive(|sender, _, bytes| server.routers.route(port, sender, bytes)).await;
+            })
+        });
+        let udp = rtp.zip(rtcp).map(|(rtp, rtcp)| Rc::new(UdpPair { rtp, rtcp }));
+        let local = Rc::new(LocalServer { server: self.clone(), worker, udp });
+        for key in ["rtspAddress", "rtspsAddress"] {
+            let local = local.clone();
+            listeners.accept_sessions(key, &self.services, move |accepted| Session::new(local.clone(), accepted));
+        }
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        api::collections(&self.sessions)
+    }
+
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+}
+
+impl ProtocolClient for RtspServer {
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
+        Box::pin(super::source::pull(pull))
+    }
+}
+
+impl LocalServer {
+    /// Returns the transports that a session may offer.
+    pub(super) fn capabilities(&self, secure: bool) -> ServerCapabilities {
+        let settings = self.server.settings.load();
+        let port = |port: &UdpPort| port.local_addr().map_or(0, |address| address.port());
+        let ports = self.udp.as_ref().map(|udp| Ports { rtp: port(&udp.rtp), rtcp: port(&udp.rtcp) });
+        ServerCapabilities {
+            // With TLS, media must stay on the connection, because SRTP is not supported yet.
+            udp: ports.filter(|_| settings.udp && !secure),
+            tcp: settings.tcp,
+            multicast: settings.multicast && !secure,
+            encrypted: false,
+            session_timeout: crate::base::limits::RTSP_SESSION_TIMEOUT,
+        }
+    }
+}

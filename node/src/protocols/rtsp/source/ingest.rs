@@ -1,0 +1,135 @@
+//! Feeds a source's packets into the fabric through the [`Publisher`] that RTSP publishers use.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tracing::info;
+use weft_cluster::path::PublisherEvent;
+use weft_proto::sdp::MediaDescription;
+use weft_proto::time::Now;
+
+use super::super::play::CNAME;
+use super::super::publish::{Publisher, announced};
+use super::super::session::REPORT_INTERVAL;
+use super::AttemptError;
+use crate::serve::pull::{PullContext, SourceEnd};
+use crate::serve::session::registry::SessionCounters;
+
+/// A packet of a media section.
+pub(super) struct InboundPacket {
+    pub(super) section: usize,
+    pub(super) is_rtcp: bool,
+    pub(super) bytes: Bytes,
+}
+
+/// Where packets come from.
+pub(super) trait PacketSource {
+    /// Waits for packets and appends all available ones. Must be cancel-safe.
+    async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd>;
+
+    /// Sends receiver reports: media section and packet.
+    fn report(&mut self, reports: Vec<(usize, Bytes)>);
+
+    /// Ends the session at the server.
+    async fn teardown(&mut self);
+}
+
+/// How often the read timeout is checked.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The tracks of a session.
+pub(super) struct SessionTracks<'a> {
+    pub(super) media: &'a [MediaDescription],
+    pub(super) sections: &'a [usize],
+    /// Whether packets come in order.
+    pub(super) ordered: bool,
+}
+
+/// Publishes incoming media and returns the reason it ended.
+pub(super) async fn receive(
+    pull: &PullContext,
+    tracks: SessionTracks<'_>,
+    feed: &mut impl PacketSource,
+) -> AttemptError {
+    let SessionTracks { media, sections, ordered } = tracks;
+    let Some(published) = announced(media, sections) else {
+        return SourceEnd::Server("the server's SDP has too many tracks".into()).into();
+    };
+    let labels = crate::serve::pull::labels(&published);
+    let publication = match pull.fabric.publish_source(pull.path.clone(), pull.info(), published).await {
+        Ok(publication) => publication,
+        Err(error) => return SourceEnd::Refused(error).into(),
+    };
+    // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
+    if !pull.record.is_troubled() {
+        info!(path = %pull.path, source = pull.config.kind.name, tracks = labels, "source ready");
+    }
+    let clock = pull.fabric.clock();
+    let counters = Arc::new(SessionCounters::default());
+    let mut recording = Publisher::new(publication, media, sections, ordered, counters.clone(), clock.now());
+    let end = run(pull, &mut recording, feed).await;
+    if !matches!(end, SourceEnd::Broken(_) | SourceEnd::Closed) {
+        let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, feed.teardown()).await;
+    }
+    AttemptError { has_played: counters.inbound_packets.load(Ordering::Relaxed) > 0, ..end.into() }
+}
+
+/// The time allowed for sending TEARDOWN.
+const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(300);
+
+async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl PacketSource) -> SourceEnd {
+    let clock = pull.fabric.clock();
+    let mut inbound = Vec::new();
+    let mut report_at = clock.now().after(REPORT_INTERVAL);
+    let mut tick_at = clock.now().after(TICK);
+    let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+    let mut timer_at = Now::from_micros(0);
+    loop {
+        let due = [tick_at, report_at].into_iter().chain(recording.next_timeout()).min().unwrap_or(tick_at);
+        if due != timer_at {
+            timer.as_mut().reset(tokio::time::Instant::now() + due.since(clock.now()));
+            timer_at = due;
+        }
+        tokio::select! {
+            biased;
+            () = pull.stop.cancelled() => return SourceEnd::Stopped,
+            event = recording.publication().event() => {
+                if let PublisherEvent::Ended(reason) = event {
+                    return SourceEnd::Fabric(reason);
+                }
+            }
+            got = feed.receive(&mut inbound) => {
+                if let Err(end) = got {
+                    return end;
+                }
+                let now = clock.now();
+                for InboundPacket { section, is_rtcp, bytes } in inbound.drain(..) {
+                    recording.packet(section, is_rtcp, bytes, now);
+                }
+                if recording.flush(now).is_err() {
+                    return SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced);
+                }
+            }
+            () = &mut timer => {
+                let now = clock.now();
+                timer_at = Now::from_micros(0);
+                if recording.handle_timeout(now).is_err() {
+                    return SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced);
+                }
+                if now >= report_at {
+                    feed.report(recording.reports(now, CNAME));
+                    report_at = now.after(REPORT_INTERVAL);
+                }
+                if now >= tick_at {
+                    tick_at = now.after(TICK);
+                    if now.since(recording.last_media()) > pull.read_timeout {
+                        return SourceEnd::TimedOut("no media");
+                    }
+                }
+            }
+        }
+    }
+}

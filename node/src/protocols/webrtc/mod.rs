@@ -1,0 +1,48 @@
+//! WebRTC: WHIP and WHEP over HTTP, media over one UDP port.
+//!
+//! [`request`] handles HTTP requests, and [`ice_session`] matches them to an ICE session. [`session`] runs one client
+//! from its offer to its end: [`dtls`] and [`srtp`] secure its packets, [`candidate_pairs`] tracks where they go,
+//! [`play`] sends media with one [`outbound_track`] per track, and [`publish`] receives it. [`mux`] finds a datagram's
+//! session. [`ice_servers`] gathers candidates from STUN and TURN servers, and [`turn_relay`] carries media over TURN.
+//! [`source`] is the client side: streams that this node pulls over WHEP.
+
+mod activity;
+mod api;
+mod candidate_pairs;
+mod config;
+mod data_channels;
+mod dtls;
+mod host_candidates;
+mod ice_servers;
+mod ice_session;
+mod mux;
+mod offer;
+mod outbound_track;
+mod pacer;
+mod page;
+mod play;
+mod publish;
+mod registry;
+mod repair;
+mod request;
+mod respond;
+mod send_queue;
+mod server;
+mod session;
+mod source;
+mod srtp;
+mod tcp;
+mod track_gatherer;
+mod transmit;
+mod turn_relay;
+
+/// This node's CNAME in SDP and RTCP (RFC 3550 section 6.5.1).
+const CNAME: &str = "weft";
+
+/// The header with which a pulling node accepts B-frames. It only forwards them, and players of other protocols support
+/// them.
+const TAKES_REORDERED: &str = "weft-takes-reordered";
+
+#[cfg(test)]
+pub(crate) use config::IceServer;
+pub use server::WebrtcServer;

@@ -1,0 +1,98 @@
+//! WHEP sources: streams that this node pulls from another server over WebRTC.
+//!
+//! [`http`] does the signaling, [`peer`] wraps the `webrtc` crate's peer connection, [`codecs`] lists the offered
+//! codecs, and [`ingest`] publishes the media. Everything runs on one worker. The connection has its own task there,
+//! and passes its packets over a bounded channel.
+
+mod codecs;
+mod http;
+mod ingest;
+mod peer;
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tracing::debug;
+use url::Url;
+use weft_proto::webrtc::description;
+
+use self::http::{OfferResponse, SignalingClient};
+use self::peer::WhepPeer;
+use crate::serve::pull::{PullContext, SourceEnd};
+
+/// Timeout for each teardown step.
+const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Pulls the stream until it ends, and returns the reason.
+pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
+    match run(pull).await {
+        Err(end) => end,
+        Ok(never) => match never {},
+    }
+}
+
+async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
+    let url = over_http(&pull.url)?;
+    let mut server = SignalingClient::of(pull, &url);
+    let ice_servers = server.ice_servers(&url).await?;
+    let mut peer = WhepPeer::new(server.local(), ice_servers).await.map_err(failed)?;
+    let gather_timeout = pull.config.protocol_keys.duration("whepSTUNGatherTimeout");
+    let offer = tokio::select! {
+        biased;
+        () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
+        offer = peer.offer(gather_timeout) => offer.map_err(failed)?,
+    };
+    let OfferResponse { sdp, resource } = server.offer(&url, &offer).await?;
+    let ended = session(pull, &mut peer, &sdp).await;
+    // Send DELETE first (RFC 9725 section 4.2): from a DTLS close alone, the server cannot tell that it was intended.
+    if let Some(resource) = &resource {
+        let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, server.end(resource)).await;
+    }
+    let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, peer.close()).await;
+    ended
+}
+
+/// Runs the session once the answer has arrived.
+async fn session(pull: &PullContext, peer: &mut WhepPeer, sdp: &[u8]) -> Result<Infallible, SourceEnd> {
+    let answer = description::parse(sdp).map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
+    let text = String::from_utf8_lossy(sdp).into_owned();
+    peer.answer(text).await.map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
+    let connected = tokio::select! {
+        biased;
+        () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
+        connected = tokio::time::timeout(pull.config.protocol_keys.duration("whepHandshakeTimeout"), peer.connected()) => connected,
+    };
+    match connected {
+        Ok(true) => {}
+        Ok(false) => return Err(SourceEnd::Server("the ICE or DTLS handshake with the server failed".into())),
+        Err(_) => return Err(SourceEnd::TimedOut("ICE did not reach the server's UDP port")),
+    }
+    debug!(path = %pull.path, "WebRTC source connected");
+    let gathered = ingest::gather(pull, peer, &answer).await?;
+    ingest::publish(pull, peer, gathered).await
+}
+
+/// Maps `whep://` to `http://` and `wheps://` to `https://`.
+fn over_http(url: &str) -> Result<Url, SourceEnd> {
+    let plain = url.strip_prefix("whep://").map(|rest| format!("http://{rest}"));
+    let url = plain.or_else(|| url.strip_prefix("wheps://").map(|rest| format!("https://{rest}"))).unwrap_or_default();
+    Url::parse(&url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes it by value")]
+fn failed(error: webrtc::error::Error) -> SourceEnd {
+    SourceEnd::Server(format!("cannot create the SDP offer: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whep_schemes_map_to_http() {
+        let of = |url: &str| over_http(url).map(|url| url.to_string()).unwrap_or_default();
+        assert_eq!(of("whep://me:x@host:8889/cam/whep?a=b"), "http://me:x@host:8889/cam/whep?a=b");
+        assert_eq!(of("wheps://host/cam/whep"), "https://host/cam/whep");
+        assert_eq!(of("whep://"), "");
+    }
+}

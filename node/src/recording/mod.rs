@@ -1,0 +1,4 @@
+//! Writing, finding and serving recordings.
+
+pub mod playback;
+pub mod record;

@@ -1,0 +1,209 @@
+//! Routes a request, checks its permission, and adds the common response headers.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
+use hyper::body::Incoming;
+use hyper::header::{self, AsHeaderName, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::{Method, Request, StatusCode};
+use tracing::warn;
+use weft_proto::credentials::ClientCredentials;
+use weft_proto::id::PathName;
+use weft_proto::query::query_value;
+use weft_proto::recording::{RecordingFormat, first_span, spans};
+
+use super::clip_reader::ClipReader;
+use super::error::PlaybackError;
+use super::{download, list, query};
+use crate::auth::{Action, Credentials};
+use crate::config::Config;
+use crate::config::network::IpRange;
+use crate::config::section::Declaration;
+use crate::io::telemetry::refusals::RefusedClient;
+use crate::io::worker::admission::Admission;
+use crate::recording::record::{Archive, Gathered, LocatedSegment};
+use crate::serve::http::{self, HttpHandler};
+use crate::serve::server::ThreadedHandler;
+use crate::serve::session::Services;
+use crate::serve::session::permit::{Permit, PermitRequest, Refusal, Role};
+
+/// Answers the requests of all connections.
+#[derive(Clone)]
+pub struct PlaybackHandler {
+    services: Arc<Services>,
+    archive: Archive,
+}
+
+/// A request and the configuration at its arrival.
+struct PlaybackRequest {
+    head: Parts,
+    peer: SocketAddr,
+    secure: bool,
+    config: Arc<Config>,
+    trusted_proxies: Vec<IpRange>,
+}
+
+impl ThreadedHandler for PlaybackHandler {
+    const ADDRESS_KEY: &'static str = "playbackAddress";
+
+    fn declaration(config: &Config) -> Declaration {
+        config.playback.declaration()
+    }
+
+    fn admission(&self) -> Arc<Admission> {
+        self.services.admission.clone()
+    }
+}
+
+impl HttpHandler for PlaybackHandler {
+    const NAME: &'static str = "playback";
+
+    type Body = Body;
+
+    async fn answer(self: Rc<Self>, request: Request<Incoming>, peer: SocketAddr, secure: bool) -> Response {
+        let (head, config) = (request.into_parts().0, self.services.config.load_full());
+        let trusted_proxies =
+            config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();
+        let request = PlaybackRequest { head, peer, secure, config, trusted_proxies };
+        let mut response = self.route(&request).await.unwrap_or_else(|error| {
+            if let PlaybackError::Archive(cause) = &error {
+                warn!(%peer, "playback failed: {cause}");
+            }
+            error.into_response()
+        });
+        let origin = request.head.headers.get(header::ORIGIN);
+        http::finish(response.headers_mut(), &request.config.playback.allow_origins, origin);
+        response
+    }
+}
+
+impl PlaybackHandler {
+    /// Creates a handler that serves the recordings in `archive`.
+    pub const fn new(services: Arc<Services>, archive: Archive) -> Self {
+        Self { services, archive }
+    }
+
+    async fn route(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+        match (&request.head.method, request.head.uri.path()) {
+            // A connection may outlive its listener.
+            _ if !request.config.playback.enabled => Err(PlaybackError::Off),
+            (&Method::OPTIONS, _) => {
+                let allowed = [
+                    (header::ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET"),
+                    (header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization"),
+                ];
+                Ok((StatusCode::NO_CONTENT, allowed).into_response())
+            }
+            (&Method::GET, "/list") => self.list(request).await,
+            (&Method::GET, "/get") => self.get(request).await,
+            (_, "/list" | "/get") => Err(PlaybackError::WrongMethod),
+            _ => Err(PlaybackError::NoRoute),
+        }
+    }
+
+    async fn list(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+        let Permit { path, .. } = self.permit(request).await?;
+        let interval = query::list_interval(request.query())?;
+        let Gathered { found, missing } = self.segments(request, &path, &interval).await?;
+        let spans = spans(&found, interval.start, interval.end);
+        if spans.is_empty() {
+            return Err(PlaybackError::not_found(&missing));
+        }
+        Ok(naming(&missing, Json(list::entries(&spans, &request.base_url(), &path)).into_response()))
+    }
+
+    async fn get(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+        let permit = self.permit(request).await?;
+        let (interval, format) = (query::download_interval(request.query())?, query::download_format(request.query())?);
+        let Gathered { found, missing } = self.segments(request, &permit.path, &interval).await?;
+        // As in MediaMTX, a download ends at the first gap.
+        let span =
+            first_span(&found, interval.start, interval.end).ok_or_else(|| PlaybackError::not_found(&missing))?;
+        let reader = ClipReader::open(self.archive.clone(), &span, interval.end, format).await?;
+        Ok(naming(&missing, download::start(reader, format, permit).await?))
+    }
+
+    async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
+        let (path, peer) = (query_value(request.query(), "path").unwrap_or_default(), request.client());
+        let shown = ClientCredentials::from_header(request.header(header::AUTHORIZATION));
+        let question = PermitRequest {
+            role: Role::Reader,
+            path: &path,
+            query: request.query(),
+            // MediaMTX sends no protocol to the authentication endpoint for playback.
+            protocol: "",
+            peer,
+            credentials: shown.as_ref().map(Credentials::from),
+            id: None,
+            user_agent: request.header(header::USER_AGENT),
+        };
+        self.services.permit_action(Action::Playback, question).await.map_err(|refusal| match refusal {
+            Refusal::Auth(error) => {
+                RefusedClient { who: "playback client", protocol: "HTTP", path: &path, peer }.because(error);
+                PlaybackError::Auth(error)
+            }
+            other => PlaybackError::BadRequest(format!("invalid path name: {other}")),
+        })
+    }
+
+    async fn segments(
+        &self,
+        request: &PlaybackRequest,
+        path: &PathName,
+        interval: &Range<i64>,
+    ) -> Result<Gathered<Vec<LocatedSegment>>, PlaybackError> {
+        match request.config.path(path).map(|(_, config)| config.record.options.format) {
+            Some(RecordingFormat::Fmp4) => Ok(self.archive.segments(path, interval.clone()).await?),
+            Some(RecordingFormat::Mpegts) => {
+                Err(PlaybackError::BadRequest("MPEG-TS recordings cannot be played: set `recordFormat: fmp4`".into()))
+            }
+            None => Err(PlaybackError::BadRequest(format!("path '{path}' is not configured"))),
+        }
+    }
+}
+
+impl PlaybackRequest {
+    fn query(&self) -> &str {
+        self.head.uri.query().unwrap_or_default()
+    }
+
+    fn header(&self, name: impl AsHeaderName) -> &str {
+        self.head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+    }
+
+    fn client(&self) -> SocketAddr {
+        let trust =
+            http::ProxyTrust { proxies: &self.trusted_proxies, header: self.config.client_address_header.as_ref() };
+        trust.client(self.peer, self.head.version, &self.head.headers)
+    }
+
+    /// This server as the client reaches it, without a slash at the end.
+    fn base_url(&self) -> String {
+        let is_proxied = self.trusted_proxies.iter().any(|range| range.contains(self.peer.ip()));
+        let scheme = match self.header("x-forwarded-proto") {
+            scheme @ ("http" | "https") if is_proxied => scheme,
+            _ if self.secure => "https",
+            _ => "http",
+        };
+        // HTTP/2 has the host in the target, HTTP/1 in a field.
+        let host = self.head.uri.authority().map_or_else(|| self.header(header::HOST), Authority::as_str);
+        format!("{scheme}://{host}{}", http::prefix(&self.head.headers))
+    }
+}
+
+/// Adds a header that names the nodes whose recordings may be missing, as the API does.
+fn naming(missing: &BTreeSet<String>, mut response: Response) -> Response {
+    let labels = HeaderValue::from_str(&Vec::from_iter(missing.clone()).join(","));
+    if let Some(labels) = labels.ok().filter(|labels| !labels.is_empty()) {
+        response.headers_mut().insert("weft-missing-nodes", labels);
+    }
+    response
+}

@@ -1,0 +1,229 @@
+//! The recordings of the whole cluster. A segment stays on the node that wrote it, and others read it over relay
+//! connections.
+//!
+//! Nodes may share a folder. A segment that several nodes report counts once, and is read locally if possible.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use futures_util::future::join_all;
+use weft_cluster::Fabric;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
+use weft_proto::id::PathName;
+use weft_proto::recording::SegmentSummary;
+use weft_proto::wire::WireFrame;
+use weft_proto::wire::recording::{RecordingRequest, RecordingResponse, SegmentFile, StoredFragment};
+
+use super::store::Store;
+use crate::base::limits::RECORDING_ANSWER_BYTES_MAX;
+use crate::config::Config;
+
+/// The timeout for a request to another node. It is longer than for other API lists because the node searches its disk.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Finds, reads and deletes segments on any node. Cheap to clone.
+#[derive(Clone)]
+pub struct Archive {
+    store: Store,
+    fabric: Fabric,
+    cluster: Cluster,
+}
+
+/// The nodes to query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArchiveScope {
+    /// This node.
+    Local,
+    /// All nodes.
+    Cluster,
+}
+
+/// The merged result of the nodes that responded.
+#[derive(Debug, Default)]
+pub struct Gathered<T> {
+    /// The merged responses.
+    pub found: T,
+    /// The labels of the nodes that are down, run an older release, or cannot read their disk.
+    pub missing: BTreeSet<String>,
+}
+
+/// A segment and the node that holds it.
+#[derive(Clone, Debug)]
+pub struct LocatedSegment {
+    /// The metadata from its header.
+    pub summary: SegmentSummary,
+    path: PathName,
+    node: NodeId,
+}
+
+/// A failed request to a node.
+#[derive(Debug, thiserror::Error)]
+pub enum ArchiveError {
+    /// The node reported an error.
+    #[error("cannot access the recordings: {0}")]
+    Failed(String),
+    /// The node sent no response, or an invalid one.
+    #[error("the node that has the recording does not answer")]
+    NoAnswer,
+}
+
+impl Archive {
+    /// Starts serving requests from other nodes. Call it after the fabric's relays have started.
+    pub fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Cluster) -> Self {
+        let store = Store::new(config);
+        fabric.set_answers(Arc::new(store.clone()));
+        Self { store, fabric: fabric.clone(), cluster: cluster.clone() }
+    }
+
+    /// Whether the path is configured, so that its recordings can be located.
+    pub fn is_configured(&self, path: &PathName) -> bool {
+        self.store.config.load().path(path).is_some()
+    }
+
+    /// The paths that have segments.
+    pub async fn paths(&self, scope: ArchiveScope) -> Result<Gathered<BTreeSet<PathName>>, ArchiveError> {
+        let merge = |all: &mut BTreeSet<_>, _, response| {
+            if let RecordingResponse::Paths(paths) = response {
+                all.extend(paths);
+            }
+        };
+        self.gather(scope, RecordingRequest::Paths(()), merge).await
+    }
+
+    /// Returns the segment starts in Unix microseconds of the paths from `first` to `last` inclusive.
+    pub async fn starts(
+        &self,
+        scope: ArchiveScope,
+        first: &PathName,
+        last: &PathName,
+    ) -> Result<Gathered<BTreeMap<PathName, BTreeSet<i64>>>, ArchiveError> {
+        let merge = |all: &mut BTreeMap<_, BTreeSet<_>>, _, response| {
+            if let RecordingResponse::Starts(paths) = response {
+                paths.into_iter().for_each(|(path, starts)| all.entry(path).or_default().extend(starts));
+            }
+        };
+        self.gather(scope, RecordingRequest::Starts((first.clone(), last.clone())), merge).await
+    }
+
+    /// Deletes a segment on every node that has it. Returns whether it existed.
+    pub async fn delete(
+        &self,
+        scope: ArchiveScope,
+        path: &PathName,
+        start_micros: i64,
+    ) -> Result<Gathered<bool>, ArchiveError> {
+        let merge = |any: &mut bool, _, response| *any |= response == RecordingResponse::Deleted(true);
+        self.gather(scope, RecordingRequest::Delete((path.clone(), start_micros)), merge).await
+    }
+
+    /// Returns the MP4 segments of a path that may overlap an interval, in the order that `spans` expects.
+    pub async fn segments(
+        &self,
+        path: &PathName,
+        interval: Range<i64>,
+    ) -> Result<Gathered<Vec<LocatedSegment>>, ArchiveError> {
+        let merge = |all: &mut Vec<_>, node, response| {
+            if let RecordingResponse::Summaries(summaries) = response {
+                all.extend(summaries.into_iter().map(|summary| LocatedSegment { summary, path: path.clone(), node }));
+            }
+        };
+        let mut all =
+            self.gather(ArchiveScope::Cluster, RecordingRequest::Summaries((path.clone(), interval)), merge).await?;
+        // The sort is stable, and this node's segments come first.
+        all.found.sort_by_key(|segment| segment.summary.sort_key());
+        all.found.dedup_by_key(|segment| (segment.summary.start_micros, segment.summary.link));
+        Ok(all)
+    }
+
+    /// The content of a segment's `moov`.
+    pub async fn header(&self, segment: &LocatedSegment) -> Result<Vec<u8>, ArchiveError> {
+        match self.ask(segment.node, RecordingRequest::Header(segment.file())).await? {
+            RecordingResponse::Bytes(bytes) => Ok(bytes),
+            _ => Err(ArchiveError::NoAnswer),
+        }
+    }
+
+    /// Returns a segment's next fragments from `offset`, or none at its end.
+    pub async fn fragments(&self, segment: &LocatedSegment, offset: u64) -> Result<Vec<StoredFragment>, ArchiveError> {
+        match self.ask(segment.node, RecordingRequest::Fragments((segment.file(), offset))).await? {
+            RecordingResponse::Fragments(fragments) => Ok(fragments),
+            _ => Err(ArchiveError::NoAnswer),
+        }
+    }
+
+    /// Bytes of a segment, at most [`RECORDING_READ_BYTES_MAX`](crate::base::limits::RECORDING_READ_BYTES_MAX).
+    pub async fn read(&self, segment: &LocatedSegment, range: Range<u64>) -> Result<Vec<u8>, ArchiveError> {
+        let length = range.end - range.start;
+        match self.ask(segment.node, RecordingRequest::Bytes((segment.file(), range))).await? {
+            RecordingResponse::Bytes(bytes) if bytes.len() as u64 == length => Ok(bytes),
+            _ => Err(ArchiveError::NoAnswer),
+        }
+    }
+
+    /// Fails only if every node fails, and then returns this node's error.
+    async fn gather<T: Default>(
+        &self,
+        scope: ArchiveScope,
+        request: RecordingRequest,
+        mut merge: impl FnMut(&mut T, NodeId, RecordingResponse),
+    ) -> Result<Gathered<T>, ArchiveError> {
+        let (others, missing) = if scope == ArchiveScope::Cluster { self.others() } else { Default::default() };
+        let nodes: Vec<_> = [(self.cluster.id(), self.fabric.node().to_owned())].into_iter().chain(others).collect();
+        let mut answers = join_all(nodes.iter().map(|(node, _)| self.ask(*node, request.clone()))).await;
+        if answers.iter().all(Result::is_err) {
+            answers.swap_remove(0)?;
+        }
+        let mut gathered = Gathered { found: T::default(), missing };
+        for ((node, label), answer) in nodes.into_iter().zip(answers) {
+            match answer {
+                Ok(response) => merge(&mut gathered.found, node, response),
+                Err(_) => drop(gathered.missing.insert(label)),
+            }
+        }
+        Ok(gathered)
+    }
+
+    /// Returns the other media nodes that are up, and the labels of those that are down.
+    fn others(&self) -> (Vec<(NodeId, String)>, BTreeSet<String>) {
+        let state = self.cluster.state().read();
+        let is_other = |(node, member): &(NodeId, &MemberRecord)| *node != self.cluster.id() && !member.facts.witness;
+        let (down, up): (Vec<_>, Vec<_>) =
+            state.members().iter().filter(is_other).partition(|(_, member)| member.state == MemberState::Down);
+        let up: Vec<_> = up.into_iter().map(|(node, member)| (node, member.facts.name.clone())).collect();
+        // A reinstalled machine is a new node with the same label.
+        let is_back = |label: &String| label == self.fabric.node() || up.iter().any(|(_, up)| up == label);
+        let down =
+            down.into_iter().map(|(_, member)| member.facts.name.clone()).filter(|label| !is_back(label)).collect();
+        (up, down)
+    }
+
+    async fn ask(&self, node: NodeId, request: RecordingRequest) -> Result<RecordingResponse, ArchiveError> {
+        let response = if node == self.cluster.id() {
+            Some(self.store.ask(request).await)
+        } else {
+            let answer = self.fabric.ask(node, request.encode(), RESPONSE_TIMEOUT, RECORDING_ANSWER_BYTES_MAX).await;
+            let frame = answer.and_then(|answer| WireFrame::read(answer, RECORDING_ANSWER_BYTES_MAX).ok());
+            frame.and_then(|frame| RecordingResponse::decode(&frame).ok()?)
+        };
+        match response.ok_or(ArchiveError::NoAnswer)? {
+            RecordingResponse::Failed(why) => Err(ArchiveError::Failed(why)),
+            response => Ok(response),
+        }
+    }
+}
+
+impl LocatedSegment {
+    fn file(&self) -> SegmentFile {
+        SegmentFile { path: self.path.clone(), name: self.summary.file.clone() }
+    }
+}
+
+impl AsRef<SegmentSummary> for LocatedSegment {
+    fn as_ref(&self) -> &SegmentSummary {
+        &self.summary
+    }
+}

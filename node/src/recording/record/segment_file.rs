@@ -1,0 +1,121 @@
+//! Reads a recorded MP4 file up to its last complete fragment. The file may be growing, truncated or damaged. Blocks.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
+
+use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
+use weft_proto::mp4::{BoxHeader, Movie};
+use weft_proto::recording::SegmentSummary;
+use weft_proto::wire::recording::StoredFragment;
+
+use super::search::FoundSegment;
+use super::writer::NAME_ATTEMPTS;
+use crate::base::limits::RECORDING_READ_BYTES_MAX;
+
+/// The most boxes that one search skips. Writers put only a few between the relevant ones.
+const OTHER_BOXES_MAX: usize = 16;
+
+/// An open segment file, limited to the length that it had when it was opened.
+pub(super) struct SegmentReader {
+    file: File,
+    length: u64,
+}
+
+/// A box that is completely in the file.
+struct StoredBox {
+    offset: u64,
+    content: Range<u64>,
+}
+
+impl SegmentReader {
+    pub(super) fn open(name: &str) -> io::Result<Self> {
+        let file = File::open(name)?;
+        Ok(Self { length: file.metadata()?.len(), file })
+    }
+
+    /// Describes a segment. One that was not completed is measured by its fragments.
+    pub(super) fn summarize(FoundSegment { start, file, .. }: FoundSegment) -> io::Result<SegmentSummary> {
+        let mut reader = Self::open(&file)?;
+        let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
+        let duration_micros = match movie.duration_micros {
+            0 => reader.measure(&mut movie)?,
+            known => known,
+        };
+        // A name may lack the fraction of a second, and may have been shifted to avoid a collision.
+        let is_near = |micros: &i64| micros.abs_diff(start.unix_micros()) <= NAME_ATTEMPTS as u64 * 1_000_000;
+        let start_micros = movie.link.map(|link| link.wall_micros).filter(is_near).unwrap_or(start.unix_micros());
+        Ok(SegmentSummary {
+            file,
+            start_micros,
+            duration_micros,
+            link: movie.link,
+            tracks_checksum: movie.tracks_checksum(),
+        })
+    }
+
+    /// The date in the header, if this is an MP4 file that has one.
+    pub(super) fn header_start_micros(&mut self) -> Option<i64> {
+        Some(Movie::parse(&self.header().ok()?).ok()?.link?.wall_micros)
+    }
+
+    /// The content of `moov`.
+    pub(super) fn header(&mut self) -> io::Result<Vec<u8>> {
+        let moov = self.find_header(b"moov", 0)?;
+        self.read(&moov.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it has no MP4 header"))?.content)
+    }
+
+    /// Returns the next fragments from `offset`, or none at the end.
+    pub(super) fn fragments(&mut self, mut offset: u64) -> io::Result<Vec<StoredFragment>> {
+        let (mut fragments, mut bytes) = (Vec::new(), 0);
+        while bytes < RECORDING_READ_BYTES_MAX
+            && let Some(moof) = self.find_header(b"moof", offset)?
+            && let Some(mdat) = self.find(b"mdat", moof.content.end)?
+        {
+            offset = mdat.content.end;
+            bytes += mdat.content.start - moof.offset;
+            fragments.push(StoredFragment { offset: moof.offset, moof: self.read(&moof.content)?, data: mdat.content });
+        }
+        Ok(fragments)
+    }
+
+    /// Reads exactly this range. The caller limits its size.
+    pub(super) fn read(&mut self, range: &Range<u64>) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
+        self.file.seek(SeekFrom::Start(range.start))?;
+        self.file.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn measure(&mut self, movie: &mut Movie) -> io::Result<i64> {
+        let (mut offset, mut end_micros) = (0, 0);
+        loop {
+            let fragments = self.fragments(offset)?;
+            let Some(last) = fragments.last() else { return Ok(end_micros) };
+            offset = last.data.end;
+            for StoredFragment { offset, moof, data } in &fragments {
+                let Ok(samples) = movie.samples(moof, *offset, data) else { return Ok(end_micros) };
+                end_micros = samples.iter().map(|sample| movie.end_micros(sample)).fold(end_micros, i64::max);
+            }
+        }
+    }
+
+    /// Finds a box that is small enough to be read.
+    fn find_header(&mut self, kind: &[u8; 4], offset: u64) -> io::Result<Option<StoredBox>> {
+        let found = self.find(kind, offset)?;
+        Ok(found.filter(|found| found.content.end - found.offset <= MP4_HEADERS_BYTES_MAX as u64))
+    }
+
+    fn find(&mut self, kind: &[u8; 4], mut offset: u64) -> io::Result<Option<StoredBox>> {
+        for _ in 0..OTHER_BOXES_MAX {
+            let left = self.length.saturating_sub(offset);
+            let head = self.read(&(offset..offset + left.min(BoxHeader::BYTES_MAX as u64)))?;
+            let Some(head) = BoxHeader::parse(&head).ok().flatten().filter(|head| head.length <= left) else { break };
+            if head.kind == *kind {
+                return Ok(Some(StoredBox { offset, content: offset + head.bytes as u64..offset + head.length }));
+            }
+            offset += head.length;
+        }
+        Ok(None)
+    }
+}

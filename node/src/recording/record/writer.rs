@@ -1,0 +1,200 @@
+//! Executes a segmenter's events: creates, appends to and closes the files of one recorder. Blocks.
+//!
+//! Each part is written to the kernel immediately, so it survives a crash of the process. Nothing is synced.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Seek as _, SeekFrom, Write as _};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use tracing::debug;
+use weft_proto::id::PathName;
+use weft_proto::mp4;
+use weft_proto::recording::{FileTemplate, RecordingEvent};
+use weft_proto::time::WallClock;
+
+use super::metrics::METRICS;
+use super::space::SpaceGuard;
+use crate::base::sys;
+use crate::config::Config;
+use crate::hooks::Hooks;
+
+/// The names of the files that this node is writing. The cleaner leaves them alone.
+pub(super) type OpenFiles = Arc<Mutex<BTreeSet<String>>>;
+
+/// The number of names to try. If a name is taken, its time is advanced by one step, so no file is ever overwritten.
+pub(super) const NAME_ATTEMPTS: i64 = 10;
+
+const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
+const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
+                                 in a linked folder need `recordDeleteThroughLinks`)";
+
+/// The reason why a segment ended early.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum WriteError {
+    #[error("{file}: {error}: {}", advice(error))]
+    Io { file: String, error: io::Error },
+    #[error(
+        "{folder}: No space left for recordings: {:.1} MB are free, and `recordMinFree` reserves {:.1} MB: {}",
+        *free_bytes as f64 / 1e6,
+        *reserve as f64 / 1e6,
+        if *deletes_oldest { NOTHING_TO_DELETE } else { FREE_SPACE }
+    )]
+    Full { folder: String, free_bytes: u64, reserve: u64, deletes_oldest: bool },
+    #[error("{file} was deleted while it was being written: a new segment begins")]
+    Deleted { file: String },
+}
+
+/// Writes the files of one path, one after the other.
+pub(super) struct SegmentWriter {
+    path: PathName,
+    hooks: Arc<Hooks>,
+    open_files: OpenFiles,
+    space: SpaceGuard,
+    open: Option<OpenSegment>,
+}
+
+struct OpenSegment {
+    name: String,
+    file: File,
+    /// A transport stream has no header, and so no duration to fill in.
+    has_header: bool,
+    /// The length up to the end of the last complete part.
+    length: u64,
+    /// The duration of the complete parts, or `None` before the first.
+    duration_micros: Option<i64>,
+}
+
+impl SegmentWriter {
+    pub(super) fn new(path: PathName, config: Arc<ArcSwap<Config>>, hooks: Arc<Hooks>, open_files: OpenFiles) -> Self {
+        let space = SpaceGuard::new(path.clone(), config, open_files.clone());
+        Self { path, hooks, open_files, space, open: None }
+    }
+
+    /// Whether the open segment should end early because it takes too much of the disk.
+    pub(super) fn is_oversized(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.length > self.space.segment_bytes_max())
+    }
+
+    /// After an error the open segment is complete as far as it was written, and the remaining events are dropped.
+    pub(super) fn write(&mut self, template: &FileTemplate, events: Vec<RecordingEvent>) -> Result<(), WriteError> {
+        let written = events.into_iter().try_for_each(|event| match event {
+            RecordingEvent::Begin { start, header } => self.begin(template, start, &header),
+            RecordingEvent::Part { bytes, duration_micros } => self.append_part(&bytes, duration_micros),
+            RecordingEvent::End { duration_micros } => {
+                self.close(Some(duration_micros));
+                Ok(())
+            }
+        });
+        written.inspect_err(|_| self.close(None))
+    }
+
+    fn begin(&mut self, template: &FileTemplate, start: WallClock, header: &[u8]) -> Result<(), WriteError> {
+        let mut attempt = 0;
+        let (name, file) = loop {
+            let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
+            let name = template.format(&self.path, start, sys::time_zone::offset_seconds(start));
+            attempt += 1;
+            self.space.admit(&name, 0)?;
+            // The cleaner may remove a folder between its creation and the file's.
+            let is_transient =
+                |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
+            match create(Path::new(&name)) {
+                Ok(file) => break (name, file),
+                Err(error) if is_transient(&error) && attempt < NAME_ATTEMPTS => {}
+                Err(error) => return Err(WriteError::Io { file: name, error }),
+            }
+        };
+        self.open_files.lock().insert(name.clone());
+        METRICS.open_segments.inc();
+        let open = OpenSegment { name, file, has_header: !header.is_empty(), length: 0, duration_micros: None };
+        self.open.insert(open).append(header)
+    }
+
+    fn append_part(&mut self, bytes: &[u8], duration_micros: i64) -> Result<(), WriteError> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        if open.is_deleted() {
+            return Err(WriteError::Deleted { file: open.name.clone() });
+        }
+        self.space.admit(&open.name, bytes.len() as u64)?;
+        open.append(bytes)?;
+        if open.duration_micros.replace(duration_micros).is_none() {
+            debug!(path = %self.path, file = open.name, "segment created");
+            self.hooks.segment_created(&self.path, &open.name);
+        }
+        Ok(())
+    }
+
+    /// Closes the open segment, or removes it if it has no part. `None` uses the duration of the written parts.
+    fn close(&mut self, duration_micros: Option<i64>) {
+        let Some(mut open) = self.open.take() else { return };
+        let duration_micros = duration_micros.or(open.duration_micros);
+        let is_deleted = open.is_deleted();
+        let closed = match duration_micros {
+            Some(micros) => open.complete(micros),
+            None => fs::remove_file(&open.name),
+        };
+        // Readers then measure the file by its parts.
+        if let Err(error) = closed {
+            debug!(path = %self.path, file = open.name, "cannot complete a segment: {error}");
+        }
+        let OpenSegment { name, file, .. } = open;
+        drop(file);
+        self.open_files.lock().remove(&name);
+        METRICS.open_segments.dec();
+        if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
+            METRICS.segments.inc();
+            self.hooks.segment_completed(&self.path, &name, Duration::from_micros(micros.max(0).cast_unsigned()));
+        }
+    }
+}
+
+impl Drop for SegmentWriter {
+    /// A segment is still open only after a panic.
+    fn drop(&mut self) {
+        self.close(None);
+    }
+}
+
+impl OpenSegment {
+    fn append(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
+        self.file.write_all(bytes).map_err(|error| WriteError::Io { file: self.name.clone(), error })?;
+        self.length += bytes.len() as u64;
+        METRICS.bytes.inc_by(bytes.len() as u64);
+        Ok(())
+    }
+
+    fn is_deleted(&self) -> bool {
+        self.file.metadata().is_ok_and(|metadata| sys::fs::is_unlinked(&metadata))
+    }
+
+    /// Truncates the remains of a failed write, and fills in the duration.
+    fn complete(&mut self, duration_micros: i64) -> io::Result<()> {
+        if self.file.stream_position()? > self.length {
+            self.file.set_len(self.length)?;
+        }
+        if self.has_header {
+            let (offset, duration) = mp4::duration_field(duration_micros);
+            self.file.seek(SeekFrom::Start(offset))?;
+            self.file.write_all(&duration)?;
+        }
+        Ok(())
+    }
+}
+
+fn create(file: &Path) -> io::Result<File> {
+    file.parent().map_or(Ok(()), sys::fs::create_private_folders)?;
+    sys::fs::private_file().create_new(true).open(file)
+}
+
+fn advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free some space, or lower `recordDeleteAfter`",
+        ErrorKind::FileTooLarge => "lower `recordSegmentDuration`",
+        _ => "set `recordPath` to a folder that this node's user can write",
+    }
+}

@@ -1,0 +1,6 @@
+//! The code that all protocols share.
+
+pub mod http;
+pub mod pull;
+pub mod server;
+pub mod session;

@@ -1,0 +1,126 @@
+//! Code shared by all pulled sources: context, end reasons and retries.
+//!
+//! A source runs as one task on one worker. Each protocol implements a single attempt, and [`keep`] retries it. The
+//! cluster decides which sources to pull, and `app` starts and stops the tasks.
+
+mod connection;
+pub mod http;
+mod registry;
+mod retry;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use tokio_util::sync::CancellationToken;
+use url::Url;
+use weft_cluster::path::{EndReason, Identity, SessionInfo};
+use weft_cluster::{Fabric, PublishError};
+use weft_proto::id::PathName;
+use weft_proto::media::Tracks;
+
+use crate::config::SourceConfig;
+pub use connection::connect;
+pub use registry::{SourceRegistry, SourceStatus};
+pub use retry::keep;
+
+/// The context for pulling one path's source.
+pub struct PullContext {
+    /// The path.
+    pub path: PathName,
+    /// The source URL, including credentials.
+    pub url: String,
+    /// The source's settings.
+    pub config: SourceConfig,
+    /// How long the server may be silent before the attempt fails.
+    pub read_timeout: Duration,
+    /// Where the media goes.
+    pub fabric: Fabric,
+    /// Cancelled when the source should stop.
+    pub stop: CancellationToken,
+    /// Status that persists across attempts.
+    pub record: Arc<SourceStatus>,
+}
+
+/// The reason a source stopped delivering media.
+#[derive(Debug, thiserror::Error)]
+pub enum SourceEnd {
+    /// The source is no longer needed.
+    #[error("no longer needed on this node")]
+    Stopped,
+    /// The fabric ended the publication.
+    #[error("{}", .0.as_str())]
+    Fabric(EndReason),
+    /// The fabric rejected the publication.
+    #[error("{0}")]
+    Refused(PublishError),
+    /// Connecting failed.
+    #[error("cannot connect to {host}: {error}")]
+    Connect {
+        /// Host and port.
+        host: String,
+        /// The cause.
+        error: std::io::Error,
+    },
+    /// The connection broke.
+    #[error("connection failed: {0}")]
+    Broken(#[from] std::io::Error),
+    /// The server closed it.
+    #[error("closed by the server")]
+    Closed,
+    /// The server was silent for too long.
+    #[error("timed out: {0}")]
+    TimedOut(&'static str),
+    /// The server sent an error or an invalid response.
+    #[error("{0}")]
+    Server(String),
+}
+
+impl PullContext {
+    /// The source as the fabric describes it.
+    pub fn info(&self) -> SessionInfo {
+        let identity = Identity { user: String::new(), address: None };
+        SessionInfo { kind: self.config.kind.name, id: String::new(), identity }
+    }
+
+    /// Runs a step, failing on the read timeout or when the source is stopped.
+    pub async fn step<T, E: From<SourceEnd>>(
+        &self,
+        what: &'static str,
+        step: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        tokio::select! {
+            biased;
+            () = self.stop.cancelled() => Err(SourceEnd::Stopped.into()),
+            done = tokio::time::timeout(self.read_timeout, step) => {
+                done.unwrap_or_else(|_| Err(SourceEnd::TimedOut(what).into()))
+            }
+        }
+    }
+}
+
+/// Decodes a URL's user and password. Returns `None` if it has neither.
+pub fn login(url: &Url) -> Option<(String, String)> {
+    let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let has_one = !url.username().is_empty() || url.password().is_some();
+    has_one.then(|| (decoded(url.username()), decoded(url.password().unwrap_or_default())))
+}
+
+/// Formats the tracks' codecs for display.
+pub fn labels(tracks: &Tracks) -> String {
+    tracks.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_and_password_are_decoded() {
+        let of = |url: &str| login(&Url::parse(url).unwrap());
+        let both = |user: &str, password: &str| Some((user.to_owned(), password.to_owned()));
+        assert_eq!(of("http://host/x"), None);
+        assert_eq!(of("http://me:p%40ss+w%26%25@host/x"), both("me", "p@ss+w&%"));
+        assert_eq!(of("http://me@host/x"), both("me", ""));
+    }
+}

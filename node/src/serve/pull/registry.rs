@@ -1,0 +1,184 @@
+//! Source state that outlives a connection: the current failure, which the API reports, and the client backend that
+//! worked.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::SystemTime;
+
+use parking_lot::Mutex;
+use url::Url;
+use weft_proto::id::PathName;
+
+use super::retry::RetryLogThrottle;
+use super::{SourceEnd, login};
+
+/// The limit on idle entries, since regular expressions can match any number of paths. Each takes about 500 bytes.
+const IDLE_MAX: usize = 4096;
+
+/// All sources of a node. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct SourceRegistry(Arc<Mutex<BTreeMap<PathName, Arc<SourceStatus>>>>);
+
+/// A source's current failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SourceFailure {
+    /// A readable message with passwords redacted.
+    pub reason: String,
+    /// When the source stopped delivering media.
+    pub since: SystemTime,
+}
+
+/// The status of one source.
+#[derive(Debug)]
+pub struct SourceStatus {
+    url: String,
+    trouble: Mutex<Option<SourceFailure>>,
+    pub(super) logged: Mutex<RetryLogThrottle>,
+    /// The backend that last delivered media. The numbering is protocol-specific.
+    backend: AtomicU8,
+}
+
+impl SourceRegistry {
+    /// Returns the status of a path's source, replacing it if the URL has changed.
+    pub fn record(&self, path: &PathName, url: &str) -> Arc<SourceStatus> {
+        let mut records = self.0.lock();
+        if let Some(known) = records.get(path).filter(|known| known.url == url) {
+            return known.clone();
+        }
+        if records.len() >= IDLE_MAX {
+            records.retain(|_, record| Arc::strong_count(record) > 1);
+        }
+        let record = Arc::new(SourceStatus::new(url));
+        records.insert(path.clone(), record.clone());
+        record
+    }
+
+    /// Returns the current failure of a path's source, if any.
+    pub fn trouble(&self, path: &PathName) -> Option<SourceFailure> {
+        self.0.lock().get(path)?.trouble.lock().clone()
+    }
+}
+
+impl SourceStatus {
+    fn new(url: &str) -> Self {
+        let (trouble, logged) = (Mutex::default(), Mutex::default());
+        Self { url: url.to_owned(), trouble, logged, backend: AtomicU8::new(0) }
+    }
+
+    /// Records a failure and returns its redacted message.
+    pub fn fail(&self, end: &SourceEnd) -> String {
+        let reason = without_secrets(&end.to_string(), &self.url);
+        let mut trouble = self.trouble.lock();
+        let since = trouble.as_ref().map_or_else(SystemTime::now, |before| before.since);
+        *trouble = Some(SourceFailure { reason: without_errno(&reason), since });
+        reason
+    }
+
+    /// Clears the failure when the source recovers or stops.
+    pub fn clear_failure(&self) {
+        *self.trouble.lock() = None;
+    }
+
+    /// Whether the source is failing.
+    pub fn is_troubled(&self) -> bool {
+        self.trouble.lock().is_some()
+    }
+
+    /// The backend that last delivered media, or 0 if none has.
+    pub fn backend(&self) -> u8 {
+        self.backend.load(Ordering::Relaxed)
+    }
+
+    /// Records the backend that delivered media. 0 clears it.
+    pub fn remember(&self, backend: u8) {
+        self.backend.store(backend, Ordering::Relaxed);
+    }
+}
+
+/// Redacts secrets, because servers echo URLs in their responses, either verbatim or decoded.
+fn without_secrets(text: &str, url: &str) -> String {
+    let Ok(url) = Url::parse(url) else { return text.to_owned() };
+    let raw = url.password().unwrap_or_default().to_owned();
+    let (_, decoded) = login(&url).unwrap_or_default();
+    let query = url.query().unwrap_or_default();
+    let mut out = text.replace(query, &crate::base::text::redact_query(query));
+    for secret in [raw, decoded] {
+        out = redact(&out, &secret);
+    }
+    out
+}
+
+/// Redacts a secret only where it is a whole word, so that the password "1" does not mangle "401".
+fn redact(text: &str, secret: &str) -> String {
+    if secret.is_empty() {
+        return text.to_owned();
+    }
+    let (mut out, mut rest) = (String::new(), text);
+    while let Some(at) = rest.find(secret) {
+        let (before, after) = (&rest[..at], &rest[at + secret.len()..]);
+        let is_part = |neighbour: Option<char>| neighbour.is_some_and(char::is_alphanumeric);
+        let is_inside =
+            is_part(before.chars().next_back().or(out.chars().next_back())) || is_part(after.chars().next());
+        out.push_str(before);
+        out.push_str(if is_inside { secret } else { "***" });
+        rest = after;
+    }
+    out + rest
+}
+
+/// Removes the error number, such as " (os error 111)".
+fn without_errno(text: &str) -> String {
+    match text.split_once(" (os error ") {
+        Some((before, rest)) => before.to_owned() + rest.split_once(')').map_or("", |(_, after)| after),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn path() -> PathName {
+        PathName::new("cam").unwrap()
+    }
+
+    #[test]
+    fn failure_is_reported_until_cleared() {
+        let registry = SourceRegistry::default();
+        let record = registry.record(&path(), "rtsp://h/a");
+        assert_eq!(registry.trouble(&path()), None);
+        let refused = std::io::Error::from_raw_os_error(111);
+        record.fail(&SourceEnd::Connect { host: "h:554".into(), error: refused });
+        let first = registry.trouble(&path()).unwrap();
+        assert_eq!(first.reason, "cannot connect to h:554: Connection refused");
+        record.fail(&SourceEnd::Closed);
+        assert_eq!(
+            registry.trouble(&path()),
+            Some(SourceFailure { reason: "closed by the server".into(), since: first.since })
+        );
+        record.clear_failure();
+        assert_eq!(registry.trouble(&path()), None);
+    }
+
+    #[test]
+    fn url_change_resets_status() {
+        let registry = SourceRegistry::default();
+        registry.record(&path(), "rtsp://h/a").remember(2);
+        assert_eq!(registry.record(&path(), "rtsp://h/a").backend(), 2);
+        assert_eq!(registry.record(&path(), "rtsp://h/b").backend(), 0);
+    }
+
+    #[test]
+    fn echoed_passwords_are_redacted() {
+        let url = "rtsp://me:p%40ss@h/a";
+        let redacted = |text: &str| without_secrets(text, url);
+        assert_eq!(redacted("404 rtsp://me:p%40ss@h/a, or p@ss"), "404 rtsp://me:***@h/a, or ***");
+        assert_eq!(
+            without_secrets("401: user 0, password 01 or 0", "rtsp://me:0@h/"),
+            "401: user ***, password 01 or ***"
+        );
+        assert_eq!(without_secrets("closed", "rtsp://me@h/"), "closed");
+        assert_eq!(without_secrets("0xx", "rtsp://me:x@h/"), "0xx");
+    }
+}

@@ -1,0 +1,70 @@
+//! An HTTP server on a dedicated thread, so that its slow requests delay neither joins nor media.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use actix_rt::Arbiter;
+
+use super::{Generation, ServerError, Sockets};
+use crate::config::Config;
+use crate::config::section::Declaration;
+use crate::io::worker::admission::Admission;
+use crate::serve::http::{self, HttpHandler, HttpOptions};
+
+/// The request handler of a [`ThreadedServer`].
+pub trait ThreadedHandler: HttpHandler + Clone + Send {
+    /// The configuration key of the listen address.
+    const ADDRESS_KEY: &'static str;
+
+    /// Returns the listener and certificate that a configuration specifies.
+    fn declaration(config: &Config) -> Declaration;
+
+    /// The connection limits.
+    fn admission(&self) -> Arc<Admission>;
+}
+
+/// An HTTP server with its own thread. It exists even while disabled.
+pub struct ThreadedServer<H> {
+    handler: H,
+    sockets: Sockets,
+    generation: Generation,
+    /// Started when the server is first enabled.
+    thread: Option<Arbiter>,
+}
+
+impl<H: ThreadedHandler> ThreadedServer<H> {
+    /// Binds the sockets for a configuration, reusing those in `old` that still match.
+    pub fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerError> {
+        old.reopen(H::declaration(config), config, 1)
+    }
+
+    /// Starts serving if there is a socket.
+    pub fn start(config: &Config, handler: H, sockets: Sockets) -> Self {
+        let mut server = Self { handler, sockets: Sockets::default(), generation: Generation::default(), thread: None };
+        server.commit(config, sockets);
+        server
+    }
+
+    /// The part of a reload that can fail.
+    pub fn prepare(&self, config: &Config) -> Result<Sockets, ServerError> {
+        Self::bind(config, &self.sockets)
+    }
+
+    /// Applies new settings and sockets. Requests in flight continue.
+    pub fn commit(&mut self, config: &Config, sockets: Sockets) {
+        (self.sockets, self.generation) = (sockets, Generation::default());
+        let mut listeners = self.sockets.take_listeners(&self.generation);
+        if listeners.is_empty() {
+            return;
+        }
+        let handler = self.handler.clone();
+        let options = HttpOptions {
+            admission: handler.admission(),
+            tls: listeners.tls().cloned(),
+            write_timeout: config.write_timeout,
+        };
+        let accept =
+            move || listeners.accept(H::ADDRESS_KEY, |listener| http::accept(Rc::new(handler), options, listener));
+        self.thread.get_or_insert_with(Arbiter::new).spawn_fn(accept);
+    }
+}

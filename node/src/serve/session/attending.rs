@@ -1,0 +1,42 @@
+//! A viewer of output that all viewers share, such as segments or a multicast group.
+
+use std::sync::Arc;
+
+use weft_cluster::stream::Stream;
+use weft_cluster::{Fabric, ReaderHandle, SubscribeError};
+use weft_proto::id::PathName;
+
+use super::SessionEnd;
+use super::permit::Role;
+use super::registry::SessionRecord;
+
+/// A reader slot on a path. It is listed and counts toward `maxReaders`, but has no cursor and is never woken: its
+/// owner polls [`Self::ended`].
+#[derive(Debug)]
+pub struct Attending {
+    handle: Arc<ReaderHandle>,
+    record: Arc<SessionRecord>,
+}
+
+impl Attending {
+    /// Takes a reader slot for a session.
+    pub async fn begin(fabric: &Fabric, path: PathName, record: Arc<SessionRecord>) -> Result<Self, SubscribeError> {
+        Ok(Self::at(Arc::new(fabric.attend(path, record.info()).await?), record))
+    }
+
+    /// Uses a slot that the session already holds.
+    pub fn at(handle: Arc<ReaderHandle>, record: Arc<SessionRecord>) -> Self {
+        record.set_role(Some(Role::Reader));
+        Self { handle, record }
+    }
+
+    /// The stream being viewed.
+    pub fn stream(&self) -> &Arc<Stream> {
+        self.handle.stream()
+    }
+
+    /// Why the viewer was ended, if it was.
+    pub fn ended(&self) -> Option<SessionEnd> {
+        self.record.stopped().map(SessionEnd::Stopped).or_else(|| self.handle.ended().map(SessionEnd::Fabric))
+    }
+}

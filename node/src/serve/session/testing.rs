@@ -1,0 +1,239 @@
+//! A node without sockets, threads or a real clock, for tests of sessions over in-memory connections.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use tokio::io::DuplexStream;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+use uuid::Uuid;
+use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
+use weft_cluster::path::SessionInfo;
+use weft_cluster::{Clock, Fabric, FabricConfig, Publication};
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::media::{Payload, TrackId, Tracks, Unit};
+
+use super::permit::{Permit, Role};
+use super::registry::{SessionCounters, SessionKind, SessionRecord};
+use super::stream_loop::{Accepted, StreamLoop, StreamSession};
+use super::{Services, SessionEnd};
+use crate::app::policy::ConfigPolicy;
+use crate::auth::{AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease};
+use crate::config::{Config, LoadSource};
+use crate::io::worker::Worker;
+use crate::serve::server::{ProtocolServer, Sockets};
+
+/// The address of all test clients. Nothing is sent to it.
+pub(crate) const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 5000);
+
+/// Bytes that an in-memory connection holds in each direction.
+const PIPE_BYTES: usize = 8 << 10;
+
+/// The stream of all tests: G.711, which every protocol carries and none has to parse.
+pub(crate) const SDP: &str =
+    "v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\nt=0 0\r\nm=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
+
+/// Length of one frame, in bytes and in ticks.
+pub(crate) const FRAME_BYTES: usize = 160;
+
+/// A fabric and one worker, on the test's thread.
+pub(crate) struct TestNode {
+    pub(crate) services: Arc<Services>,
+    pub(crate) worker: Rc<Worker>,
+    pub(crate) backend: Arc<TestBackend>,
+}
+
+/// Stands in for the authenticator and the cluster.
+#[derive(Default)]
+pub(crate) struct TestBackend {
+    pub(crate) auth_delay: Mutex<Duration>,
+    pub(crate) claim_delay: Mutex<Duration>,
+    /// The required password; `None` admits everyone.
+    pub(crate) password: Mutex<Option<&'static str>>,
+    pub(crate) revoker: tokio::sync::watch::Sender<()>,
+}
+
+/// The client's end of a session.
+pub(crate) struct TestConnection {
+    pub(crate) stream: DuplexStream,
+    pub(crate) record: Arc<SessionRecord>,
+    pub(crate) task: JoinHandle<SessionEnd>,
+}
+
+/// A protocol client for the shared test cases. It uses the path `cam`.
+pub(crate) trait TestClient: Sized {
+    /// Connects, up to the first request that needs a permit.
+    async fn connect(node: &TestNode) -> Self;
+
+    /// Starts reading or publishing, as `joe` if there is a password. Returns whether the server accepted.
+    async fn begin(&mut self, role: Role, password: Option<&str>) -> bool;
+
+    /// Publishes a frame whose bytes are all `number`.
+    async fn send_frame(&mut self, number: u8);
+
+    /// The number of the next frame; `None` when the server ends the stream.
+    async fn next_frame(&mut self) -> Option<u8>;
+
+    /// A request that is always answered.
+    fn ping() -> Vec<u8>;
+
+    fn connection(&mut self) -> &mut TestConnection;
+}
+
+impl TestNode {
+    /// Pauses the runtime's clock: from now on time passes only while all tasks wait.
+    pub(crate) fn start(yaml: &str) -> Self {
+        tokio::time::pause();
+        let (policy, backend) = (Arc::new(ConfigPolicy::new(config(yaml))), Arc::<TestBackend>::default());
+        let (config, clock) = (policy.config.clone(), Clock::start());
+        let fabric = Fabric::start(FabricConfig {
+            node: "a".into(),
+            claimant: backend.clone(),
+            budget_bytes: 64 << 20,
+            policy,
+            clock,
+        });
+        let hooks = crate::hooks::Hooks::new(config.clone(), "a", actix_rt::Arbiter::current(), None);
+        let services =
+            Services { fabric, authenticator: backend.clone(), config, admission: Arc::default(), hooks, faults: None };
+        Self { services: Arc::new(services), worker: Worker::start(0), backend }
+    }
+
+    pub(crate) fn server<S: ProtocolServer>(&self) -> Arc<S> {
+        let settings = S::prepare(&self.services.config.load(), &Sockets::default()).unwrap();
+        Arc::new(S::new(self.services.clone(), settings).unwrap())
+    }
+
+    pub(crate) fn connect<S: StreamSession>(&self, open: impl FnOnce(Accepted) -> S) -> TestConnection {
+        let (stream, server_end) = tokio::io::duplex(PIPE_BYTES);
+        let (reader, writer) = tokio::io::split(server_end);
+        let mut session = open(Accepted { peer: PEER, local_port: 554, is_encrypted: false });
+        let (record, admitted) =
+            (session.connection().record.clone(), self.services.admission.admit(PEER.ip()).unwrap());
+        TestConnection {
+            stream,
+            record,
+            task: actix_rt::spawn(StreamLoop::new(session, admitted, reader, writer).run()),
+        }
+    }
+
+    /// Publishes `cam` without a protocol.
+    pub(crate) async fn publish(&self) -> Publication {
+        self.services.fabric.publish_source(cam(), session_info(), tracks()).await.unwrap()
+    }
+}
+
+impl TestConnection {
+    /// Waits up to `seconds` for the session to end, and returns the reason.
+    pub(crate) async fn ended_within(&mut self, seconds: u64) -> SessionEnd {
+        tokio::time::timeout(Duration::from_secs(seconds), &mut self.task).await.expect("the session ends").unwrap()
+    }
+}
+
+#[async_trait]
+impl Authenticator for TestBackend {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
+        let (delay, wanted) = (*self.auth_delay.lock(), *self.password.lock());
+        sleep(delay).await;
+        let user = match (wanted, &request.credentials) {
+            (None, _) => None,
+            (Some(wanted), Some(Credentials::Password { user, password })) if *password == wanted => Some(*user),
+            (Some(wanted), Some(Credentials::Proof { user, proof })) if proof.fits(wanted) => Some(*user),
+            (_, None) => return AuthDecision::Refuse(AuthError::NoCredentials),
+            _ => return AuthDecision::Refuse(AuthError::WrongCredentials),
+        };
+        let mut revoked = self.revoker.subscribe();
+        let lease = Lease::new(Grant::Anonymous, async move { revoked.changed().await.unwrap_or(()) });
+        AuthDecision::Allow { user: user.map(Arc::from), lease: Some(lease), path: None }
+    }
+}
+
+impl OwnershipClient for TestBackend {
+    fn claim(&self, _: &PathName, _: bool) -> ClaimFuture {
+        let delay = *self.claim_delay.lock();
+        Box::pin(async move {
+            sleep(delay).await;
+            Ok(Epoch(1))
+        })
+    }
+
+    fn let_go(&self, _: &PathName) {}
+
+    fn owner(&self, _: &PathName) -> Option<(String, Epoch)> {
+        None
+    }
+
+    fn elsewhere(&self) -> Option<String> {
+        Some("b.example".into())
+    }
+}
+
+/// The tracks of [`SDP`].
+pub(crate) fn tracks() -> Tracks {
+    Tracks::new(vec![weft_proto::sdp::parse(SDP.as_bytes()).unwrap().media.remove(0).track]).unwrap()
+}
+
+pub(crate) fn cam() -> PathName {
+    PathName::new("cam").unwrap()
+}
+
+/// Session info for a dummy protocol.
+pub(crate) fn session_info() -> SessionInfo {
+    SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()).info()
+}
+
+/// A frame whose bytes are all `number`.
+pub(crate) fn frame(number: u8) -> Unit {
+    let (ticks, payload) = (i64::from(number) * FRAME_BYTES as i64, Payload::single(vec![number; FRAME_BYTES].into()));
+    Unit {
+        track: TrackId(0),
+        pts: ticks,
+        dts: ticks,
+        captured: None,
+        random_access: true,
+        discardable: false,
+        marker: false,
+        payload,
+    }
+}
+
+pub(crate) fn push_frame(publication: &mut Publication, number: u8) {
+    publication.push(frame(number));
+    publication.flush().unwrap();
+}
+
+/// Loads a configuration from YAML text.
+pub(crate) fn config(yaml: &str) -> Config {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, yaml).unwrap();
+    Config::load(&LoadSource::file(file.path())).unwrap_or_else(|errors| panic!("{errors}")).config
+}
+
+/// A publisher's record in which no two values are the same, for tests of the API's shapes.
+pub(crate) fn sample_record<D>(kind: &'static SessionKind, details: D) -> SessionRecord<D> {
+    let mut record = SessionRecord::new(kind, PEER, details);
+    (record.id, record.parent, record.created) = (Uuid::from_u128(9), Some(Uuid::from_u128(2)), UNIX_EPOCH);
+    record.grant(&Permit { path: cam(), query: "a=b".into(), user: "joe".into(), path_keys: None, lease: None });
+    record.set_role(Some(Role::Publisher));
+    record.set_user_agent("VLC");
+    record.counters = Arc::new(SessionCounters {
+        inbound_bytes: 1.into(),
+        inbound_packets: 2.into(),
+        inbound_lost: 3.into(),
+        inbound_in_error: 4.into(),
+        inbound_jitter: 5.5f64.to_bits().into(),
+        inbound_rtcp: 6.into(),
+        inbound_rtcp_in_error: 7.into(),
+        outbound_bytes: 8.into(),
+        outbound_packets: 9.into(),
+        outbound_reported_lost: 10.into(),
+        outbound_discarded: 11.into(),
+        outbound_rtcp: 12.into(),
+        outbound_repeated: 13.into(),
+    });
+    record
+}
