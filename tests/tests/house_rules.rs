@@ -1,4 +1,4 @@
-//! The walls of the house stand: who may use whom, and what each room must never have.
+//! Checks the architecture: which crates and modules may use each other, and what each must not contain.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,19 +7,19 @@ use std::process::Command;
 use serde_json::Value;
 use weft_tests::rust_files::{RustFile, production, root};
 
-/// Crates in the order of the one straight line; each may use those before it.
-const LINE: &[&str] = &["weft-proto", "weft-cluster", "weft-node"];
+/// The product's crates in dependency order. Each may use those before it.
+const PRODUCT: &[&str] = &["weft-proto", "weft-cluster", "weft-node"];
 
-/// Crates at the end of the line; nobody uses them.
-const ENDS: &[&str] = &["weft-chaos", "weft-tests"];
+/// Tools that the product's crates must not use.
+const TOOLS: &[&str] = &["weft-chaos", "weft-tests"];
 
 /// The folders of all crates.
 const CRATES: [&str; 5] = ["proto", "cluster", "node", "chaos", "tests"];
 
-/// The one list of protocols.
+/// The only file that imports the protocols.
 const SERVERS: &str = "node/src/app/servers.rs";
 
-/// Production lines of one file, and of nine files in ten.
+/// Limits on non-test lines: for every file, and for the 90th percentile.
 const LINES_MAX: usize = 800;
 const LINES_P90_MAX: usize = 400;
 
@@ -29,7 +29,7 @@ fn cargo(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// The direct dependencies of a crate, without those of its tests.
+/// The direct dependencies of a crate, excluding dev-dependencies.
 fn dependencies(name: &str) -> BTreeSet<String> {
     let metadata: Value =
         serde_json::from_str(&cargo(&["metadata", "--format-version", "1", "--no-deps", "--offline"])).expect("JSON");
@@ -39,7 +39,7 @@ fn dependencies(name: &str) -> BTreeSet<String> {
     all.filter(|one| one["kind"] != "dev").map(|one| one["name"].as_str().expect("a name").to_owned()).collect()
 }
 
-/// Fails with every line of code in which `is_bad` finds something.
+/// Fails and lists every line of code for which `is_bad` returns a complaint.
 fn assert_nowhere(files: &[RustFile], is_bad: impl Fn(&RustFile, &str) -> Option<String>) {
     assert!(!files.is_empty(), "no source found");
     let found: Vec<String> = files
@@ -54,7 +54,7 @@ fn names(line: &str, words: &[&str]) -> Option<String> {
     words.iter().find(|word| line.contains(**word)).map(|word| format!("`{word}` in `{}`", line.trim()))
 }
 
-/// The modules that the list of protocols names.
+/// Returns the module names of the protocols in [`SERVERS`].
 fn protocols() -> Vec<String> {
     let list = std::fs::read_to_string(root().join(SERVERS)).expect("the list of protocols");
     let found: Vec<String> =
@@ -107,18 +107,18 @@ fn assert_layers(folder: &str, layers: &[&str]) {
 }
 
 #[test]
-fn crates_use_only_those_to_their_left() {
-    for (index, name) in LINE.iter().enumerate() {
+fn crates_depend_in_one_direction() {
+    for (index, name) in PRODUCT.iter().enumerate() {
         let forbidden: Vec<String> = dependencies(name)
             .into_iter()
-            .filter(|used| LINE[index..].contains(&used.as_str()) || ENDS.contains(&used.as_str()))
+            .filter(|used| PRODUCT[index..].contains(&used.as_str()) || TOOLS.contains(&used.as_str()))
             .collect();
         assert!(forbidden.is_empty(), "{name} uses {forbidden:?}");
     }
 }
 
 #[test]
-fn proto_depends_on_no_runtime_socket_clock_or_chance() {
+fn proto_dependencies_are_sans_io() {
     let allowed: BTreeSet<&str> = [
         "base64",
         "bincode",
@@ -136,7 +136,7 @@ fn proto_depends_on_no_runtime_socket_clock_or_chance() {
     .into();
     let others: Vec<String> =
         dependencies("weft-proto").into_iter().filter(|used| !allowed.contains(used.as_str())).collect();
-    assert!(others.is_empty(), "is {others:?} free of input, output, clocks and chance? Then allow it here");
+    assert!(others.is_empty(), "allow {others:?} here if it uses no I/O, clock or randomness");
     let tree = cargo(&["tree", "-p", "weft-proto", "-e", "normal", "--prefix", "none", "--offline"]);
     for banned in ["tokio", "mio", "socket2", "rand", "getrandom", "async-std", "chrono", "time", "actix"] {
         let is_there = tree.lines().any(|line| line.split(' ').next() == Some(banned));
@@ -145,7 +145,7 @@ fn proto_depends_on_no_runtime_socket_clock_or_chance() {
 }
 
 #[test]
-fn proto_opens_nothing_and_asks_no_clock() {
+fn proto_uses_no_io_or_clock() {
     let words = &[
         "std::net::Tcp",
         "std::net::Udp",
@@ -234,7 +234,7 @@ fn proto_modules_use_only_lower_layers() {
 }
 
 #[test]
-fn only_the_list_of_servers_names_protocols() {
+fn shared_code_names_no_protocol() {
     let protocols = protocols();
     // `limits` adds up the bounds of all protocols, and `egress` knows the client libraries of each.
     let may_name = |file: &RustFile| {
@@ -245,7 +245,7 @@ fn only_the_list_of_servers_names_protocols() {
     };
     let others: Vec<RustFile> = production("node/src").into_iter().filter(|file| !may_name(file)).collect();
     assert_nowhere(&others, |_, line| {
-        // Keys, flags and messages are texts.
+        // Skip string literals, which hold keys, flags and messages.
         let outside = |text: &str, quote| text.split(quote).step_by(2).collect::<String>();
         let code = outside(&outside(line, '"'), '`').to_ascii_lowercase();
         protocols
@@ -256,7 +256,7 @@ fn only_the_list_of_servers_names_protocols() {
 }
 
 #[test]
-fn only_sys_knows_the_operating_system() {
+fn os_specific_code_is_in_sys() {
     let words = [
         "os::unix",
         "os::fd",
@@ -292,11 +292,11 @@ fn files_stay_small() {
 }
 
 #[test]
-fn one_cryptography_and_it_is_not_ring_or_openssl() {
+fn no_ring_or_openssl() {
     for banned in ["ring", "openssl", "openssl-sys", "native-tls"] {
         // When nothing depends on it, cargo prints nothing to stdout.
         let users = cargo(&["tree", "--workspace", "-i", banned, "--target", "x86_64-unknown-linux-gnu", "--offline"]);
-        assert!(users.is_empty(), "{banned} came in:\n{users}");
+        assert!(users.is_empty(), "{banned} is a dependency of:\n{users}");
     }
 }
 
@@ -306,13 +306,13 @@ fn every_crate_follows_the_workspace_lints() {
         let manifest = root().join(part).join("Cargo.toml");
         let text =
             std::fs::read_to_string(&manifest).unwrap_or_else(|error| panic!("{}: {error}", Path::new(part).display()));
-        assert!(text.contains("[lints]\nworkspace = true"), "{part} has lints of its own");
+        assert!(text.contains("[lints]\nworkspace = true"), "{part} does not use the workspace lints");
     }
 }
 
 #[test]
-fn a_type_name_is_unique_in_its_crate_unless_it_names_a_role() {
-    // What sibling modules, such as the protocols, each have one of.
+fn type_names_are_unique_per_crate() {
+    // Exceptions: role names that sibling modules, such as the protocols, each define.
     let roles = |name| match name {
         "proto" => "Action ClientEvent ClientMachine Outcome PendingRequest ReceivedUnit ServerMachine Sps State Vui",
         "cluster" => "Command Event Inner Job Shared State",

@@ -187,7 +187,11 @@ fn changes_are_rejected_without_quorum() {
     let answer = cluster.nodes[0].send("POST", "/v3/config/paths/add/new", &json!({}));
     assert_eq!(answer.status, 503, "{}", answer.body);
     assert!(answer.body.contains("no quorum"), "{}", answer.body);
-    assert!(begun.elapsed() < Duration::from_secs(6), "exceeded the claim timeout: {:?}", begun.elapsed());
+    weft_tests::assert_timing!(
+        begun.elapsed() < Duration::from_secs(6),
+        "exceeded the claim timeout: {:?}",
+        begun.elapsed()
+    );
     assert!(configured(&cluster.nodes[0]).contains("all_others"), "reads should still work");
     write(&cluster.nodes[0], "PATCH", "/v3/config/global/patch", &json!({"readTimeout": "11s"}));
     cluster.nodes[1].start();
