@@ -1,8 +1,8 @@
-//! The harness of Weft's whole-system tests: real servers, real clients, and a measure of what arrives.
+//! The harness for Weft's whole-system tests, which run real servers and clients and check the received media.
 //!
-//! A test starts a [`server::Server`] of its own on free ports, lets [`clients`] publish a [`media::Media`] file and read
-//! it back, and hands what they wrote to [`compare`]. Where a client's own buffering would hide what is measured, the
-//! small reader of [`rtsp`] stands in.
+//! A test starts its own [`server::Server`] on free ports, lets [`clients`] publish a [`media::Media`] file and read it
+//! back, and passes their output to [`compare`]. Where a client's buffering would distort a measurement, tests use the
+//! minimal reader in [`rtsp`].
 //!
 //! Tests wait for states, never for a fixed time ([`wait`]). Every wait has a timeout, and every test has a
 //! [`deadline`]. A missing tool fails the test instead of skipping it ([`tools`]). Only failures marked as timing are

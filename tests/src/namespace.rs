@@ -4,10 +4,10 @@ use std::process::Command;
 
 use crate::{sys, tools};
 
-/// Tells the inner run that it is inside.
+/// Set for the run inside the namespace.
 const INSIDE: &str = "WEFT_TEST_NAMESPACE";
 
-/// Runs `test`, the body of the calling test, in a network namespace of its own, in a process of its own.
+/// Runs `test`, the body of the calling test, in a new process and network namespace.
 ///
 /// Otherwise multicast would leave the machine by its default route. The inner run's output is forwarded, and its
 /// failure fails the test.
@@ -19,18 +19,18 @@ pub fn alone(test: impl FnOnce()) {
         }
         return test();
     }
-    let itself = std::env::current_exe().expect("a test knows its own file");
+    let itself = std::env::current_exe().expect("path of the test binary");
     let thread = std::thread::current();
     let name = thread.name().expect("a test's thread has the test's name");
     let mut inner = sys::unshare();
     inner.args(["--net", "--"]).arg(itself).args(["--exact", name, "--nocapture"]);
     let output = inner.env(INSIDE, "1").output().unwrap_or_else(|error| panic!("unshare (util-linux): {error}"));
-    let (said, complained) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {
-        println!("in a namespace of its own, {}:\n{said}{complained}", output.status);
-        // No message of its own: the inner run's decides whether this is a timing failure.
+        println!("in a private namespace, {}:\n{stdout}{stderr}", output.status);
+        // Panic without a message, because the inner run's message decides whether this is a timing failure.
         std::panic::resume_unwind(Box::new(()));
     }
-    assert!(said.contains("running 1 test"), "there is no test called {name}:\n{said}");
-    print!("{said}");
+    assert!(stdout.contains("running 1 test"), "there is no test called {name}:\n{stdout}");
+    print!("{stdout}");
 }

@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn group_overgrows_by_size() {
+    fn group_exceeds_byte_limit() {
         let bounds = LogLimits { group_bytes_max: 100_000, ..limits(4) };
         let log = filled(bounds, 200, 10_000, 1000);
         assert!(log.is_overgrown());

@@ -19,7 +19,7 @@ pub const CONNECTIONS_MAX: u32 = 65_536;
 /// Time limit for a connection's TLS handshake and first accepted request.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The authenticator must decide in this time.
+/// Time limit for an authentication decision.
 pub const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for an authentication endpoint or JWKS server. It leaves time to respond to the client.
@@ -35,7 +35,7 @@ pub const AUTH_WAITING_NODE_MAX: u32 = 1024;
 /// Clients from one address that are waiting for authentication.
 pub const AUTH_WAITING_ADDRESS_MAX: u32 = 256;
 
-/// Sessions being rechecked with the endpoint at once. More wait.
+/// Sessions being rechecked with the endpoint at once. Further ones are queued.
 pub const AUTH_RECHECKS_MAX: usize = 64;
 
 /// Minimum capacity of each cache of decisions, failures and nonces. It fills a hash table of 2^14 slots; all caches
@@ -72,13 +72,13 @@ pub const THROTTLE_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a publisher may hold part of the shared budget without completing a unit. 16 MB takes 20 s at 6 Mbit/s.
 pub const PARTIAL_UNIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Bytes of one chunk that a publisher's packets are read into.
+/// Size of each buffer that a publisher's packets are read into.
 pub const PUBLISHER_CHUNK_BYTES: usize = 64 << 10;
 
-/// Bytes of the chunk that requests are read into.
+/// Size of the buffer that requests are read into.
 pub const REQUEST_CHUNK_BYTES: usize = 1024;
 
-/// Bytes of a PROXY header beyond the addresses, such as certificate names.
+/// Maximum size of a PROXY header beyond the addresses, such as certificate names.
 pub const PROXY_HEADER_BYTES_MAX: usize = 2048;
 
 /// Time for a stopping node to hand over leadership and promote remote standbys: a few round trips and an election.
@@ -118,13 +118,13 @@ pub const COMMANDS_WAITING_MAX: usize = 4096;
 /// Size of an `alwaysAvailableFile`, which is held in memory: two minutes at 4 Mbit/s.
 pub const FILLER_FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// Entries of `webhooks`.
+/// Maximum number of `webhooks`.
 pub const WEBHOOKS_MAX: usize = 16;
 
 /// Events that wait for one webhook, usually 400 bytes each. More are dropped and counted.
 pub const WEBHOOK_QUEUE_MAX: usize = 4096;
 
-/// Bytes of a webhook's response, which is read only to keep the connection.
+/// Maximum size of a webhook's response, which is read only to keep the connection.
 pub const WEBHOOK_RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Characters kept of a client's user agent.
@@ -151,7 +151,7 @@ pub const HLS_AHEAD_MAX: Duration = Duration::from_secs(30);
 /// Bytes read ahead across all renditions: 30 s at 8 Mbit/s. Higher bitrates get a shorter read-ahead.
 pub const HLS_AHEAD_BYTES_MAX: usize = 32 << 20;
 
-/// Bytes of an HTTP request's head.
+/// Maximum size of an HTTP request head.
 pub const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// An HTTP connection is closed after this long without a request.
@@ -163,17 +163,17 @@ pub const HTTP_BODY_BYTES_MAX: usize = 10 << 20;
 /// Bodies up to this size are limited only by the number of connections.
 pub const HTTP_BODY_SMALL_BYTES: u64 = 64 << 10;
 
-/// Larger bodies being read at once. More wait.
+/// Larger bodies being read at once. Further ones are queued.
 pub const HTTP_LARGE_BODIES_MAX: usize = 3;
 
 /// Metrics pages being written at once. Each holds a copy of the figures of all paths and sessions. Further scrapes
 /// wait, and are then refused.
 pub const METRICS_PAGES_MAX: usize = 4;
 
-/// Searches and reads of recordings that run at once, each on a thread. More wait.
+/// Concurrent searches and reads of recordings, one thread each. Further ones are queued.
 pub const RECORDING_READS_MAX: usize = 16;
 
-/// Bytes of one read of a recording, and of the fragment headers that are fetched together.
+/// Maximum size of one read from a recording, and of the fragment headers that are fetched together.
 pub const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
 
 /// Size of a peer's response about its recordings: the start times of 1.8 million segments.
@@ -190,13 +190,13 @@ pub const PLAYBACK_DOWNLOADS_MAX: usize = 64;
 /// Samples in a plain MP4 download: 3.6 hours at 30 fps with AAC. They take 56 MB until the header is built.
 pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
 
-/// Plain MP4 headers being built at once. More wait.
+/// Plain MP4 headers being built at once. Further ones are queued.
 pub const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
 
 /// Open event streams of the console on one node; more get 503. Each holds one frame.
 pub const CONSOLE_VIEWERS_MAX: usize = 32;
 
-/// Rows of one list in a frame of the console.
+/// Maximum rows per list in a console update.
 pub const CONSOLE_ROWS_MAX: usize = 200;
 
 /// Size of a console viewer's search and path as JSON. Two copies for every viewer fit into a 64 KB peer query.

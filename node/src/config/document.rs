@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_document_ignores_file_and_stays_whole() {
+    fn full_replacement_overrides_file() {
         let wanted = shared(json!({"paths": {"x": {}}}));
         let document = next(&Document::default(), &wanted, true);
         assert_eq!(document.over(&file()), wanted);

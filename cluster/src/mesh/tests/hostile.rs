@@ -206,7 +206,7 @@ async fn lifeline_requires_connected_process() {
 }
 
 #[tokio::test]
-async fn a_crowd_of_strangers_does_not_keep_members_out() {
+async fn connection_flood_does_not_block_members() {
     let ours = authority();
     let a = MeshNode::start(&ours, 1);
     let other = authority();

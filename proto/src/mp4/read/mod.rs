@@ -156,7 +156,7 @@ impl Mp4Demuxer {
         self.units.pop_front()
     }
 
-    /// The tracks in the order of the initialisation segment; `None` for one whose parameters have not come yet.
+    /// The tracks in the order of the initialisation segment; `None` until a track's parameters arrive.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
         self.streams.iter().map(ElementaryStream::track)
     }
