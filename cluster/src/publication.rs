@@ -90,7 +90,7 @@ impl Publication {
         self.slot.stall_detector.note_activity(now);
         // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
-        target.stream.see_clocks(now, wall);
+        target.stream.sync_clocks(now, wall);
         target.stream.push(target.generation, &mut self.staged, at.min(now))
     }
 

@@ -18,7 +18,7 @@ impl OwnershipEvents for Inner {
         if NO_DEMOTION.is_on() {
             return;
         }
-        if self.directory.assignments.take(path) {
+        if self.directory.assignments.unassign(path) {
             self.registry.notify(SourceUnassigned { path: path.clone() });
         }
         let Some(shared) = self.directory.find(path) else { return };
@@ -41,7 +41,7 @@ impl OwnershipEvents for Inner {
         if NO_DEMOTION.is_on() {
             return;
         }
-        if self.directory.assignments.take(path) {
+        if self.directory.assignments.unassign(path) {
             self.registry.notify(SourceUnassigned { path: path.clone() });
         }
         self.registry.notify(TakenOver { path: path.clone() });
@@ -61,7 +61,7 @@ impl OwnershipEvents for Inner {
             warn!(%path, "releasing a path assigned to this node: it has no source or standby here");
             return false;
         };
-        self.directory.assignments.give(path, &source);
+        self.directory.assignments.assign(path, &source);
         self.registry.notify(SourceAssigned { path: path.clone(), epoch });
         true
     }

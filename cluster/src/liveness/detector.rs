@@ -96,7 +96,7 @@ impl FailureDetector {
     }
 
     /// Records a heartbeat. Heartbeats from an older incarnation are ignored.
-    pub fn heard(&mut self, node: NodeId, incarnation: u64, now: Now) {
+    pub fn on_heartbeat(&mut self, node: NodeId, incarnation: u64, now: Now) {
         let peer = self.peers.entry(node).or_insert(ObservedPeer { incarnation, heard: now, cut: false });
         if incarnation >= peer.incarnation {
             *peer = ObservedPeer { incarnation, heard: now, cut: false };
@@ -119,7 +119,7 @@ impl FailureDetector {
     }
 
     /// Records a reset of the idle lifeline connection. The kernel sends one as soon as the process dies.
-    pub fn cut(&mut self, node: NodeId, incarnation: u64) {
+    pub fn on_lifeline_lost(&mut self, node: NodeId, incarnation: u64) {
         if let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.incarnation == incarnation) {
             peer.cut = true;
         }
@@ -175,7 +175,7 @@ mod tests {
     fn watching() -> FailureDetector {
         let mut detector = FailureDetector::open(LivenessTimings::default(), at(0));
         run(&mut detector, 0, 1000);
-        detector.heard(B, 1, at(1000));
+        detector.on_heartbeat(B, 1, at(1000));
         detector
     }
 
@@ -201,7 +201,7 @@ mod tests {
         run(&mut detector, 1700, 1700);
         assert_eq!(detector.health(B, 1, at(1700)), PeerHealth::Down);
         // `expect` has no effect after a heartbeat.
-        detector.heard(B, 1, at(1700));
+        detector.on_heartbeat(B, 1, at(1700));
         detector.expect(B, 1, at(1750));
         assert_eq!(detector.health(B, 1, at(1750)), PeerHealth::Alive);
     }
@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(detector.health(B, 1, at(1550)), PeerHealth::Suspect);
         run(&mut detector, 1600, 1600);
         assert_eq!(detector.health(B, 1, at(1600)), PeerHealth::Down);
-        detector.heard(B, 1, at(1610));
+        detector.on_heartbeat(B, 1, at(1610));
         assert_eq!(detector.health(B, 1, at(1610)), PeerHealth::Alive);
     }
 
@@ -253,19 +253,19 @@ mod tests {
     #[test]
     fn lifeline_reset_only_causes_suspicion() {
         let mut detector = watching();
-        detector.cut(B, 1);
+        detector.on_lifeline_lost(B, 1);
         assert_eq!(detector.health(B, 1, at(1001)), PeerHealth::Suspect);
-        detector.heard(B, 1, at(1002));
+        detector.on_heartbeat(B, 1, at(1002));
         assert_eq!(detector.health(B, 1, at(1002)), PeerHealth::Alive, "a heartbeat clears the suspicion");
-        detector.cut(B, 0);
+        detector.on_lifeline_lost(B, 0);
         assert_eq!(detector.health(B, 1, at(1003)), PeerHealth::Alive, "the lifeline of an older process");
     }
 
     #[test]
     fn health_is_tracked_per_incarnation() {
         let mut detector = watching();
-        detector.heard(B, 2, at(1100));
-        detector.heard(B, 1, at(1200));
+        detector.on_heartbeat(B, 2, at(1100));
+        detector.on_heartbeat(B, 1, at(1200));
         run(&mut detector, 1050, 1700);
         assert_eq!(detector.health(B, 2, at(1700)), PeerHealth::Down);
         assert_eq!(detector.health(B, 3, at(1700)), PeerHealth::Alive);

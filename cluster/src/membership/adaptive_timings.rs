@@ -22,8 +22,8 @@ impl<T: Transport> Member<T> {
     /// Scales the timings to the round-trip time to the other voters. Called on every tick.
     pub(super) fn follow(&self, inner: &mut Inner, raft_status: &RaftStatus, now: Now) {
         let longest = self.longest_round_trip(inner, raft_status);
-        let Some(factor) = inner.distance.look(longest, now) else { return };
-        let (timings, reach) = (self.shared.timings, inner.distance.reach());
+        let Some(factor) = inner.distance.update(longest, now) else { return };
+        let (timings, reach) = (self.shared.timings, inner.distance.max_round_trip());
         if timings.follow.raft {
             self.shared.consensus.slow_down(factor);
         }

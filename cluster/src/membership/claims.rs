@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
 
-use super::member::{Member, MemberTask, PROPOSE};
+use super::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use super::owned_paths::ReconcileView;
 use crate::mesh::Transport;
 use crate::ownership::{ClaimError, ClaimId, Entry, EntryRefusal, EntryResponse, MemberState, PublisherKind};
@@ -132,7 +132,7 @@ impl<T: Transport> Member<T> {
         if let Some(id) = waited.or_else(known) {
             // If this fails, the claim is released when the standby is promoted.
             let remove = Entry::RemoveStandby { id, path: path.clone() };
-            let _ = self.shared.consensus.propose(remove, PROPOSE).await;
+            let _ = self.shared.consensus.propose(remove, PROPOSE_TIMEOUT).await;
         }
     }
 
@@ -147,7 +147,7 @@ impl<T: Transport> Member<T> {
         let promote = Entry::Promote { path: path.clone(), epoch, id };
         self.once(MemberTask::Path(path.clone()), |member| async move {
             // A failure is retried on the next check.
-            let _ = member.shared.consensus.propose(promote, PROPOSE).await;
+            let _ = member.shared.consensus.propose(promote, PROPOSE_TIMEOUT).await;
         });
         true
     }
@@ -174,7 +174,7 @@ impl<T: Transport> Member<T> {
         let state = self.shared.consensus.state().read();
         let inner = self.shared.inner.lock();
         let view = ReconcileView { node: self.shared.id, incarnation: inner.incarnation, state: &state };
-        inner.owned_paths.look_at_all(view).is_empty()
+        inner.owned_paths.reconcile_all(view).is_empty()
     }
 
     /// Stops serving a path. It is released shortly afterwards, batched with others.

@@ -106,7 +106,7 @@ impl Heartbeats {
     }
 
     /// Records a received heartbeat.
-    pub fn heard(&mut self, from: NodeId, beat: &Heartbeat, now: Now, wall_micros: i64) {
+    pub fn on_heartbeat(&mut self, from: NodeId, beat: &Heartbeat, now: Now, wall_micros: i64) {
         let processes = self.processes.entry(from).or_default();
         processes.insert(beat.incarnation, now);
         if processes.len() > 2 {
@@ -121,7 +121,7 @@ impl Heartbeats {
             PeerHealth::Suspect => FalseAlarm::Suspected.count(),
             PeerHealth::Down => FalseAlarm::VotedDown.count(),
         }
-        self.window.heard(from, beat.incarnation, now);
+        self.window.on_heartbeat(from, beat.incarnation, now);
         self.heard.insert(from, (beat.number, beat.wall_micros, now));
         self.votes.retract(from);
         for sighting in &beat.reports {
@@ -155,8 +155,8 @@ impl Heartbeats {
     }
 
     /// Records that the lifeline connection to a process was lost.
-    pub fn cut(&mut self, node: NodeId, incarnation: u64) {
-        self.window.cut(node, incarnation);
+    pub fn on_lifeline_lost(&mut self, node: NodeId, incarnation: u64) {
+        self.window.on_lifeline_lost(node, incarnation);
         self.processes.entry(node).and_modify(|processes| {
             processes.remove(&incarnation);
         });
@@ -168,7 +168,7 @@ impl Heartbeats {
     }
 
     /// Whether an older incarnation of the node sent a heartbeat recently, which makes the newer one a duplicate.
-    pub fn older_lives(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
+    pub fn is_older_incarnation_alive(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
         let older = self.processes.get(&node).into_iter().flat_map(|processes| processes.range(..incarnation));
         older.map(|(_, heard)| now.since(*heard)).any(|silent| silent < self.timings.suspect_after)
     }
@@ -249,13 +249,16 @@ mod tests {
     #[test]
     fn goodbye_clears_duplicate_detection() {
         let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
-        heartbeats.heard(OTHER, &beat(1, None), at(1000), 0);
-        assert!(heartbeats.older_lives(OTHER, 2, at(1010)), "the older incarnation was heard from recently");
-        heartbeats.cut(OTHER, 1);
-        assert!(!heartbeats.older_lives(OTHER, 2, at(1010)));
+        heartbeats.on_heartbeat(OTHER, &beat(1, None), at(1000), 0);
+        assert!(
+            heartbeats.is_older_incarnation_alive(OTHER, 2, at(1010)),
+            "the older incarnation was heard from recently"
+        );
+        heartbeats.on_lifeline_lost(OTHER, 1);
+        assert!(!heartbeats.is_older_incarnation_alive(OTHER, 2, at(1010)));
         // A duplicate process would keep sending heartbeats.
-        heartbeats.heard(OTHER, &beat(1, None), at(1050), 0);
-        assert!(heartbeats.older_lives(OTHER, 2, at(1060)));
+        heartbeats.on_heartbeat(OTHER, &beat(1, None), at(1050), 0);
+        assert!(heartbeats.is_older_incarnation_alive(OTHER, 2, at(1060)));
     }
 
     #[test]

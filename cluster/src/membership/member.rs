@@ -337,7 +337,7 @@ impl<T: Transport> Member<T> {
                 let _ = member.resign().await;
             });
         }
-        if self.shared.consensus.is_heavy() && raft_status.stalled.is_none() {
+        if self.shared.consensus.is_log_oversized() && raft_status.stalled.is_none() {
             self.once(MemberTask::Compact, |member| async move { member.shared.consensus.compact().await });
         }
         self.review(true);
@@ -374,11 +374,11 @@ impl<T: Transport> Member<T> {
                         info!(%node, "removing a dead node: a running node has its name and address");
                     }
                     // A failure is retried on the next tick.
-                    let _ = consensus.propose(entry, PROPOSE).await;
+                    let _ = consensus.propose(entry, PROPOSE_TIMEOUT).await;
                 }
-                LeaderAction::Change(MembershipChange::Listen(node)) => drop(consensus.add_learner(node).await),
-                LeaderAction::Change(MembershipChange::Leave(node)) => drop(consensus.remove_learner(node).await),
-                LeaderAction::Change(MembershipChange::Vote(voters)) => {
+                LeaderAction::Change(MembershipChange::AddLearner(node)) => _ = consensus.add_learner(node).await,
+                LeaderAction::Change(MembershipChange::RemoveLearner(node)) => _ = consensus.remove_learner(node).await,
+                LeaderAction::Change(MembershipChange::SetVoters(voters)) => {
                     info!(voters = ?voters.iter().map(ToString::to_string).collect::<Vec<_>>(), "changing Raft voters");
                     consensus.change_voters(voters).await;
                 }
@@ -386,10 +386,10 @@ impl<T: Transport> Member<T> {
         });
     }
 
-    fn cut(&self, node: NodeId, incarnation: u64) {
+    fn on_lifeline_lost(&self, node: NodeId, incarnation: u64) {
         let (now, state) = (self.now(), self.shared.consensus.state().read());
         let mut inner = self.shared.inner.lock();
-        inner.heartbeats.cut(node, incarnation);
+        inner.heartbeats.on_lifeline_lost(node, incarnation);
         let unseen = inner.heartbeats.unseen(state.members(), now);
         drop((inner, state));
         self.shared.events.unseen(unseen);
@@ -399,14 +399,14 @@ impl<T: Transport> Member<T> {
         match event {
             Incoming::Signal { from, signal: Signal::Heartbeat(beat) } => {
                 let (now, wall_micros) = (self.now(), self.wall_micros());
-                self.shared.inner.lock().heartbeats.heard(from, &beat, now, wall_micros);
+                self.shared.inner.lock().heartbeats.on_heartbeat(from, &beat, now, wall_micros);
             }
             Incoming::Signal { from, signal: Signal::Goodbye(goodbye) } => {
-                self.cut(from, goodbye.incarnation);
+                self.on_lifeline_lost(from, goodbye.incarnation);
             }
             Incoming::Cut { node, incarnation } => {
                 debug!(%node, incarnation, "lifeline connection lost");
-                self.cut(node, incarnation);
+                self.on_lifeline_lost(node, incarnation);
             }
             Incoming::Call { request: ControlRequest::Reached(path), reply, .. } => {
                 // The caller may be gone.
@@ -431,4 +431,4 @@ impl<T: Transport> Member<T> {
 }
 
 /// The timeout for the member's own proposals. They are repeated if still needed.
-pub(super) const PROPOSE: Duration = Duration::from_secs(3);
+pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -144,7 +144,7 @@ impl OwnedPaths {
         }
     }
 
-    /// Stops serving a path. [`Self::look`] then triggers its release.
+    /// Stops serving a path. [`Self::reconcile_changed`] then triggers its release.
     pub(super) fn let_go(&mut self, path: &PathName) {
         self.changed.insert(path.clone());
         self.served.remove(path);
@@ -184,10 +184,10 @@ impl OwnedPaths {
     }
 
     /// Reconciles the paths that changed since the last call. With `again`, also rechecks those that needed an action.
-    pub(super) fn look(&mut self, view: ReconcileView<'_>, again: bool) -> Vec<ReconcileAction> {
+    pub(super) fn reconcile_changed(&mut self, view: ReconcileView<'_>, again: bool) -> Vec<ReconcileAction> {
         let changed = std::mem::take(&mut self.changed);
         if std::mem::take(&mut self.all_changed) {
-            let actions = self.look_at_all(view);
+            let actions = self.reconcile_all(view);
             self.served.iter_mut().for_each(|(path, owned_path)| owned_path.remember(path, view));
             self.unsettled = actions.iter().map(|action| action.path().clone()).collect();
             return actions;
@@ -208,7 +208,7 @@ impl OwnedPaths {
     }
 
     /// Reconciles all paths.
-    pub(super) fn look_at_all(&self, view: ReconcileView<'_>) -> Vec<ReconcileAction> {
+    pub(super) fn reconcile_all(&self, view: ReconcileView<'_>) -> Vec<ReconcileAction> {
         let owned = view.state.paths().owned_by(view.node).map(|(path, _)| path);
         let unserved = owned.filter(|path| !self.served.contains_key(*path));
         self.served.keys().chain(unserved).filter_map(|path| self.reconcile_path(path, view)).collect()
@@ -305,8 +305,8 @@ mod tests {
         owned_paths.note([path.clone()]);
         let view = ReconcileView { node, incarnation: 2, state: &state };
         let owner = state.paths().get(&path).and_then(|known| known.owner).unwrap();
-        assert_eq!(owned_paths.look(view, false), [ReconcileAction::Renewed(path.clone(), higher, owner)]);
+        assert_eq!(owned_paths.reconcile_changed(view, false), [ReconcileAction::Renewed(path.clone(), higher, owner)]);
         owned_paths.take(&path, owner, higher);
-        assert_eq!(owned_paths.look(view, false), []);
+        assert_eq!(owned_paths.reconcile_changed(view, false), []);
     }
 }

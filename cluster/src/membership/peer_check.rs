@@ -49,7 +49,7 @@ impl<T: Transport> Member<T> {
             if *node != from {
                 return Some(ControlResponse::Unable(()));
             }
-            if heartbeats.older_lives(*node, *incarnation, now) {
+            if heartbeats.is_older_incarnation_alive(*node, *incarnation, now) {
                 let answer = EntryResponse::Refused(EntryRefusal::OlderLives);
                 return Some(ControlResponse::Proposed(ProposeResponse::Done { index: 0, answer }));
             }

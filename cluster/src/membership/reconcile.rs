@@ -6,7 +6,7 @@ use tracing::{debug, info};
 use weft_proto::id::Epoch;
 
 use super::apply_notifier::AppliedChanges;
-use super::member::{Member, MemberTask, PROPOSE};
+use super::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use super::owned_paths::{ReconcileAction, ReconcileView};
 use crate::mesh::{PeerAddress, Transport};
 use crate::ownership::{ClaimError, Entry, NodeId, State};
@@ -27,7 +27,7 @@ impl<T: Transport> Member<T> {
                 inner.owned_paths.note_all();
             }
             let view = ReconcileView { node: self.shared.id, incarnation: inner.incarnation, state: &state };
-            inner.owned_paths.look(view, again)
+            inner.owned_paths.reconcile_changed(view, again)
         };
         for action in actions {
             self.act(action);
@@ -44,7 +44,7 @@ impl<T: Transport> Member<T> {
         for (path, id) in spent {
             self.once(MemberTask::Path(path.clone()), |member| async move {
                 // A failure is retried on the next tick.
-                let _ = member.shared.consensus.propose(Entry::RemoveStandby { id, path }, PROPOSE).await;
+                let _ = member.shared.consensus.propose(Entry::RemoveStandby { id, path }, PROPOSE_TIMEOUT).await;
             });
         }
     }
@@ -121,7 +121,7 @@ impl<T: Transport> Member<T> {
                 self.once(MemberTask::Path(path.clone()), |member| async move {
                     let release = Entry::Release { path, epoch };
                     // A failure is retried on the next tick.
-                    let _ = member.shared.consensus.propose(release, PROPOSE).await;
+                    let _ = member.shared.consensus.propose(release, PROPOSE_TIMEOUT).await;
                 });
             }
         }

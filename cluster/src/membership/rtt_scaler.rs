@@ -43,7 +43,7 @@ impl RttScaler {
     }
 
     /// Takes the round trip to allow for, margin included. Returns the new factor for the timings if it changes.
-    pub fn look(&mut self, round_trip: Option<Duration>, now: Now) -> Option<u32> {
+    pub fn update(&mut self, round_trip: Option<Duration>, now: Now) -> Option<u32> {
         let wanted = self.wanted(round_trip?);
         if wanted == self.factor {
             self.other = None;
@@ -66,7 +66,7 @@ impl RttScaler {
     }
 
     /// The longest round trip that the current timings support.
-    pub fn reach(&self) -> Duration {
+    pub fn max_round_trip(&self) -> Duration {
         self.step * self.factor
     }
 
@@ -87,7 +87,7 @@ mod tests {
         let mut distance = RttScaler::new(STEP);
         let look = |(n, ms): (u64, u64)| {
             let at = n * 50;
-            Some((at, distance.look(Some(Duration::from_millis(ms)), Now::from_micros(at * 1000))?))
+            Some((at, distance.update(Some(Duration::from_millis(ms)), Now::from_micros(at * 1000))?))
         };
         (0..).zip(round_trips).filter_map(look).collect()
     }
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn no_change_without_samples() {
         let mut distance = RttScaler::new(STEP);
-        assert_eq!(distance.look(None, Now::from_micros(0)), None);
-        assert_eq!(distance.reach(), STEP);
+        assert_eq!(distance.update(None, Now::from_micros(0)), None);
+        assert_eq!(distance.max_round_trip(), STEP);
     }
 }

@@ -40,7 +40,7 @@ pub enum JoinMode {
     /// Found a cluster with epochs above this base, unless the node is already in one.
     Found(u64),
     /// The node is, or was, admitted by existing members.
-    LetIn,
+    Admitted,
 }
 
 /// The configuration of the cluster thread.
@@ -235,7 +235,7 @@ async fn run(
     if let Some(((join_server, identity_files, taken), cluster)) = join_server {
         spawn_local(join_server.keep(member.clone(), cluster));
         if let NodeTransport::Mesh(mesh) = member.transport() {
-            spawn_local(identity_files.look_after(mesh.clone(), member.clone(), taken));
+            spawn_local(identity_files.maintain(mesh.clone(), member.clone(), taken));
         }
     }
     let (jobs, mut queue) = mpsc::unbounded_channel::<Job>();

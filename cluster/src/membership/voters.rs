@@ -20,11 +20,11 @@ const BEHIND_MAX: u64 = 64;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipChange {
     /// Add a member as a learner.
-    Listen(NodeId),
+    AddLearner(NodeId),
     /// Replace the voter set.
-    Vote(BTreeSet<NodeId>),
+    SetVoters(BTreeSet<NodeId>),
     /// Remove a learner that is no longer a member.
-    Leave(NodeId),
+    RemoveLearner(NodeId),
 }
 
 /// The leader's inputs for planning a membership change.
@@ -52,14 +52,14 @@ impl VoterPlanner<'_> {
     /// Returns the next change, or `None` if none is needed or possible yet.
     pub fn next_change(&self, now: Now) -> Option<MembershipChange> {
         if let Some(voters) = self.changing_to {
-            return Some(MembershipChange::Vote(voters.clone()));
+            return Some(MembershipChange::SetVoters(voters.clone()));
         }
         let all = || self.voters.iter().chain(self.learners).copied();
         if let Some(node) = self.members.iter().map(|(node, _)| node).find(|node| all().all(|known| known != *node)) {
-            return Some(MembershipChange::Listen(node));
+            return Some(MembershipChange::AddLearner(node));
         }
         if let Some(gone) = self.learners.iter().find(|node| self.members.get(**node).is_none()) {
-            return Some(MembershipChange::Leave(*gone));
+            return Some(MembershipChange::RemoveLearner(*gone));
         }
         let mut voters = self.voters.clone();
         // Keep initial voters that have not joined yet.
@@ -70,7 +70,7 @@ impl VoterPlanner<'_> {
         let odd = added.len() - (voters.len() + added.len() + 1) % 2 * usize::from(!added.is_empty());
         voters.extend(added.into_iter().take(odd));
         if voters != *self.voters && !voters.is_empty() {
-            return Some(MembershipChange::Vote(voters));
+            return Some(MembershipChange::SetVoters(voters));
         }
         self.replacement(now)
     }
@@ -118,7 +118,7 @@ impl VoterPlanner<'_> {
         let mut voters = self.voters.clone();
         voters.remove(dead);
         voters.insert(*self.choose(&voters, 1).first()?);
-        Some(MembershipChange::Vote(voters))
+        Some(MembershipChange::SetVoters(voters))
     }
 }
 
@@ -188,9 +188,9 @@ mod tests {
     fn voters_grow_to_three_then_five() {
         assert_eq!(TestLeader::of(1, [1]).next(0), None);
         assert_eq!(TestLeader::of(2, [1]).next(0), None, "two voters are no better than one");
-        assert_eq!(TestLeader::of(3, [1]).next(0), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
+        assert_eq!(TestLeader::of(3, [1]).next(0), Some(MembershipChange::SetVoters(nodes([1, 2, 3]))));
         assert_eq!(TestLeader::of(4, [1, 2, 3]).next(0), None);
-        assert_eq!(TestLeader::of(5, [1, 2, 3]).next(0), Some(MembershipChange::Vote(nodes(1..=5))));
+        assert_eq!(TestLeader::of(5, [1, 2, 3]).next(0), Some(MembershipChange::SetVoters(nodes(1..=5))));
         assert_eq!(TestLeader::of(9, 1..=5).next(0), None);
     }
 
@@ -215,14 +215,14 @@ mod tests {
         leader.learners = nodes([3]);
         leader.down_since.insert(NodeId(9), Now::from_micros(0));
         assert_eq!(leader.next(599), None);
-        assert_eq!(leader.next(600), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
+        assert_eq!(leader.next(600), Some(MembershipChange::SetVoters(nodes([1, 2, 3]))));
     }
 
     #[test]
     fn learner_must_catch_up_before_voting() {
         let mut leader = TestLeader::of(3, [1]);
         leader.learners.remove(&NodeId(3));
-        assert_eq!(leader.next(0), Some(MembershipChange::Listen(NodeId(3))));
+        assert_eq!(leader.next(0), Some(MembershipChange::AddLearner(NodeId(3))));
         leader.learners.insert(NodeId(3));
         leader.replicated.insert(NodeId(3), 10);
         assert_eq!(leader.next(0), None);
@@ -233,7 +233,7 @@ mod tests {
         let mut leader = TestLeader::of(4, [1, 2, 3]);
         leader.down_since.insert(NodeId(2), Now::from_micros(0));
         assert_eq!(leader.next(599), None);
-        assert_eq!(leader.next(600), Some(MembershipChange::Vote(nodes([1, 3, 4]))));
+        assert_eq!(leader.next(600), Some(MembershipChange::SetVoters(nodes([1, 3, 4]))));
         let mut alone = TestLeader::of(3, [1, 2, 3]);
         alone.down_since.insert(NodeId(2), Now::from_micros(0));
         assert_eq!(alone.next(6000), None, "the voter set must not shrink");
@@ -243,17 +243,17 @@ mod tests {
     fn removed_voter_is_demoted_then_dropped() {
         let mut leader = TestLeader::of(4, [1, 2, 3]);
         leader.state.apply(100, &Entry::Remove { node: NodeId(2) });
-        assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 3, 4]))));
+        assert_eq!(leader.next(0), Some(MembershipChange::SetVoters(nodes([1, 3, 4]))));
         leader.voters = nodes([1, 3, 4]);
         leader.learners = nodes([2]);
-        assert_eq!(leader.next(0), Some(MembershipChange::Leave(NodeId(2))));
+        assert_eq!(leader.next(0), Some(MembershipChange::RemoveLearner(NodeId(2))));
     }
 
     #[test]
     fn interrupted_voter_change_is_completed() {
         let mut leader = TestLeader::of(4, 1..=4);
         leader.changing_to = Some(nodes([1, 2, 4]));
-        assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 2, 4]))));
+        assert_eq!(leader.next(0), Some(MembershipChange::SetVoters(nodes([1, 2, 4]))));
     }
 
     #[test]
@@ -262,6 +262,6 @@ mod tests {
         // Nodes 1, 3 and 5 are in one zone, 2 and 4 in the other.
         leader.state.apply(100, &Entry::Remove { node: NodeId(5) });
         leader.learners.remove(&NodeId(5));
-        assert_eq!(leader.next(0), Some(MembershipChange::Vote(nodes([1, 2, 3]))));
+        assert_eq!(leader.next(0), Some(MembershipChange::SetVoters(nodes([1, 2, 3]))));
     }
 }

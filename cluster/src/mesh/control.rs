@@ -143,7 +143,7 @@ async fn accept_peer(
     if hello.purpose != ConnectionPurpose::Control {
         return Err(ConnectionRefusal::BadHello);
     }
-    let heard = shared.table.lock().heard(certified, &hello);
+    let heard = shared.table.lock().on_hello(certified, &hello);
     if heard == Err(ConnectionRefusal::OwnId) && hello.process != shared.me.read().process {
         shared.notice(MeshAlert::Twin { address: from, incarnation: hello.incarnation });
     }
@@ -250,7 +250,7 @@ async fn dial(
     let name = server_name(node);
     let found = shared.locate(node, address, patience).await;
     let connection = reach(shared, &shared.clients.member, &found, &name, patience).await?;
-    if !shared.table.lock().may_greet(node, attempt) {
+    if !shared.table.lock().may_send_hello(node, attempt) {
         CloseReason::Done.close(&connection);
         return Ok(None);
     }

@@ -161,7 +161,7 @@ impl<C: Clone> PeerTable<C> {
 
     /// Called after the TLS handshake. Returns whether to send the hello: not if the peer's own attempt has been
     /// accepted in the meantime.
-    pub(crate) fn may_greet(&mut self, node: NodeId, attempt: u64) -> bool {
+    pub(crate) fn may_send_hello(&mut self, node: NodeId, attempt: u64) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else { return false };
         let is_current = slot.dial == DialState::Handshake(attempt);
         if is_current {
@@ -198,7 +198,7 @@ impl<C: Clone> PeerTable<C> {
     }
 
     /// Handles a hello from the node that a certificate identifies. Returns the attempt's number if it is accepted.
-    pub(crate) fn heard(&mut self, certified: NodeId, hello: &Hello) -> Result<u64, ConnectionRefusal> {
+    pub(crate) fn on_hello(&mut self, certified: NodeId, hello: &Hello) -> Result<u64, ConnectionRefusal> {
         self.check(certified, hello)?;
         let attempt = self.number();
         if !self.slots.contains_key(&certified) && !self.has_room_for_guest() {

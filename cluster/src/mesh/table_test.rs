@@ -48,8 +48,8 @@ const HIGH: NodeId = NodeId(2);
 fn link_is_used_after_confirmation() {
     let (mut low, mut high) = (table(1, &[2]), table(2, &[1]));
     let attempt = dial(&mut low, 2);
-    assert!(low.may_greet(HIGH, attempt));
-    let answered = high.heard(LOW, &hello(1, 1)).unwrap();
+    assert!(low.may_send_hello(HIGH, attempt));
+    let answered = high.on_hello(LOW, &hello(1, 1)).unwrap();
     assert_eq!(high.next(LOW), DialAction::Wait);
     assert!(high.link(LOW).is_none());
     let link = low.greeted(HIGH, attempt, &hello(2, 1), "a").unwrap();
@@ -63,9 +63,9 @@ fn link_is_used_after_confirmation() {
 fn lower_id_wins_simultaneous_dial() {
     let (mut low, mut high) = (table(1, &[2]), table(2, &[1]));
     let (from_low, from_high) = (dial(&mut low, 2), dial(&mut high, 1));
-    assert!(low.may_greet(HIGH, from_low) && high.may_greet(LOW, from_high));
-    assert_eq!(low.heard(HIGH, &hello(2, 1)), Err(ConnectionRefusal::Simultaneous));
-    let answered = high.heard(LOW, &hello(1, 1)).unwrap();
+    assert!(low.may_send_hello(HIGH, from_low) && high.may_send_hello(LOW, from_high));
+    assert_eq!(low.on_hello(HIGH, &hello(2, 1)), Err(ConnectionRefusal::Simultaneous));
+    let answered = high.on_hello(LOW, &hello(1, 1)).unwrap();
     // A response that still arrives finds the attempt abandoned.
     assert_eq!(high.greeted(LOW, from_high, &hello(1, 1), "b"), Err(None));
     low.greeted(HIGH, from_low, &hello(2, 1), "a").unwrap();
@@ -77,8 +77,8 @@ fn lower_id_wins_simultaneous_dial() {
 fn dial_yields_before_sending_hello() {
     let mut low = table(1, &[2]);
     let attempt = dial(&mut low, 2);
-    let answered = low.heard(HIGH, &hello(2, 1)).unwrap();
-    assert!(!low.may_greet(HIGH, attempt));
+    let answered = low.on_hello(HIGH, &hello(2, 1)).unwrap();
+    assert!(!low.may_send_hello(HIGH, attempt));
     low.gave_up(HIGH, attempt);
     assert!(low.confirmed(HIGH, answered, &hello(2, 1), "b").is_some());
 }
@@ -86,11 +86,11 @@ fn dial_yields_before_sending_hello() {
 #[test]
 fn unconfirmed_attempt_changes_nothing() {
     let mut high = table(2, &[1]);
-    let answered = high.heard(LOW, &hello(1, 1)).unwrap();
+    let answered = high.on_hello(LOW, &hello(1, 1)).unwrap();
     high.unconfirmed(LOW, answered);
     dial(&mut high, 1);
     // A later attempt supersedes an earlier one.
-    let (first, second) = (high.heard(LOW, &hello(1, 1)).unwrap(), high.heard(LOW, &hello(1, 1)).unwrap());
+    let (first, second) = (high.on_hello(LOW, &hello(1, 1)).unwrap(), high.on_hello(LOW, &hello(1, 1)).unwrap());
     assert!(high.confirmed(LOW, first, &hello(1, 1), "a").is_none());
     assert!(high.confirmed(LOW, second, &hello(1, 1), "b").is_some());
 }
@@ -98,9 +98,9 @@ fn unconfirmed_attempt_changes_nothing() {
 #[test]
 fn redial_replaces_old_connection() {
     let mut high = table(2, &[1]);
-    let first = high.heard(LOW, &hello(1, 1)).unwrap();
+    let first = high.on_hello(LOW, &hello(1, 1)).unwrap();
     let (old, _) = high.confirmed(LOW, first, &hello(1, 1), "old").unwrap();
-    let second = high.heard(LOW, &hello(1, 1)).unwrap();
+    let second = high.on_hello(LOW, &hello(1, 1)).unwrap();
     assert_eq!(high.link(LOW).unwrap().connection, "old", "the old link is used until the new one is confirmed");
     let (_, before) = high.confirmed(LOW, second, &hello(1, 1), "new").unwrap();
     assert_eq!(before.unwrap().connection, "old");
@@ -111,35 +111,35 @@ fn redial_replaces_old_connection() {
 #[test]
 fn only_newest_process_is_accepted() {
     let mut high = table(2, &[1]);
-    let second = high.heard(LOW, &hello(1, 2)).unwrap();
+    let second = high.on_hello(LOW, &hello(1, 2)).unwrap();
     high.confirmed(LOW, second, &hello(1, 2), "second").unwrap();
-    assert_eq!(high.heard(LOW, &hello(1, 1)), Err(ConnectionRefusal::OlderIncarnation));
+    assert_eq!(high.on_hello(LOW, &hello(1, 1)), Err(ConnectionRefusal::OlderIncarnation));
     let twin = Hello { process: 77, ..hello(1, 2) };
-    assert_eq!(high.heard(LOW, &twin), Err(ConnectionRefusal::SecondProcess));
-    assert!(high.heard(LOW, &hello(1, 3)).is_ok());
+    assert_eq!(high.on_hello(LOW, &twin), Err(ConnectionRefusal::SecondProcess));
+    assert!(high.on_hello(LOW, &hello(1, 3)).is_ok());
     // The incarnation in the replicated state counts too.
     let known = BTreeMap::from([(LOW, PeerAddress { address: "n1:1".into(), incarnation: 5 })]);
     let (_, left) = high.set_peers(known);
     assert_eq!(left[0].link.as_ref().unwrap().connection, "second");
-    assert_eq!(high.heard(LOW, &hello(1, 4)), Err(ConnectionRefusal::OlderIncarnation));
+    assert_eq!(high.on_hello(LOW, &hello(1, 4)), Err(ConnectionRefusal::OlderIncarnation));
 }
 
 #[test]
 fn invalid_hellos_are_refused_by_reason() {
     let mut high = table(2, &[1]);
-    assert_eq!(high.heard(LOW, &hello(9, 1)), Err(ConnectionRefusal::Certificate));
-    assert_eq!(high.heard(HIGH, &hello(2, 1)), Err(ConnectionRefusal::OwnId));
+    assert_eq!(high.on_hello(LOW, &hello(9, 1)), Err(ConnectionRefusal::Certificate));
+    assert_eq!(high.on_hello(HIGH, &hello(2, 1)), Err(ConnectionRefusal::OwnId));
     let cluster = Hello { cluster: ClusterId([2; 16]), ..hello(1, 1) };
-    assert_eq!(high.heard(LOW, &cluster), Err(ConnectionRefusal::Cluster));
+    assert_eq!(high.on_hello(LOW, &cluster), Err(ConnectionRefusal::Cluster));
     let level = Hello { level_min: 2, level_max: 3, ..hello(1, 1) };
-    assert_eq!(high.heard(LOW, &level), Err(ConnectionRefusal::Level));
+    assert_eq!(high.on_hello(LOW, &level), Err(ConnectionRefusal::Level));
 }
 
 #[test]
 fn unknown_node_is_admitted_as_guest() {
     let mut high = table(2, &[1]);
     let newcomer = NodeId(9);
-    let attempt = high.heard(newcomer, &hello(9, 1)).unwrap();
+    let attempt = high.on_hello(newcomer, &hello(9, 1)).unwrap();
     high.confirmed(newcomer, attempt, &hello(9, 1), "guest").unwrap();
     assert_eq!(high.link(newcomer).map(|link| link.connection), Some("guest"));
     assert_eq!(high.next(newcomer), DialAction::Stop, "guests are not dialed");
@@ -149,17 +149,17 @@ fn unknown_node_is_admitted_as_guest() {
     assert_eq!((added, left.len()), (vec![newcomer], 0), "the connection is kept");
     assert_eq!(high.next(newcomer), DialAction::Wait);
     // Guests have the same limit as members.
-    let guests = (100..300).filter(|id| high.heard(NodeId(*id), &hello(*id, 1)).is_ok()).count();
+    let guests = (100..300).filter(|id| high.on_hello(NodeId(*id), &hello(*id, 1)).is_ok()).count();
     assert_eq!(guests, MEMBERS_MAX);
     high.set_removed([NodeId(50)].into());
-    assert_eq!(high.heard(NodeId(50), &hello(50, 1)), Err(ConnectionRefusal::Removed));
+    assert_eq!(high.on_hello(NodeId(50), &hello(50, 1)), Err(ConnectionRefusal::Removed));
 }
 
 #[test]
 fn dropped_peer_is_closed_and_not_dialed() {
     let mut low = table(1, &[2, 3]);
     let attempt = dial(&mut low, 2);
-    assert!(low.may_greet(HIGH, attempt));
+    assert!(low.may_send_hello(HIGH, attempt));
     low.greeted(HIGH, attempt, &hello(2, 1), "a").unwrap();
     let (added, left) = low.set_peers(peers(&[1, 3, 4]));
     assert_eq!(added, [NodeId(4)], "the local node is not added");
@@ -173,9 +173,9 @@ fn dropped_peer_is_closed_and_not_dialed() {
 fn lifeline_follows_control_connection() {
     let (mut low, mut high) = (table(1, &[2]), table(2, &[1]));
     let attempt = dial(&mut low, 2);
-    assert!(low.may_greet(HIGH, attempt));
+    assert!(low.may_send_hello(HIGH, attempt));
     assert_eq!(high.may_hold(LOW, &hello(1, 1)), Err(ConnectionRefusal::NoConnection));
-    let answered = high.heard(LOW, &hello(1, 1)).unwrap();
+    let answered = high.on_hello(LOW, &hello(1, 1)).unwrap();
     low.greeted(HIGH, attempt, &hello(2, 1), "a").unwrap();
     high.confirmed(LOW, answered, &hello(1, 1), "a").unwrap();
     assert!(low.wants_lifeline(HIGH).unwrap().is_some());

@@ -25,7 +25,7 @@ impl Assignments {
     }
 
     /// Assigns a source to the path, replacing any current one.
-    pub(crate) fn give(&self, path: &PathName, source: &PulledSource) {
+    pub(crate) fn assign(&self, path: &PathName, source: &PulledSource) {
         self.0.send_if_modified(|all| match find(all, path) {
             Ok(at) => {
                 let differs = all[at].source != *source;
@@ -40,7 +40,7 @@ impl Assignments {
     }
 
     /// Removes the path's assignment. Returns whether it had one.
-    pub(crate) fn take(&self, path: &PathName) -> bool {
+    pub(crate) fn unassign(&self, path: &PathName) -> bool {
         self.0.send_if_modified(|all| {
             let at = find(all, path);
             at.map(|at| all.remove(at)).is_ok()
@@ -75,14 +75,14 @@ mod tests {
     fn watchers_are_notified_only_of_changes() {
         let (assignments, path) = (Assignments::default(), PathName::new("cam").unwrap());
         let mut seen = assignments.watch();
-        assignments.give(&path, &source("a"));
+        assignments.assign(&path, &source("a"));
         assert!(seen.has_changed().unwrap());
         assert_eq!(seen.borrow_and_update().len(), 1);
-        assignments.give(&path, &source("a"));
+        assignments.assign(&path, &source("a"));
         assert!(!seen.has_changed().unwrap());
-        assignments.give(&path, &source("b"));
+        assignments.assign(&path, &source("b"));
         assert_eq!(seen.borrow_and_update()[0].source, source("b"));
-        assert!(assignments.take(&path) && !assignments.take(&path));
+        assert!(assignments.unassign(&path) && !assignments.unassign(&path));
         assert_eq!(assignments.of(&path), None);
     }
 }

@@ -15,13 +15,13 @@ pub(crate) struct ClaimTracker {
 
 impl ClaimTracker {
     /// Records a claim for a new publisher. Returns whether the path may be taken over from another node.
-    pub(crate) fn ask(&mut self, path: &PathName, life: &PathSettings) -> bool {
+    pub(crate) fn begin_claim(&mut self, path: &PathName, life: &PathSettings) -> bool {
         *self.claiming.entry(path.clone()).or_default() += 1;
         life.override_publisher
     }
 
     /// Records that a claim has completed, successfully or not.
-    pub(crate) fn answered(&mut self, path: &PathName) {
+    pub(crate) fn end_claim(&mut self, path: &PathName) {
         if let Some(count) = self.claiming.get_mut(path) {
             *count -= 1;
             if *count == 0 {
@@ -39,13 +39,13 @@ impl ClaimTracker {
     ///
     /// With `overridePublisher`, the path stays owned while it has readers, so a publisher that reconnects here needs
     /// no commit. Without it, keeping the path would prevent the publisher from reconnecting to another node.
-    pub(crate) fn lets_go_unpublished(&self, path: &PathName, has_publisher: bool, life: &PathSettings) -> bool {
+    pub(crate) fn should_release_unpublished(&self, path: &PathName, has_publisher: bool, life: &PathSettings) -> bool {
         let returns = has_publisher || self.is_claiming(path);
         !returns && !life.override_publisher
     }
 
     /// Whether to release an unused path. It is kept while a claim is pending.
-    pub(crate) fn lets_go_closed(&self, path: &PathName) -> bool {
+    pub(crate) fn should_release_closed(&self, path: &PathName) -> bool {
         !self.is_claiming(path)
     }
 }
@@ -58,13 +58,25 @@ mod tests {
     fn pending_claim_prevents_release() {
         let (mut claim_tracker, path) = (ClaimTracker::default(), PathName::new("cam").unwrap());
         let keeps = PathSettings { override_publisher: false, ..PathSettings::default() };
-        assert!(claim_tracker.lets_go_closed(&path) && claim_tracker.lets_go_unpublished(&path, false, &keeps));
-        assert!(!claim_tracker.ask(&path, &keeps));
-        claim_tracker.ask(&path, &keeps);
-        claim_tracker.answered(&path);
-        assert!(!claim_tracker.lets_go_closed(&path) && !claim_tracker.lets_go_unpublished(&path, false, &keeps));
-        claim_tracker.answered(&path);
-        assert!(claim_tracker.lets_go_closed(&path) && !claim_tracker.lets_go_unpublished(&path, true, &keeps));
-        assert!(!claim_tracker.lets_go_unpublished(&path, false, &PathSettings::default()), "its readers hold it");
+        assert!(
+            claim_tracker.should_release_closed(&path)
+                && claim_tracker.should_release_unpublished(&path, false, &keeps)
+        );
+        assert!(!claim_tracker.begin_claim(&path, &keeps));
+        claim_tracker.begin_claim(&path, &keeps);
+        claim_tracker.end_claim(&path);
+        assert!(
+            !claim_tracker.should_release_closed(&path)
+                && !claim_tracker.should_release_unpublished(&path, false, &keeps)
+        );
+        claim_tracker.end_claim(&path);
+        assert!(
+            claim_tracker.should_release_closed(&path)
+                && !claim_tracker.should_release_unpublished(&path, true, &keeps)
+        );
+        assert!(
+            !claim_tracker.should_release_unpublished(&path, false, &PathSettings::default()),
+            "its readers hold it"
+        );
     }
 }

@@ -190,7 +190,7 @@ impl Registry {
         if !self.standby_paths.pending_requests.insert(path.clone()) {
             return;
         }
-        self.claim_tracker.ask(&path, &shared.policy().life);
+        self.claim_tracker.begin_claim(&path, &shared.policy().life);
         let (ownership, is_pulled) = (self.directory.ownership.clone(), shared.pulled.load(Ordering::Acquire));
         let claim = {
             let path = path.clone();
@@ -204,7 +204,7 @@ impl Registry {
         };
         let claimed = claim.into_actor(self).map(move |claimed, this, _| {
             this.standby_paths.pending_requests.remove(&path);
-            this.claim_tracker.answered(&path);
+            this.claim_tracker.end_claim(&path);
             let is_there = this.directory.find(&path).is_some_and(|present| Arc::ptr_eq(&present, &shared));
             match claimed {
                 Ok(epoch) if is_there && shared.active().is_some() => shared.stream.set_epoch(epoch),

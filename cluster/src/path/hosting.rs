@@ -37,12 +37,12 @@ impl Registry {
 
     fn host(&mut self, path: PathName, epoch: Epoch, ctx: &mut Context<Self>) {
         let Some(source) = self.directory.policy.path(&path).and_then(|policy| policy.source) else { return };
-        self.directory.assignments.give(&path, &source);
+        self.directory.assignments.assign(&path, &source);
         self.keep(&path, epoch, ctx);
         // If the path was lost a moment ago, the cluster thread found no assignment to remove.
         let held = self.directory.ownership.held(&path).into_actor(self);
         ctx.spawn(held.map(move |held, this, _| {
-            if held.is_err() && this.directory.assignments.take(&path) {
+            if held.is_err() && this.directory.assignments.unassign(&path) {
                 this.release(&path);
             }
         }));

@@ -80,7 +80,7 @@ impl Registry {
     /// Stops pulling the source on this node's own initiative and releases the path.
     fn give_up(&mut self, path: &PathName) {
         let Some(source) = self.directory.assignments.of(path) else { return };
-        self.directory.assignments.take(path);
+        self.directory.assignments.unassign(path);
         self.release(path);
         // A client that publishes to a hosted path keeps it until it leaves.
         let has_client = source.is_hosted() && self.directory.find(path).is_some_and(|it| it.active().is_some());
@@ -95,7 +95,7 @@ impl Registry {
             Ok(epoch) => self.keep(path, epoch, ctx),
             Err(error) => {
                 warn!(%path, "cannot take over the source: {error}");
-                self.directory.assignments.take(path);
+                self.directory.assignments.unassign(path);
                 // The claim may still be granted a moment later.
                 self.directory.ownership.let_go(path);
             }
@@ -108,7 +108,7 @@ impl Registry {
             match self.directory.policy.path(&path).and_then(|policy| policy.source) {
                 None => self.give_up(&path),
                 Some(source) => {
-                    self.directory.assignments.give(&path, &source);
+                    self.directory.assignments.assign(&path, &source);
                     // The source may have become on-demand.
                     if let Some(shared) = self.directory.find(&path) {
                         let addr = self.actor(&shared, &ctx.address());
@@ -155,11 +155,11 @@ impl Handler<TakeSource> for Registry {
             return self.take_hosted(path, ctx);
         }
         self.taking_over.insert(path.clone());
-        self.directory.assignments.give(&path, &source);
+        self.directory.assignments.assign(&path, &source);
         ctx.run_later(TAKEOVER_TIMEOUT, move |this, _| {
             if this.taking_over.remove(&path) {
                 warn!(%path, "taking over the source timed out: it stays on its current node");
-                this.directory.assignments.take(&path);
+                this.directory.assignments.unassign(&path);
             }
         });
     }
@@ -173,7 +173,7 @@ impl Handler<SourceDemand> for Registry {
         Box::pin(claim.map(move |claimed, this, ctx| match claimed {
             Ok(epoch) => match this.directory.policy.path(&path).and_then(|policy| policy.source) {
                 Some(source) => {
-                    this.directory.assignments.give(&path, &source);
+                    this.directory.assignments.assign(&path, &source);
                     this.keep(&path, epoch, ctx);
                 }
                 None => this.directory.ownership.let_go(&path),

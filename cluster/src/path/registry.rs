@@ -172,7 +172,7 @@ impl Registry {
         standby: Option<u8>,
         origin: PublisherOrigin,
     ) -> ResponseActFuture<Self, Result<(Arc<PathShared>, AcceptedPublisher), PublishError>> {
-        self.claim_tracker.answered(path);
+        self.claim_tracker.end_claim(path);
         let epoch = match (claimed, standby) {
             (Ok(epoch), _) => Some(epoch),
             // Another node owns the path, so this publisher becomes a standby.
@@ -364,7 +364,7 @@ impl Handler<PublishRequest> for Registry {
             return Box::pin(fut::err(PublishError::NoRandomAccess(track)));
         }
         // The path must be owned before it is published.
-        let take_over = self.claim_tracker.ask(&path, &policy.life) && standby.is_none();
+        let take_over = self.claim_tracker.begin_claim(&path, &policy.life) && standby.is_none();
         let is_taken = origin == PublisherOrigin::Source && self.taking_over.remove(&path);
         let ownership = &self.directory.ownership;
         let claim = match pulled {
@@ -465,7 +465,7 @@ impl Handler<Unpublished> for Registry {
             self.directory.ownership.hand_over(&gone.path);
         }
         let has_publisher = has_publisher || is_pulled;
-        if self.claim_tracker.lets_go_unpublished(&gone.path, has_publisher, &shared.policy().life) {
+        if self.claim_tracker.should_release_unpublished(&gone.path, has_publisher, &shared.policy().life) {
             self.directory.ownership.let_go(&gone.path);
         }
     }
@@ -483,7 +483,7 @@ impl Handler<PathClosed> for Registry {
             paths.get(&closed.path).is_some_and(|shared| shared.stream.key() == closed.key && shared.is_unused());
         if forget {
             paths.remove(&closed.path);
-            if self.claim_tracker.lets_go_closed(&closed.path) {
+            if self.claim_tracker.should_release_closed(&closed.path) {
                 self.directory.ownership.let_go(&closed.path);
             }
             self.actors.remove(&closed.path);

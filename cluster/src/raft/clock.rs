@@ -62,7 +62,7 @@ impl RaftInstant {
     }
 
     /// Converts to a real instant at the current scale.
-    pub(crate) fn in_the_world(self) -> Instant {
+    pub(crate) fn to_real_instant(self) -> Instant {
         let ahead = self.0.saturating_duration_since(Self::at_present().0);
         Instant::now() + stretch(ahead)
     }
@@ -124,9 +124,9 @@ mod tests {
         assert_eq!(RaftInstant::at_present() - start, ms(100), "rescaling must not move the clock");
         tokio::time::advance(ms(80)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(110));
-        assert_eq!((start + ms(120)).in_the_world() - Instant::now(), ms(80));
+        assert_eq!((start + ms(120)).to_real_instant() - Instant::now(), ms(80));
         assert_eq!(stretch(ms(5)), ms(40));
-        assert_eq!(start.in_the_world(), Instant::now(), "past deadlines map to now");
+        assert_eq!(start.to_real_instant(), Instant::now(), "past deadlines map to now");
         slow_down(1);
         tokio::time::advance(ms(10)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(120));

@@ -401,7 +401,7 @@ impl<T: Transport> Consensus<T> {
 
     /// Whether the in-memory log exceeds its byte limit. A series of large configurations can reach it long before the
     /// entry count triggers a snapshot.
-    pub fn is_heavy(&self) -> bool {
+    pub fn is_log_oversized(&self) -> bool {
         self.log.bytes() > LOG_BYTES_MAX
     }
 

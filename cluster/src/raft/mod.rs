@@ -25,7 +25,7 @@ mod watch;
 pub(crate) use clock::NodeClock;
 pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, RaftTimings, StartError};
 pub use disk::{Disk, DiskFailure, DiskImage, MemoryDisk, Write, WriteCallback};
-pub use rewrite::{backup, begin_alone, everything, read_backup};
+pub use rewrite::{backup, begin_alone, read_backup, replay_log};
 pub use runtime::seed;
 pub(crate) use spans::trace_failover;
 pub use state_machine::{Observer, SharedState};

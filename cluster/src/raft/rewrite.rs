@@ -29,7 +29,7 @@ pub fn read_backup(bytes: &[u8]) -> io::Result<State> {
 }
 
 /// Replays the whole log, including uncommitted entries. Returns the state, the last term and the last index.
-pub fn everything(image: &DiskImage) -> io::Result<(State, u64, u64)> {
+pub fn replay_log(image: &DiskImage) -> io::Result<(State, u64, u64)> {
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the Raft log on disk is damaged");
     let (mut state, mut term, mut last) = (State::default(), 0, 0);
     if let Some(snapshot) = &image.snapshot {

@@ -62,7 +62,7 @@ impl AsyncRuntime for ControlRuntime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        tokio::time::sleep_until(deadline.in_the_world())
+        tokio::time::sleep_until(deadline.to_real_instant())
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
@@ -70,7 +70,7 @@ impl AsyncRuntime for ControlRuntime {
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout_at(deadline.in_the_world(), future)
+        tokio::time::timeout_at(deadline.to_real_instant(), future)
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {

@@ -46,7 +46,7 @@ fn recovery_keeps_state_and_raises_epochs() {
     use weft_proto::wire::to_bytes;
 
     use super::disk::Write;
-    use super::{backup, begin_alone, everything, read_backup};
+    use super::{backup, begin_alone, read_backup, replay_log};
     use crate::ownership::{ClaimId, MemberInfo, NodeId, PublisherKind};
 
     let folder = tempfile::tempdir().unwrap();
@@ -70,14 +70,14 @@ fn recovery_keeps_state_and_raises_epochs() {
     disk.write(Write::Append(log.collect()), Box::new(move |result| done.send(result).unwrap()));
     written.recv().unwrap().unwrap();
 
-    let (state, term, last) = everything(&disk.load().unwrap()).unwrap();
+    let (state, term, last) = replay_log(&disk.load().unwrap()).unwrap();
     assert_eq!((term, last, state.paths().get(&path).unwrap().epoch), (3, 6, Epoch(1005)));
     assert!(read_backup(&backup(&state)).unwrap() == state, "the state has no tokens to omit");
     assert!(read_backup(b"something else").is_err());
     begin_alone(&disk, &state, (a, &facts), (term, last), 500).unwrap();
 
     let image = disk.load().unwrap();
-    let (alone, term, last) = everything(&image).unwrap();
+    let (alone, term, last) = replay_log(&image).unwrap();
     assert_eq!((term, last, image.log.len()), (4, 7, 0));
     assert_eq!(alone.members().iter().map(|(node, _)| node).collect::<Vec<_>>(), [a]);
     assert!(alone.members().was_removed(b));

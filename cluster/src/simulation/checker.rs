@@ -50,7 +50,7 @@ struct Inner {
     /// The responses that clients received.
     acknowledged: Vec<(u64, ClientResponse)>,
     /// The highest index acknowledged to any client.
-    floor: u64,
+    acked_index: u64,
     /// The highest epoch each reader has accepted, by process and path.
     taken: BTreeMap<(u64, PathName), Epoch>,
 }
@@ -96,38 +96,38 @@ impl Checker {
     }
 
     /// The highest acknowledged index. Later requests must observe it.
-    pub(super) fn floor(&self) -> u64 {
-        self.inner.lock().floor
+    pub(super) fn acked_index(&self) -> u64 {
+        self.inner.lock().acked_index
     }
 
-    /// Records the response to a request that was sent when `floor` was the highest index.
-    pub(super) fn answered(&self, floor: u64, index: u64, entry: Entry, answer: EntryResponse) {
+    /// Records the response to a request that was sent when `acked_index` was the highest index.
+    pub(super) fn answered(&self, acked_index: u64, index: u64, entry: Entry, answer: EntryResponse) {
         let what = entry.to_string();
-        self.told(floor, index, &what, ClientResponse::Answer(Box::new(entry), answer));
+        self.told(acked_index, index, &what, ClientResponse::Answer(Box::new(entry), answer));
     }
 
     /// A client was told that its node owns a path.
-    pub(super) fn owns(&self, floor: u64, node: NodeId, path: &PathName, epoch: Epoch) {
+    pub(super) fn owns(&self, acked_index: u64, node: NodeId, path: &PathName, epoch: Epoch) {
         // A claim takes effect at the index where it was granted, possibly by an earlier attempt.
         let index = epoch.0 - self.inner.lock().base;
-        self.told(floor, index, &format!("the claim on {path}"), ClientResponse::Owner(node, path.clone()));
+        self.told(acked_index, index, &format!("the claim on {path}"), ClientResponse::Owner(node, path.clone()));
     }
 
-    fn told(&self, floor: u64, index: u64, what: &str, told: ClientResponse) {
+    fn told(&self, acked_index: u64, index: u64, what: &str, told: ClientResponse) {
         let mut inner = self.inner.lock();
-        inner.floor = inner.floor.max(index);
+        inner.acked_index = inner.acked_index.max(index);
         inner.acknowledged.push((index, told));
         drop(inner);
-        if index <= floor {
-            self.violation(format_args!("{what} took effect at {index}, but {floor} was known when it was asked"));
+        if index <= acked_index {
+            self.violation(format_args!("{what} took effect at {index}, but {acked_index} was already acknowledged"));
         }
     }
 
-    /// Records a read at `applied` that started when `floor` was the highest index.
-    pub(super) fn has_read(&self, floor: u64, applied: u64) {
+    /// Records a read at `applied` that started when `acked_index` was the highest index.
+    pub(super) fn has_read(&self, acked_index: u64, applied: u64) {
         self.count("reads");
-        if applied < floor {
-            self.violation(format_args!("a read saw {applied} although {floor} had been acknowledged"));
+        if applied < acked_index {
+            self.violation(format_args!("a read saw {applied} although {acked_index} had been acknowledged"));
         }
     }
 

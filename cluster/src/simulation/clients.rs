@@ -65,14 +65,14 @@ impl SimClients {
                 continue;
             }
             let kind = if rng.random_range(0..4) == 0 { PublisherKind::Pulled } else { PublisherKind::Pushed };
-            let floor = self.checker.floor();
+            let acked_index = self.checker.acked_index();
             let take_over = self.registry.ask(path);
             match self.member.claim(path, kind, take_over).await {
                 Ok(epoch) => {
                     let (accepted, is_new, effects) =
                         self.registry.claimed(path, epoch, who, self.now(), &self.checker);
                     if is_new {
-                        self.checker.owns(floor, self.member.id(), path, epoch);
+                        self.checker.owns(acked_index, self.member.id(), path, epoch);
                     }
                     self.carry_out(path, &effects);
                     let until = Instant::now() + Duration::from_millis(rng.random_range(10..1500));
@@ -199,12 +199,12 @@ impl SimClients {
     async fn admin_client(&self, mut rng: SmallRng) {
         loop {
             sleep(Duration::from_millis(rng.random_range(50..800))).await;
-            let floor = self.checker.floor();
+            let acked_index = self.checker.acked_index();
             if self.member.consensus().catch_up(Duration::from_secs(1)).await.is_err() {
                 continue;
             }
             let applied = self.member.consensus().state().applied();
-            self.checker.has_read(floor, applied.unwrap_or(0));
+            self.checker.has_read(acked_index, applied.unwrap_or(0));
             if rng.random_range(0..3) == 0 {
                 self.configure(&mut rng).await;
             }
@@ -216,11 +216,11 @@ impl SimClients {
         let expected = state.read().configuration().map_or(0, |(revision, _)| revision);
         let document = format!("paths: {}", rng.random_range(0..u32::MAX));
         let entry = Entry::Configure { expected, document };
-        let floor = self.checker.floor();
+        let acked_index = self.checker.acked_index();
         if let Ok((index, answer @ EntryResponse::Revision(_))) =
             self.member.consensus().propose(entry.clone(), Duration::from_secs(2)).await
         {
-            self.checker.answered(floor, index, entry, answer);
+            self.checker.answered(acked_index, index, entry, answer);
         }
     }
 }

@@ -194,7 +194,7 @@ fn part(world: &mut World, kind: SimFault, n: usize) {
                 _ => a != n && b != n && cut.contains(&a) != cut.contains(&b),
             };
             if blocked {
-                world.net.wall(ids[a], ids[b]);
+                world.net.block_link(ids[a], ids[b]);
             }
         }
     }

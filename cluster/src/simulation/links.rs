@@ -207,7 +207,7 @@ impl SimMesh {
         let theirs = reached.map_err(|_| ConnectionRefusal::Deadline)?;
         let hello = {
             let mut peers = self.endpoint.peers.lock();
-            if !peers.table.may_greet(peer, attempt) {
+            if !peers.table.may_send_hello(peer, attempt) {
                 return Ok(false);
             }
             peers.me.clone()
@@ -271,7 +271,7 @@ impl SimMesh {
         let from = hello.node;
         let (heard, me) = {
             let mut peers = self.endpoint.peers.lock();
-            (peers.table.heard(from, &hello), peers.me.clone())
+            (peers.table.on_hello(from, &hello), peers.me.clone())
         };
         // If the dialer has stopped waiting, it will not confirm either.
         let _ = answer.send(heard.map(|_| me));

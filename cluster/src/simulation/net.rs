@@ -72,7 +72,7 @@ impl Net {
     }
 
     /// Blocks traffic in one direction.
-    pub(super) fn wall(&self, from: NodeId, to: NodeId) {
+    pub(super) fn block_link(&self, from: NodeId, to: NodeId) {
         self.inner.lock().partitions.insert((from, to));
     }
 

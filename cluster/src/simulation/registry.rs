@@ -122,7 +122,7 @@ impl SimRegistry {
         let event = if publishes { Event::PublisherGone { id } } else { Event::ReaderGone { id } };
         let mut effects = inner.feed(path, event, now, checker);
         let unpublished = inner.live.get(path).filter(|live| publishes && live.core.publisher().is_none());
-        if unpublished.is_some() && inner.claim_tracker.lets_go_unpublished(path, false, &settings(path)) {
+        if unpublished.is_some() && inner.claim_tracker.should_release_unpublished(path, false, &settings(path)) {
             effects.let_go = true;
         }
         effects
@@ -209,7 +209,7 @@ impl Inner {
                 }
                 Command::Arm(at) => effects.timer = Some(at),
                 Command::Close if live.sessions.is_empty() => {
-                    effects.let_go = self.claim_tracker.lets_go_closed(path);
+                    effects.let_go = self.claim_tracker.should_release_closed(path);
                     self.live.remove(path);
                     return effects;
                 }

@@ -305,9 +305,9 @@ impl World {
             if member.is_serving(&path) {
                 continue;
             }
-            let floor = self.checker.floor();
+            let acked_index = self.checker.acked_index();
             match member.claim(&path, PublisherKind::Pushed, true).await {
-                Ok(epoch) => self.checker.owns(floor, member.id(), &path, epoch),
+                Ok(epoch) => self.checker.owns(acked_index, member.id(), &path, epoch),
                 // A later claim from one of this node's clients superseded it.
                 Err(ClaimError::Owned(node)) if node == member.id() => {}
                 Err(error) => self.checker.violation(format_args!("cannot claim {path} after recovery: {error}")),

@@ -180,7 +180,7 @@ impl Stream {
     }
 
     /// Records a simultaneous reading of both clocks, so that dates follow steps of the wall clock.
-    pub(crate) fn see_clocks(&self, now: Now, wall: WallClock) {
+    pub(crate) fn sync_clocks(&self, now: Now, wall: WallClock) {
         let skew = TimeOrigin::new(now, wall).skew_micros();
         let moved = skew.saturating_sub(self.skew_micros.swap(skew, Ordering::Relaxed));
         if moved.saturating_abs() > SET_MICROS {
@@ -212,7 +212,7 @@ impl Stream {
     pub(crate) fn resume_after(&self, before: &PriorProgress, now: Now) {
         match before {
             PriorProgress::Nothing => self.writer.lock().begin_new(now),
-            PriorProgress::Unknown => self.writer.lock().begin_anew(now),
+            PriorProgress::Unknown => self.writer.lock().resume_without_progress(now),
             PriorProgress::Reached(reached) => self.writer.lock().reached_elsewhere(reached),
         }
     }

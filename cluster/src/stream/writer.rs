@@ -181,7 +181,7 @@ impl Writer {
 
     /// Resumes a path whose progress was lost, with numbers above any that it could have used. Has no effect if this
     /// node knows the progress.
-    pub fn begin_anew(&mut self, now: Now) {
+    pub fn resume_without_progress(&mut self, now: Now) {
         if self.latest_micros.is_none() {
             self.stamper = Stamper::new(self.cadence, self.highest(now), true);
         }
@@ -360,14 +360,14 @@ mod tests {
     #[test]
     fn lost_progress_resumes_with_higher_numbers() {
         let mut lost = Writer::new(Epoch(5), origin(), Cadence::default());
-        lost.begin_anew(at(180));
+        lost.resume_without_progress(at(180));
         lost.begin(tracks());
         let first = lost.admit(unit(0, 0, true, 10), at(181)).unwrap();
         let segment = first.marks.and_then(|marks| marks.segment).unwrap();
         assert_eq!((segment.number, segment.discontinuities, segment.discontinuity), (72, 73, true));
         assert_eq!(first.dts_micros, 7_240_000, "timestamps follow the path's age");
         // Known numbers simply continue.
-        lost.begin_anew(at(225));
+        lost.resume_without_progress(at(225));
         lost.begin(tracks());
         let next = lost.admit(unit(0, 0, true, 10), at(225)).unwrap();
         assert_eq!(next.marks.and_then(|marks| marks.segment).map(|segment| segment.number), Some(73));
@@ -379,7 +379,7 @@ mod tests {
         let today = WallClock::from_unix_micros(1_800_000_000_000_000);
         let then = WallClock::from_unix_micros(today.unix_micros() - hours);
         let mut writer = Writer::new(Epoch(5), TimeOrigin::remembered(then, now, today), Cadence::default());
-        writer.begin_anew(now);
+        writer.resume_without_progress(now);
         writer.begin(tracks());
         let first = writer.admit(unit(0, 0, true, 10), now).unwrap();
         assert_eq!(first.dts_micros, hours);

@@ -67,7 +67,7 @@ pub(super) enum StoredIdentity {
 
 impl IdentityFiles {
     /// Generates a new CA and an identity signed by it.
-    pub(super) async fn draw(node: NodeId, storage: Storage, now: WallClock) -> Result<Self, BootstrapError> {
+    pub(super) async fn generate(node: NodeId, storage: Storage, now: WallClock) -> Result<Self, BootstrapError> {
         Self::under(Authority::from_seed(&AuthoritySeed::draw())?, node, storage, now).await
     }
 
@@ -162,7 +162,7 @@ impl IdentityFiles {
     }
 
     /// Stops trusting all CAs except the node's own.
-    pub(super) async fn trust_nobody_else(&self) -> Result<(), BootstrapError> {
+    pub(super) async fn trust_only_own_ca(&self) -> Result<(), BootstrapError> {
         write(&self.storage, EXTRA_AUTHORITIES, String::new()).await?;
         Ok(self.current.trust(self.current.authority(), &[])?)
     }

@@ -90,7 +90,7 @@ impl BootstrapOptions {
                 Err(error @ (JoinError::Unreachable(_) | JoinError::Refused(JoinRefusal::NotNow))) => {
                     let asked = token.addresses.join(", ");
                     self.progress
-                        .waits(&format!("trying to join through the nodes in the join token ({asked}): {error}"));
+                        .set_waiting(&format!("trying to join through the nodes in the join token ({asked}): {error}"));
                     sleep(JOIN_RETRY_DELAY).await;
                 }
                 decided => return decided,
@@ -148,14 +148,16 @@ impl BootstrapOptions {
                         self.settle(&storage, joined.cluster, false).await?;
                         mesh.set_cluster(joined.cluster);
                         greet(&mesh, joined.members.clone());
-                        self.progress.over("joined the cluster");
-                        return Ok(bootstrap(mesh, output, identity_files, formation_auth, JoinMode::LetIn)
+                        self.progress.finish("joined the cluster");
+                        return Ok(bootstrap(mesh, output, identity_files, formation_auth, JoinMode::Admitted)
                             .among(joined.members));
                     }
                     Err(error @ JoinError::Refused(refusal)) if refusal != JoinRefusal::NotNow => {
                         return Err(error.into());
                     }
-                    Err(error) => self.progress.waits(&format!("trying to join the cluster at {address}: {error}")),
+                    Err(error) => {
+                        self.progress.set_waiting(&format!("trying to join the cluster at {address}: {error}"))
+                    }
                 }
             } else if seen.len() >= expect && is_founder(self.state.id, &seen) {
                 let cluster = ClusterId(rand::random());
@@ -166,11 +168,11 @@ impl BootstrapOptions {
                 self.settle(&storage, cluster, true).await?;
                 mesh.set_cluster(cluster);
                 greet(&mesh, members.clone());
-                self.progress.over("all expected nodes found; this node bootstraps the cluster");
+                self.progress.finish("all expected nodes found; this node bootstraps the cluster");
                 let joining = JoinMode::Found(self.state.epoch_base);
                 return Ok(bootstrap(mesh, output, identity_files, formation_auth, joining).among(members));
             } else {
-                self.progress.waits(&describe_wait(expect, &seen, &missing));
+                self.progress.set_waiting(&describe_wait(expect, &seen, &missing));
             }
             sleep(DISCOVERY_INTERVAL).await;
         }

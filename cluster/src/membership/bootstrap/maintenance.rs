@@ -26,7 +26,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl IdentityFiles {
     /// Runs the maintenance loop until the mesh shuts down.
-    pub(in crate::membership) async fn look_after(
+    pub(in crate::membership) async fn maintain(
         mut self,
         mesh: Mesh,
         member: Member<NodeTransport>,

@@ -172,7 +172,7 @@ impl BootstrapOptions {
         let formation_auth = FormationAuth::of(&self.mode);
         if let Some(cluster) = self.state.cluster {
             let identity_files = self.identity_files(storage, facts, clock.wall()).await?;
-            let joining = if self.state.founder { founding } else { JoinMode::LetIn };
+            let joining = if self.state.founder { founding } else { JoinMode::Admitted };
             let (mesh, output) = self.start_mesh(&identity_files.current, cluster)?;
             let members = files::members(&self.folder);
             greet(&mesh, members.clone());
@@ -211,7 +211,7 @@ impl BootstrapOptions {
     }
 
     async fn found(&self, storage: Storage, now: WallClock) -> Result<Bootstrap, BootstrapError> {
-        let identity_files = IdentityFiles::draw(self.state.id, storage.clone(), now).await?;
+        let identity_files = IdentityFiles::generate(self.state.id, storage.clone(), now).await?;
         let cluster = ClusterId(rand::random());
         self.settle(&storage, cluster, true).await?;
         info!("bootstrapping a new cluster");
@@ -226,10 +226,10 @@ impl BootstrapOptions {
         files::keep_members(&storage, &joined.members).await?;
         self.settle(&storage, joined.cluster, false).await?;
         files::forget_waiting_key(&self.folder);
-        self.progress.over("joined the cluster");
+        self.progress.finish("joined the cluster");
         let (mesh, output) = self.start_mesh(&identity_files.current, joined.cluster)?;
         greet(&mesh, joined.members.clone());
-        Ok(bootstrap(mesh, output, identity_files, None, JoinMode::LetIn).among(joined.members))
+        Ok(bootstrap(mesh, output, identity_files, None, JoinMode::Admitted).among(joined.members))
     }
 }
 

@@ -79,7 +79,7 @@ impl IdentityFiles {
                 Ok(Vec::new())
             }
             Rekey::Finish => {
-                self.trust_nobody_else().await?;
+                self.trust_only_own_ca().await?;
                 if core::mem::take(&mut pending.is_new) {
                     info!("cluster keys rotated; the old keys are no longer valid");
                 }

@@ -36,7 +36,7 @@ impl BootstrapOptions {
                 let renewed = self.renewed(&trusted, expired.as_ref(), &storage, facts).await?;
                 let identity_files = IdentityFiles::of(renewed.leaf, renewed.authority, storage.clone()).await?;
                 files::keep_members(&storage, &renewed.members).await?;
-                self.progress.over("received a new node certificate; rejoining the cluster");
+                self.progress.finish("received a new node certificate; rejoining the cluster");
                 Ok(identity_files)
             }
         }
@@ -78,7 +78,7 @@ impl BootstrapOptions {
             match answer {
                 Err(error) if is_transient(&error) => {
                     self.progress
-                        .waits(&format!("requesting a new certificate from {}: {error}", addresses.join(", ")));
+                        .set_waiting(&format!("requesting a new certificate from {}: {error}", addresses.join(", ")));
                     sleep(RETRY_DELAY).await;
                 }
                 Err(error) => return Err(BootstrapError::Renewal(error)),

@@ -110,7 +110,7 @@ pub struct Arrival {
     /// The delivery time.
     pub at: Now,
     /// Index of the flipped bit, if the packet is corrupted.
-    pub turned: Option<usize>,
+    pub flipped_bit: Option<usize>,
 }
 
 /// The state of one direction to or from one peer.
@@ -149,15 +149,15 @@ impl LinkEmulator {
             return PacketArrivals::new();
         }
         let Some(sent) = self.send(fault.bandwidth, now, bytes) else { return PacketArrivals::new() };
-        let turned = (corrupt < fault.corrupt && bytes > 0).then(|| scale(bit, bytes * 8));
+        let flipped_bit = (corrupt < fault.corrupt && bytes > 0).then(|| scale(bit, bytes * 8));
         let late = micros(fault.delay) + (self.shift * 2.0 - 1.0) * micros(fault.jitter);
         let at = sent.after(Duration::from_micros(whole(late)));
         let arrival = if reorder < fault.reorder {
             let held = Duration::from_micros(whole(hold * micros(fault.reorder_by)));
-            Arrival { at: at.max(self.last).after(held), turned }
+            Arrival { at: at.max(self.last).after(held), flipped_bit }
         } else {
             self.last = at.max(self.last);
-            Arrival { at: self.last, turned }
+            Arrival { at: self.last, flipped_bit }
         };
         let mut arrivals = PacketArrivals::from_slice(&[arrival]);
         if duplicate < fault.duplicate {

@@ -38,7 +38,7 @@ fn assert_near(value: f64, expected: f64, by: f64) {
 #[test]
 fn default_passes_all_and_partition_drops_all() {
     for (now, arrivals) in run(&Fault::default(), 1) {
-        assert_eq!(arrivals.as_slice(), [Arrival { at: now, turned: None }]);
+        assert_eq!(arrivals.as_slice(), [Arrival { at: now, flipped_bit: None }]);
     }
     let outcomes = run(&Fault { partition: true, ..Fault::default() }, 1);
     assert!(outcomes.iter().all(|(_, arrivals)| arrivals.is_empty()));
@@ -102,11 +102,11 @@ fn duplicate_corrupt_and_reorder_rates_match() {
     let outcomes = run(&fault, 6);
     assert_near(part(&outcomes.iter().map(|(_, arrivals)| arrivals.len() == 2).collect::<Vec<_>>()), 0.1, 0.005);
     assert_near(
-        part(&outcomes.iter().map(|(_, arrivals)| arrivals[0].turned.is_some()).collect::<Vec<_>>()),
+        part(&outcomes.iter().map(|(_, arrivals)| arrivals[0].flipped_bit.is_some()).collect::<Vec<_>>()),
         0.05,
         0.003,
     );
-    assert!(outcomes.iter().all(|(_, arrivals)| arrivals[0].turned.is_none_or(|bit| bit < 8000)));
+    assert!(outcomes.iter().all(|(_, arrivals)| arrivals[0].flipped_bit.is_none_or(|bit| bit < 8000)));
     let overtaken = outcomes.windows(2).map(|pair| pair[1].1[0].at < pair[0].1[0].at).collect::<Vec<_>>();
     assert_near(part(&overtaken), 0.02, 0.003);
     assert!(outcomes.iter().all(|(now, arrivals)| arrivals[0].at.since(*now) <= reorder_by));

@@ -288,7 +288,7 @@ impl FaultTable {
 
     /// Applies each matching fault in turn.
     fn pass(&mut self, peer: SocketAddr, direction: FaultDirection, bytes: usize, now: Now) -> PacketArrivals {
-        let mut arrivals = PacketArrivals::from_slice(&[Arrival { at: now, turned: None }]);
+        let mut arrivals = PacketArrivals::from_slice(&[Arrival { at: now, flipped_bit: None }]);
         let concerned: Vec<u64> = self
             .leases
             .iter()
@@ -308,8 +308,12 @@ impl FaultTable {
             let before = std::mem::take(&mut arrivals);
             for one in before.into_iter().take(COPIES_MAX) {
                 let passed = link.pass(&lease.fault, one.at, bytes);
-                lease.affected += u64::from(passed[..] != [Arrival { at: one.at, turned: None }]);
-                arrivals.extend(passed.into_iter().map(|next| Arrival { turned: next.turned.or(one.turned), ..next }));
+                lease.affected += u64::from(passed[..] != [Arrival { at: one.at, flipped_bit: None }]);
+                arrivals.extend(
+                    passed
+                        .into_iter()
+                        .map(|next| Arrival { flipped_bit: next.flipped_bit.or(one.flipped_bit), ..next }),
+                );
             }
         }
         arrivals

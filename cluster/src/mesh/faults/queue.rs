@@ -39,7 +39,7 @@ impl DelayQueue {
         if self.bytes + packet.bytes.len() > FAULT_QUEUE_BYTES_MAX {
             return;
         }
-        if let Some(bit) = arrival.turned
+        if let Some(bit) = arrival.flipped_bit
             && let Some(byte) = packet.bytes.get_mut(bit / 8)
         {
             *byte ^= 1 << (bit % 8);
@@ -98,9 +98,9 @@ mod tests {
     fn packets_are_ordered_by_time_then_fifo() {
         let mut queue = DelayQueue::default();
         for (at, byte) in [(30, 3), (10, 1), (20, 2), (10, 4)] {
-            queue.push(Arrival { at: Now::from_micros(at), turned: None }, packet(byte, 1));
+            queue.push(Arrival { at: Now::from_micros(at), flipped_bit: None }, packet(byte, 1));
         }
-        queue.push(Arrival { at: Now::from_micros(40), turned: Some(9) }, packet(0, 2));
+        queue.push(Arrival { at: Now::from_micros(40), flipped_bit: Some(9) }, packet(0, 2));
         let mut pop = |at| queue.pop(Now::from_micros(at)).map(|packet| packet.bytes);
         assert_eq!(pop(9), None);
         assert_eq!([pop(10), pop(15), pop(15)], [Some(vec![1]), Some(vec![4]), None]);
@@ -112,7 +112,7 @@ mod tests {
     fn queue_size_is_bounded() {
         let mut queue = DelayQueue::default();
         for _ in 0..20_000 {
-            queue.push(Arrival { at: Now::from_micros(1), turned: None }, packet(0, 1200));
+            queue.push(Arrival { at: Now::from_micros(1), flipped_bit: None }, packet(0, 1200));
         }
         assert!(queue.bytes <= FAULT_QUEUE_BYTES_MAX && queue.bytes > FAULT_QUEUE_BYTES_MAX - 1200);
     }

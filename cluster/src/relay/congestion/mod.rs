@@ -236,8 +236,9 @@ impl LiveController {
 
     fn end_round(&mut self, limited: bool) {
         let RoundStats { delivered, lost } = core::mem::take(&mut self.round);
-        let is_heavy = lost >= HEAVY_LOSS_PACKETS * self.packet && lost as f64 > HEAVY_LOSS * (lost + delivered) as f64;
-        if is_heavy {
+        let is_log_oversized =
+            lost >= HEAVY_LOSS_PACKETS * self.packet && lost as f64 > HEAVY_LOSS * (lost + delivered) as f64;
+        if is_log_oversized {
             self.startup = None;
             self.rate.forget_older();
             self.ceiling = Some((delivered as f64 * CEILING) as u64);
