@@ -47,7 +47,7 @@ pub struct Digest {
     /// The hash algorithm.
     pub algorithm: Algorithm,
     /// The client nonce and nonce count, if the client uses `qop=auth`.
-    pub quality: Option<Qop>,
+    pub qop: Option<Qop>,
     /// The digest in hexadecimal.
     pub response: String,
 }
@@ -114,7 +114,7 @@ impl Digest {
         let hash = |text: String| self.algorithm.hash(&text);
         let secret = hash(format!("{user}:{realm}:{password}"));
         let request = hash(format!("{}:{}", method.name(), self.uri));
-        match &self.quality {
+        match &self.qop {
             None => hash(format!("{secret}:{nonce}:{request}")),
             Some(Qop { client_nonce, count }) => {
                 hash(format!("{secret}:{nonce}:{count}:{client_nonce}:auth:{request}"))
@@ -125,7 +125,7 @@ impl Digest {
     fn parse(text: &str) -> Option<Self> {
         let parameters = AuthParams::parse(text);
         let get = |name| parameters.get(name).map(str::to_owned);
-        let quality = match parameters.get("qop") {
+        let qop = match parameters.get("qop") {
             None | Some("") => None,
             Some(qop) if qop.eq_ignore_ascii_case("auth") => {
                 Some(Qop { client_nonce: get("cnonce")?, count: get("nc")? })
@@ -138,20 +138,20 @@ impl Digest {
             nonce: get("nonce")?,
             uri: get("uri")?,
             algorithm: Algorithm::from_name(parameters.get("algorithm"))?,
-            quality,
+            qop,
             response: get("response")?,
         })
     }
 
     fn to_header(&self) -> String {
-        let Self { user, realm, nonce, uri, algorithm, quality, response } = self;
+        let Self { user, realm, nonce, uri, algorithm, qop, response } = self;
         let mut out = format!("Digest username=\"{}\", realm=\"{}\"", escape(user), escape(realm));
         out += &format!(", nonce=\"{}\", uri=\"{}\", response=\"{response}\"", escape(nonce), escape(uri));
         // Old cameras reject an `algorithm` parameter that was not in their challenge.
         if *algorithm != Algorithm::Md5 {
             out += &format!(", algorithm={}", algorithm.name());
         }
-        if let Some(Qop { client_nonce, count }) = quality {
+        if let Some(Qop { client_nonce, count }) = qop {
             out += &format!(", qop=auth, nc={count}, cnonce=\"{}\"", escape(client_nonce));
         }
         out

@@ -84,7 +84,7 @@ pub struct EncryptionKey {
     /// The URI of the key.
     pub uri: String,
     /// The initialisation vector. Defaults to the segment's sequence number.
-    pub vector: Option<[u8; 16]>,
+    pub iv: Option<[u8; 16]>,
 }
 
 /// A segment encryption method.
@@ -99,7 +99,7 @@ pub enum EncryptionMethod {
 impl EncryptionKey {
     /// The initialisation vector of a segment (section 5.2).
     pub fn iv_for(&self, sequence: u64) -> [u8; 16] {
-        self.vector.unwrap_or_else(|| u128::from(sequence).to_be_bytes())
+        self.iv.unwrap_or_else(|| u128::from(sequence).to_be_bytes())
     }
 }
 
@@ -298,12 +298,12 @@ fn key(attributes: AttributeList<'_>) -> Result<Option<EncryptionKey>, PlaylistE
         "AES-128" => EncryptionMethod::Aes128,
         other => EncryptionMethod::Other(other.to_owned()),
     };
-    let vector = match attributes.get("IV") {
+    let iv = match attributes.get("IV") {
         Some(text) => {
             let digits = text.strip_prefix("0x").or(text.strip_prefix("0X")).ok_or(TAG)?;
             Some(u128::from_str_radix(digits, 16).map_err(|_| TAG)?.to_be_bytes())
         }
         None => None,
     };
-    Ok(Some(EncryptionKey { method, uri: attributes.get("URI").unwrap_or_default().to_owned(), vector }))
+    Ok(Some(EncryptionKey { method, uri: attributes.get("URI").unwrap_or_default().to_owned(), iv }))
 }

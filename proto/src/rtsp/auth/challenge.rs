@@ -33,7 +33,7 @@ pub enum Challenge {
         /// The hash algorithm.
         algorithm: Algorithm,
         /// Whether the server offers `qop=auth`.
-        quality: bool,
+        qop: bool,
     },
 }
 
@@ -57,12 +57,12 @@ impl Challenge {
             return None;
         }
         let parameters = AuthParams::parse(rest);
-        let qualities = parameters.get("qop").unwrap_or_default();
+        let qop_options = parameters.get("qop").unwrap_or_default();
         Some(Self::Digest {
             realm: parameters.get("realm")?.to_owned(),
             nonce: parameters.get("nonce")?.to_owned(),
             algorithm: Algorithm::from_name(parameters.get("algorithm"))?,
-            quality: qualities.split(',').any(|quality| quality.trim().eq_ignore_ascii_case("auth")),
+            qop: qop_options.split(',').any(|qop| qop.trim().eq_ignore_ascii_case("auth")),
         })
     }
 
@@ -77,16 +77,15 @@ impl Challenge {
     ) -> Credentials {
         match self {
             Self::Basic => Credentials::Basic { user: user.to_owned(), password: password.to_owned() },
-            Self::Digest { realm, nonce, algorithm, quality } => {
-                let quality =
-                    quality.then(|| Qop { client_nonce: client_nonce.to_owned(), count: format!("{count:08x}") });
+            Self::Digest { realm, nonce, algorithm, qop } => {
+                let qop = qop.then(|| Qop { client_nonce: client_nonce.to_owned(), count: format!("{count:08x}") });
                 let mut digest = Digest {
                     user: user.to_owned(),
                     realm: realm.clone(),
                     nonce: nonce.clone(),
                     uri: uri.to_owned(),
                     algorithm: *algorithm,
-                    quality,
+                    qop,
                     response: String::new(),
                 };
                 digest.response = digest.expected(method, user, password, realm, nonce);

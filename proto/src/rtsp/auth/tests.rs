@@ -52,8 +52,8 @@ fn the_strongest_challenge_is_chosen() {
     let Some(Challenge::Digest { algorithm, .. }) = Challenge::choose(values) else { panic!() };
     assert_eq!(algorithm, Algorithm::Sha256);
     assert_eq!(Challenge::choose(["Basic realm=\"x\"", "Negotiate"]), Some(Challenge::Basic));
-    let with_quality = Challenge::parse("Digest realm=\"x\", qop=\"auth-int,auth\", nonce=\"1\", stale=FALSE").unwrap();
-    assert!(matches!(with_quality, Challenge::Digest { quality: true, .. }));
+    let with_qop = Challenge::parse("Digest realm=\"x\", qop=\"auth-int,auth\", nonce=\"1\", stale=FALSE").unwrap();
+    assert!(matches!(with_qop, Challenge::Digest { qop: true, .. }));
 }
 
 #[test]

@@ -95,7 +95,7 @@ pub enum Action {
         /// The `Range` header.
         range: Option<String>,
         /// Whether the session is already playing, in which case the request is only a keepalive.
-        again: bool,
+        already_playing: bool,
     },
     /// Start receiving. Answer with [`Outcome::Accepted`] or [`Outcome::Refused`].
     Record {

@@ -163,7 +163,13 @@ impl ServerMachine {
         Ok(match request.method {
             Method::Play => {
                 let range = request.headers.get("Range").map(str::to_owned);
-                Action::Play { pending, query: uri.query, authorization, range, again: self.state == State::Playing }
+                Action::Play {
+                    pending,
+                    query: uri.query,
+                    authorization,
+                    range,
+                    already_playing: self.state == State::Playing,
+                }
             }
             Method::Record => Action::Record { pending, query: uri.query, authorization },
             _ => Action::Pause { pending },

@@ -161,7 +161,7 @@ fn start_search_includes_complete_segments() {
     assert_eq!(first_uri(in_parts(9, 3, &[])), "7.ts", "a segment without listed parts");
     assert_eq!(first_uri(in_parts(9, 0, &[0])), "8.ts", "a complete segment is fetched whole");
     let mut encrypted_media = in_parts(9, 3, &[0]);
-    let key = crate::hls::EncryptionKey { method: crate::hls::EncryptionMethod::Aes128, uri: "k".into(), vector: None };
+    let key = crate::hls::EncryptionKey { method: crate::hls::EncryptionMethod::Aes128, uri: "k".into(), iv: None };
     encrypted_media.open.as_mut().unwrap().key = Some(key.into());
     assert_eq!(first_uri(encrypted_media.clone()), "8.ts", "encrypted segments are fetched whole");
     encrypted_media.segments.last_mut().unwrap().parts = in_parts(9, 3, &[0, 1]).open.unwrap().parts;
