@@ -105,7 +105,7 @@ impl NodeApi {
             inbound_bytes: path.inbound_bytes,
             outbound_bytes: path.outbound_bytes,
             inbound_frames_in_error: path.inbound_units_in_error,
-            trouble: self.trouble(&path.name),
+            trouble: self.failure(&path.name),
             node: path.node.clone(),
         }
     }
@@ -147,7 +147,7 @@ impl NodeApi {
             inbound_bytes: 0,
             outbound_bytes: 0,
             inbound_frames_in_error: 0,
-            trouble: self.trouble(name),
+            trouble: self.failure(name),
             node: String::new(),
         })
     }
@@ -156,8 +156,8 @@ impl NodeApi {
         self.policy.config.load().path(path).is_some_and(|(_, config)| config.is_disabled)
     }
 
-    fn trouble(&self, path: &PathName) -> Option<(String, Timestamp)> {
-        self.sources.trouble(path).map(|trouble| (trouble.reason, Timestamp(trouble.since)))
+    fn failure(&self, path: &PathName) -> Option<(String, Timestamp)> {
+        self.sources.failure(path).map(|failure| (failure.reason, Timestamp(failure.since)))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::config::{Config, PathSource, SourceConfig};
 use crate::hooks::Hooks;
 use crate::io::worker::WorkerPool;
 use crate::media::filler::Fillers;
-use crate::serve::pull::{PullContext, SourceRegistry, keep};
+use crate::serve::pull::{PullContext, SourceRegistry, run_with_retries};
 use crate::serve::server::ProtocolClient;
 use crate::serve::session::Services;
 
@@ -177,7 +177,7 @@ impl SourceTasks {
                     // Some cameras allow only one connection at a time.
                     let _ = tokio::time::timeout(PREDECESSOR_TIMEOUT, before).await;
                 }
-                keep(pull.await, async |pull: &PullContext| client.pull(pull).await).await;
+                run_with_retries(pull.await, async |pull: &PullContext| client.pull(pull).await).await;
                 // The receiver may have been dropped.
                 let _ = done.send(());
             });

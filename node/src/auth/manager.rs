@@ -16,7 +16,8 @@ use super::policy::{AuthPolicy, Verifier, lease};
 use super::throttle::Throttle;
 use super::users::{Argon2Pool, UserLookup};
 use super::{
-    Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease, jwt, local_token, same,
+    Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease, constant_time_eq, jwt,
+    local_token,
 };
 use crate::config::auth::{Access, AuthConfig, UserConfig};
 use crate::io::worker::admission::Admission;
@@ -192,7 +193,7 @@ impl AuthManager {
 impl Authenticator for AuthManager {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
         if let (Action::Api, Some(Credentials::Token(shown))) = (request.action, &request.credentials)
-            && self.local_token.as_ref().is_some_and(|token| same(token.as_bytes(), shown.as_bytes()))
+            && self.local_token.as_ref().is_some_and(|token| constant_time_eq(token.as_bytes(), shown.as_bytes()))
         {
             return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None, path: None };
         }

@@ -175,7 +175,7 @@ pub trait Authenticator: Send + Sync {
 }
 
 /// Compares secrets in constant time. Only their lengths can leak.
-pub fn same(a: &[u8], b: &[u8]) -> bool {
+pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.ct_eq(b).into()
 }
 

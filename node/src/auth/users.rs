@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::throttle::LoginAttempt;
-use super::{AuthError, Credentials, RecentMap, same};
+use super::{AuthError, Credentials, RecentMap, constant_time_eq};
 use crate::config::auth::{Access, StoredSecret, UserConfig};
 use crate::io::worker::admission::Admission;
 
@@ -79,7 +79,7 @@ impl UserLookup<'_> {
 
     async fn matches(&self, stored: &StoredSecret, guess: &str, guess_hash: &[u8; 32]) -> Result<bool, AuthError> {
         match stored {
-            StoredSecret::Plain(_, hash) | StoredSecret::Sha256(hash) => Ok(same(hash, guess_hash)),
+            StoredSecret::Plain(_, hash) | StoredSecret::Sha256(hash) => Ok(constant_time_eq(hash, guess_hash)),
             StoredSecret::Argon2(hash) => self.matches_argon2(hash.clone(), guess.to_owned()).await,
         }
     }

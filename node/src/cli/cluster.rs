@@ -8,7 +8,7 @@ use axum::http::Method;
 use serde_json::{Value, json};
 use weft_cluster::membership::levels;
 use weft_cluster::ownership::{MemberInfo, NodeId};
-use weft_cluster::raft::{Disk, begin_alone, everything, read_backup};
+use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
 use weft_cluster::{NodeState, Storage};
 
 use super::args::ClusterCommand;
@@ -212,7 +212,7 @@ fn recover(config: &Config) -> Result<String, String> {
     let storage = open(config)?;
     let known = storage.recall().map_err(|error| format!("{}: {error}", config.data_dir.display()))?;
     let image = storage.load().map_err(|error| error.to_string())?;
-    let (state, term, last) = everything(&image).map_err(|error| error.to_string())?;
+    let (state, term, last) = replay_log(&image).map_err(|error| error.to_string())?;
     let others = state.members().iter().filter(|(node, _)| *node != known.id).count();
     let (node, was_clustered) = (known.id, known.cluster.is_some());
     if was_clustered {

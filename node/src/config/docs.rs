@@ -64,7 +64,7 @@ fn rows(page: &mut String, keys: &[Key], parent: Option<&Key>) {
     for key in keys {
         let scope = match key.scope {
             Scope::Node => "node",
-            Scope::Alike => "node, same on all",
+            Scope::SameOnAllNodes => "node, same on all",
             Scope::Cluster => "cluster",
         };
         let reload = match parent.unwrap_or(key).reload {

@@ -98,7 +98,7 @@ pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut requ
             response
         }
         AuthDecision::Refuse(error) => {
-            RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.because(hint(error));
+            RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.log(hint(error));
             refusal(error)
         }
     };

@@ -65,7 +65,7 @@ impl ScrapeRules {
                 return Ok(user.is_some() && is_token);
             }
         };
-        RefusedClient { who: "metrics client", protocol: "HTTP", path: "/metrics", peer }.because(&refusal);
+        RefusedClient { who: "metrics client", protocol: "HTTP", path: "/metrics", peer }.log(&refusal);
         Err(refusal)
     }
 

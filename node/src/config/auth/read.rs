@@ -138,7 +138,7 @@ impl AuthReader<'_> {
             };
             for (actions, [user, pass, ips]) in PATH_KEYS {
                 let permissions = actions.iter().map(|&action| Permission { action, paths: pattern.clone() });
-                let user_name = non_empty(keys.text(user)).unwrap_or_else(|| ANYBODY.to_owned());
+                let user_name = non_empty(keys.text(user)).unwrap_or_else(|| ANY_USER.to_owned());
                 let record = json!({"user": user_name, "pass": keys.text(pass), "ips": keys.texts(ips)});
                 match UserEntry::with_permissions(&record, permissions.collect()) {
                     Ok(entry) => entries.push(entry),
@@ -215,8 +215,8 @@ impl UserEntry {
         let rule = AccessRule { networks: networks(&record["ips"])?, permissions };
         match (text(record, "user")?.as_str(), text(record, "pass")?.as_str()) {
             ("", _) => Err("`user` is missing; write `any` for everybody".into()),
-            (ANYBODY, "") => Ok(Self::Anybody(rule)),
-            (ANYBODY, _) => Err("a password needs a user with a name other than `any`".into()),
+            (ANY_USER, "") => Ok(Self::Anybody(rule)),
+            (ANY_USER, _) => Err("a password needs a user with a name other than `any`".into()),
             (name, password) => Ok(Self::Named(UserConfig {
                 name: StoredSecret::parse(name)?,
                 password: (!password.is_empty()).then(|| StoredSecret::parse(password)).transpose()?,
@@ -286,7 +286,7 @@ fn non_empty(text: String) -> Option<String> {
 }
 
 /// The user name that matches every client.
-const ANYBODY: &str = "any";
+const ANY_USER: &str = "any";
 
 /// The deprecated credential keys of a path, and the actions that they protect.
 const PATH_KEYS: [(&[Action], [&str; 3]); 2] = [

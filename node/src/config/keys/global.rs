@@ -116,7 +116,7 @@ pub static CLUSTER: &[Key] = &[
         "40ms",
         "Interval of the Raft leader's heartbeats. If unset, at least the measured round trip between the nodes.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key(
         "electionTimeout",
@@ -124,7 +124,7 @@ pub static CLUSTER: &[Key] = &[
         "200ms",
         "Time without a heartbeat before an election; at least four heartbeats. If unset, five measured heartbeats.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key(
         "suspectAfter",
@@ -132,7 +132,7 @@ pub static CLUSTER: &[Key] = &[
         "300ms",
         "A node that is silent for this long is suspect. If unset, at least two measured round trips.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key(
         "downAfter",
@@ -140,7 +140,7 @@ pub static CLUSTER: &[Key] = &[
         "600ms",
         "A node that is silent for this long is reported as down. If unset, at least four measured round trips.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key(
         "claimTimeout",
@@ -148,7 +148,7 @@ pub static CLUSTER: &[Key] = &[
         "3s",
         "How long a publisher waits for the cluster to commit its claim of a path.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key(
         "voterReplaceAfter",
@@ -156,7 +156,7 @@ pub static CLUSTER: &[Key] = &[
         "10m",
         "How long a voter may be down before another node replaces it.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key(
         "relayLatencyMax",
@@ -164,7 +164,7 @@ pub static CLUSTER: &[Key] = &[
         "500ms",
         "A congested relay drops media older than this and continues with the next group of pictures.",
     )
-    .alike()
+    .same_on_all_nodes()
     .served(),
     key("join", Secret, "", "A join token from `weft cluster token`; used if the node is not in a cluster yet.")
         .served(),
@@ -173,8 +173,8 @@ pub static CLUSTER: &[Key] = &[
 
 /// The `cluster.bootstrap:` section.
 pub static BOOTSTRAP: &[Key] = &[
-    key("expect", Int(1, 7), "1", "How many nodes form the cluster.").alike().served(),
-    key("peers", Texts, "[]", "Addresses of the nodes that form the cluster.").alike().served(),
+    key("expect", Int(1, 7), "1", "How many nodes form the cluster.").same_on_all_nodes().served(),
+    key("peers", Texts, "[]", "Addresses of the nodes that form the cluster.").same_on_all_nodes().served(),
     key("secretFile", Text, "", "The file with the secret that the nodes share.").served(),
 ];
 

@@ -91,7 +91,7 @@ pub enum Scope {
     /// Each node has its own value.
     Node,
     /// Set in each node's file, because it is needed before the cluster forms. Should be the same on all nodes.
-    Alike,
+    SameOnAllNodes,
     /// All nodes of a cluster share it.
     Cluster,
 }
@@ -246,8 +246,8 @@ impl Key {
     }
 
     /// The value should be the same in every node's file.
-    pub const fn alike(mut self) -> Self {
-        self.scope = Scope::Alike;
+    pub const fn same_on_all_nodes(mut self) -> Self {
+        self.scope = Scope::SameOnAllNodes;
         self
     }
 

@@ -36,7 +36,7 @@ pub struct RefusedClient<'a> {
 
 impl RefusedClient<'_> {
     /// Logs the refusal unless the same one was logged recently.
-    pub fn because(&self, why: impl Display) {
+    pub fn log(&self, why: impl Display) {
         let why = why.to_string();
         let mut hasher = DefaultHasher::new();
         (self.who, self.protocol, self.path, self.peer.ip(), &why).hash(&mut hasher);

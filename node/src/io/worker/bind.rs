@@ -38,9 +38,9 @@ pub enum BindError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortSharing {
     /// The port must be free.
-    Nobody,
+    Exclusive,
     /// This process, on another local address. The new sockets will replace the old ones.
-    Ourselves,
+    SameProcess,
 }
 
 /// One TCP listener for each worker on the same address; the kernel spreads connections over them.
@@ -52,13 +52,13 @@ pub fn tcp(
 ) -> Result<Vec<TcpListener>, BindError> {
     let wrap = |error| refuse(what, address, IpProtocol::Tcp, error);
     let address = match holders {
-        PortSharing::Nobody => {
+        PortSharing::Exclusive => {
             // `SO_REUSEPORT` would silently share the port with another server, so try an exclusive bind first.
             let probe = socket(address, Type::STREAM, Protocol::TCP, false).map_err(wrap)?;
             probe.bind(&address.into()).and_then(|()| probe.listen(1)).map_err(wrap)?;
             local(&probe, address)
         }
-        PortSharing::Ourselves => ensure_no_other_holder(what, address, IpProtocol::Tcp)?,
+        PortSharing::SameProcess => ensure_no_other_holder(what, address, IpProtocol::Tcp)?,
     };
     (0..workers)
         .map(|_| {
@@ -81,12 +81,12 @@ pub fn udp(
 ) -> Result<Vec<UdpSocket>, BindError> {
     let wrap = |error| refuse(what, address, IpProtocol::Udp, error);
     let address = match holders {
-        PortSharing::Nobody => {
+        PortSharing::Exclusive => {
             let probe = socket(address, Type::DGRAM, Protocol::UDP, false).map_err(wrap)?;
             probe.bind(&address.into()).map_err(wrap)?;
             local(&probe, address)
         }
-        PortSharing::Ourselves => ensure_no_other_holder(what, address, IpProtocol::Udp)?,
+        PortSharing::SameProcess => ensure_no_other_holder(what, address, IpProtocol::Udp)?,
     };
     (0..workers)
         .map(|_| {
@@ -145,24 +145,24 @@ mod tests {
     #[test]
     fn shared_port_rejects_other_servers() {
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
-        let listeners = tcp("RTSP", any, 2, PortSharing::Nobody).unwrap();
+        let listeners = tcp("RTSP", any, 2, PortSharing::Exclusive).unwrap();
         let address = listeners[0].local_addr().unwrap();
         assert_eq!(listeners[1].local_addr().unwrap(), address);
-        let error = tcp("RTSP", address, 1, PortSharing::Nobody).unwrap_err().to_string();
+        let error = tcp("RTSP", address, 1, PortSharing::Exclusive).unwrap_err().to_string();
         assert!(error.contains("is already in use by another server of this configuration"), "{error}");
-        let sockets = udp("RTP", any, 2, None, PortSharing::Nobody).unwrap();
-        assert!(udp("RTP", sockets[0].local_addr().unwrap(), 1, None, PortSharing::Nobody).is_err());
+        let sockets = udp("RTP", any, 2, None, PortSharing::Exclusive).unwrap();
+        assert!(udp("RTP", sockets[0].local_addr().unwrap(), 1, None, PortSharing::Exclusive).is_err());
     }
 
     #[test]
     fn own_port_rebinds_on_another_address() {
-        let listeners = tcp("RTSP", "0.0.0.0:0".parse().unwrap(), 2, PortSharing::Nobody).unwrap();
+        let listeners = tcp("RTSP", "0.0.0.0:0".parse().unwrap(), 2, PortSharing::Exclusive).unwrap();
         let port = listeners[0].local_addr().unwrap().port();
         let narrow = SocketAddr::from(([127, 0, 0, 1], port));
-        assert!(tcp("RTSP", narrow, 1, PortSharing::Nobody).is_err());
-        assert!(tcp("RTSP", narrow, 2, PortSharing::Ourselves).is_ok());
-        let sockets = udp("RTP", "127.0.0.1:0".parse().unwrap(), 2, None, PortSharing::Nobody).unwrap();
+        assert!(tcp("RTSP", narrow, 1, PortSharing::Exclusive).is_err());
+        assert!(tcp("RTSP", narrow, 2, PortSharing::SameProcess).is_ok());
+        let sockets = udp("RTP", "127.0.0.1:0".parse().unwrap(), 2, None, PortSharing::Exclusive).unwrap();
         let wide = SocketAddr::from(([0, 0, 0, 0], sockets[0].local_addr().unwrap().port()));
-        assert!(udp("RTP", wide, 1, None, PortSharing::Ourselves).is_ok());
+        assert!(udp("RTP", wide, 1, None, PortSharing::SameProcess).is_ok());
     }
 }

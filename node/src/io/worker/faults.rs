@@ -39,7 +39,7 @@ impl UdpFaults {
     /// Sends a packet, unless a fault drops it. A fault may also delay it.
     pub(super) fn send(&self, to: SocketAddr, packet: &[u8], send: impl Fn(&[u8]) + Clone + 'static) {
         for arrival in self.faults.pass(to, FaultDirection::Out, packet.len()) {
-            let (bytes, send) = (turned(packet, arrival), send.clone());
+            let (bytes, send) = (corrupted(packet, arrival), send.clone());
             match self.wait(arrival) {
                 None => send(&bytes),
                 Some(wait) => drop(actix_rt::spawn(async move {
@@ -57,7 +57,7 @@ impl UdpFaults {
         take: &mut impl FnMut(SocketAddr, Option<IpAddr>, Bytes),
     ) {
         for arrival in self.faults.pass(from, FaultDirection::In, packet.len()) {
-            let bytes = turned(&packet, arrival);
+            let bytes = corrupted(&packet, arrival);
             match self.wait(arrival) {
                 None => take(from, to, bytes),
                 Some(wait) => {
@@ -86,9 +86,9 @@ impl UdpFaults {
     }
 }
 
-fn turned(packet: &[u8], arrival: Arrival) -> Bytes {
+fn corrupted(packet: &[u8], arrival: Arrival) -> Bytes {
     let mut bytes = packet.to_vec();
-    if let Some(bit) = arrival.turned
+    if let Some(bit) = arrival.flipped_bit
         && let Some(byte) = bytes.get_mut(bit / 8)
     {
         *byte ^= 1 << (bit % 8);

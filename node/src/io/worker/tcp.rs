@@ -110,7 +110,7 @@ impl WriteQueue {
     }
 
     /// Appends a reply to a request.
-    pub fn answer(&mut self, bytes: Bytes) {
+    pub fn push_reply(&mut self, bytes: Bytes) {
         self.answers += bytes.len();
         self.push(bytes);
     }

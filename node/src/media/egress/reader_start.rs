@@ -33,7 +33,7 @@ pub enum ClientLibrary {
 
 impl ClientLibrary {
     /// Detects the library from an RTSP `User-Agent` header.
-    pub fn by(agent: &str) -> Self {
+    pub fn from_user_agent(agent: &str) -> Self {
         let has = |name: &str| agent.contains(name);
         match () {
             () if has("mpv") => Self::Mpv,
@@ -68,7 +68,7 @@ mod tests {
             ("LibVLC/3.0.18 (LIVE555 Streaming Media v2016.11.28)", ClientLibrary::Other),
             ("", ClientLibrary::Other),
         ] {
-            assert_eq!(ClientLibrary::by(agent), expected, "{agent}");
+            assert_eq!(ClientLibrary::from_user_agent(agent), expected, "{agent}");
         }
     }
 

@@ -90,7 +90,7 @@ impl RtpIngress {
 
     /// Assumes that each track has its own RTCP channel (see [`TrackReceiver::alone`]).
     #[must_use]
-    pub fn reporting_apart(mut self) -> Self {
+    pub fn with_separate_rtcp(mut self) -> Self {
         self.inputs =
             self.inputs.into_iter().map(|input| IngressTrack { receiver: input.receiver.alone(), ..input }).collect();
         self
@@ -136,7 +136,7 @@ impl RtpIngress {
     }
 
     /// An upper bound on the bytes buffered for incomplete units.
-    pub fn begun_bytes(&self) -> usize {
+    pub fn partial_unit_bytes(&self) -> usize {
         self.inputs.iter().map(|input| input.partial_bytes).sum()
     }
 

@@ -94,7 +94,7 @@ impl RequestHead {
     fn refuse(&self, failure: HttpError) -> HttpResponse {
         // Browsers request the favicon from every host, so it is not worth logging.
         if let Some(why) = failure.why().filter(|_| &*self.path != "/favicon.ico") {
-            RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.because(why);
+            RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.log(why);
         }
         failure.into()
     }
@@ -188,7 +188,7 @@ impl RequestHead {
             viewer.session.requests_part(number);
         }
         let mut found = muxer.file(&file).await;
-        if matches!(found, MuxerResponse::NotFound | MuxerResponse::Later)
+        if matches!(found, MuxerResponse::NotFound | MuxerResponse::RetryLater)
             && let Some(rest) = local_server.server.muxers.rest(&path)
         {
             // It may have been listed before the publisher left.
@@ -255,7 +255,7 @@ fn made<T>(made: MuxerResponse<T>) -> Result<T, HttpError> {
         MuxerResponse::TooFar => {
             Err(HttpError::Bad("the requested segment or part is too far ahead of the live edge".into()))
         }
-        MuxerResponse::Later => Err(HttpError::Later("not there yet".into())),
+        MuxerResponse::RetryLater => Err(HttpError::RetryLater("not there yet".into())),
     }
 }
 

@@ -25,14 +25,14 @@ pub(super) enum HttpError {
     /// 405.
     Method,
     /// 503: a retry may succeed.
-    Later(Box<str>),
+    RetryLater(Box<str>),
 }
 
 impl HttpError {
     /// Returns the reason to log, or `None` for an authentication challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
-            Self::Bad(why) | Self::Later(why) => Some(why),
+            Self::Bad(why) | Self::RetryLater(why) => Some(why),
             Self::NotFound(why) => Some(why),
             Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
             Self::Method => None,
@@ -113,7 +113,7 @@ impl From<HttpError> for HttpResponse {
                 extra = Some((ALLOW, "OPTIONS, GET, HEAD"));
                 (StatusCode::METHOD_NOT_ALLOWED, "method not allowed".into())
             }
-            HttpError::Later(text) => {
+            HttpError::RetryLater(text) => {
                 extra = Some((RETRY_AFTER, "1"));
                 (StatusCode::SERVICE_UNAVAILABLE, text.into_string())
             }
@@ -136,6 +136,6 @@ pub(super) fn refusal(refusal: impl Into<Refusal>) -> HttpError {
         Refusal::Subscribe(SubscribeError::NotConfigured) => {
             HttpError::NotFound("the path is not configured, or is disabled")
         }
-        other => HttpError::Later(other.to_string().into()),
+        other => HttpError::RetryLater(other.to_string().into()),
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::auth::{Grant, same};
+use crate::auth::{Grant, constant_time_eq};
 
 /// Length of the truncated MAC. 128 bits are infeasible to guess.
 const MAC_BYTES: usize = 16;
@@ -152,7 +152,7 @@ impl TokenSigner {
         let (bytes, sealed_grant, path) = (from_hex(token)?, sealed.to_owned(), &*scope(path, sealed));
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
         let is_valid = |made: &dyn Fn(&Key) -> String| {
-            let is_by = |key| same(made(key).as_bytes(), token.as_bytes());
+            let is_by = |key| constant_time_eq(made(key).as_bytes(), token.as_bytes());
             self.shared.get().is_some_and(is_by) || is_by(&self.own)
         };
         if bytes.len() == ID_BYTES + MAC_BYTES {

@@ -17,7 +17,7 @@ use super::segments::Muxer;
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
 use super::token::{TokenClaims, TokenSubject};
-use crate::auth::{AuthError, Credentials, Grant, same};
+use crate::auth::{AuthError, Credentials, Grant, constant_time_eq};
 use crate::serve::http::Body;
 use crate::serve::session::attending::Attending;
 use crate::serve::session::permit::{Permit, PermitRequest, Role};
@@ -183,7 +183,9 @@ impl RequestHead {
     /// Registers the viewer as a reader of the path.
     async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, HttpError> {
         if !server.sessions.has_room(self.peer.ip()) {
-            return Err(HttpError::Later("too many HLS viewers on this node, in total or from one address".into()));
+            return Err(HttpError::RetryLater(
+                "too many HLS viewers on this node, in total or from one address".into(),
+            ));
         }
         let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server) });
         record.id = id;
@@ -221,7 +223,7 @@ impl RequestHead {
     fn is_cdn(&self, server: &HlsServer) -> bool {
         let secret = &server.settings.load().cdn_secret;
         let shown = self.authorization.as_deref().and_then(|value| value.strip_prefix("Bearer "));
-        !secret.is_empty() && shown.is_some_and(|shown| same(shown.as_bytes(), secret.as_bytes()))
+        !secret.is_empty() && shown.is_some_and(|shown| constant_time_eq(shown.as_bytes(), secret.as_bytes()))
     }
 
     /// Returns the request's token and whether it came from a cookie.

@@ -185,7 +185,7 @@ impl Session {
     }
 
     pub(super) fn send(&mut self, message: OutboundMessage) {
-        self.connection.write_queue.answer(chunked(message, 0, self.chunk_bytes));
+        self.connection.write_queue.push_reply(chunked(message, 0, self.chunk_bytes));
     }
 
     pub(super) fn send_all(&mut self, actions: Vec<Action>) {

@@ -47,7 +47,7 @@ impl Publisher {
         let expected: Vec<TrackSpec> = known.iter().map(|section| expected(&media[*section])).collect();
         Self {
             ingress: RtpIngress::new(publication, &expected, (wait, REORDER_PACKETS_MAX), now)
-                .reporting_apart()
+                .with_separate_rtcp()
                 .accepting_undeclared(known.iter().map(|section| &media[*section].formats[..])),
             sections: known,
             counters,
@@ -60,8 +60,8 @@ impl Publisher {
     }
 
     /// The bytes buffered for incomplete units.
-    pub(super) fn begun_bytes(&self) -> usize {
-        self.ingress.begun_bytes()
+    pub(super) fn partial_unit_bytes(&self) -> usize {
+        self.ingress.partial_unit_bytes()
     }
 
     /// When the last packet arrived.

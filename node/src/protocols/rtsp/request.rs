@@ -72,7 +72,7 @@ impl Session {
             Action::Setup { pending, path, query, authorization, track, transport, .. } => {
                 self.set_up_reader(pending, AccessRequest { method, path, query, authorization }, track, transport);
             }
-            Action::Play { pending, again: true, .. } => {
+            Action::Play { pending, already_playing: true, .. } => {
                 self.reply(pending, Outcome::Playing { rtp_info: Vec::new(), range: None });
             }
             Action::Play { pending, .. } => match (self.reader_slot.clone(), self.group.clone()) {
@@ -271,7 +271,7 @@ impl Session {
 
     fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
-        let join = ClientLibrary::by(&status.user_agent).join(&status.query, pace);
+        let join = ClientLibrary::from_user_agent(&status.user_agent).join(&status.query, pace);
         let local = self.local.clone();
         let work =
             async move { Ok(local.server.services.fabric.subscribe_at(reader_slot, join, local.worker.gate())?) };

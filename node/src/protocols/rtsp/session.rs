@@ -171,7 +171,7 @@ impl Session {
     }
 
     pub(super) fn send_bytes(&mut self, bytes: Vec<u8>) {
-        self.connection.write_queue.answer(bytes.into());
+        self.connection.write_queue.push_reply(bytes.into());
     }
 }
 
@@ -210,7 +210,7 @@ impl StreamSession for Session {
     }
 
     fn incomplete_bytes(&self) -> usize {
-        if let Activity::Recording(recording) = &self.activity { recording.begun_bytes() } else { 0 }
+        if let Activity::Recording(recording) = &self.activity { recording.partial_unit_bytes() } else { 0 }
     }
 
     fn publication(&mut self) -> Option<&mut Publication> {

@@ -45,7 +45,7 @@ impl IceSession {
     /// unless they have sent it before.
     pub(super) fn check(&mut self, if_match: Option<&str>) -> Result<(), HttpError> {
         let Some(named) = if_match else {
-            return if self.requires_if_match { Err(HttpError::Unnamed) } else { Ok(()) };
+            return if self.requires_if_match { Err(HttpError::PreconditionRequired) } else { Ok(()) };
         };
         // Compressing proxies make the tag weak, and the examples in RFC 9725 quote the asterisk.
         let mut tags = named.split(',').map(|tag| tag.trim().trim_start_matches("W/").trim_matches('"'));

@@ -228,7 +228,7 @@ fn open(
     let server = &local_server.server;
     let candidates = server.candidates();
     if candidates.is_empty() {
-        return Err(HttpError::Later("the node has no address to offer as an ICE candidate".into()));
+        return Err(HttpError::RetryLater("the node has no address to offer as an ICE candidate".into()));
     }
     let remote = offer.transport.credentials.clone();
     let entity_tag = entity_tag(&local);
@@ -262,5 +262,5 @@ fn open(
 
 /// The error for a session that would exceed the limits.
 pub(super) fn full() -> HttpError {
-    HttpError::Later("too many WebRTC sessions on this node".into())
+    HttpError::RetryLater("too many WebRTC sessions on this node".into())
 }

@@ -217,7 +217,7 @@ impl RequestHead {
     fn refused(&self, server: &WebrtcServer, role: Role, failure: &HttpError) {
         if let Some(why) = failure.why() {
             let path = server.services.loggable_path(role, &self.path);
-            RefusedClient { who: role.as_str(), protocol: KIND.protocol, path, peer: self.peer }.because(why);
+            RefusedClient { who: role.as_str(), protocol: KIND.protocol, path, peer: self.peer }.log(why);
         }
     }
 
@@ -321,7 +321,7 @@ impl RequestHead {
             return Err(GONE);
         }
         let answered = tokio::time::timeout(REQUEST_TIMEOUT, answered).await;
-        let local = answered.map_err(|_| HttpError::Later("the session is busy".into()))?.map_err(|_| GONE)?;
+        let local = answered.map_err(|_| HttpError::RetryLater("the session is busy".into()))?.map_err(|_| GONE)?;
         let mut response = ok(FRAGMENT, Body::from(restarted(&local, &server.candidates())));
         response.headers_mut().extend(HeaderValue::from_str(&entity_tag(&local)).map(|tag| (ETAG, tag)));
         Ok(response)

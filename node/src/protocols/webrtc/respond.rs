@@ -41,21 +41,21 @@ pub(super) enum HttpError {
     /// 415: wrong content type; holds the expected one.
     Format(&'static str),
     /// 428: `If-Match` is missing, although the client has sent it before.
-    Unnamed,
+    PreconditionRequired,
     /// 503: the client may retry.
-    Later(String),
+    RetryLater(String),
 }
 
 impl HttpError {
     /// The reason to log. `None` for routine errors, such as a password challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
-            Self::Bad(why) | Self::Unusable(why) | Self::Taken(why) | Self::Later(why) => Some(why),
+            Self::Bad(why) | Self::Unusable(why) | Self::Taken(why) | Self::RetryLater(why) => Some(why),
             Self::NotFound(why) => Some(why),
             Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
             Self::TooLarge => Some("the offer is too long"),
             Self::Format(_) => Some("the offer has the wrong Content-Type"),
-            Self::Method | Self::Stale | Self::Unnamed => None,
+            Self::Method | Self::Stale | Self::PreconditionRequired => None,
         }
     }
 }
@@ -74,7 +74,7 @@ impl From<Refusal> for HttpError {
                 PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled,
             ) => Self::Taken(why),
             Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Self::Unusable(why),
-            Refusal::Publish(_) | Refusal::Subscribe(_) => Self::Later(why),
+            Refusal::Publish(_) | Refusal::Subscribe(_) => Self::RetryLater(why),
         }
     }
 }
@@ -140,10 +140,12 @@ impl From<HttpError> for HttpResponse {
             HttpError::Unusable(text) => (StatusCode::NOT_ACCEPTABLE, text),
             HttpError::Taken(text) => (StatusCode::CONFLICT, text),
             HttpError::Stale => (StatusCode::PRECONDITION_FAILED, "the ETag is out of date: ICE was restarted".into()),
-            HttpError::Unnamed => (StatusCode::PRECONDITION_REQUIRED, "expected If-Match with the last ETag".into()),
+            HttpError::PreconditionRequired => {
+                (StatusCode::PRECONDITION_REQUIRED, "expected If-Match with the last ETag".into())
+            }
             HttpError::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the SDP is too large".into()),
             HttpError::Format(wanted) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("expected {wanted}")),
-            HttpError::Later(text) => {
+            HttpError::RetryLater(text) => {
                 extra = Some((RETRY_AFTER, "1"));
                 (StatusCode::SERVICE_UNAVAILABLE, text)
             }

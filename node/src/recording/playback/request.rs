@@ -147,7 +147,7 @@ impl PlaybackHandler {
         };
         self.services.permit_action(Action::Playback, question).await.map_err(|refusal| match refusal {
             Refusal::Auth(error) => {
-                RefusedClient { who: "playback client", protocol: "HTTP", path: &path, peer }.because(error);
+                RefusedClient { who: "playback client", protocol: "HTTP", path: &path, peer }.log(error);
                 PlaybackError::Auth(error)
             }
             other => PlaybackError::BadRequest(format!("invalid path name: {other}")),

@@ -1,7 +1,7 @@
 //! Code shared by all pulled sources: context, end reasons and retries.
 //!
-//! A source runs as one task on one worker. Each protocol implements a single attempt, and [`keep`] retries it. The
-//! cluster decides which sources to pull, and `app` starts and stops the tasks.
+//! A source runs as one task on one worker. Each protocol implements a single attempt, and [`run_with_retries`] retries
+//! it. The cluster decides which sources to pull, and `app` starts and stops the tasks.
 
 mod connection;
 pub mod http;
@@ -22,7 +22,7 @@ use weft_proto::media::Tracks;
 use crate::config::SourceConfig;
 pub use connection::connect;
 pub use registry::{SourceRegistry, SourceStatus};
-pub use retry::keep;
+pub use retry::run_with_retries;
 
 /// The context for pulling one path's source.
 pub struct PullContext {

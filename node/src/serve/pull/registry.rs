@@ -33,7 +33,7 @@ pub struct SourceFailure {
 #[derive(Debug)]
 pub struct SourceStatus {
     url: String,
-    trouble: Mutex<Option<SourceFailure>>,
+    failure: Mutex<Option<SourceFailure>>,
     pub(super) logged: Mutex<RetryLogThrottle>,
     /// The backend that last delivered media. The numbering is protocol-specific.
     backend: AtomicU8,
@@ -55,34 +55,34 @@ impl SourceRegistry {
     }
 
     /// Returns the current failure of a path's source, if any.
-    pub fn trouble(&self, path: &PathName) -> Option<SourceFailure> {
-        self.0.lock().get(path)?.trouble.lock().clone()
+    pub fn failure(&self, path: &PathName) -> Option<SourceFailure> {
+        self.0.lock().get(path)?.failure.lock().clone()
     }
 }
 
 impl SourceStatus {
     fn new(url: &str) -> Self {
-        let (trouble, logged) = (Mutex::default(), Mutex::default());
-        Self { url: url.to_owned(), trouble, logged, backend: AtomicU8::new(0) }
+        let (failure, logged) = (Mutex::default(), Mutex::default());
+        Self { url: url.to_owned(), failure, logged, backend: AtomicU8::new(0) }
     }
 
     /// Records a failure and returns its redacted message.
     pub fn fail(&self, end: &SourceEnd) -> String {
         let reason = without_secrets(&end.to_string(), &self.url);
-        let mut trouble = self.trouble.lock();
-        let since = trouble.as_ref().map_or_else(SystemTime::now, |before| before.since);
-        *trouble = Some(SourceFailure { reason: without_errno(&reason), since });
+        let mut failure = self.failure.lock();
+        let since = failure.as_ref().map_or_else(SystemTime::now, |before| before.since);
+        *failure = Some(SourceFailure { reason: without_errno(&reason), since });
         reason
     }
 
     /// Clears the failure when the source recovers or stops.
     pub fn clear_failure(&self) {
-        *self.trouble.lock() = None;
+        *self.failure.lock() = None;
     }
 
     /// Whether the source is failing.
-    pub fn is_troubled(&self) -> bool {
-        self.trouble.lock().is_some()
+    pub fn is_failing(&self) -> bool {
+        self.failure.lock().is_some()
     }
 
     /// The backend that last delivered media, or 0 if none has.
@@ -147,18 +147,18 @@ mod tests {
     fn failure_is_reported_until_cleared() {
         let registry = SourceRegistry::default();
         let record = registry.record(&path(), "rtsp://h/a");
-        assert_eq!(registry.trouble(&path()), None);
+        assert_eq!(registry.failure(&path()), None);
         let refused = std::io::Error::from_raw_os_error(111);
         record.fail(&SourceEnd::Connect { host: "h:554".into(), error: refused });
-        let first = registry.trouble(&path()).unwrap();
+        let first = registry.failure(&path()).unwrap();
         assert_eq!(first.reason, "cannot connect to h:554: Connection refused");
         record.fail(&SourceEnd::Closed);
         assert_eq!(
-            registry.trouble(&path()),
+            registry.failure(&path()),
             Some(SourceFailure { reason: "closed by the server".into(), since: first.since })
         );
         record.clear_failure();
-        assert_eq!(registry.trouble(&path()), None);
+        assert_eq!(registry.failure(&path()), None);
     }
 
     #[test]

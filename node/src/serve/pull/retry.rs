@@ -10,7 +10,7 @@ use weft_cluster::PublishError;
 use super::{PullContext, SourceEnd};
 
 /// Pulls a source until it is stopped. Retries start sooner than MediaMTX's fixed 5 s.
-pub async fn keep(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> SourceEnd) {
+pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> SourceEnd) {
     let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
     let mut backoff = Backoff::default();
@@ -43,7 +43,7 @@ async fn watch_recovery(pull: &PullContext, attempt: impl Future<Output = Source
     let mut attempt = pin!(attempt);
     let received = || pull.fabric.describe(&pull.path).map_or(0, |path| path.inbound_bytes);
     let before = received();
-    while pull.record.is_troubled() {
+    while pull.record.is_failing() {
         tokio::select! {
             biased;
             end = &mut attempt => return end,

@@ -111,8 +111,8 @@ impl Sockets {
                     // The same address, spelled differently.
                     Some((old, local)) if local == resolved => old.sockets.clone(),
                     // Bind the new sockets before closing the old ones, so that the port never stops accepting.
-                    Some((_, local)) if local.port() == resolved.port() => bind(resolved, PortSharing::Ourselves)?,
-                    _ => bind(resolved, PortSharing::Nobody)?,
+                    Some((_, local)) if local.port() == resolved.port() => bind(resolved, PortSharing::SameProcess)?,
+                    _ => bind(resolved, PortSharing::Exclusive)?,
                 }
             }
         };

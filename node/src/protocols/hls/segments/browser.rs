@@ -28,7 +28,7 @@ pub struct BrowserPlayer {
 impl Muxer {
     /// Returns the open segment's number once it has a part, because that is all the buffer a whole-segment player has.
     pub async fn join(&self) -> u64 {
-        let PlaylistEdge { segment, .. } = self.look(|state| state.window.live_edge());
+        let PlaylistEdge { segment, .. } = self.read_state(|state| state.window.live_edge());
         if let Some(rendition) = self.renditions().first() {
             self.playlist(*rendition, BlockingReload { segment: Some(segment), part: Some(0), skip: false }, false)
                 .await;
@@ -50,7 +50,7 @@ impl Muxer {
         }
         let next_part = || next_part().filter(|_| !player.needs_two_parts);
         if next_part().is_some()
-            && let Some((last, next)) = self.look(|state| after_last_part(&state.window, reload))
+            && let Some((last, next)) = self.read_state(|state| after_last_part(&state.window, reload))
         {
             // The first append in hls.js starts its worker and can outlast several reloads. Later on, waiting would
             // only delay viewers that fetch their parts from other nodes.
@@ -66,11 +66,11 @@ impl Muxer {
         let answer = self.playlist(rendition, reload, false).await;
         let (MuxerResponse::Here(_), Some(index)) = (&answer, self.index(rendition)) else { return answer };
         if player.needs_two_parts
-            && let Some(second) = self.look(|state| second_part_of_new_init(&state.window))
+            && let Some(second) = self.read_state(|state| second_part_of_new_init(&state.window))
         {
             self.playlist(rendition, second, false).await;
         }
-        let [full, delta] = self.look(|state| state.playlists[index].clone());
+        let [full, delta] = self.read_state(|state| state.playlists[index].clone());
         let asked = if reload.skip { delta } else { full.clone() };
         let request = BrowserRequest { joined: player.joined, reload, next_part: next_part() };
         MuxerResponse::Here(browser_playlist(&full, &asked, request).map_or(asked, Arc::new))

@@ -74,7 +74,7 @@ impl RemoteFileCache {
 impl Muxer {
     /// Returns the state from which another node's muxer can continue, or `None` if there are no playlists yet.
     pub(super) fn snapshot(&self) -> Option<WindowSnapshot> {
-        self.look(|state| state.is_ready.then(|| state.window.snapshot()))
+        self.read_state(|state| state.is_ready.then(|| state.window.snapshot()))
     }
 
     /// Waits until playlists exist and no segment is held back.
@@ -94,13 +94,13 @@ impl Muxer {
 
     /// Calls `make` with the segment if it is complete and intact.
     pub(super) fn with_segment<R>(&self, number: u64, make: impl FnOnce(&Segment) -> Option<R>) -> Option<R> {
-        self.look(|state| make(state.window.segment(number).filter(|segment| !segment.broken)?))
+        self.read_state(|state| make(state.window.segment(number).filter(|segment| !segment.broken)?))
     }
 
     /// Returns a file's bytes if they are available locally.
     pub(super) fn file_here(&self, file: &MediaFile) -> Option<Vec<Bytes>> {
         let index = self.index(file.rendition)?;
-        match self.look(|state| state.window.find(file, index)) {
+        match self.read_state(|state| state.window.find(file, index)) {
             FileLookup::Here(body) => Some(body),
             _ => None,
         }
@@ -108,12 +108,12 @@ impl Muxer {
 
     /// Whether the nodes have yet to agree on the end of a truncated segment.
     pub(super) fn has_open_end(&self) -> bool {
-        self.look(|state| state.window.open_end().is_some())
+        self.read_state(|state| state.window.open_end().is_some())
     }
 
     /// Agrees with the other nodes on the ends of truncated segments.
     pub(super) async fn agree_on_ends(&self) {
-        while let Some(number) = self.look(|state| state.window.open_end()) {
+        while let Some(number) = self.read_state(|state| state.window.open_end()) {
             let others = self.peers.ends(number, self.renditions().len()).await;
             debug!(path = %self.path(), number, others = others.len(), "a segment was cut short");
             self.change(0, |state| state.window.close_end(number, others));
@@ -122,12 +122,12 @@ impl Muxer {
 
     /// Whether any segment should be fetched from another node.
     pub(super) fn wants_any(&self) -> bool {
-        self.look(|state| state.window.wanted().next().is_some())
+        self.read_state(|state| state.window.wanted().next().is_some())
     }
 
     /// Whether viewers are waiting for segments that other nodes list.
     pub(super) fn is_settling(&self) -> bool {
-        self.look(|state| state.settling)
+        self.read_state(|state| state.settling)
     }
 
     /// Stops waiting and lists the available segments.
@@ -139,11 +139,11 @@ impl Muxer {
     pub(super) async fn fetch_missing(&self) {
         let mut since: HashMap<u64, Instant> = HashMap::new();
         while !self.has_ended() {
-            let wanted: Vec<u64> = self.look(|state| state.window.wanted().collect());
+            let wanted: Vec<u64> = self.read_state(|state| state.window.wanted().collect());
             if wanted.is_empty() {
                 return;
             }
-            let is_hole = |number: u64| self.look(|state| state.window.is_hole(number));
+            let is_hole = |number: u64| self.read_state(|state| state.window.is_hole(number));
             // Every hole holds back later segments, so all their timeouts start now.
             for number in wanted.iter().filter(|number| is_hole(**number)) {
                 since.entry(*number).or_insert_with(Instant::now);
@@ -164,7 +164,7 @@ impl Muxer {
                     FetchOutcome::NotYet | FetchOutcome::Unusable => self.change(0, |state| state.give_up(*number)),
                 }
                 // A new hole takes priority over segments that are already listed.
-                if !is_hole && self.look(|state| state.window.hole().is_some()) {
+                if !is_hole && self.read_state(|state| state.window.hole().is_some()) {
                     break;
                 }
             }
@@ -181,7 +181,7 @@ impl Muxer {
         }
         let is_unusable = Cell::new(false);
         let is_wanted = |segment: &Segment| {
-            self.look(|state| {
+            self.read_state(|state| {
                 is_unusable.set(is_unusable.get() || state.window.refuses(segment));
                 state.window.takes(segment)
             })
@@ -200,7 +200,7 @@ impl Muxer {
 
     /// Fetches a file from another node, if the name is plausible.
     pub(super) async fn remote_file(&self, file: &MediaFile) -> Option<Bytes> {
-        if !self.look(|state| may_be_elsewhere(&state.window, file)) || self.peers.others().is_empty() {
+        if !self.read_state(|state| may_be_elsewhere(&state.window, file)) || self.peers.others().is_empty() {
             return None;
         }
         let found = self.remote_files.find(file);

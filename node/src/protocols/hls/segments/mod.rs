@@ -163,7 +163,7 @@ impl Muxers {
         let (rest, renditions) = (self.rest(stream.path())?, renditions(variant, tracks));
         let fits = Arc::ptr_eq(rest.stream(), stream) && rest.variant() == variant && rest.renditions() == renditions;
         (fits && rest.idle(now) < PLAYER_POLL_MAX)
-            .then(|| PeerWindow { renditions, snapshot: rest.look(|state| state.window.snapshot()) })
+            .then(|| PeerWindow { renditions, snapshot: rest.read_state(|state| state.window.snapshot()) })
     }
 
     /// Removes an ended muxer unless it has been replaced. If `rests` is set, its publisher left and it stays servable.

@@ -32,7 +32,7 @@ pub enum MuxerResponse<T> {
     /// The request is too far ahead of the live edge.
     TooFar,
     /// The resource was not ready in time; a retry may succeed.
-    Later,
+    RetryLater,
 }
 
 /// A path's muxer.
@@ -203,12 +203,12 @@ impl Muxer {
     ) -> MuxerResponse<Arc<PlaylistTemplate>> {
         let Some(index) = self.index(rendition) else { return MuxerResponse::NotFound };
         let newest = Box::pin(self.newest_playlist(index, reload));
-        let target = self.look(|state| state.is_ready.then(|| state.window.target_seconds()));
+        let target = self.read_state(|state| state.is_ready.then(|| state.window.target_seconds()));
         let Some(target) = target.filter(|_| !exact) else { return newest.await };
         let answer = match timeout(STALLED_RELOAD_WAIT * target, newest).await {
             Ok(MuxerResponse::NotFound) if self.has_ended() => {
                 // An ended muxer never wakes its waiters, and the next request may find the publisher back.
-                let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
+                let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::RetryLater };
                 tokio::time::sleep(STALLED_RELOAD_WAIT).await;
                 None
             }
@@ -241,7 +241,7 @@ impl Muxer {
             FileLookup::Here(body) => Some(MuxerResponse::Here(body)),
             FileLookup::Next | FileLookup::Away => None,
             FileLookup::Gone => Some(MuxerResponse::NotFound),
-            FileLookup::Unknown => Some(MuxerResponse::Later),
+            FileLookup::Unknown => Some(MuxerResponse::RetryLater),
         });
         match found.await {
             MuxerResponse::Here(body) => MuxerResponse::Here(body),
@@ -255,17 +255,17 @@ impl Muxer {
         self.renditions.iter().position(|known| *known == rendition)
     }
 
-    /// Calls `look` after each change until it returns a response. The wait time and the number of waiters are bounded.
-    pub(super) async fn wait<T>(&self, look: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
+    /// Calls `read` after each change until it returns a response. The wait time and the number of waiters are bounded.
+    pub(super) async fn wait<T>(&self, read: impl Fn(&State) -> Option<MuxerResponse<T>>) -> MuxerResponse<T> {
         let at_once = {
             let state = self.state.read();
-            look(&state).ok_or_else(|| longest_wait(&state))
+            read(&state).ok_or_else(|| longest_wait(&state))
         };
         let longest = match at_once {
             Ok(found) => return found,
             Err(longest) => longest,
         };
-        let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::Later };
+        let Some(_waiter) = WaiterGuard::enter(&self.waiting) else { return MuxerResponse::RetryLater };
         let found = timeout(longest, async {
             loop {
                 let changed = self.changed.notified();
@@ -275,13 +275,13 @@ impl Muxer {
                 if self.has_ended() {
                     return MuxerResponse::NotFound;
                 }
-                if let Some(found) = look(&self.state.read()) {
+                if let Some(found) = read(&self.state.read()) {
                     return found;
                 }
                 changed.await;
             }
         });
-        found.await.unwrap_or(MuxerResponse::Later)
+        found.await.unwrap_or(MuxerResponse::RetryLater)
     }
 
     /// Applies the segmenter's output and wakes the waiters. `cutting` is the number of bytes the segmenter still
@@ -312,9 +312,9 @@ impl Muxer {
         }
     }
 
-    /// Calls `look` with the state under a read lock.
-    pub(super) fn look<R>(&self, look: impl FnOnce(&State) -> R) -> R {
-        look(&self.state.read())
+    /// Calls `read` with the state under a read lock.
+    pub(super) fn read_state<R>(&self, read: impl FnOnce(&State) -> R) -> R {
+        read(&self.state.read())
     }
 
     fn note(&self, held: usize) -> bool {

@@ -14,10 +14,10 @@ pub(super) struct Decryptor(StreamingDecryptingKey);
 pub(super) struct DecryptError;
 
 impl Decryptor {
-    pub(super) fn new(key: &[u8], vector: [u8; 16]) -> Result<Self, DecryptError> {
+    pub(super) fn new(key: &[u8], iv: [u8; 16]) -> Result<Self, DecryptError> {
         let key = UnboundCipherKey::new(&AES_128, key).map_err(|_| DecryptError)?;
-        let vector = DecryptionContext::Iv128(FixedLength::from(vector));
-        StreamingDecryptingKey::cbc_pkcs7(key, vector).map(Self).map_err(|_| DecryptError)
+        let iv = DecryptionContext::Iv128(FixedLength::from(iv));
+        StreamingDecryptingKey::cbc_pkcs7(key, iv).map(Self).map_err(|_| DecryptError)
     }
 
     /// Decrypts the next chunk.
@@ -45,10 +45,10 @@ mod tests {
     fn decrypts_any_chunk_size() {
         // openssl enc -aes-128-cbc -K 000102030405060708090a0b0c0d0e0f -iv 000000000000000000000000000000ff
         let key: Vec<u8> = (0..16).collect();
-        let vector = 255u128.to_be_bytes();
+        let iv = 255u128.to_be_bytes();
         let secret = CIPHER;
         for portion in [1, 7, 16, 100] {
-            let mut decryptor = Decryptor::new(&key, vector).unwrap();
+            let mut decryptor = Decryptor::new(&key, iv).unwrap();
             let mut plain = Vec::new();
             for portion in secret.chunks(portion) {
                 plain.extend(decryptor.update(portion).unwrap());
@@ -56,10 +56,10 @@ mod tests {
             plain.extend(decryptor.finish().unwrap());
             assert_eq!(plain, b"twenty-one bytes long");
         }
-        let mut cut = Decryptor::new(&key, vector).unwrap();
+        let mut cut = Decryptor::new(&key, iv).unwrap();
         cut.update(&secret[..20]).unwrap();
         assert!(cut.finish().is_err());
-        assert!(Decryptor::new(&key[..5], vector).is_err());
+        assert!(Decryptor::new(&key[..5], iv).is_err());
     }
 
     const CIPHER: [u8; 32] = [

@@ -64,7 +64,7 @@ pub(super) async fn receive(
         Err(error) => return SourceEnd::Refused(error).into(),
     };
     // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
-    if !pull.record.is_troubled() {
+    if !pull.record.is_failing() {
         info!(path = %pull.path, source = pull.config.kind.name, tracks = labels, "source ready");
     }
     let clock = pull.fabric.clock();

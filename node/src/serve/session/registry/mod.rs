@@ -181,7 +181,7 @@ impl<D: ?Sized> SessionRecord<D> {
 
     /// Logs a refusal. Repeated messages are deduplicated.
     pub fn log_refusal(&self, who: &'static str, path: &str, why: impl Display) {
-        RefusedClient { who, protocol: self.kind.protocol, path, peer: self.peer }.because(why);
+        RefusedClient { who, protocol: self.kind.protocol, path, peer: self.peer }.log(why);
     }
 
     /// Logs that the client stops reading or publishing, or that an idle one has gone.

@@ -28,7 +28,7 @@ pub struct Connection<S> {
     pub services: Arc<Services>,
     /// The client's address and transport.
     pub accepted: Accepted,
-    /// Pending output. Add replies with [`WriteQueue::answer`], which bounds them.
+    /// Pending output. Add replies with [`WriteQueue::push_reply`], which bounds them.
     pub write_queue: WriteQueue,
     pub(in crate::serve::session) record: Arc<SessionRecord>,
     pub(super) deferred: Deferred<S>,
