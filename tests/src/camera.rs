@@ -1,7 +1,7 @@
 //! A mock RTSP server with one camera per path, which logs every read.
 //!
-//! Each camera sends only low-rate audio, so a test can have hundreds. [`ODD`] and [`SHY`] imitate buggy cameras, and
-//! paths under [`MOVED`] redirect.
+//! Each camera sends only low-rate audio, so a test can have hundreds. [`ODD`] and [`DROPS_ON_OPTIONS`] imitate buggy
+//! cameras, and paths under [`MOVED`] redirect.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, UdpSocket};
@@ -24,7 +24,7 @@ pub struct Cameras(MockServer);
 pub const ODD: &str = "odd";
 
 /// A camera that disconnects on OPTIONS.
-pub const SHY: &str = "shy";
+pub const DROPS_ON_OPTIONS: &str = "shy";
 
 /// The path of a camera that answers SETUP over TCP with 400, and plays over UDP.
 pub const UDP_ONLY: &str = "udp-only";
@@ -170,7 +170,7 @@ impl CameraSession {
         if self.is_odd() && self.access.is_some() && request.method != Method::Teardown {
             return Ok(true);
         }
-        if request.method == Method::Options && request.uri.ends_with(SHY) {
+        if request.method == Method::Options && request.uri.ends_with(DROPS_ON_OPTIONS) {
             return Ok(false);
         }
         let mut request = request.clone();
@@ -203,8 +203,8 @@ impl CameraSession {
                 }
                 (pending, Outcome::SetUp { transport })
             }
-            Action::Play { pending, again, .. } => {
-                if !again {
+            Action::Play { pending, already_playing, .. } => {
+                if !already_playing {
                     self.begin();
                 }
                 (pending, Outcome::Playing { rtp_info: Vec::new(), range: None })

@@ -66,11 +66,11 @@ impl Client {
 
     /// Panics if a publisher from [`Self::publish_on`] has exited unexpectedly.
     pub fn assert_published(self, publisher: &mut Process) {
-        if self == Self::GStreamer { publisher.assert_well() } else { publisher.assert_running() }
+        if self == Self::GStreamer { publisher.assert_not_failed() } else { publisher.assert_running() }
     }
 
     /// Publishes `media` in a loop. Requires ffmpeg.
-    pub fn publish_for_ever(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
+    pub fn publish_looping(self, server: &dyn Urls, way: Transport, path: &str, media: Media) -> Process {
         assert_ne!(self, Self::GStreamer, "GStreamer's command line does not repeat a file");
         self.publish_times(server, way, path, media, -1)
     }

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 
 use self::invariants::InvariantMonitor;
 pub use self::node::{Node, Setup};
-use crate::figures::tell;
+use crate::figures::print_figure;
 use crate::mock::MockServer;
 use crate::numbered::NumberedPublisher;
 use crate::publisher::{Publisher, Refused};
@@ -178,7 +178,7 @@ impl Cluster {
     }
 
     /// Whether node `at`, which must be running, sees the path as unowned.
-    pub fn is_nobodys(&self, at: usize, path: &str) -> bool {
+    pub fn is_unowned(&self, at: usize, path: &str) -> bool {
         owner_in(&self.nodes[at].ask("/cluster/paths"), path).is_none_or(|(owner, _)| owner.is_none())
     }
 
@@ -212,7 +212,7 @@ impl Cluster {
         if lives.iter().all(|(name, life)| now.get(name) == Some(life)) {
             self.fail(what);
         }
-        tell(&format!("a node was presumed dead ({lives:?}, now {now:?}), so this was not checked: {what}"));
+        print_figure(&format!("a node was presumed dead ({lives:?}, now {now:?}), so this was not checked: {what}"));
     }
 
     /// Moves a path's source to `node`, sending the request to another node.

@@ -62,7 +62,7 @@ impl Dated {
         ffmpeg.args(["-map", "0:v", "-map", "0:a", "-c:v", "copy", "-c:a", "aac", "-f", "tee"]).arg(all.join("|"));
         let sender = Process::start("ffmpeg sending", ffmpeg);
         let mut new = Self { encoder: None, _sender: sender, _pipe: held, folder, begun: Instant::now() };
-        new.go_on(SMALL);
+        new.resume(SMALL);
         new
     }
 
@@ -80,7 +80,7 @@ impl Dated {
     }
 
     /// Resumes at the current time with this resolution.
-    pub fn go_on(&mut self, (width, height): Size) {
+    pub fn resume(&mut self, (width, height): Size) {
         self.pause();
         let (small_width, small_height) = SMALL;
         let picture = format!("testsrc2=size={small_width}x{small_height}:rate={RATE}");

@@ -20,7 +20,7 @@ pub fn wait(url: &str, pictures: usize, sounds: usize) {
     ffmpeg.args(["-i", url, "-flush_packets", "1", "-f", "framecrc", "-"]);
     let mut process = Process::start(format!("ffmpeg decoding {url}"), ffmpeg);
     let wanted = format!("{pictures} video and {sounds} audio frames");
-    process.wait_said(wanted, 40, |log| frames(log, "video") >= pictures && frames(log, "audio") >= sounds);
+    process.wait_output(wanted, 40, |log| frames(log, "video") >= pictures && frames(log, "audio") >= sounds);
 }
 
 /// Counts the frames of a kind. Each line starts with a stream index, and `#` header lines map indices to kinds.

@@ -26,7 +26,7 @@ pub fn publish_opus(server: &Server, path: &str) -> Process {
 }
 
 /// Publishes only a tone over RTSP with this ffmpeg codec: stereo at 48 kHz, otherwise mono.
-pub fn publish_sound(server: &Server, path: &str, codec: &str, hertz: u32) -> Process {
+pub fn publish_audio(server: &Server, path: &str, codec: &str, hertz: u32) -> Process {
     let mut ffmpeg = Command::new(tools::ffmpeg());
     ffmpeg.args(["-hide_banner", "-loglevel", "error", "-nostdin", "-re"]);
     let channels = if hertz == 48_000 { "2" } else { "1" };

@@ -74,7 +74,7 @@ pub fn samples(otherwise: usize) -> usize {
 
 /// Runs up to three times, until a run is below `limit`, and returns the shortest. Machine stalls can only lengthen a
 /// run.
-pub fn least_of_three(limit: Duration, mut run: impl FnMut() -> Duration) -> Duration {
+pub fn best_of_three(limit: Duration, mut run: impl FnMut() -> Duration) -> Duration {
     let mut least = run();
     for _ in 1..3 {
         if least >= limit {
@@ -86,7 +86,7 @@ pub fn least_of_three(limit: Duration, mut run: impl FnMut() -> Duration) -> Dur
 
 /// Prints a measurement.
 #[expect(clippy::print_stdout, reason = "figures are for people")]
-pub fn tell(figure: &str) {
+pub fn print_figure(figure: &str) {
     println!("{figure}");
 }
 
@@ -94,7 +94,7 @@ pub fn tell(figure: &str) {
 mod tests {
     use std::time::Duration;
 
-    use super::{Figures, least_of_three};
+    use super::{Figures, best_of_three};
 
     #[test]
     fn percentiles_are_by_nearest_rank() {
@@ -124,7 +124,7 @@ mod tests {
     fn least_of_three_stops_early() {
         let least = |times: &[u64]| {
             let mut times = times.iter().copied().map(Duration::from_secs);
-            least_of_three(Duration::from_secs(2), || times.next().expect("no more runs than needed")).as_secs()
+            best_of_three(Duration::from_secs(2), || times.next().expect("no more runs than needed")).as_secs()
         };
         assert_eq!([least(&[1]), least(&[2, 1]), least(&[4, 3, 5])], [1, 1, 3]);
     }

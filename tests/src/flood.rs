@@ -57,12 +57,12 @@ impl Flood {
 
     /// Sends `text` on all connections, in a loop if `repeats` is set, until the server stops reading. Returns the
     /// server's peak memory.
-    pub fn pour(&mut self, text: &[u8], repeats: bool, server: &Process) -> u64 {
+    pub fn send_until_blocked(&mut self, text: &[u8], repeats: bool, server: &Process) -> u64 {
         let mut most = server.memory();
         let mut rounds = 0;
         while self.clients.iter().any(|client| !client.is_done(text, repeats)) {
             let before = self.sent();
-            self.clients.iter_mut().for_each(|client| client.pour(text, repeats));
+            self.clients.iter_mut().for_each(|client| client.send_until_blocked(text, repeats));
             if before == self.sent() {
                 std::thread::sleep(Duration::from_millis(5));
             }
@@ -85,7 +85,7 @@ impl FloodConnection {
         self.ended || self.at >= most || self.stuck.is_some_and(|since| since.elapsed() > STALL_TIMEOUT)
     }
 
-    fn pour(&mut self, text: &[u8], repeats: bool) {
+    fn send_until_blocked(&mut self, text: &[u8], repeats: bool) {
         if self.is_done(text, repeats) {
             return;
         }

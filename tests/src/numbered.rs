@@ -58,7 +58,7 @@ impl NumberedPublisher {
     }
 
     /// Stops sending but stays connected.
-    pub fn fall_silent(&self) {
+    pub fn stop_sending(&self) {
         self.state.silent.store(true, Ordering::Release);
     }
 
@@ -68,7 +68,7 @@ impl NumberedPublisher {
     }
 
     /// Whether the publisher is still connected.
-    pub fn is_going(&self) -> bool {
+    pub fn is_connected(&self) -> bool {
         !self.state.ended.load(Ordering::Acquire)
     }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::browser::{Browser, number, screenshot};
 use crate::dated::Size;
-use crate::figures::tell;
+use crate::figures::print_figure;
 use crate::server::Server;
 
 /// The players' names in `tests/browser/players-page.js`, also used as their paths.
@@ -79,7 +79,7 @@ impl Players {
             };
             if is_over {
                 let behind = ALL.map(|name| format!("{name} {:.2}", number(&players[name], "behind")));
-                tell(&format!("{what}: {} s behind; the machine held them for {held:.2} s", behind.join(", ")));
+                print_figure(&format!("{what}: {} s behind; the machine held them for {held:.2} s", behind.join(", ")));
                 self.failures.extend(unhealthy.iter().map(|name| format!("{what}: {name} does {}", players[name])));
                 return;
             }

@@ -86,7 +86,7 @@ impl Process {
     }
 
     /// Waits until the output satisfies `is_enough`. Panics with the output if the child exits or time runs out.
-    pub fn wait_said(&mut self, what: impl Display, seconds: u64, is_enough: impl Fn(&str) -> bool) {
+    pub fn wait_output(&mut self, what: impl Display, seconds: u64, is_enough: impl Fn(&str) -> bool) {
         let (name, log) = (self.name.clone(), self.log.clone());
         let said = std::fmt::from_fn(|f| write!(f, "{what}; {name} said:\n{}", log.lock().expect("kept")));
         wait::until(&said, seconds, || {
@@ -106,7 +106,7 @@ impl Process {
     }
 
     /// Panics with the output if the child has failed. A clean exit is fine, as at the end of a file.
-    pub fn assert_well(&mut self) {
+    pub fn assert_not_failed(&mut self) {
         if self.ended().is_some_and(|status| !status.success()) {
             self.assert_running();
         }

@@ -62,7 +62,7 @@ impl Publisher {
     }
 
     /// Whether the publisher is still connected.
-    pub fn is_going(&self) -> bool {
+    pub fn is_connected(&self) -> bool {
         !self.state.ended.load(Ordering::Acquire)
     }
 }

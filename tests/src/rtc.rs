@@ -32,12 +32,12 @@ impl Aiortc {
     }
 
     /// Plays a WHEP endpoint and requests an H.264 keyframe every three seconds.
-    pub fn read_with_wishes(whep: &str) -> Self {
+    pub fn read_with_keyframe_requests(whep: &str) -> Self {
         Self::start(&["read", whep, "--wish"])
     }
 
     /// Waits for `count` keyframe requests to be served, and returns each delay to the first packet in milliseconds.
-    pub fn wait_wishes(&self, count: usize, seconds: u64) -> Vec<f64> {
+    pub fn wait_keyframe_requests(&self, count: usize, seconds: u64) -> Vec<f64> {
         let of = |said: &Value| -> Vec<f64> {
             said["wishes"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect()
         };

@@ -42,7 +42,7 @@ pub struct Player {
 }
 
 /// Performs only the handshake.
-pub fn shake_hands(socket: &Socket) -> io::Result<()> {
+pub fn handshake(socket: &Socket) -> io::Result<()> {
     let mut hello = vec![0; 1 + HANDSHAKE_BYTES];
     hello[0] = 3;
     (&*socket).write_all(&hello)?;
@@ -86,7 +86,7 @@ impl Connection {
     /// Connects and requests to publish or play `path`, whose last part is the stream key. Advertises all codecs.
     pub fn open(server: SocketAddr, path: &str, publish: bool, receive_bytes: Option<usize>) -> io::Result<Self> {
         let socket = connect(server, Ipv4Addr::LOCALHOST, receive_bytes)?;
-        shake_hands(&socket)?;
+        handshake(&socket)?;
         let (app, key) = path.rsplit_once('/').unwrap_or(("", path));
         let machine = ClientMachine::new(app, &format!("rtmp://{server}/{app}"), key, publish, true);
         let mut reader = ChunkReader::new();
@@ -132,7 +132,7 @@ impl Connection {
     }
 
     /// Waits for the server to accept. Returns the message stream id, or the rejection code.
-    pub fn begun(&mut self) -> Result<u32, String> {
+    pub fn wait_accepted(&mut self) -> Result<u32, String> {
         let limit = Instant::now() + Duration::from_secs(10);
         loop {
             match self.next(limit) {
@@ -175,7 +175,7 @@ impl Player {
     pub fn start_with(server: SocketAddr, path: &str, receive_bytes: Option<usize>) -> Self {
         let asked = Instant::now();
         let mut connection = Connection::open(server, path, false, receive_bytes).expect("connect");
-        connection.begun().unwrap_or_else(|code| panic!("{path}: {code}"));
+        connection.wait_accepted().unwrap_or_else(|code| panic!("{path}: {code}"));
         Self { connection, receiver: Receiver::new(), began: asked, tracks: None, asked }
     }
 

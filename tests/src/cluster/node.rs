@@ -456,7 +456,7 @@ impl Node {
     }
 
     /// Limits the bandwidth from `peer` for ten minutes or until [`Self::heal`].
-    pub fn narrow(&self, peer: &str, bits_per_second: u64) {
+    pub fn limit_bandwidth(&self, peer: &str, bits_per_second: u64) {
         let bandwidth = json!({"bitsPerSecond": bits_per_second, "queueBytes": 64_000});
         let fault = json!({"peer": peer, "direction": "in", "bandwidth": bandwidth, "durationSeconds": 600});
         self.inject(&fault);

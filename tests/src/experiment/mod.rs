@@ -87,7 +87,7 @@ impl Experiment {
 
     /// Moves the path's publisher to this node and returns its id.
     pub fn publish_at(&mut self, at: usize) -> u8 {
-        self.publishers.retain(|publisher| publisher.numbered.is_going());
+        self.publishers.retain(|publisher| publisher.numbered.is_connected());
         let name = self.cluster.nodes[at].name.clone();
         let there = self.publishers.iter().position(|publisher| publisher.at == at);
         if let Some(there) = there.filter(|_| self.cluster.owner_of(PATH) == Some(at)) {
@@ -130,8 +130,8 @@ impl Experiment {
     }
 
     /// Whether this publisher is still connected.
-    pub fn is_going(&self, who: u8) -> bool {
-        self.publishers.iter().any(|publisher| publisher.who == who && publisher.numbered.is_going())
+    pub fn is_connected(&self, who: u8) -> bool {
+        self.publishers.iter().any(|publisher| publisher.who == who && publisher.numbered.is_connected())
     }
 
     /// Retries while the cluster is unavailable.

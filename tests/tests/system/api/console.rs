@@ -59,7 +59,7 @@ fn console_works_in_browser() {
     while reader.next(Instant::now() + Duration::from_secs(1)).is_ok() {
         browser.assert_running();
     }
-    let mut after = |step: &str| browser.wait_said(step, 200, |log| log.contains(&format!("done: {step}")));
+    let mut after = |step: &str| browser.wait_output(step, 200, |log| log.contains(&format!("done: {step}")));
     after("all are up");
     assert!(cluster.nodes[1].log().contains("kicked"));
     let killed = cluster.nodes[2].kill();
@@ -123,7 +123,7 @@ fn relayed_path_not_live_after_owner_dies() {
     cluster.wait_owner("cam", Some("c"));
     let _reader = Player::start(cluster.nodes[0].rtsp_address(), &cluster.nodes[0].rtsp("cam"));
     cluster.nodes[2].kill();
-    cluster.wait("the path to lose its owner", |cluster| cluster.is_nobodys(0, "cam"));
+    cluster.wait("the path to lose its owner", |cluster| cluster.is_unowned(0, "cam"));
     let lines = open_stream(cluster.nodes[0].api_address(), "paths=1").unwrap();
     let frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
     // Loads are measured every other frame.

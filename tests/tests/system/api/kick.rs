@@ -106,13 +106,13 @@ fn kick_notifies_rtsp_and_rtmp_clients() {
     idle.assert_torn_down();
 
     let mut reader = rtmp::Connection::open(server.rtmp_address(), "cam", false, None).unwrap();
-    reader.begun().unwrap();
+    reader.wait_accepted().unwrap();
     kick(&server, "rtmpconns", "read");
     let is_end = |event| matches!(event, ClientEvent::Ended { code, .. } if code.starts_with("NetStream.Play."));
     assert!(std::iter::from_fn(|| reader.next(limit).ok()?).any(is_end));
 
     kick(&server, "rtspsessions", "publish");
-    wait::until("the publisher to notice", 30, || (!publisher.is_going()).then_some(()));
+    wait::until("the publisher to notice", 30, || (!publisher.is_connected()).then_some(()));
 
     let mut publisher = claim(server.rtsp_address(), "rtsp").unwrap();
     kick(&server, "rtspsessions", "publish");
@@ -121,7 +121,7 @@ fn kick_notifies_rtsp_and_rtmp_clients() {
     );
 
     let mut publisher = rtmp::Connection::open(server.rtmp_address(), "rtmp", true, None).unwrap();
-    publisher.begun().unwrap();
+    publisher.wait_accepted().unwrap();
     kick(&server, "rtmpconns", "publish");
     let mut said = Vec::new();
     publisher.stream().read_to_end(&mut said).unwrap();

@@ -92,7 +92,7 @@ fn disabled_path_keeps_its_settings() {
     set("copy", true);
     server.wait_readers("cam", 0);
     set("cam", true);
-    wait::until("the publisher to be disconnected", 20, || (!publisher.is_going()).then_some(()));
+    wait::until("the publisher to be disconnected", 20, || (!publisher.is_connected()).then_some(()));
     assert!(
         matches!(Publisher::start(server.rtsp_address(), "cam"), Err(Refused::Status(404))),
         "despite `all_others`"

@@ -64,11 +64,11 @@ fn stream_key_maps_to_public_path() {
     let session = &server.api("/v3/rtspsessions/list").json()["items"];
     let session = session.as_array().unwrap().iter().find(|session| session["state"] == "publish").unwrap();
     assert_eq!([&session["path"], &session["user"]], ["by/rtsp", "ann"]);
-    let refused = rtmp::Connection::open(server.rtmp_address(), key, true, None).unwrap().begun();
+    let refused = rtmp::Connection::open(server.rtmp_address(), key, true, None).unwrap().wait_accepted();
     assert!(refused.is_err(), "the public path is taken");
 
     node.auth.behave(AuthBehaviour::Body(r#"{"path": "by/rtmp"}"#));
-    let _rtmp = Client::Ffmpeg.publish_for_ever(server, Transport::Rtmp, key, MEDIA);
+    let _rtmp = Client::Ffmpeg.publish_looping(server, Transport::Rtmp, key, MEDIA);
     server.wait_ready("by/rtmp");
 
     node.auth.behave(AuthBehaviour::Body(r#"{"path": "by/whip"}"#));

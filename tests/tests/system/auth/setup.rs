@@ -54,7 +54,7 @@ impl Protected {
     /// Publishes to [`PATH`] until dropped.
     pub(super) fn publish(&self) -> Process {
         let path = format!("{PATH}?{}", self.query("publish", &self.secret("publish")));
-        let publisher = Client::Ffmpeg.publish_for_ever(&self.server, Transport::Tcp, &path, MEDIA);
+        let publisher = Client::Ffmpeg.publish_looping(&self.server, Transport::Tcp, &path, MEDIA);
         self.server.wait_ready(PATH);
         publisher
     }

@@ -26,7 +26,7 @@ fn user_removal_is_clusterwide_and_durable() {
     let login = |user: &str| format!("user={user}&pass={PASSWORD}");
     let [a, b, c] = &cluster.nodes[..] else { unreachable!() };
     let mut publisher =
-        Client::Ffmpeg.publish_for_ever(a, Transport::Tcp, &format!("{PATH}?{}", login("publish")), MEDIA);
+        Client::Ffmpeg.publish_looping(a, Transport::Tcp, &format!("{PATH}?{}", login("publish")), MEDIA);
     cluster.wait_owner(PATH, Some("a"));
 
     let path = format!("{PATH}?{}", login("read"));
@@ -73,7 +73,7 @@ fn legacy_path_credentials_work_via_api() {
     let _limit = Deadline::seconds(60);
     let mut server = Server::start();
     server.wait_log(&["everybody may publish and read", "`authInternalUsers` restricts that"]);
-    let _publisher = Client::Ffmpeg.publish_for_ever(&server, Transport::Tcp, PATH, MEDIA);
+    let _publisher = Client::Ffmpeg.publish_looping(&server, Transport::Tcp, PATH, MEDIA);
     server.wait_ready(PATH);
     let (hls, api) = (server.hls_address(), server.api_address());
     let anonymous = hls_address(hls, "");

@@ -36,7 +36,7 @@ fn faults_reverted_in_external_cluster() {
     tool.write_own(LONG_FAULTS);
     for signal in [Signal::Kill, Signal::Terminate] {
         let mut running = tool.start(&line);
-        running.wait_said("the last fault", 60, |said| said.contains("disk-full on b"));
+        running.wait_output("the last fault", 60, |said| said.contains("disk-full on b"));
         cluster
             .wait("all faults", |cluster| cluster.nodes[..2].iter().all(has_faults) && cluster.sees(0, 2, "draining"));
         running.signal(signal);
@@ -57,7 +57,7 @@ fn spawned_nodes_exit_even_when_paused() {
     let tool = ChaosTool::new(&[]);
     tool.write_own("method: [{action: node-pause, duration: 30m}, {action: wait, at: 500ms, duration: 1ms}]");
     let mut running = tool.start("run own.yml");
-    running.wait_said("the pause", 60, |said| said.contains("wait is over"));
+    running.wait_output("the pause", 60, |said| said.contains("wait is over"));
     let mut entries = tool.file("").read_dir().expect("the tool's folder").flatten().map(|entry| entry.path());
     let folder = entries.find(|entry| entry.join("a/weft.yml").exists()).expect("the folder of its nodes");
     let configs = ["a", "b", "c"].map(|node| {

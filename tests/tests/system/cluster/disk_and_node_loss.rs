@@ -44,14 +44,14 @@ fn full_disk_is_reported_and_streams_continue() {
     let owner = |cluster: &Cluster| (0..2).filter_map(|at| cluster.owner(at, "later")).next();
     assert!(owner(&cluster).is_none(), "a refused path has no owner");
     let after = cluster.publish(0, "after");
-    assert!(going.is_going() && after.is_going(), "streams continue");
+    assert!(going.is_connected() && after.is_connected(), "streams continue");
     assert!(cluster.nodes[2].is_running());
     assert_eq!(cluster.nodes[2].ready(), Some(503));
     // Freeing disk space is enough to recover.
     cluster.nodes[2].free_disk();
     let again = cluster.publish(2, "again");
     cluster.wait_owner("again", Some("c"));
-    assert!(again.is_going() && going.is_going());
+    assert!(again.is_connected() && going.is_connected());
     wait::until("the node to be ready", 20, || (cluster.nodes[2].ready() == Some(200)).then_some(()));
 }
 
@@ -87,7 +87,7 @@ fn witness_preserves_quorum() {
     cluster.nodes[0].kill();
     let publisher = cluster.publish(1, "cam");
     assert!(cluster.wait_owner("cam", Some("b")) > first);
-    assert!(publisher.is_going());
+    assert!(publisher.is_connected());
 }
 
 #[test]

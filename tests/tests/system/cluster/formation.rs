@@ -156,7 +156,7 @@ fn cluster_survives_early_founder_death() {
     cluster.wait("the third to be up", |cluster| cluster.sees(other, third, "up"));
     cluster.nodes[founder].start();
     cluster.wait_formed();
-    assert!(publisher.is_going());
+    assert!(publisher.is_connected());
 }
 
 #[test]

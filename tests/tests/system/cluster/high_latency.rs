@@ -56,7 +56,7 @@ fn timings_adapt_without_false_failures() {
             }
         }
     }
-    assert!(publishers.iter().all(|publisher| publisher.is_going()));
+    assert!(publishers.iter().all(|publisher| publisher.is_connected()));
 
     let leader = cluster.leader();
     let other = (leader + 1) % 3;

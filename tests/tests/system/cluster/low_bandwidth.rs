@@ -60,7 +60,7 @@ fn no_path_starves_another() {
         links.len() == 1 && links[0]["receivedBitsPerSecond"].as_u64() > Some(HALF_BITRATE)
     });
 
-    far.narrow("a", HALF_BITRATE);
+    far.limit_bandwidth("a", HALF_BITRATE);
     cluster.wait("the link to be congested", |_| {
         links(near, "b", "to").iter().any(|link| link["waitingTracks"].as_u64() > Some(0))
     });

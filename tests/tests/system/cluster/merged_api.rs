@@ -155,5 +155,5 @@ fn any_node_answers_for_the_cluster() {
     cluster.wait("c to answer again", |cluster| {
         cluster.nodes[0].get("/v3/paths/list").is_some_and(|list| list.get("missingNodes").is_none())
     });
-    assert!(publishers[..2].iter().all(|publisher| publisher.is_going()));
+    assert!(publishers[..2].iter().all(|publisher| publisher.is_connected()));
 }

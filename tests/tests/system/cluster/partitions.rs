@@ -59,7 +59,7 @@ fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figure
     for _ in 0..25 {
         plays();
     }
-    assert!(kept.is_going() && taken.is_going(), "streams continue");
+    assert!(kept.is_connected() && taken.is_connected(), "streams continue");
 
     let healed = Instant::now();
     network.heal();
@@ -68,8 +68,8 @@ fn split(cluster: &Cluster, network: &Network, run: usize, figures: &mut [Figure
     let second = cluster.wait_owner(&moves, Some(&cluster.nodes[other].name));
     assert!(second > first, "{second} after {first}");
     assert!(cluster.wait_owner(&stays, Some(&cluster.nodes[alone].name)) > 0);
-    wait::until("the replaced publisher to be disconnected", 20, || (!taken.is_going()).then_some(()));
-    assert!(kept.is_going() && elsewhere.is_going());
+    wait::until("the replaced publisher to be disconnected", 20, || (!taken.is_connected()).then_some(()));
+    assert!(kept.is_connected() && elsewhere.is_connected());
     plays();
     cluster.check();
 }
@@ -114,7 +114,7 @@ fn leader_and_follower_die_together() {
             drop(lost);
             dead.iter().for_each(|at| cluster.nodes[*at].start());
             cluster.wait_formed();
-            assert!(publisher.is_going() && again.is_going());
+            assert!(publisher.is_connected() && again.is_connected());
         }
         claimed.print();
         down.print();

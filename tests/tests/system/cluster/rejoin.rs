@@ -72,7 +72,7 @@ fn cluster_reforms_after_all_addresses_change() {
     cluster.wait_owner("cam", Some("a"));
     let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");
     reader.read_from(1, 10).expect("the path is relayed despite the unresolvable address");
-    assert!(publisher.is_going());
+    assert!(publisher.is_connected());
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn rekey_does_not_interrupt_streams() {
     let said = tools::run(Command::new(tools::weft()).args(["cluster", "rekey", "--api", &api]));
     assert!(said.contains("4 nodes have new keys"), "{said}");
     reader.read_for(Duration::from_secs(2)).expect("nothing is lost meanwhile");
-    assert!(publisher.is_going());
+    assert!(publisher.is_connected());
     let new = keys(&cluster);
     assert!(new.len() == 1 && new.is_disjoint(&old), "all have the same new authority");
 

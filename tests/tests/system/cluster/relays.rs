@@ -35,7 +35,7 @@ fn assert_relayed(publisher: Client, way: Transport, video: Video) {
     let original = contents(&media.nut());
     let cluster = three_nodes();
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[2]);
-    let mut publishing = publisher.publish_for_ever(near, way, PATH, media);
+    let mut publishing = publisher.publish_looping(near, way, PATH, media);
     cluster.wait("the path to be ready", |cluster| {
         cluster.nodes[2].get(&format!("/v3/paths/get/{PATH}")).is_some_and(|path| path["ready"] == true)
     });
@@ -82,7 +82,7 @@ fn over_two_hops_to_everything() {
     let original = contents(&media.nut());
     let zones = [("a", "x"), ("b", "y"), ("c", "y")];
     let cluster = Cluster::with(&zones.map(|(name, zone)| Setup::new(name).with_all_protocols().in_zone(zone)));
-    let mut publishing = Ffmpeg.publish_for_ever(&cluster.nodes[0], Rtmp, PATH, media);
+    let mut publishing = Ffmpeg.publish_looping(&cluster.nodes[0], Rtmp, PATH, media);
     cluster.wait("the path to be ready", |cluster| path(cluster, 1).is_some_and(|path| path["ready"] == true));
     let mut captures = Vec::new();
     for node in &cluster.nodes[1..] {

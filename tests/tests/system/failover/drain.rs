@@ -49,7 +49,7 @@ fn drain_moves_leadership_and_evicts_clients() {
     assert!(output.status.success(), "{}", output_text(&output));
     assert!(output_text(&output).contains(&format!("Node {name} is empty.")), "{}", output_text(&output));
     wait::until("all publishers to be disconnected", 15, || {
-        stay.iter().all(|publisher| !publisher.is_going()).then_some(())
+        stay.iter().all(|publisher| !publisher.is_connected()).then_some(())
     });
     cluster.wait("the node to drain and hand over leadership", |cluster| {
         cluster.sees(other, at, "draining")
@@ -68,7 +68,7 @@ fn drain_moves_leadership_and_evicts_clients() {
     assert_eq!(drain_of(&cluster, at, other)["draining"], false);
     let _publisher = cluster.publish(at, "new");
     cluster.wait_owner("new", Some(&name));
-    assert!(back.iter().all(weft_tests::publisher::Publisher::is_going));
+    assert!(back.iter().all(weft_tests::publisher::Publisher::is_connected));
     cluster.check();
 }
 
@@ -97,7 +97,7 @@ fn drain_can_be_cancelled() {
         .wait("a to accept clients again", |cluster| cluster.sees(2, 0, "up") && cluster.nodes[0].ready() == Some(200));
     let _more = cluster.publish(0, "more");
     cluster.wait_owner("more", Some("a"));
-    assert!(publisher.is_going());
+    assert!(publisher.is_connected());
     let after = cluster.wait_owner("cam", Some("a"));
     cluster.assert_unless_missed(&lives, after == epoch, "nothing has moved");
 }
@@ -121,8 +121,8 @@ fn drain_redirects_clients() {
         &["a", "b"].map(|name| Setup::new(name).with_all_protocols().known_as(&format!("{name}.example"))),
     );
     let node = &cluster.nodes[0];
-    let mut publisher = Client::Ffmpeg.publish_for_ever(node, Transport::Tcp, "cam", MEDIA);
-    let mut encoder = Client::Ffmpeg9.publish_for_ever(node, Transport::Rtmp, "live", MEDIA);
+    let mut publisher = Client::Ffmpeg.publish_looping(node, Transport::Tcp, "cam", MEDIA);
+    let mut encoder = Client::Ffmpeg9.publish_looping(node, Transport::Rtmp, "live", MEDIA);
     cluster.wait("both to publish", |cluster| ["cam", "live"].iter().all(|path| is_published(&cluster.nodes[0], path)));
     let capture = Client::GStreamer.capture(node, Transport::Tcp, "cam", MEDIA);
     let mut viewer = Client::Ffmpeg.capture(node, Transport::Tcp, "live", MEDIA);
@@ -193,7 +193,7 @@ fn hundred_paths_drain_undrain_drain() {
     let mut readers: Vec<_> = paths.iter().map(|path| Player::start(c.rtsp_address(), &uri(path))).collect();
     let output = cli(&cluster, 1, &["drain", "a", "--wait", "--deadline", "2s"]);
     assert!(output.status.success() && occupied(&cluster, 0, 0), "{}", output_text(&output));
-    let all_gone = || stay.iter().chain([&more]).all(|publisher| !publisher.is_going());
+    let all_gone = || stay.iter().chain([&more]).all(|publisher| !publisher.is_connected());
     wait::until("all publishers to be disconnected", 15, || all_gone().then_some(()));
     // The publishers reconnect elsewhere, and the waiting readers resume.
     let _back: Vec<_> = paths.iter().map(|path| cluster.publish(1, path)).collect();

@@ -42,15 +42,15 @@ fn cut_off(is_leader: bool) {
     for _ in 0..50 {
         next(&mut player);
     }
-    assert!(stays.is_going() && taken.is_going(), "streams continue");
+    assert!(stays.is_connected() && taken.is_connected(), "streams continue");
 
     node.heal();
     wait::until("the node to be ready", 20, || (node.ready() == Some(200)).then_some(()));
     cluster.wait("the others to see it up", |cluster| cluster.sees(other, alone, "up"));
     assert!(cluster.wait_owner("stays", Some(&node.name)) > first);
     cluster.wait_owner("taken", Some(&cluster.nodes[other].name));
-    wait::until("the replaced publisher to be disconnected", 20, || (!taken.is_going()).then_some(()));
-    assert!(stays.is_going() && elsewhere.is_going());
+    wait::until("the replaced publisher to be disconnected", 20, || (!taken.is_connected()).then_some(()));
+    assert!(stays.is_connected() && elsewhere.is_connected());
     next(&mut player);
     let _new = cluster.publish(alone, "new");
 }

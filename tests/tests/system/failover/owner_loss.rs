@@ -38,7 +38,7 @@ fn takeover_raises_epoch() {
     cluster.wait_formed();
     let after = cluster.wait_owner("cam", Some("b"));
     cluster.assert_unless_missed(&lives, after == second, "the path stays on its new owner");
-    assert!(publisher.is_going());
+    assert!(publisher.is_connected());
 }
 
 #[test]
@@ -93,11 +93,11 @@ fn thawed_owner_reclaims_free_path() {
         let before = incarnation(&cluster, other, at);
         cluster.nodes[at].freeze();
         cluster.wait("the stopped node to be down", |cluster| cluster.sees(other, at, "down"));
-        cluster.wait("its path to have no owner", |cluster| cluster.is_nobodys(other, &path));
+        cluster.wait("its path to have no owner", |cluster| cluster.is_unowned(other, &path));
         cluster.nodes[at].thaw();
         assert!(cluster.wait_owner(&path, Some(&name)) > first);
         assert!(incarnation(&cluster, other, at) > before);
-        assert!(publisher.is_going(), "its publisher notices nothing");
+        assert!(publisher.is_connected(), "its publisher notices nothing");
     }
 }
 
@@ -112,8 +112,8 @@ fn thawed_owner_drops_replaced_publisher() {
     cluster.nodes[0].thaw();
     let second = cluster.wait_owner("cam", Some("b"));
     assert!(second > first);
-    wait::until("the old publisher to be disconnected", 20, || (!old.is_going()).then_some(()));
-    assert!(new.is_going());
+    wait::until("the old publisher to be disconnected", 20, || (!old.is_connected()).then_some(()));
+    assert!(new.is_connected());
     let log = cluster.nodes[0].log();
     assert!(log.contains("replaced") || log.contains("took over"), "{log}");
 }
@@ -129,7 +129,7 @@ fn claims_work_after_leader_dies() {
     cluster.nodes[leader].kill();
     let _new = cluster.publish(third, "after");
     assert!(cluster.wait_owner("after", Some(&cluster.nodes[third].name.clone())) > epoch);
-    assert!(going.is_going());
+    assert!(going.is_connected());
     cluster.nodes[leader].start();
     cluster.wait_formed();
 }

@@ -99,7 +99,7 @@ fn stopped_with_a_standby(name: &str, leads: bool) {
         // The first publisher is now the standby, and media still queued on its node reaches no reader.
         experiment.cluster.wait_standby(PATH, owner);
         experiment.wait_for(&readers, &[]);
-        assert!(experiment.is_going(first) && experiment.is_going(next));
+        assert!(experiment.is_connected(first) && experiment.is_connected(next));
         experiment.end(readers, &[next]);
         experiment.hang_up(first);
         experiment.cluster.wait_formed();
@@ -171,7 +171,7 @@ fn owner_isolated_temporarily() {
         experiment.report.time("healed: the others", healed.elapsed());
         experiment.end(readers, &[]);
         experiment.end_alone(alone, &[]);
-        assert!(experiment.is_going(who));
+        assert!(experiment.is_connected(who));
         experiment.cluster.wait_formed();
     }
     experiment.report.finish(CUT_OFF_MAX);
@@ -279,7 +279,7 @@ fn quorum_lost_and_restored() {
         experiment.cluster.wait_formed();
         experiment.end(readers, &[again]);
         experiment.end_alone(late, &[again]);
-        assert!(experiment.is_going(again) && kept.is_going());
+        assert!(experiment.is_connected(again) && kept.is_connected());
     }
     experiment.report.finish(MEDIAN_MAX);
 }

@@ -154,7 +154,7 @@ fn frozen_owners_publisher_becomes_standby() {
         // Late media from the frozen node reaches no reader, and the path does not fail back.
         ok(&cluster, scene.reader.read_for(Duration::from_secs(1)));
         assert_eq!(scene.reader.take_changes(), []);
-        assert!([&scene.first, &scene.second].into_iter().flatten().all(NumberedPublisher::is_going));
+        assert!([&scene.first, &scene.second].into_iter().flatten().all(NumberedPublisher::is_connected));
         // Fail over again in the other direction.
         scene.second = None;
         ok(&cluster, scene.reader.read_from(FIRST, 30));
@@ -191,13 +191,13 @@ fn publisher_stalls_without_failback() {
     while let Some(run) = figures.next_run(RUNS, MEDIAN_MAX) {
         let places = [run % 3, (run + 1) % 3, (run + 2) % 3];
         let mut scene = StandbyFixture::set(&cluster, &format!("cam{run}"), places);
-        scene.first.iter().for_each(NumberedPublisher::fall_silent);
+        scene.first.iter().for_each(NumberedPublisher::stop_sending);
         figures.add(scene.taken_over(&cluster));
         scene.first.iter().for_each(NumberedPublisher::wake_up);
         cluster.wait_standby(&scene.path, places[0]);
         ok(&cluster, scene.reader.read_for(Duration::from_secs(1)));
         assert_eq!(scene.reader.take_changes(), [], "the path does not fail back");
-        assert!(scene.first.as_ref().is_some_and(NumberedPublisher::is_going));
+        assert!(scene.first.as_ref().is_some_and(NumberedPublisher::is_connected));
         let why = cluster.nodes[places[2]].ask(&format!("/cluster/why/{}", scene.path));
         let (why, next) = (why["why"].to_string(), format!("on node {} takes over", cluster.nodes[places[0]].name));
         assert!(why.contains(&next), "{why}");
@@ -221,7 +221,7 @@ fn standby_on_same_node() {
         let after = cluster.wait_owner(&scene.path, Some(&cluster.nodes[places[0]].name));
         cluster.assert_unless_missed(&lives, after == epoch, "a local takeover keeps the epoch");
         let mut scene = StandbyFixture::set(&cluster, &format!("stalled{run}"), places);
-        scene.first.iter().for_each(NumberedPublisher::fall_silent);
+        scene.first.iter().for_each(NumberedPublisher::stop_sending);
         stalled.add(scene.taken_over(&cluster));
         assert_eq!(cluster.nodes[places[2]].ask(&format!("/v3/paths/get/{}", scene.path))["takeovers"], 1);
     }
@@ -242,7 +242,7 @@ fn preferred_publisher_fails_back() {
     cluster.wait_standby("cam", 1);
     let mut reader = StrictReader::start(reads, "cam");
     ok(&cluster, reader.read_from(FIRST, 10));
-    first.fall_silent();
+    first.stop_sending();
     ok(&cluster, reader.read_from(SECOND, 30));
     first.wake_up();
     ok(&cluster, reader.read_from(FIRST, 30));
@@ -258,10 +258,10 @@ fn real_clients_across_protocols() {
     let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()));
     let [leader, owner, waits] = roles(&cluster);
     let path = "live/cam";
-    let _lost = Client::Ffmpeg.publish_for_ever(&cluster.nodes[owner], Transport::Tcp, path, media);
+    let _lost = Client::Ffmpeg.publish_looping(&cluster.nodes[owner], Transport::Tcp, path, media);
     cluster.wait_owner(path, Some(&cluster.nodes[owner].name));
     let query = format!("{path}?standby=1");
-    let mut standby = Client::Ffmpeg9.publish_for_ever(&cluster.nodes[waits], Transport::Rtmp, &query, media);
+    let mut standby = Client::Ffmpeg9.publish_looping(&cluster.nodes[waits], Transport::Rtmp, &query, media);
     cluster.wait_standby(path, waits);
     let reads = &cluster.nodes[leader];
     let readers = [Client::Ffmpeg, Client::GStreamer].map(|client| client.capture(reads, Transport::Tcp, path, media));
@@ -305,5 +305,5 @@ fn standby_rank_is_validated() {
         let path = shown(cluster, 0, "cam");
         path["standbys"][0]["rank"] == 7 && path["standbys"][0]["ready"] == true
     });
-    assert!(good.is_going() && good.next() > 0);
+    assert!(good.is_connected() && good.next() > 0);
 }

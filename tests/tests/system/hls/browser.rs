@@ -39,14 +39,14 @@ fn low_latency_across_publisher_changes() {
     media.nut();
     drop(first);
     let before = browser.frames();
-    let second = Ffmpeg.publish_for_ever(&server, Tcp, "cam", media);
+    let second = Ffmpeg.publish_looping(&server, Tcp, "cam", media);
     browser.wait_for("the second publisher's video", 30, |state| {
         plays(state) && state["width"] == 640 && state["frames"].as_u64() > Some(before + 20)
     });
 
     // Different codecs: the page restarts playback by itself.
     drop(second);
-    let _third = Ffmpeg9.publish_for_ever(&server, Tcp, "cam", Media::new(Video::Vp9, Audio::Opus));
+    let _third = Ffmpeg9.publish_looping(&server, Tcp, "cam", Media::new(Video::Vp9, Audio::Opus));
     browser.wait_for("the third publisher's video", 30, |state| {
         plays(state) && state["width"] == 320 && state["latency"].as_f64().is_some_and(|latency| latency < 2.0)
     });
@@ -86,7 +86,7 @@ fn unsupported_audio_reported_and_video_plays() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
     let path = "live/cam";
-    let _publisher = Ffmpeg9.publish_for_ever(&server, Rtmp, path, Media::new(Video::Vp9, Audio::Ac3));
+    let _publisher = Ffmpeg9.publish_looping(&server, Rtmp, path, Media::new(Video::Vp9, Audio::Ac3));
     server.wait_ready(path);
     let page = server.hls(path).replace("index.m3u8", "");
     let browser = Browser::open(&page, &screenshot("hls-without-sound"));

@@ -56,7 +56,7 @@ fn publish(cluster: &Cluster, turn: usize) -> Process {
     let files = [600, 900].map(|kilobits| Media::new(Video::H264, Audio::Aac).with_kilobits(kilobits));
     // Encode both files up front. Encoding later would stall the viewer and make it miss segments.
     files.iter().for_each(|media| drop(media.nut()));
-    client.publish_for_ever(&cluster.nodes[at], way, PATH, files[turn % 2])
+    client.publish_looping(&cluster.nodes[at], way, PATH, files[turn % 2])
 }
 
 /// Watches over two nodes while the publisher moves three times.

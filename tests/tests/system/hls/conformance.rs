@@ -54,7 +54,7 @@ fn publishers(server: &Server, all: &[(Client, Media)], over: Flag<'_>, stop: &A
         if index % 2 == 1 {
             running = None;
         }
-        let next = client.publish_for_ever(server, Tcp, "cam", media);
+        let next = client.publish_looping(server, Tcp, "cam", media);
         wait::until(format_args!("publisher {index} to have the path"), 40, || {
             source(server).filter(|now| before.as_ref() != Some(now))
         });
@@ -158,7 +158,7 @@ fn mpegts() {
 fn playlist_resumes_when_publisher_returns_late() {
     let _deadline = Deadline::seconds(90);
     let server = Server::with("hlsSegmentCount: 20\npathDefaults: {readerHold: 1s}");
-    let publish = || Ffmpeg.publish_for_ever(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
+    let publish = || Ffmpeg.publish_looping(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
     let get = |uri: &str| http::fetch(server.hls_address(), "GET", &format!("/cam/{uri}"), "", 20).unwrap().text();
     let publisher = publish();
     server.wait_ready("cam");

@@ -9,7 +9,7 @@ use weft_tests::assert_timing;
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::tell;
+use weft_tests::figures::print_figure;
 use weft_tests::http::{BinaryAnswer, fetch};
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
@@ -136,7 +136,7 @@ fn tls_uses_session_cookie_and_http2() {
 fn unavailable_content_gets_clear_errors() {
     let _limit = Deadline::seconds(60);
     let (server, _publisher) = live();
-    let _vp8 = Ffmpeg.publish_for_ever(&server, Tcp, "vp8", Media::new(Video::Vp8, Audio::Pcmu));
+    let _vp8 = Ffmpeg.publish_looping(&server, Tcp, "vp8", Media::new(Video::Vp8, Audio::Pcmu));
     server.wait_ready("vp8");
     let hls = server.hls_address();
     assert_eq!(get(hls, "/nobody/index.m3u8?cookieCheck=1").status, 404);
@@ -219,7 +219,7 @@ fn handles_thousand_requests_per_second() {
     // Wall time depends on the machine and the clients, so check the server's CPU time instead. The fastest response
     // shows that the server adds no delay: it must allow a thousand requests per second.
     let worked = server.process.processor_time() - before;
-    tell(&format!("{REQUESTS} requests took {worked:?} of CPU time; the fastest took {quickest:?}"));
+    print_figure(&format!("{REQUESTS} requests took {worked:?} of CPU time; the fastest took {quickest:?}"));
     assert_timing!(worked < Duration::from_secs(5), "{worked:?} for {REQUESTS} requests");
     assert_timing!(quickest < Duration::from_millis(THREADS as u64), "{quickest:?}");
     // The stream continues and memory stays bounded.

@@ -26,13 +26,13 @@ fn survive_pauses_resizes_and_reconnects() {
     players.agree_with_playlists();
 
     let mut size = (480, 270);
-    publisher.go_on(size);
+    publisher.resume(size);
     players.play_on("change of size", size);
 
     players.begin("late viewer", size);
     publisher.pause();
     sleep(Duration::from_secs(1));
-    publisher.go_on(size);
+    publisher.resume(size);
     players.play_on("pause of 1 s", size);
 
     players.begin("late viewer", size);

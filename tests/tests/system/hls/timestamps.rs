@@ -68,7 +68,7 @@ fn check(file: &Path, variants: &[&str], tracks: &[&str], count: usize) {
                 panic!("{track} as {variant}: {failure}");
             }
         }
-        publisher.assert_well();
+        publisher.assert_not_failed();
     }
 }
 

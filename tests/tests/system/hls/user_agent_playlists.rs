@@ -49,7 +49,7 @@ fn video_js_gets_two_parts_after_resize() {
     let (server, mut publisher) = live();
     let uri = join(&server, SCRIPT);
     let mut list = Playlist::parse(&get(&server, &uri, SCRIPT));
-    publisher.go_on((480, 270));
+    publisher.resume((480, 270));
     loop {
         let (open, part) = (list.sequence + (list.skipped + list.segments.len()) as u64, list.parts.len());
         let text = get(&server, &format!("{uri}&_HLS_skip=YES&_HLS_msn={open}&_HLS_part={part}"), SCRIPT);

@@ -88,6 +88,6 @@ fn deleting_a_path_ends_its_publisher() {
     let [deleted, other] = ["cam", "other"].map(|path| Publisher::start(server.rtsp_address(), path).unwrap());
     assert_eq!(send_json(&server, "POST", "/v3/config/paths/add/other", "{}").status, 200);
     assert_eq!(send_json(&server, "DELETE", "/v3/config/paths/delete/cam", "").status, 200);
-    wait::until("the publisher to be disconnected", 20, || (!deleted.is_going()).then_some(()));
-    assert!(other.is_going());
+    wait::until("the publisher to be disconnected", 20, || (!deleted.is_connected()).then_some(()));
+    assert!(other.is_connected());
 }

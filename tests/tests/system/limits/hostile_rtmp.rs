@@ -57,7 +57,7 @@ fn is_closed(socket: &socket2::Socket) -> bool {
 /// Sends bytes after a handshake and returns whether the server closes the connection.
 fn refused(server: &Server, bytes: &[u8]) -> bool {
     let socket = rtmp::connect(server.rtmp_address(), CLIENT_IP, None).unwrap();
-    rtmp::shake_hands(&socket).unwrap();
+    rtmp::handshake(&socket).unwrap();
     // It may have closed before all is sent.
     let _ = (&socket).write_all(bytes);
     is_closed(&socket)
@@ -104,7 +104,7 @@ fn announced_sizes_are_not_preallocated() {
     for number in 0..16 {
         // A publisher may send large messages, but not 16 MB on every stream.
         let mut publisher = Connection::open(server.rtmp_address(), &format!("live/x{number}"), true, None).unwrap();
-        publisher.begun().unwrap();
+        publisher.wait_accepted().unwrap();
         let grow = chunked(
             &OutboundMessage {
                 kind: kind::SET_CHUNK_SIZE,
@@ -127,7 +127,7 @@ fn malformed_tags_drop_only_their_frame() {
     let _limit = Deadline::seconds(120);
     let (server, _publisher, mut player) = start_with_stream();
     let mut publisher = Connection::open(server.rtmp_address(), "live/lies", true, None).unwrap();
-    let id = publisher.begun().unwrap();
+    let id = publisher.wait_accepted().unwrap();
     for (body, kind) in [
         // NAL units longer than their message, a garbage configuration, and an AAC frame before its configuration.
         (vec![0x17, 1, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff, 0x65], kind::VIDEO),

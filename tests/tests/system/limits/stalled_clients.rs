@@ -65,17 +65,17 @@ fn unread_responses_apply_backpressure() {
     ];
     for (what, address, text) in floods {
         let mut flood = Flood::connect(address, CLIENTS, |_, _| {});
-        let most = flood.pour(text.repeat(500).as_bytes(), true, &server.process);
+        let most = flood.send_until_blocked(text.repeat(500).as_bytes(), true, &server.process);
         assert_unaffected(what, &server, (idle, most));
     }
     let ping = OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload: CREATE_STREAM.into() };
     let mut flood = Flood::connect(server.rtmp_address(), CLIENTS, |_, stream| {
         let socket = socket2::Socket::from(stream.try_clone().expect("the same socket"));
-        rtmp::shake_hands(&socket).expect("shake hands");
+        rtmp::handshake(&socket).expect("handshake");
         let connect = OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload: CONNECT.into() };
         stream.write_all(&rtmp::chunked(&connect, 0)).expect("connect to an application");
     });
-    let most = flood.pour(&rtmp::chunked(&ping, 0).repeat(500), true, &server.process);
+    let most = flood.send_until_blocked(&rtmp::chunked(&ping, 0).repeat(500), true, &server.process);
     assert_unaffected("RTMP", &server, (idle, most));
 }
 
@@ -96,7 +96,11 @@ fn stalled_readers_do_not_affect_others() {
         stream.write_all(request(&Method::Play, &uri, 2, &own).as_bytes()).expect("play");
     });
     // They also send requests, whose responses queue behind the video.
-    let most = players.pour(request(&Method::Options, &uri, 3, "").repeat(500).as_bytes(), true, &server.process);
+    let most = players.send_until_blocked(
+        request(&Method::Options, &uri, 3, "").repeat(500).as_bytes(),
+        true,
+        &server.process,
+    );
     assert_unaffected("RTSP", &server, (idle, most));
     let silent: Vec<_> =
         (0..CLIENTS).map(|_| rtmp::Player::start_with(server.rtmp_address(), "cam", Some(4096))).collect();
@@ -137,14 +141,14 @@ fn unfinished_messages_use_bounded_memory() {
         ("WHIP", server.webrtc_address(), post("/x/whip", "application/sdp", 60_000), 60_000),
     ] {
         let mut flood = Flood::connect(address, CLIENTS, |_, stream| stream.write_all(head.as_bytes()).expect("ask"));
-        let most = flood.pour(&vec![b'x'; length - 1], false, &server.process);
+        let most = flood.send_until_blocked(&vec![b'x'; length - 1], false, &server.process);
         assert_unaffected(what, &server, (idle, most));
     }
     let uri = server.rtsp("endless");
     let mut flood = Flood::connect(server.rtsp_address(), CLIENTS, |number, stream| {
         begin_publishing(stream, &format!("{uri}{number}"));
     });
-    let most = flood.pour(&endless_frame(), false, &server.process);
+    let most = flood.send_until_blocked(&endless_frame(), false, &server.process);
     assert_unaffected("RTSP", &server, (idle, most));
     drop(flood);
 
@@ -153,7 +157,7 @@ fn unfinished_messages_use_bounded_memory() {
     for number in 0..CLIENTS {
         let mut publisher =
             rtmp::Connection::open(server.rtmp_address(), &format!("live/x{number}"), true, None).expect("connect");
-        publisher.begun().expect("publish");
+        publisher.wait_accepted().expect("publish");
         let grow = 0x7fff_ffffu32.to_be_bytes().to_vec().into();
         let grow = OutboundMessage { kind: kind::SET_CHUNK_SIZE, stream_id: 0, payload: grow };
         publisher.send_bytes(&rtmp::chunked(&grow, 0)).expect("set the size of chunks");
@@ -161,6 +165,6 @@ fn unfinished_messages_use_bounded_memory() {
         flood.take(publisher.stream());
         publishers.push(publisher);
     }
-    let most = flood.pour(&vec![0x17; 0xff_ff00], false, &server.process);
+    let most = flood.send_until_blocked(&vec![0x17; 0xff_ff00], false, &server.process);
     assert_unaffected("RTMP", &server, (idle, most));
 }

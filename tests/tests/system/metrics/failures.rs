@@ -70,7 +70,7 @@ fn lossy_and_slow_mesh_link() {
     let _clients = Process::start("weft-chaos", command);
     wait_positive(metrics, "weft_relay_latency_seconds_count");
 
-    b.narrow("a", 2_000_000);
+    b.limit_bandwidth("a", 2_000_000);
     wait_positive(metrics, skipped);
     b.heal();
 

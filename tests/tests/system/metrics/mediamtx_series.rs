@@ -67,7 +67,7 @@ fn shapes_of_mediamtx(program: &OsStr) -> String {
     let mut command = Command::new(program);
     command.current_dir(folder.path());
     let mut server = Process::start("MediaMTX", command);
-    server.wait_said("its API", 30, |log| log.contains("[API]"));
+    server.wait_output("its API", 30, |log| log.contains("[API]"));
     let _clients = start_clients(ports, folder.path(), metrics);
     shapes(metrics).into_iter().collect()
 }

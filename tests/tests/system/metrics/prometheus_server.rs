@@ -75,7 +75,7 @@ fn relays_false_alarm_and_dead_node() {
     let _publisher = cluster.publish_numbered(0, "cam", 1);
     cluster.wait_owner("cam", Some("a"));
     let mut reader = rtmp::Connection::open(cluster.nodes[1].rtmp_address(), "cam", false, None).unwrap();
-    reader.begun().unwrap();
+    reader.wait_accepted().unwrap();
     for expression in [
         "sum(up) == 3",
         "sum(weft_raft_is_leader) == 1",

@@ -97,7 +97,7 @@ fn assert_confined(node: Container<'_>) {
 
 /// Publishes to a node, retrying like an encoder until it is accepted.
 fn publish(project: &Project, node: Container<'_>) -> Process {
-    let start = || Client::Ffmpeg.publish_for_ever(&node, Transport::Tcp, "cam", MEDIA);
+    let start = || Client::Ffmpeg.publish_looping(&node, Transport::Tcp, "cam", MEDIA);
     let mut publisher = start();
     project.wait(&format!("a publisher at {}", node.service), || {
         if publisher.ended().is_some() {

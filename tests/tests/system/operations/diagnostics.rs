@@ -118,7 +118,7 @@ fn shutdown_does_not_wait_for_relays() {
     let _limit = Deadline::seconds(90);
     let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
     let media = Media::new(Video::H264Reordered, Audio::Aac);
-    let _publisher = Client::Ffmpeg.publish_for_ever(&cluster.nodes[0], Transport::Tcp, "cam", media);
+    let _publisher = Client::Ffmpeg.publish_looping(&cluster.nodes[0], Transport::Tcp, "cam", media);
     cluster.wait("an HLS viewer on the other node", |it| {
         let playlist = http::fetch(it.nodes[1].hls_address(), "GET", "/cam/index.m3u8?cookieCheck=1", "", 20);
         playlist.is_ok_and(|playlist| playlist.text().contains("#EXTM3U"))

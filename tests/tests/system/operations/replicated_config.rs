@@ -113,7 +113,7 @@ fn changes_apply_on_all_nodes() {
             defaults["readerHold"] == "7s" && user["user"] == "me" && user["pass"] == "<redacted>"
         })
     });
-    assert!(undisturbed.is_going(), "the publisher of another path was interrupted");
+    assert!(undisturbed.is_connected(), "the publisher of another path was interrupted");
     assert_eq!(cameras.accesses_of("cam").len(), accesses, "the source reconnected");
     // Roll back the change to the users.
     write(&cluster.nodes[1], "POST", "/cluster/config/rollback", &json!({"revision": before}));
@@ -132,7 +132,7 @@ fn changes_apply_on_all_nodes() {
     // Deleting the path disconnects from the camera.
     write(&cluster.nodes[fourth], "DELETE", "/v3/config/paths/delete/cam", &Value::Null);
     cluster.wait("the camera to be disconnected", |_| cameras.readers("cam") == 0);
-    assert!(undisturbed.is_going(), "the publisher of another path was interrupted");
+    assert!(undisturbed.is_connected(), "the publisher of another path was interrupted");
 }
 
 #[test]

@@ -90,7 +90,7 @@ fn rolling_upgrade_keeps_readers_connected() {
     cluster
         .wait("an entry of the next level", |cluster| cluster.nodes.iter().all(|node| node.log().contains(NEXT_LEVEL)));
     ok(&cluster, elsewhere.read_for(Duration::from_millis(500)));
-    assert!(elsewhere.take_changes().is_empty() && first.is_going());
+    assert!(elsewhere.take_changes().is_empty() && first.is_connected());
     check_all_routes(&cluster, "all-new");
     cluster.check();
 

@@ -33,7 +33,7 @@ fn cluster() -> (Cluster, Process) {
     let setup = |name| Setup::new(name).with_all_protocols().with_path("yard", "maxReaders: 1");
     let cluster = Cluster::with(&["a", "b"].map(setup));
     let media = Media::new(Video::H264Reordered, Audio::Aac);
-    let publisher = Client::Ffmpeg.publish_for_ever(&cluster.nodes[0], Transport::Tcp, "live/cam", media);
+    let publisher = Client::Ffmpeg.publish_looping(&cluster.nodes[0], Transport::Tcp, "live/cam", media);
     cluster.wait_owner("live/cam", Some("a"));
     (cluster, publisher)
 }

@@ -114,7 +114,7 @@ fn pulls_from_weft() {
     let media = Media::new(Video::H264, Audio::Aac);
     for variant in ["lowLatency", "fmp4"] {
         let origin = Server::with(&format!("hlsVariant: {variant}\n"));
-        let _publisher = Ffmpeg.publish_for_ever(&origin, Tcp, "live/cam", media);
+        let _publisher = Ffmpeg.publish_looping(&origin, Tcp, "live/cam", media);
         origin.wait_ready("live/cam");
         let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", origin.hls("live/cam")));
         assert_unaltered(&node, media, &[("cam", WITHIN)]);
@@ -126,7 +126,7 @@ fn pulls_mpegts_from_weft_over_https() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
     let origin = Server::with("hlsVariant: mpegts\nhlsEncryption: yes\n");
-    let _publisher = Ffmpeg.publish_for_ever(&origin, Tcp, "live/cam", media);
+    let _publisher = Ffmpeg.publish_looping(&origin, Tcp, "live/cam", media);
     origin.wait_ready("live/cam");
     let url = origin.hls("live/cam").replace("http:", "https:");
     let (fingerprint, other) = (origin.fingerprint(), "0".repeat(64));

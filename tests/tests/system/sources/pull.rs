@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use weft_proto::rtsp::machine::ClientMachine;
-use weft_tests::camera::{Cameras, MOVED, ODD, SHY, UDP_ONLY, WRONG_TYPE};
+use weft_tests::camera::{Cameras, DROPS_ON_OPTIONS, MOVED, ODD, UDP_ONLY, WRONG_TYPE};
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::{Rtmp, Tcp};
 use weft_tests::compare::Tolerance;
@@ -44,7 +44,7 @@ fn every_transport_is_unaltered() {
     let _limit = Deadline::seconds(150);
     let media = Media::new(Video::H264, Audio::Aac);
     let camera = Server::start();
-    let mut publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "live/cam", media);
+    let mut publisher = Ffmpeg.publish_looping(&camera, Tcp, "live/cam", media);
     camera.wait_ready("live/cam");
     camera.wait_log(&["tracks synchronized by RTCP sender reports"]);
     let fingerprint = camera.fingerprint();
@@ -82,7 +82,7 @@ fn multicast_sources_share_a_group() {
         let _limit = Deadline::seconds(120);
         let media = Media::new(Video::H264, Audio::Aac);
         let camera = Server::with("rtspTransports: [multicast, tcp]\n");
-        let mut publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "cam", media);
+        let mut publisher = Ffmpeg.publish_looping(&camera, Tcp, "cam", media);
         camera.wait_ready("cam");
         camera.wait_log(&["tracks synchronized by RTCP sender reports"]);
         let keys = format!("source: '{}', rtspTransport: multicast", camera.rtsp("cam"));
@@ -109,7 +109,7 @@ fn multicast_only_camera_is_pulled() {
         // The camera only allows multicast over RTSP, so publish to it over RTMP.
         let camera = Server::with("rtspTransports: [multicast]\n");
         let media = Media::new(Video::H264, Audio::Aac);
-        let _publisher = Ffmpeg.publish_for_ever(&camera, Rtmp, "cam", media);
+        let _publisher = Ffmpeg.publish_looping(&camera, Rtmp, "cam", media);
         camera.wait_ready("cam");
         let url = camera.rtsp("cam");
         let node = Server::with_paths(
@@ -213,7 +213,7 @@ fn selected_client_has_no_fallback() {
     let _limit = Deadline::seconds(60);
     let cameras = Cameras::start();
     let path = |name: &str, url: &str, client: &str| format!("  {name}: {{source: '{url}', rtspClient: {client}}}\n");
-    let (shy, udp) = (cameras.url(SHY), cameras.url(UDP_ONLY));
+    let (shy, udp) = (cameras.url(DROPS_ON_OPTIONS), cameras.url(UDP_ONLY));
     let paths = [
         path("shy-weft", &shy, "weft"),
         path("shy-retina", &shy, "retina"),
@@ -235,7 +235,7 @@ fn quirky_and_redirecting_cameras() {
     let cameras = Cameras::with_login("me", "p@ss");
     let url = |path: &str| format!("rtsp://me:p%40ss@{}/{path}", cameras.address());
     let moved = url(&format!("{MOVED}a"));
-    let paths = [("odd", url(ODD)), ("shy", url(SHY)), ("moved", moved), ("udp", url(UDP_ONLY))];
+    let paths = [("odd", url(ODD)), ("shy", url(DROPS_ON_OPTIONS)), ("moved", moved), ("udp", url(UDP_ONLY))];
     let node = Server::with_paths(
         "",
         &paths.each_ref().map(|(path, url)| format!("  {path}: {{source: '{url}'}}\n")).concat(),
@@ -246,7 +246,7 @@ fn quirky_and_redirecting_cameras() {
         });
     }
     assert_eq!(
-        [ODD, SHY, "a", UDP_ONLY].map(|camera| cameras.accesses_of(camera).len()),
+        [ODD, DROPS_ON_OPTIONS, "a", UDP_ONLY].map(|camera| cameras.accesses_of(camera).len()),
         [1; 4],
         "a source reconnected"
     );
@@ -276,7 +276,7 @@ fn reload_restarts_only_changed_sources() {
 fn on_demand_source_restarts_after_hls_viewers() {
     let _limit = Deadline::seconds(90);
     let camera = Server::start();
-    let _publisher = Ffmpeg.publish_for_ever(&camera, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
+    let _publisher = Ffmpeg.publish_looping(&camera, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
     camera.wait_ready("cam");
     let keys = "sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms, readerHold: 60s";
     let node = Server::with_paths("", &format!("  cam: {{source: '{}', {keys}}}\n", camera.rtsp("cam")));

@@ -10,7 +10,7 @@ use weft_tests::assert_timing;
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::{Figures, least_of_three};
+use weft_tests::figures::{Figures, best_of_three};
 use weft_tests::rtsp::Player;
 
 /// One run is enough here; `weft-chaos suite` does the repeated runs for benchmarks.
@@ -130,7 +130,7 @@ fn remote_readers_survive_puller_death() {
     let (cameras, names) = (Cameras::start(), names(1));
     let mut cluster = cluster(&cameras, &names, "");
     let mut figures = Figures::new("reader's gap when the pulling node dies");
-    let least = least_of_three(GAP_MAX, || {
+    let least = best_of_three(GAP_MAX, || {
         let gap = failover_gap(&mut cluster, &cameras, &names);
         figures.add(gap);
         gap
@@ -232,7 +232,7 @@ fn move_by_command(keys: &str) {
     let cluster = cluster(&cameras, &names, keys);
     cluster.wait_pulled(&cameras, &names);
     let mut at = cluster.wait_owned(&names[0]);
-    let overlap = least_of_three(OVERLAP_MAX, || {
+    let overlap = best_of_three(OVERLAP_MAX, || {
         let begun = Instant::now();
         at = (at + 1) % 3;
         move_and_check(&cluster, &cameras, &names, at);
@@ -273,7 +273,7 @@ fn drain_moves_sources_without_gap() {
     let _limit = Deadline::seconds(120);
     let (cameras, names) = (Cameras::start(), names(6));
     let cluster = cluster(&cameras, &names, "");
-    let overlap = least_of_three(OVERLAP_MAX, || drain_and_check(&cluster, &cameras, &names));
+    let overlap = best_of_three(OVERLAP_MAX, || drain_and_check(&cluster, &cameras, &names));
     assert_timing!(overlap < OVERLAP_MAX, "{overlap:?}");
 }
 

@@ -24,7 +24,7 @@ fn whep(server: &Server, login: &str, path: &str) -> String {
 fn check_unaltered(media: Media) {
     let _limit = Deadline::seconds(120);
     let origin = Server::start();
-    let mut publisher = Ffmpeg.publish_for_ever(&origin, Tcp, "cam", media);
+    let mut publisher = Ffmpeg.publish_looping(&origin, Tcp, "cam", media);
     origin.wait_ready("cam");
     origin.wait_log(&["tracks synchronized by RTCP sender reports"]);
     let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", whep(&origin, "", "cam")));
@@ -67,7 +67,7 @@ fn surround_and_lpcm_audio() {
     let _limit = Deadline::seconds(120);
     let origin = Server::start();
     let _publishers =
-        [clients::publish_surround(&origin, "six"), ffmpeg::publish_sound(&origin, "l16", "pcm_s16be", 48_000)];
+        [clients::publish_surround(&origin, "six"), ffmpeg::publish_audio(&origin, "l16", "pcm_s16be", 48_000)];
     for (path, codec) in [("six", "Opus"), ("l16", "LPCM")] {
         origin.wait_ready(path);
         let node = Server::with_paths("", &format!("  {path}: {{source: '{}'}}\n", whep(&origin, "", path)));

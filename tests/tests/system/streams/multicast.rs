@@ -20,7 +20,7 @@ fn clients_read_by_multicast() {
         let media = Media::new(Video::H264, Audio::Aac);
         let original = contents(&media.nut());
         let server = Server::start();
-        let mut publisher = Ffmpeg.publish_for_ever(&server, Tcp, "cam", media);
+        let mut publisher = Ffmpeg.publish_looping(&server, Tcp, "cam", media);
         server.wait_ready("cam");
         server.wait_log(&["tracks synchronized by RTCP sender reports"]);
         // GStreamer receives its own looped-back reports, detects an SSRC collision and sends BYE to the group, which

@@ -106,6 +106,6 @@ impl Protocol for Rtmp {
 
     fn assert_publisher_is_refused(server: &Server) {
         let mut publisher = rtmp::Connection::open(server.rtmp_address(), Self::PATH, true, None).unwrap();
-        assert_eq!(publisher.begun(), Err("NetStream.Publish.BadName".into()));
+        assert_eq!(publisher.wait_accepted(), Err("NetStream.Publish.BadName".into()));
     }
 }

@@ -7,7 +7,7 @@ use weft_proto::rtsp::Method;
 use weft_tests::assert_timing;
 use weft_tests::deadline::Deadline;
 use weft_tests::ffmpeg;
-use weft_tests::figures::least_of_three;
+use weft_tests::figures::best_of_three;
 use weft_tests::live::{VideoReader, join, read_on, read_without_holes};
 use weft_tests::raw::Raw;
 use weft_tests::rtsp::{Player, request};
@@ -39,7 +39,7 @@ fn stalled_reader_is_isolated_and_catches_up<P: Protocol>() {
     let mut stopped = P::play(&server, Some(8 << 10));
     stopped.picture(5);
     let memory = server.process.memory();
-    let behind = least_of_three(BEHIND_MAX, || {
+    let behind = best_of_three(BEHIND_MAX, || {
         // One reader is stalled while the other must receive every frame.
         read_without_holes(&mut P::play(&server, None));
         assert!(server.process.memory() < memory + (32 << 20));

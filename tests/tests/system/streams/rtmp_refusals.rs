@@ -16,7 +16,7 @@ fn missing_stream_is_refused_immediately() {
         [("live/nobody", "NetStream.Play.StreamNotFound"), ("live/../nobody", "NetStream.Play.StreamNotFound")]
     {
         let mut reader = Connection::open(server.rtmp_address(), path, false, None).unwrap();
-        assert_eq!(reader.begun(), Err(code.into()));
+        assert_eq!(reader.wait_accepted(), Err(code.into()));
     }
 }
 
@@ -28,7 +28,7 @@ fn too_many_readers_are_refused() {
     server.wait_ready("live/cam");
     let _first = Player::start(server.rtmp_address(), "live/cam");
     let mut second = Connection::open(server.rtmp_address(), "live/cam", false, None).unwrap();
-    assert_eq!(second.begun(), Err("NetStream.Play.InsufficientBW".into()));
+    assert_eq!(second.wait_accepted(), Err("NetStream.Play.InsufficientBW".into()));
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn api_lists_and_kicks_connections() {
     let _publisher = ffmpeg::publish_rtmp(&server, "live/cam", 1);
     server.wait_ready("live/cam");
     let mut reader = Connection::open(server.rtmp_address(), "live/cam?user=joe", false, None).unwrap();
-    reader.begun().unwrap();
+    reader.wait_accepted().unwrap();
     server.wait_readers("live/cam", 1);
     let list = server.api("/v3/rtmpconns/list").json();
     let conns = list["items"].as_array().unwrap();

@@ -17,7 +17,7 @@ const FRAMES: usize = 50;
 fn retina_reads_video_and_audio() {
     let _limit = Deadline::seconds(60);
     let server = Server::start();
-    let _publisher = Ffmpeg.publish_for_ever(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
+    let _publisher = Ffmpeg.publish_looping(&server, Tcp, "cam", Media::new(Video::H264, Audio::Aac));
     server.wait_ready("cam");
     let url = server.rtsp("cam").parse().expect("a URL");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");

@@ -22,7 +22,7 @@ const NEW_ACCOUNT: &str = "/sign-me-up";
 const NEW_ORDER: &str = "/order-plz";
 
 fn wait_logged(node: &mut Process, words: &str, times: usize) {
-    node.wait_said(words, 90, |log| log.matches(words).count() >= times);
+    node.wait_output(words, 90, |log| log.matches(words).count() >= times);
 }
 
 #[test]

@@ -42,7 +42,10 @@ fn collector_outage_logs_once_and_recovers() {
     let node = &cluster.nodes[0];
     // Each poll creates a span by reading a path that has no publisher.
     let make_span = || {
-        drop(rtmp::Connection::open(node.rtmp_address(), "none", false, None).map(|mut reader| reader.begun().is_ok()));
+        drop(
+            rtmp::Connection::open(node.rtmp_address(), "none", false, None)
+                .map(|mut reader| reader.wait_accepted().is_ok()),
+        );
     };
     let wait_for = |what: &str, condition: &dyn Fn() -> bool| {
         cluster.wait(what, |_| {

@@ -5,7 +5,7 @@ use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::tell;
+use weft_tests::figures::print_figure;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::urls::Urls as _;
 use weft_tests::wait;
@@ -19,7 +19,7 @@ fn trace_spans_three_nodes_and_failover() {
     let nodes = [("a", "grpc"), ("b", "http/protobuf"), ("c", "grpc")];
     let mut cluster = Cluster::with(&nodes.map(|(name, protocol)| collector.node(name, protocol).with_all_protocols()));
     let media = Media::new(Video::Vp8, Audio::Opus);
-    let _publisher = Ffmpeg.publish_for_ever(&cluster.nodes[0], Tcp, "cam?key=hunter2", media);
+    let _publisher = Ffmpeg.publish_looping(&cluster.nodes[0], Tcp, "cam?key=hunter2", media);
     collector.wait("path > publish@a > claim@a > commit");
     collector.wait("path > publish@a > first frame@a");
 
@@ -29,7 +29,7 @@ fn trace_spans_three_nodes_and_failover() {
     collector.wait("path > subscribe@c > open relay@c > serve relay@a");
     collector.wait("path > subscribe@c > first frame out@c");
 
-    let _standby = Ffmpeg.publish_for_ever(&cluster.nodes[1], Tcp, "cam?standby=1", media);
+    let _standby = Ffmpeg.publish_looping(&cluster.nodes[1], Tcp, "cam?standby=1", media);
     collector.wait_where("path > commit", |span| attribute(span, "weft.entry").contains("waits for"));
     cluster.nodes[0].kill();
     collector.wait("path > takeover@b");
@@ -48,5 +48,5 @@ fn trace_spans_three_nodes_and_failover() {
     });
     let everything = format!("{:?}", collector.spans());
     assert!(!everything.contains("hunter2") && !everything.contains("place."), "{everything}");
-    tell(&collector.to_string());
+    print_figure(&collector.to_string());
 }

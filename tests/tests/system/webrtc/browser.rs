@@ -10,7 +10,7 @@ use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::{least_of_three, tell};
+use weft_tests::figures::{best_of_three, print_figure};
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::server::Server;
 use weft_tests::urls::Urls;
@@ -91,7 +91,7 @@ fn canvas_to_canvas_latency_is_low() {
     let state = reader.wait_for("less than half a second of latency", 60, |state| {
         plays(state) && number(state, "level") > 0.0 && state["latency"].as_f64().is_some_and(|latency| latency < 500.0)
     });
-    tell(&format!("from canvas to canvas over two nodes: {} ms (median of 100 frames)", state["latency"]));
+    print_figure(&format!("from canvas to canvas over two nodes: {} ms (median of 100 frames)", state["latency"]));
 }
 
 /// Plays a stream that ffmpeg publishes over another protocol, and checks the note on the page.
@@ -133,7 +133,7 @@ fn audio_only_in_every_codec() {
         ("live/pcma", "pcm_alaw", 8_000, "audio/PCMA"),
         ("live/g722", "g722", 16_000, "audio/G722"),
     ];
-    let publish = |(path, codec, rate, name)| (path, ffmpeg::publish_sound(&server, path, codec, rate), name);
+    let publish = |(path, codec, rate, name)| (path, ffmpeg::publish_audio(&server, path, codec, rate), name);
     let mut all: Vec<_> = of_ffmpeg.into_iter().map(publish).collect();
     all.push(("live/six", clients::publish_surround(&server, "live/six"), "audio/multiopus"));
     for (path, _publisher, name) in all {
@@ -157,7 +157,7 @@ fn plays_every_video_codec() {
     let server = Server::start();
     for (video, name) in [(Video::Vp8, "video/VP8"), (Video::Vp9, "video/VP9"), (Video::Av1, "video/AV1")] {
         let path = format!("live/{video:?}").to_lowercase();
-        let _publisher = Ffmpeg9.publish_for_ever(&server, Tcp, &path, Media::new(video, Audio::Opus));
+        let _publisher = Ffmpeg9.publish_looping(&server, Tcp, &path, Media::new(video, Audio::Opus));
         server.wait_ready(&path);
         let page = format!("{}/{path}/", server.webrtc());
         let reader = Browser::open_webrtc(Role::Read, &page, &screenshot("webrtc-codec"));
@@ -229,7 +229,7 @@ fn shows_message_while_udp_is_blocked() {
 /// third. A stalled browser also causes a gap, so this takes the best of three runs.
 fn check_failover(leave: impl Fn(&mut Node) -> Instant) {
     let _limit = Deadline::seconds(420);
-    let least = least_of_three(FAILOVER_MAX, || failover_gap(&leave));
+    let least = best_of_three(FAILOVER_MAX, || failover_gap(&leave));
     assert_timing!(least < FAILOVER_MAX, "{least:?} between two frames");
 }
 
@@ -251,7 +251,7 @@ fn failover_gap(leave: impl Fn(&mut Node) -> Instant) -> Duration {
             && state["endpoint"].as_str().is_some_and(|endpoint| endpoint.starts_with(&third))
             && number(state, "frames") > 10.0
     });
-    tell(&format!("longest gap between frames: {:.0} ms", number(&state, "gap")));
+    print_figure(&format!("longest gap between frames: {:.0} ms", number(&state, "gap")));
     Duration::from_millis(number(&state, "gap") as u64)
 }
 
@@ -284,7 +284,7 @@ fn publisher_fails_over_when_node_dies() {
     let state = reader.wait_for("playback to continue", 30, |state| {
         plays(state) && number(state, "frames") > number(&before, "frames") + 50.0 && number(state, "age") < 500.0
     });
-    tell(&format!("longest gap between frames: {:.0} ms", number(&state, "gap")));
+    print_figure(&format!("longest gap between frames: {:.0} ms", number(&state, "gap")));
 }
 
 #[test]

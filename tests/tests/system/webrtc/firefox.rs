@@ -33,7 +33,7 @@ fn video_starts_before_next_keyframe() {
     let _limit = Deadline::seconds(240);
     let server = server("");
     let media = Media::new(Video::Vp8, Audio::Opus).with_group_seconds(9);
-    let _publisher = Ffmpeg9.publish_for_ever(&server, Tcp, PATH, media);
+    let _publisher = Ffmpeg9.publish_looping(&server, Tcp, PATH, media);
     server.wait_ready(PATH);
     for _ in 0..3 {
         let page = format!("{}/{PATH}/?muted=false", server.webrtc());

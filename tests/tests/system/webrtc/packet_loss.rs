@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use weft_tests::assert_timing;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::deadline::Deadline;
-use weft_tests::figures::tell;
+use weft_tests::figures::print_figure;
 use weft_tests::rtc::Aiortc;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
@@ -54,7 +54,10 @@ fn wait_frames(reader: &Browser, frames: f64, seconds: u64) -> Value {
 /// Prints the browser's freeze statistics. A freeze is a frame displayed much longer than the preceding ones.
 fn print_freezes(state: &Value) {
     let [freezes, frozen] = ["freezes", "frozen"].map(|name| number(state, name));
-    tell(&format!("5% packet loss: {freezes} freezes, {frozen:.2} s in total, longest gap {} ms", state["gap"]));
+    print_figure(&format!(
+        "5% packet loss: {freezes} freezes, {frozen:.2} s in total, longest gap {} ms",
+        state["gap"]
+    ));
 }
 
 fn count(server: &Server, state: &str, counter: &str) -> u64 {
@@ -153,17 +156,17 @@ fn concealed(reader: &Browser) -> f64 {
     let later = reader.wait_for("more audio", 30, |state| number(state, "sounds") > number(&before, "sounds") + 250.0);
     let more = |name: &str| number(&later, name) - number(&before, name);
     let fraction = more("concealed") / more("samples");
-    tell(&format!("slow link: {} audio packets, {fraction:.3} concealed", more("sounds")));
+    print_figure(&format!("slow link: {} audio packets, {fraction:.3} concealed", more("sounds")));
     fraction
 }
 
 /// Returns the sorted delays from keyframe request to keyframe, in ms. A player that has lost a reference frame shows
 /// nothing during that time.
 fn keyframe_delays(server: &Server, what: &str) -> Vec<f64> {
-    let reader = Aiortc::read_with_wishes(&server.whep(PATH));
-    let mut millis = reader.wait_wishes(4, 90);
+    let reader = Aiortc::read_with_keyframe_requests(&server.whep(PATH));
+    let mut millis = reader.wait_keyframe_requests(4, 90);
     millis.sort_by(f64::total_cmp);
-    tell(&format!("{what}: keyframe request to keyframe, ms: {millis:.0?}"));
+    print_figure(&format!("{what}: keyframe request to keyframe, ms: {millis:.0?}"));
     millis
 }
 
@@ -203,5 +206,8 @@ fn browser_recovers_from_burst_loss() {
         wait_frames(&reader, 75.0, 30);
     }
     let state = reader.state().expect("a state");
-    tell(&format!("70% packet loss for 2 s, twice: longest gap {} ms, {} keyframes", state["gap"], state["keyframes"]));
+    print_figure(&format!(
+        "70% packet loss for 2 s, twice: longest gap {} ms, {} keyframes",
+        state["gap"], state["keyframes"]
+    ));
 }

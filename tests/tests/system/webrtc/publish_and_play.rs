@@ -71,7 +71,7 @@ fn ffmpeg_rtsp_to_aiortc() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let media = Media::new(Video::Vp8, Audio::Opus);
-    let _publisher = Ffmpeg9.publish_for_ever(&server, Tcp, "cam", media);
+    let _publisher = Ffmpeg9.publish_looping(&server, Tcp, "cam", media);
     server.wait_ready("cam");
     let reader = Aiortc::read(&server.whep("cam"));
     reader.wait_played(50, 30);

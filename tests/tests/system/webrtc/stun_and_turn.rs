@@ -32,7 +32,7 @@ fn without_host_candidates(servers: &str) -> Server {
 
 /// Publishes a stream over RTSP that aiortc can play.
 fn publish(server: &Server) -> Process {
-    let publisher = Ffmpeg9.publish_for_ever(server, Tcp, "cam", Media::new(Video::Vp8, Audio::Opus));
+    let publisher = Ffmpeg9.publish_looping(server, Tcp, "cam", Media::new(Video::Vp8, Audio::Opus));
     server.wait_ready("cam");
     publisher
 }
