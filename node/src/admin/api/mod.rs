@@ -290,10 +290,6 @@ impl IntoResponse for ApiError {
             Self::BadRequest(error) => failure(StatusCode::BAD_REQUEST, &error),
             Self::NotFound(error) => failure(StatusCode::NOT_FOUND, &error),
             Self::Unavailable(error) => failure(StatusCode::SERVICE_UNAVAILABLE, &error),
-            Self::Internal(error) => {
-                tracing::error!(error, "API request failed");
-                failure(StatusCode::INTERNAL_SERVER_ERROR, &error)
-            }
         }
     }
 }

@@ -21,7 +21,6 @@ pub(super) const PATHS: CollectionKind = CollectionKind::by_path("paths", "path"
 /// A request to a peer. `kind` is the name of a list.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum PeerRequest {
     /// List all sort keys in order, with the bodies of the first `whole` rows.
     List {

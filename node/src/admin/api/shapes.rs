@@ -89,7 +89,6 @@ pub struct TrackInfo {
 /// Properties of a codec.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged, rename_all_fields = "camelCase")]
-#[expect(missing_docs, reason = "the fields are named after the codecs' standards")]
 pub enum CodecProps {
     /// AV1.
     Av1 { width: u32, height: u32, profile: u8, level: u8, tier: u8 },

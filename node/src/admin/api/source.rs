@@ -25,9 +25,6 @@ pub enum ApiError {
     /// A required node or resource is unavailable (503).
     #[error("{0}")]
     Unavailable(String),
-    /// An internal error, which is logged (500).
-    #[error("{0}")]
-    Internal(String),
 }
 
 impl ApiError {

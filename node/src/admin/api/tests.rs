@@ -114,7 +114,7 @@ impl ApiSource for FakeNode {
 
     fn path_names(&self) -> ApiFuture<'_, Vec<String>> {
         if self.broken {
-            return Box::pin(ready(Err(ApiError::Internal("the fabric is gone".into()))));
+            return Box::pin(ready(Err(ApiError::Unavailable("the fabric is gone".into()))));
         }
         answer((0..self.paths).rev().map(|i| format!("p{i}")).collect())
     }
@@ -227,7 +227,7 @@ async fn lists_are_sorted_and_paged() {
     assert_eq!(empty.body, r#"{"itemCount":0,"pageCount":0,"items":[]}"#);
     let broken =
         ask(FakeNode { broken: true, ..FAKE }, RouterOptions::default(), "[::1]:1", "GET", "/v3/paths/list", &[]).await;
-    assert_eq!((broken.status, broken.body), (500, error("the fabric is gone")));
+    assert_eq!((broken.status, broken.body), (503, error("the fabric is gone")));
 }
 
 #[tokio::test]

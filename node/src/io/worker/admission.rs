@@ -140,11 +140,6 @@ impl AdmissionGuard {
     pub fn is_overdue(&self, now: Now) -> bool {
         self.incomplete.1.is_some_and(|since| now.since(since) > PARTIAL_UNIT_TIMEOUT)
     }
-
-    /// Whether [`Self::establish`] was called.
-    pub const fn is_established(&self) -> bool {
-        self.half_open.is_none()
-    }
 }
 
 impl Drop for AdmissionGuard {

@@ -39,11 +39,6 @@ impl WorkerPool {
         self.arbiters.len()
     }
 
-    /// Always false: there is at least one worker.
-    pub const fn is_empty(&self) -> bool {
-        self.arbiters.is_empty()
-    }
-
     /// Runs `run` once on each worker's thread, with one of `parts` each. It may spawn tasks there.
     pub fn run<T, F>(&self, parts: Vec<T>, run: F)
     where

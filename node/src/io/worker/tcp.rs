@@ -121,11 +121,6 @@ impl WriteQueue {
         self.answers >= ANSWER_BYTES_MAX
     }
 
-    /// Whether everything has been written.
-    pub fn is_empty(&self) -> bool {
-        self.queue.is_empty() && !self.flushing
-    }
-
     /// Total bytes written.
     pub const fn written(&self) -> u64 {
         self.written

@@ -178,11 +178,6 @@ impl RtpEgress {
             .collect()
     }
 
-    /// Returns the next sequence number of an RTP stream.
-    pub fn next_sequence(&self, id: TrackId) -> u16 {
-        self.state.lock().rtp_streams.get(usize::from(id.0)).map_or(0, |rtp_stream| rtp_stream.next_sequence)
-    }
-
     /// Returns the packets for a log entry.
     pub fn pack(&self, entry: &Entry) -> Arc<PackedUnit> {
         let mut state = self.state.lock();

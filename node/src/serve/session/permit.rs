@@ -17,7 +17,6 @@ use weft_proto::query::StandbyRequest;
 use super::Services;
 use crate::auth::{Access, Action, AuthDecision, AuthError, AuthRequest, Credentials, Grant, Lease};
 use crate::base::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
-use crate::config::KeySet;
 
 /// A client's role on a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,9 +57,6 @@ pub struct Permit {
     pub query: String,
     /// The user; empty if anonymous.
     pub user: String,
-    /// The path's protocol settings, such as a passphrase that the handshake must verify. `None` if the path is not
-    /// configured, in which case the fabric will refuse it.
-    pub path_keys: Option<KeySet>,
     pub(super) lease: Option<Lease>,
 }
 
@@ -152,9 +148,8 @@ impl Services {
 
     /// Creates a permit for a client that the protocol has checked itself. It cannot be revoked.
     pub fn unchecked_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
-        let path_keys = self.config.load().path(&path).map(|(_, config)| config.protocol_keys.clone());
         let query = query.chars().take(QUERY_CHARS_MAX).collect();
-        Permit { path, query, user: user.to_owned(), path_keys, lease: None }
+        Permit { path, query, user: user.to_owned(), lease: None }
     }
 }
 

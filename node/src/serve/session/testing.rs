@@ -217,7 +217,7 @@ pub(crate) fn config(yaml: &str) -> Config {
 pub(crate) fn sample_record<D>(kind: &'static SessionKind, details: D) -> SessionRecord<D> {
     let mut record = SessionRecord::new(kind, PEER, details);
     (record.id, record.parent, record.created) = (Uuid::from_u128(9), Some(Uuid::from_u128(2)), UNIX_EPOCH);
-    record.grant(&Permit { path: cam(), query: "a=b".into(), user: "joe".into(), path_keys: None, lease: None });
+    record.grant(&Permit { path: cam(), query: "a=b".into(), user: "joe".into(), lease: None });
     record.set_role(Some(Role::Publisher));
     record.set_user_agent("VLC");
     record.counters = Arc::new(SessionCounters {

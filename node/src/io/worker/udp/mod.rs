@@ -211,7 +211,7 @@ impl UdpPort {
                     Some(faulty) => {
                         faulty.receive((from, to, Bytes::copy_from_slice(bytes)), &mut |from, to, bytes| {
                             route(from, to, &bytes);
-                        })
+                        });
                     }
                     None => route(from, to, bytes),
                 }
