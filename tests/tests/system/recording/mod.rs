@@ -6,6 +6,7 @@ mod files;
 mod full_disk;
 mod ownership;
 mod playback;
+mod retention;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
