@@ -27,7 +27,7 @@ pub(in crate::protocols::rtsp) static KEYS: &[Key] = &[
         "Client for pulling RTSP; `auto` tries `weft`, then `retina` after a protocol error.",
     )
     .shared()
-    .served(),
+    .since("0.2.0"),
     key("rtspAnyPort", Bool, "no", "Accept RTP from ports that the server did not announce.").shared().served(),
     key("rtspRangeType", Choice(&["", "clock", "npt", "smpte"]), "", "Type of the Range header.").shared().served(),
     key("rtspRangeStart", Text, "", "Start of the range.").shared().served(),
