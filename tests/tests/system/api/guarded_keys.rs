@@ -59,7 +59,8 @@ fn protected_changes_need_token() {
     }
     assert_eq!(send(&server, GLOBAL, "", &json!({"authInternalUsers": [users[0]]})).status, 401, "the last login");
     assert_eq!(send(&server, "POST /cluster/tokens", "", &Value::Null).status, 401);
-    for body in [json!({"serverKey": "x"}), json!({"dataDir": "x"}), json!({"paths": {"a": {"runOnRead": "true"}}})] {
+    assert_eq!(send(&server, GLOBAL, "", &json!({"serverKey": "x"})).status, 401, "a deprecated name is guarded too");
+    for body in [json!({"dataDir": "x"}), json!({"paths": {"a": {"runOnRead": "true"}}})] {
         assert_eq!(send(&server, GLOBAL, "", &body).status, 400, "{body}");
     }
 }

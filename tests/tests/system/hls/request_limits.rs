@@ -52,7 +52,9 @@ fn api_lists_and_kicks_sessions() {
     assert_eq!(get(hls, &playlist).status, 200);
     let sessions = server.api("/v3/hlssessions/list").json();
     let session = &sessions["items"][0];
-    assert_eq!((session["path"].as_str(), session["query"].as_str()), (Some("cam"), Some("token=<redacted>")));
+    assert_eq!((session["path"].as_str(), session["query"].as_str()), (Some("cam"), Some("token=secret")));
+    let anonymous = get(server.api_address(), "/v3/hlssessions/list").text();
+    assert!(anonymous.contains(r#""query":"token=<redacted>""#), "{anonymous}");
     assert!(session["outboundBytes"].as_u64() > Some(500) && session["isCDN"] == false, "{session}");
     let readers = server.path("cam").unwrap()["readers"].clone();
     assert_eq!(readers[0]["type"], "hlsSession");

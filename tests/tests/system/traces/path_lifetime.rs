@@ -30,7 +30,7 @@ fn trace_spans_three_nodes_and_failover() {
     collector.wait("path > subscribe@c > first frame out@c");
 
     let _standby = Ffmpeg.publish_looping(&cluster.nodes[1], Tcp, "cam?standby=1", media);
-    collector.wait_where("path > commit", |span| attribute(span, "weft.entry").contains("waits for"));
+    collector.wait_where("path > commit", |span| attribute(span, "weft.entry").contains("is a standby for"));
     cluster.nodes[0].kill();
     collector.wait("path > takeover@b");
     collector.wait("path > open relay@c > serve relay@b");
