@@ -147,7 +147,7 @@ groups:
           description: "Free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`. Recording resumes by itself."
 
       - alert: WeftDataDiskFull
-        expr: weft_data_free_bytes < 8e6
+        expr: weft_data_free_bytes < 8000000
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -70,12 +70,12 @@ impl SimRegistry {
 
     /// Registers a new publisher. Returns whether its claim may take the path from another node.
     pub(super) fn ask(&self, path: &PathName) -> bool {
-        self.inner.lock().claim_tracker.ask(path, &settings(path))
+        self.inner.lock().claim_tracker.begin_claim(path, &settings(path))
     }
 
     /// Handles a failed claim.
     pub(super) fn refused(&self, path: &PathName) {
-        self.inner.lock().claim_tracker.answered(path);
+        self.inner.lock().claim_tracker.end_claim(path);
     }
 
     /// Handles a granted claim. Returns the session, if the path accepts it, and whether the epoch is new to this node.
@@ -88,7 +88,7 @@ impl SimRegistry {
         checker: &Checker,
     ) -> (Option<SessionId>, bool, Effects) {
         let mut inner = self.inner.lock();
-        inner.claim_tracker.answered(path);
+        inner.claim_tracker.end_claim(path);
         // A path that the node still holds needs no commit, and its epoch was already reported.
         let is_new = inner.heard.get(path).is_none_or(|heard| *heard < epoch);
         let (id, effects) = inner.publish(path, epoch, who, now, checker);

@@ -156,7 +156,7 @@ impl BootstrapOptions {
                         return Err(error.into());
                     }
                     Err(error) => {
-                        self.progress.set_waiting(&format!("trying to join the cluster at {address}: {error}"))
+                        self.progress.set_waiting(&format!("trying to join the cluster at {address}: {error}"));
                     }
                 }
             } else if seen.len() >= expect && is_founder(self.state.id, &seen) {
