@@ -27,14 +27,14 @@ pub enum PeerRequest {
         kind: String,
         after: Option<SortKey>,
         whole: usize,
-        #[serde(default)]
+        #[serde(default, skip_serializing_if = "Queries::is_redacted")]
         queries: Queries,
     },
     /// Return the bodies of these rows, if they exist.
     Get {
         kind: String,
         names: Vec<String>,
-        #[serde(default)]
+        #[serde(default, skip_serializing_if = "Queries::is_redacted")]
         queries: Queries,
     },
     /// Kick a session.
@@ -54,6 +54,12 @@ pub enum Queries {
     Redacted,
     /// As the client sent them, for a caller with credentials.
     Verbatim,
+}
+
+impl Queries {
+    fn is_redacted(&self) -> bool {
+        *self == Self::Redacted
+    }
 }
 
 /// A row's position in its list: its creation time in Unix nanoseconds (0 for lists sorted by name), then its name
