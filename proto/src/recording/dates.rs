@@ -51,8 +51,8 @@ pub struct DateQueue<T> {
     origin: Option<i64>,
     /// `Some` until the initial burst is over.
     burst: Option<Burst>,
-    previous: Option<Window>,
-    current: Option<Window>,
+    previous: Option<ArrivalWindow>,
+    current: Option<ArrivalWindow>,
     /// The wall clock minus the monotonic clock.
     skew_micros: i64,
 }
@@ -61,11 +61,11 @@ pub struct DateQueue<T> {
 struct Burst {
     lowest: i64,
     /// The estimate at the last large gain, and the time of that gain.
-    last_gain: Window,
+    last_gain: ArrivalWindow,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Window {
+struct ArrivalWindow {
     since: i64,
     lowest: i64,
 }
@@ -90,7 +90,8 @@ impl<T> DateQueue<T> {
     pub fn push(&mut self, unit: T, bytes: usize, arrival: Arrival, leads: bool) {
         self.held.push(unit);
         self.held_bytes += bytes;
-        let sample = Window { since: arrival.at_micros, lowest: arrival.at_micros.saturating_sub(arrival.dts_micros) };
+        let sample =
+            ArrivalWindow { since: arrival.at_micros, lowest: arrival.at_micros.saturating_sub(arrival.dts_micros) };
         if self.origin.is_none() {
             self.origin = Some(sample.lowest);
             self.burst = Some(Burst { lowest: sample.lowest, last_gain: sample });
@@ -129,7 +130,7 @@ impl<T> DateQueue<T> {
         Some((core::mem::take(&mut self.held), WallClock::from_unix_micros(origin.saturating_add(self.skew_micros))))
     }
 
-    fn measure_burst(&mut self, sample: Window, leads: bool) {
+    fn measure_burst(&mut self, sample: ArrivalWindow, leads: bool) {
         let Some(burst) = &mut self.burst else { return };
         self.held_since.get_or_insert(sample.since);
         if leads {
@@ -143,7 +144,7 @@ impl<T> DateQueue<T> {
         }
     }
 
-    fn measure(&mut self, sample: Window) {
+    fn measure(&mut self, sample: ArrivalWindow) {
         let current = self.current.get_or_insert(sample);
         if sample.since - current.since < WINDOW_MICROS {
             current.lowest = current.lowest.min(sample.lowest);
@@ -159,7 +160,7 @@ impl<T> DateQueue<T> {
 }
 
 /// Returns the origin after two consecutive windows.
-fn corrected(origin: i64, previous: Window, last: Window) -> i64 {
+fn corrected(origin: i64, previous: ArrivalWindow, last: ArrivalWindow) -> i64 {
     let error = previous.lowest.min(last.lowest).saturating_sub(origin);
     let gain = previous.lowest.saturating_sub(last.lowest);
     let is_behind = error > STEP_THRESHOLD_MICROS && gain <= CATCH_UP_MICROS;
