@@ -36,13 +36,13 @@ const OPEN_SHARE: u64 = 4;
 const SEARCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// The last measurement of each recorder.
-static READINGS: Mutex<BTreeMap<u64, Reading>> = Mutex::new(BTreeMap::new());
+static READINGS: Mutex<BTreeMap<u64, SpaceSample>> = Mutex::new(BTreeMap::new());
 
 /// Lets one recorder delete at a time. Holds the time of each device's last futile search.
 static EVICTION: Mutex<BTreeMap<u64, Instant>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Copy)]
-struct Reading {
+struct SpaceSample {
     free_bytes: u64,
     is_stopped: bool,
 }
@@ -91,7 +91,7 @@ impl SpaceGuard {
         let fits = volume.free_bytes >= needed
             || settings.deletes_oldest && self.delete_oldest(&config, folder, needed, headroom).is_some();
         self.is_stopped = !fits || self.is_stopped && bytes == 0;
-        READINGS.lock().insert(self.id, Reading { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
+        READINGS.lock().insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
         let shares = OPEN_SHARE * self.open_files.lock().len().max(1) as u64;
         self.segment_bytes_max = if settings.deletes_oldest { usable / shares } else { u64::MAX };
         if fits {
