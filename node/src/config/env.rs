@@ -19,6 +19,8 @@ pub(crate) enum EnvMapping {
     Piece(ListOverride),
     /// A path without keys of its own.
     Path(String),
+    /// `MTX_CONFKEY`, which says that the file is encrypted.
+    EncryptionKey,
     /// Looks like a configuration variable but has no effect. Holds the warning.
     Ignored(String),
 }
@@ -39,7 +41,7 @@ pub(crate) fn meaning(variable: &str, value: &str, paths: &[&str]) -> EnvMapping
         return EnvMapping::Key(key);
     }
     if name == "CONFKEY" {
-        return EnvMapping::Ignored(CONFKEY_HINT.to_owned());
+        return EnvMapping::EncryptionKey;
     }
     let bare_path = || name.strip_prefix("PATHS_").filter(|_| value.is_empty()).map(|upper| path_name(upper, paths));
     piece(name, paths).or_else(|| bare_path().map(EnvMapping::Path)).unwrap_or_else(|| {

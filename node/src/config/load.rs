@@ -148,6 +148,7 @@ fn refuse_ignored_access_control(layers: &mut Layers, config: &Config) {
     if ![Action::Publish, Action::Read].into_iter().all(|action| config.auth.is_open_on_all_paths(action)) {
         return;
     }
+    // Unknown names and unusable list entries all warn in these words. `env_tests` pins that for each kind.
     let is_ignored = |warning: &mut Problem| {
         matches!(&warning.origin, Origin::Environment(variable) if env::looks_like_access_control(variable))
             && warning.message.contains("has no effect")
@@ -199,9 +200,8 @@ fn apply_environment(layers: &mut Layers, variables: &[(String, String)]) {
         let origin = Origin::Environment(name.clone());
         match env::meaning(name, value, &configured) {
             env::EnvMapping::None => {}
-            env::EnvMapping::Ignored(why) if why == env::CONFKEY_HINT && file_is_invalid => {
-                layers.problem(&origin, why);
-            }
+            env::EnvMapping::EncryptionKey if file_is_invalid => layers.problem(&origin, env::CONFKEY_HINT),
+            env::EnvMapping::EncryptionKey => layers.warnings.push(Problem::new(&origin, env::CONFKEY_HINT)),
             env::EnvMapping::Ignored(why) => layers.warnings.push(Problem::new(&origin, why)),
             _ if value.contains(char::REPLACEMENT_CHARACTER) => layers.problem(&origin, "the value is not valid UTF-8"),
             env::EnvMapping::Path(path) => layers.add_path(&path, &origin),
