@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from tempfile import mkdtemp
+from tempfile import mkdtemp, mkstemp
 from typing import Any
 
 import yaml
@@ -85,10 +85,13 @@ class Node:
 
 
 class Servers(ExitStack):
-    """Kills the processes that it started on exit. pytest shows their output if a test fails."""
+    """Kills its processes on exit, and fails if one has reported a panic. pytest shows their output if a test fails."""
 
     def start(self, *command: str | Path) -> subprocess.Popen[bytes]:
-        process = self.enter_context(subprocess.Popen(command))
+        descriptor, log = mkstemp()
+        self.callback(check_log, Path(log))
+        with open(descriptor, "wb") as output:
+            process = self.enter_context(subprocess.Popen(command, stdout=output, stderr=output))
         self.callback(process.kill)
         return process
 
@@ -107,6 +110,13 @@ class Servers(ExitStack):
         expected = {(node.host.split(".")[0], "up") for node in nodes}
         wait("one cluster", lambda: {(one["name"], one["state"]) for one in nodes[0].status()["nodes"]} == expected)
         return processes
+
+
+def check_log(log: Path) -> None:
+    text = log.read_text(errors="replace")
+    print(text)
+    panics = [line for line in text.splitlines() if "thread '" in line and " panicked at " in line]
+    assert not panics, panics[0]
 
 
 def connect(node: Node) -> None:
