@@ -23,8 +23,9 @@ use crate::clock::Clock;
 use crate::membership::OwnershipEvents;
 use crate::ownership::OwnershipClient;
 use crate::path::{
-    Assignment, Assignments, Directory, EndReason, Identity, Policy, PublishError, PublishRequest, PublisherObserver,
-    PublisherOrigin, ReaderRole, Reconfigured, RegistryHandle, SessionInfo, SubscribeError, TakeSource,
+    Assignment, Assignments, CancelTake, Directory, EndReason, Identity, Policy, PublishError, PublishRequest,
+    PublisherObserver, PublisherOrigin, ReaderRole, Reconfigured, RegistryHandle, SessionInfo, SubscribeError,
+    TakeSource,
 };
 use crate::publication::Publication;
 use crate::relay::Relays;
@@ -294,13 +295,18 @@ impl Fabric {
     }
 
     /// Starts pulling a source that another node is pulling, and takes over the path once it is published here. Returns
-    /// whether the path has a source configured.
+    /// whether the path has a source that this node may pull.
     pub fn take_source(&self, path: &PathName) -> bool {
-        let has_source = self.inner.directory.policy.path(path).is_some_and(|policy| policy.source.is_some());
+        let has_source = self.inner.directory.source_for_here(path).is_some();
         if has_source {
             self.inner.registry.notify(TakeSource { path: path.clone() });
         }
         has_source
+    }
+
+    /// Cancels [`Self::take_source`], unless the source has already delivered media.
+    pub fn cancel_take(&self, path: &PathName) {
+        self.inner.registry.notify(CancelTake { path: path.clone() });
     }
 
     /// Watches whether this node is part of a quorum. Exclusive sources may only be pulled while it is.

@@ -17,11 +17,12 @@
 //! | 4 | `query`, `relay`, `storage` |
 //! | 3 | `publication`, `raft`, `subscription` |
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
-//! | 1 | `identity`, `ownership`, `stream` |
-//! | 0 | `clock`, `failpoints`, `limits`, `metrics`, `sys`, `trace` |
+//! | 1 | `identity`, `ownership`, `stream`, `topology` |
+//! | 0 | `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `trace` |
 #![forbid(unsafe_code)]
 
 mod clock;
+mod congestion;
 mod fabric;
 mod failpoints;
 pub mod identity;
@@ -43,6 +44,7 @@ mod storage;
 pub mod stream;
 mod subscription;
 mod sys;
+pub mod topology;
 pub mod trace;
 
 pub use clock::Clock;

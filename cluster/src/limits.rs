@@ -34,6 +34,14 @@ pub const STANDBYS_MAX: usize = 8;
 /// Maximum unused join tokens. The same number of used tokens is kept, because their nodes may retry.
 pub const TOKENS_MAX: usize = 256;
 
+/// Maximum sources for which the cluster remembers the node that reached them. The oldest record is dropped first.
+pub const SOURCE_FINDS_MAX: usize = 8192;
+
+/// Maximum failed attempts in one such record, and bytes in each error: 6 MB for all records.
+pub const SOURCE_FAILURES_MAX: usize = 4;
+/// See [`SOURCE_FAILURES_MAX`].
+pub const SOURCE_FAILURE_BYTES_MAX: usize = 160;
+
 /// Maximum size of the replicated configuration. 10,000 paths with ten keys each take 3 MB.
 pub const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 
@@ -97,8 +105,11 @@ pub const QUERY_BYTES_MAX: usize = 32 << 20;
 /// Maximum concurrent cluster-wide queries, which bounds their responses to 256 MB. Further queries wait.
 pub const QUERIES_IN_FLIGHT_MAX: usize = 8;
 
-/// Time limit for a peer to finish sending a request.
+/// Time limit for a peer to finish sending a request, plus the time that its size takes at [`LINK_BYTES_MIN`].
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
+
+/// The slowest link that nodes work over, in bytes per second: 16 kbit/s.
+pub const LINK_BYTES_MIN: u64 = 2000;
 
 /// Time limit for producing or sending a response.
 pub const ANSWER_DEADLINE: Duration = Duration::from_secs(60);
@@ -159,6 +170,9 @@ pub const RELAY_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Maximum concurrent requests from one shard to other nodes. Each response is buffered until it is complete.
 pub const RELAY_QUESTIONS_MAX: usize = 8;
+
+/// Maximum size of a response that a node passes on between two others.
+pub const RELAY_FORWARDED_BYTES_MAX: usize = 32 << 20;
 
 /// Maximum nodes between an owner and a reader.
 pub const RELAY_DEPTH_MAX: usize = 4;

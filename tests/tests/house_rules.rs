@@ -205,8 +205,8 @@ fn node_modules_use_only_lower_layers() {
 #[test]
 fn cluster_modules_use_only_lower_layers() {
     let layers = [
-        "clock failpoints limits metrics sys trace",
-        "identity ownership stream",
+        "clock congestion failpoints limits metrics sys trace",
+        "identity ownership stream topology",
         "liveness mesh path placement",
         "publication raft subscription",
         "query relay storage",

@@ -10,8 +10,8 @@ use weft_proto::wire::relay::PathProgress;
 use super::Inner;
 use crate::failpoints::NO_DEMOTION;
 use crate::membership::OwnershipEvents;
-use crate::ownership::NodeId;
-use crate::path::{EndReason, Promoted, SourceAssigned, SourceUnassigned, TakenOver};
+use crate::ownership::{NodeId, SourceRule};
+use crate::path::{EndReason, Promoted, SourceAssigned, SourceDemand, SourceUnassigned, TakenOver};
 
 impl OwnershipEvents for Inner {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
@@ -52,7 +52,7 @@ impl OwnershipEvents for Inner {
             self.registry.notify(Promoted { path: path.clone(), epoch });
             return true;
         }
-        let Some(source) = self.directory.policy.path(path).and_then(|policy| policy.source) else {
+        let Some(source) = self.directory.source_for_here(path) else {
             // This event can be delayed by a configuration change. The registry is not, so it may already have promoted
             // the standby.
             if self.directory.find(path).is_some_and(|shared| shared.active().is_some()) {
@@ -72,6 +72,25 @@ impl OwnershipEvents for Inner {
 
     fn sources(&self) -> Arc<[PathName]> {
         self.directory.policy.sources()
+    }
+
+    fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
+        self.directory.policy.source_rule(path).filter(|_| self.directory.is_clustered())
+    }
+
+    fn demanded(&self, path: &PathName) -> bool {
+        let is_on_demand = self.directory.policy.path(path).is_some_and(|policy| policy.life.on_demand.is_some());
+        let is_accepted = is_on_demand && self.directory.source_for_here(path).is_some();
+        if is_accepted {
+            self.registry.notify(SourceDemand { path: path.clone(), is_delegated: true });
+        }
+        is_accepted
+    }
+
+    fn dial_back(&self, node: NodeId) {
+        if let Some(relays) = self.relays.get() {
+            relays.dial_back(node);
+        }
     }
 
     fn unseen(&self, nodes: BTreeSet<NodeId>) {

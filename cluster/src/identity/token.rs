@@ -7,7 +7,7 @@ use super::{CaCertificate, ca};
 
 /// Generates a join token. The cluster stores only the hash of its secret, never the token itself.
 pub fn draw_token(authority: &CaCertificate, addresses: Vec<String>) -> Token {
-    Token { secret: TokenSecret(rand::random()), authority: authority.hash(), addresses }
+    Token { secret: TokenSecret(rand::random()), authority: authority.hash(), addresses, is_edge: false }
 }
 
 /// Whether a certificate matches the CA hash in a token.

@@ -39,7 +39,24 @@ impl LivenessTimings {
             ..self
         }
     }
+
+    /// Extends the timeouts for a link with an edge, which carries a heartbeat every [`EDGE_HEARTBEAT_INTERVAL`]. The gap
+    /// between the two lets an edge stop its exclusive sources before it is declared down.
+    #[must_use]
+    pub fn for_edge(self) -> Self {
+        Self {
+            suspect_after: self.suspect_after.max(EDGE_HEARTBEAT_INTERVAL * 3),
+            down_after: self
+                .down_after
+                .max(self.suspect_after + EDGE_HEARTBEAT_INTERVAL * 3)
+                .max(EDGE_HEARTBEAT_INTERVAL * 8),
+            ..self
+        }
+    }
 }
+
+/// The time between heartbeats on a link with an edge, whose line may be metered.
+pub const EDGE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The health of a node as seen by an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +73,8 @@ pub enum PeerHealth {
 #[derive(Clone, Debug)]
 pub struct FailureDetector {
     timings: LivenessTimings,
+    /// Timeouts for the links that need longer ones.
+    link_timings: BTreeMap<NodeId, LivenessTimings>,
     last_tick: Option<Now>,
     /// Start of the observation window. No tick has been late since then.
     since: Now,
@@ -77,12 +96,29 @@ const CONNECT_GRACE: Duration = Duration::from_secs(1);
 impl FailureDetector {
     /// Creates a detector whose observation window starts at `now`.
     pub const fn open(timings: LivenessTimings, now: Now) -> Self {
-        Self { timings, last_tick: None, since: now, peers: BTreeMap::new(), interruptions: 0 }
+        Self {
+            timings,
+            link_timings: BTreeMap::new(),
+            last_tick: None,
+            since: now,
+            peers: BTreeMap::new(),
+            interruptions: 0,
+        }
     }
 
     /// Replaces the timeouts. The tick rate does not change.
     pub const fn set_timings(&mut self, timings: LivenessTimings) {
         self.timings = timings;
+    }
+
+    /// Replaces the timeouts for one peer.
+    pub fn set_link_timings(&mut self, node: NodeId, timings: LivenessTimings) {
+        self.link_timings.insert(node, timings);
+    }
+
+    /// Returns the timeouts for a peer.
+    pub fn timings_of(&self, node: NodeId) -> LivenessTimings {
+        self.link_timings.get(&node).copied().unwrap_or(self.timings)
     }
 
     /// Must be called every `tick`. A late call restarts the observation window.
@@ -128,6 +164,7 @@ impl FailureDetector {
     /// Forgets a node that has left the cluster.
     pub fn forget(&mut self, node: NodeId) {
         self.peers.remove(&node);
+        self.link_timings.remove(&node);
     }
 
     /// Returns the health of an incarnation. Unknown nodes and incarnations are assumed to be alive.
@@ -139,9 +176,10 @@ impl FailureDetector {
         let silent = now.since(peer.heard.max(self.since));
         // The observer may also have been paused since its last tick.
         let awake = self.last_tick.is_some_and(|last| now.since(last) <= self.timings.tick + self.timings.late_max);
+        let timings = self.timings_of(node);
         match () {
-            () if awake && silent >= self.timings.down_after => PeerHealth::Down,
-            () if peer.cut || awake && silent >= self.timings.suspect_after => PeerHealth::Suspect,
+            () if awake && silent >= timings.down_after => PeerHealth::Down,
+            () if peer.cut || awake && silent >= timings.suspect_after => PeerHealth::Suspect,
             () => PeerHealth::Alive,
         }
     }

@@ -29,6 +29,11 @@ impl HealthVotes {
         Self { valid_for, votes: BTreeMap::new() }
     }
 
+    /// Changes how long a vote counts.
+    pub const fn set_valid_for(&mut self, valid_for: Duration) {
+        self.valid_for = valid_for;
+    }
+
     /// Records a vote about an incarnation of a node, replacing the voter's previous one.
     pub fn vote(&mut self, voter: NodeId, about: NodeId, incarnation: u64, health: PeerHealth, now: Now) {
         self.votes.entry(about).or_default().insert(voter, HealthVote { incarnation, health, at: now });

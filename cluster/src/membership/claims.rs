@@ -158,7 +158,10 @@ impl<T: Transport> Member<T> {
         let ownership = state.paths().get(path).filter(|known| known.owner_node() == Some(self.shared.id))?;
         let inner = self.shared.inner.lock();
         let is_healthy = |claim: &ClaimId| {
-            state.members().is_serving(claim.node) && inner.heartbeats.lives(claim.node, claim.incarnation, now)
+            // Without a link of its own, this node relies on one that hears the standby's node.
+            let is_heard = inner.heartbeats.lives(claim.node, claim.incarnation, now)
+                || self.shared.topology.read().via(self.shared.id, claim.node).is_some();
+            state.members().is_serving(claim.node) && is_heard
         };
         let next = ownership.standbys.iter().map(|standby| standby.claim).find(is_healthy)?;
         Some((ownership.epoch, next))

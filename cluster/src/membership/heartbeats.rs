@@ -7,7 +7,7 @@ use weft_proto::time::Now;
 use weft_proto::wire::control::{Echo, HealthReport, Heartbeat};
 
 use super::rtt_window::RttWindow;
-use crate::liveness::{FailureDetector, HealthVotes, LivenessTimings, PeerHealth};
+use crate::liveness::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, HealthVotes, LivenessTimings, PeerHealth};
 use crate::metrics::FalseAlarm;
 use crate::ownership::{MemberState, Members, NodeId};
 
@@ -25,6 +25,12 @@ pub struct Heartbeats {
     round_trips: BTreeMap<NodeId, RttWindow>,
     /// When each node's two newest incarnations were last heard from.
     processes: BTreeMap<NodeId, BTreeMap<u64, Now>>,
+    edges: BTreeSet<NodeId>,
+    voters: BTreeSet<NodeId>,
+    /// Whether each link's timeouts follow its round trip.
+    is_adaptive: bool,
+    /// When the links with edges last got a heartbeat.
+    edge_tick: Option<Now>,
 }
 
 /// The round-trip time and clock offset to a peer.
@@ -54,7 +60,41 @@ impl Heartbeats {
             links: BTreeMap::new(),
             round_trips: BTreeMap::new(),
             processes: BTreeMap::new(),
+            edges: BTreeSet::new(),
+            voters: BTreeSet::new(),
+            is_adaptive: false,
+            edge_tick: None,
         }
+    }
+
+    /// Sets the edges and the voters. An edge and the voters monitor each other, at a slower pace, and nobody else does.
+    pub fn set_roles(&mut self, edges: &BTreeSet<NodeId>, voters: &BTreeSet<NodeId>) {
+        self.edges.clone_from(edges);
+        self.voters.clone_from(voters);
+        if edges.contains(&self.id) {
+            self.votes.set_valid_for(EDGE_HEARTBEAT_INTERVAL * 3);
+        }
+    }
+
+    /// Makes each link's timeouts follow its round trip.
+    pub const fn adapt_to_links(&mut self) {
+        self.is_adaptive = true;
+    }
+
+    fn is_edge_link(&self, node: NodeId) -> bool {
+        self.edges.contains(&self.id) || self.edges.contains(&node)
+    }
+
+    fn monitors(&self, node: NodeId, state: MemberState) -> bool {
+        let has_voter = self.voters.contains(&self.id) || self.voters.contains(&node);
+        node != self.id && should_be_heard(state) && (has_voter || !self.is_edge_link(node))
+    }
+
+    fn timings_for(&self, node: NodeId) -> LivenessTimings {
+        let timings = if self.is_edge_link(node) { self.timings.for_edge() } else { self.timings };
+        // Pending retransmissions count as silence, so a far link needs more time.
+        let round_trip = self.is_adaptive.then(|| self.round_trip(node)).flatten();
+        round_trip.map_or(timings, |round_trip| timings.for_round_trip(round_trip))
     }
 
     /// Returns the heartbeat to send to each member. Called on every tick.
@@ -66,9 +106,15 @@ impl Heartbeats {
         wall_micros: i64,
     ) -> Vec<(NodeId, Heartbeat)> {
         self.window.tick(now);
-        for (node, member) in members.iter().filter(|(node, member)| *node != self.id && should_be_heard(member.state))
-        {
-            self.window.expect(node, member.incarnation, now);
+        for (node, member) in members.iter() {
+            self.window.set_link_timings(node, self.timings_for(node));
+            if self.monitors(node, member.state) {
+                self.window.expect(node, member.incarnation, now);
+            }
+        }
+        let is_edge_tick = self.edge_tick.is_none_or(|last| now.since(last) >= EDGE_HEARTBEAT_INTERVAL);
+        if is_edge_tick {
+            self.edge_tick = Some(now);
         }
         self.number += 1;
         let reports = self.reports(members, now);
@@ -77,7 +123,8 @@ impl Heartbeats {
             let health = if sighting.down { PeerHealth::Down } else { PeerHealth::Suspect };
             self.votes.vote(self.id, sighting.node, sighting.incarnation, health, now);
         }
-        let others = members.iter().map(|(node, _)| node).filter(|node| *node != self.id);
+        let is_due = |node: &NodeId| *node != self.id && (is_edge_tick || !self.is_edge_link(*node));
+        let others = members.iter().map(|(node, _)| node).filter(is_due);
         let heartbeat = |node| {
             let echo = self.heard.get(&node).map(|(number, theirs, came)| Echo {
                 number: *number,
@@ -92,8 +139,8 @@ impl Heartbeats {
 
     /// Reports the peers that are suspect or down, among the members expected to be running.
     fn reports(&self, members: &Members, now: Now) -> Vec<HealthReport> {
-        let looked_at = members.iter().filter(|(node, member)| *node != self.id && should_be_heard(member.state));
-        looked_at
+        let monitored = members.iter().filter(|(node, member)| self.monitors(*node, member.state));
+        monitored
             .filter_map(|(node, member)| {
                 let incarnation = member.incarnation;
                 match self.window.health(node, incarnation, now) {
@@ -170,15 +217,32 @@ impl Heartbeats {
     /// Whether an older incarnation of the node sent a heartbeat recently, which makes the newer one a duplicate.
     pub fn is_older_incarnation_alive(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
         let older = self.processes.get(&node).into_iter().flat_map(|processes| processes.range(..incarnation));
-        older.map(|(_, heard)| now.since(*heard)).any(|silent| silent < self.timings.suspect_after)
+        older.map(|(_, heard)| now.since(*heard)).any(|silent| silent < self.window.timings_of(node).suspect_after)
     }
 
     /// Whether the process sent a heartbeat recently and is considered healthy.
     pub fn lives(&self, node: NodeId, incarnation: u64, now: Now) -> bool {
-        let heard = self.heard.get(&node).is_some_and(|(_, _, came)| now.since(*came) < self.timings.suspect_after);
+        let suspect_after = self.window.timings_of(node).suspect_after;
+        let heard = self.heard.get(&node).is_some_and(|(_, _, came)| now.since(*came) < suspect_after);
         heard
             && self.window.incarnation(node) == Some(incarnation)
             && self.window.health(node, incarnation, now) == PeerHealth::Alive
+    }
+
+    /// The nodes with which this one has a link, with their incarnations. Unlike [`Self::lives`], it outlasts a suspicion.
+    pub fn linked(&self, now: Now) -> BTreeMap<NodeId, u64> {
+        let known = self.heard.keys().filter_map(|node| Some((*node, self.window.incarnation(*node)?)));
+        let is_recent = |node: &NodeId| {
+            // After a stall of this node, the detector takes every node for alive, even those that are long gone.
+            self.heard
+                .get(node)
+                .is_some_and(|(_, _, came)| now.since(*came) < self.window.timings_of(*node).down_after * 3)
+        };
+        known
+            .filter(|(node, incarnation)| {
+                is_recent(node) && self.window.health(*node, *incarnation, now) != PeerHealth::Down
+            })
+            .collect()
     }
 
     /// The members that this node considers suspect or down.

@@ -1,7 +1,7 @@
 //! The leader's background duties: declaring nodes down, promoting standbys and maintaining the voter set. Computes
 //! actions from the current state and performs no I/O.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
@@ -9,13 +9,16 @@ use weft_proto::time::Now;
 use weft_proto::wire::levels;
 
 use super::heartbeats::Heartbeats;
+use super::links::voter_candidates;
 use super::placer::SourcePlacer;
+use super::source_rules::SourceRules;
 use super::successors::replaced;
 use super::voters::{MembershipChange, VoterPlanner};
 use crate::liveness::PeerHealth;
 use crate::ownership::{ClaimId, Entry, MemberState, NodeId, PathMove, PublisherKind, State};
-use crate::placement::{PlacementCandidate, Source, spread};
+use crate::placement::PlacementCandidate;
 use crate::raft::RaftStatus;
+use crate::topology::Topology;
 
 /// An action for the leader to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +44,8 @@ pub struct LeaderTasks {
     planned: u32,
     /// Assigns unowned sources to nodes.
     placer: SourcePlacer,
+    /// The link map, without which every node counts as reachable.
+    topology: Option<Topology>,
     #[cfg(debug_assertions)]
     rehearsed: Option<Now>,
 }
@@ -69,9 +74,16 @@ impl LeaderTasks {
             last_scan: None,
             planned: 0,
             placer: SourcePlacer::new(),
+            topology: None,
             #[cfg(debug_assertions)]
             rehearsed: None,
         }
+    }
+
+    /// Makes placement follow the paths' rules, and the choice of voters the link map.
+    pub(super) fn constrained_by(mut self, rules: SourceRules, topology: Topology) -> Self {
+        (self.placer.rules, self.topology) = (rules, Some(topology));
+        self
     }
 
     /// Returns the actions that are due. Called on every tick on every node; followers get none.
@@ -100,7 +112,10 @@ impl LeaderTasks {
         actions.extend(self.level(state));
         #[cfg(debug_assertions)]
         actions.extend(self.rehearse(state, raft_status.term, now));
-        let replicated = raft_status.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?))).collect();
+        let replicated = match &self.topology {
+            Some(topology) => voter_candidates(state, raft_status, &topology.read()),
+            None => raft_status.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?))).collect(),
+        };
         let planner = VoterPlanner {
             members: state.members(),
             voters: &raft_status.voters,
@@ -200,17 +215,17 @@ impl LeaderTasks {
                 let (to, claim) = (standby.claim.node, standby.claim);
                 plan.push(PathMove { path: path.clone(), epoch: ownership.epoch, to, claim });
             } else if ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled) {
-                sources.push((Source { path: path.clone(), zone: String::new() }, ownership.epoch));
+                sources.push((path, ownership.epoch));
             }
         }
         let candidates = candidates(state, Some(dead));
-        let wanted: Vec<Source> = sources.iter().map(|(source, _)| source.clone()).collect();
-        let placed = spread(&wanted, &candidates, SOURCE_COST);
-        for ((source, epoch), to) in sources.into_iter().zip(placed) {
+        let wanted: Vec<&PathName> = sources.iter().map(|(path, _)| *path).collect();
+        let placed = self.placer.rules.choose(state, &wanted, &candidates);
+        for ((path, epoch), to) in sources.into_iter().zip(placed) {
             let member = to.and_then(|to| Some((to, state.members().get(to)?.incarnation)));
             let Some((to, incarnation)) = member else { continue };
             let claim = self.claim_for(to, incarnation, term);
-            plan.push(PathMove { path: source.path, epoch, to, claim });
+            plan.push(PathMove { path: path.clone(), epoch, to, claim });
         }
         plan
     }
@@ -226,7 +241,11 @@ impl LeaderTasks {
             state.paths().get(path).is_some_and(|ownership| ownership.owner.is_none() && ownership.epoch == epoch)
         };
         self.idle.retain(|path, (epoch, _)| is_idle(path, *epoch));
-        for (path, ownership) in state.paths().idle() {
+        // A source whose nodes are all away keeps its record: an edge continues its timeline meanwhile.
+        let always_on = self.placer.rules.always_on();
+        let always_on: BTreeSet<&PathName> =
+            if state.paths().idle().next().is_some() { always_on.iter().collect() } else { BTreeSet::new() };
+        for (path, ownership) in state.paths().idle().filter(|(path, _)| !always_on.contains(path)) {
             if !self.idle.contains_key(path) {
                 self.idle.insert(path.clone(), (ownership.epoch, now));
             }

@@ -7,7 +7,7 @@ use weft_proto::id::PathName;
 use super::leader_tasks::candidates;
 use super::thread::Cluster;
 use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind};
-use crate::placement::{Source, place};
+
 use crate::raft::ProposeError;
 
 impl Cluster {
@@ -55,10 +55,9 @@ impl Cluster {
             .paths()
             .owned_by(self.id)
             .filter(|(_, ownership)| ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled));
-        let placed = pulled.filter_map(|(path, _)| {
-            let source = Source { path: path.clone(), zone: String::new() };
-            Some((path.clone(), place(&source, &others)?))
-        });
+        let paths: Vec<&PathName> = pulled.map(|(path, _)| path).collect();
+        let nodes = self.rules.choose(&state, &paths, &others);
+        let placed = paths.into_iter().zip(nodes).filter_map(|(path, node)| Some((path.clone(), node?)));
         placed.collect()
     }
 }

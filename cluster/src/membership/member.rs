@@ -17,17 +17,23 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 
 use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
+use super::edge::Uplink;
+use super::edge_guard;
+use super::gossip::Gossip;
 use super::heartbeats::Heartbeats;
+use super::lag::LagTracker;
 use super::leader_tasks::{LeaderAction, LeaderTasks};
 use super::owned_paths::{OwnedPaths, OwnershipEvents};
 use super::peer_verdicts::PeerVerdicts;
 use super::rtt_scaler::RttScaler;
+use super::source_rules::SourceRules;
 use super::voters::MembershipChange;
 use crate::clock::Clock;
 use crate::liveness::PeerHealth;
 use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
 use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
+use crate::topology::Topology;
 
 /// A handle to this node's cluster membership. Clones share state. Must be used on the thread and in the `LocalSet`
 /// where it was started.
@@ -50,6 +56,8 @@ pub(super) struct Shared<T> {
     pub(super) transport: T,
     pub(super) clock: Clock,
     pub(super) events: Arc<dyn OwnershipEvents>,
+    pub(super) rules: SourceRules,
+    pub(super) topology: Topology,
     pub(super) inner: Mutex<Inner>,
     pub(super) wake: Arc<ApplyNotifier>,
 }
@@ -67,6 +75,11 @@ pub(super) struct Inner {
     pub(super) peer_verdicts: PeerVerdicts,
     pub(super) removed_since: Option<Now>,
     pub(super) distance: RttScaler,
+    pub(super) gossip: Gossip,
+    pub(super) lag: LagTracker,
+    pub(super) uplink: Uplink,
+    /// The voters when the peers were last updated.
+    pub(super) voters: BTreeSet<NodeId>,
     /// The leader at the last tick.
     leader: Option<NodeId>,
     /// The stall count at the last tick.
@@ -121,6 +134,10 @@ pub(super) enum MemberTask {
     Down(NodeId),
     /// Asking the members about an unknown peer.
     CheckPeer(NodeId),
+    /// Sending link reports to a peer.
+    Gossip(NodeId),
+    /// Checking whether a peer can be dialed.
+    Probe(NodeId),
     /// Promoting, forgetting, releasing or claiming a path.
     Path(PathName),
 }
@@ -140,10 +157,16 @@ impl<T: Transport> Member<T> {
             image,
         )
         .await?;
+        let (rules, topology) = (SourceRules::new(config.events.clone()), config.transport.topology());
+        let mut heartbeats = Heartbeats::new(config.id, config.timings.liveness, config.clock.now());
+        if config.timings.follow.liveness {
+            heartbeats.adapt_to_links();
+        }
         let inner = Inner {
             incarnation: config.incarnation,
-            heartbeats: Heartbeats::new(config.id, config.timings.liveness, config.clock.now()),
-            leader_tasks: LeaderTasks::new(config.timings.voter_replace_after),
+            heartbeats,
+            leader_tasks: LeaderTasks::new(config.timings.voter_replace_after)
+                .constrained_by(rules.clone(), topology.clone()),
             owned_paths: OwnedPaths::default(),
             running: BTreeSet::new(),
             peers: BTreeMap::new(),
@@ -151,6 +174,10 @@ impl<T: Transport> Member<T> {
             peer_verdicts: PeerVerdicts::default(),
             removed_since: None,
             distance: RttScaler::new(config.timings.raft.heartbeat),
+            gossip: Gossip::default(),
+            lag: LagTracker::default(),
+            uplink: Uplink::default(),
+            voters: BTreeSet::new(),
             leader: None,
             interruptions: 0,
             ended: None,
@@ -164,6 +191,8 @@ impl<T: Transport> Member<T> {
             transport: config.transport,
             clock: config.clock,
             events: config.events,
+            rules,
+            topology,
             inner: Mutex::new(inner),
             wake,
         };
@@ -219,6 +248,14 @@ impl<T: Transport> Member<T> {
         inner.remembered = known;
     }
 
+    /// Replaces the addresses that an edge tries, with those of the current core members.
+    pub(super) fn relearn(&self, addresses: &[(NodeId, String)]) {
+        let peers = self.shared.inner.lock().peers.clone();
+        self.remember(addresses);
+        self.shared.inner.lock().peers = peers;
+        self.review_members();
+    }
+
     /// Runs the member until it has to exit, and returns the reason.
     pub async fn run(&self, mut incoming: mpsc::Receiver<Incoming>) -> MemberExit {
         let mut tick = tokio::time::interval(self.shared.timings.liveness.tick);
@@ -263,7 +300,7 @@ impl<T: Transport> Member<T> {
         !is_gone && self.shared.consensus.raft_status().voters.contains(&node)
     }
 
-    /// The addresses of the members and of initial voters that have yet to join.
+    /// The addresses of the core members and of initial voters that have yet to join.
     pub fn addresses(&self) -> Vec<(NodeId, String)> {
         let mut addresses = BTreeMap::from([(self.shared.id, self.shared.facts.address.clone())]);
         let remembered = self.shared.inner.lock().remembered.clone();
@@ -271,6 +308,7 @@ impl<T: Transport> Member<T> {
         addresses.extend(awaited.map(|(node, peer)| (node, peer.address)));
         let state = self.shared.consensus.state().read();
         addresses.extend(state.members().iter().map(|(node, member)| (node, member.facts.address.clone())));
+        addresses.retain(|node, _| !state.is_edge(*node));
         addresses.into_iter().collect()
     }
 
@@ -301,6 +339,9 @@ impl<T: Transport> Member<T> {
     fn tick(&self) {
         let (now, wall_micros) = (self.now(), self.wall_micros());
         let raft_status = self.shared.consensus.raft_status();
+        if self.shared.inner.lock().voters != raft_status.voters {
+            self.review_members();
+        }
         let state = self.shared.consensus.state().read();
         let mut inner = self.shared.inner.lock();
         let incarnation = inner.incarnation;
@@ -325,8 +366,11 @@ impl<T: Transport> Member<T> {
         self.shared.events.quorum(is_part);
         self.shared.events.unseen(unseen);
         for (node, beat) in heartbeats {
+            self.announce_progress(&raft_status, node);
             self.shared.transport.signal(node, Signal::Heartbeat(beat));
         }
+        self.review_links(&raft_status, now);
+        self.review_uplink(is_part, now);
         for action in actions {
             self.perform(action);
         }
@@ -367,8 +411,12 @@ impl<T: Transport> Member<T> {
             let consensus = &member.shared.consensus;
             match action {
                 LeaderAction::Propose(entry) => {
-                    if matches!(entry, Entry::NodeDown { .. }) {
-                        warn!("{entry}: a majority of the voters lost contact with it");
+                    if let Entry::NodeDown { node, .. } = &entry {
+                        if consensus.state().read().is_edge(*node) {
+                            info!("{entry}: the edge is cut off or has stopped");
+                        } else {
+                            warn!("{entry}: a majority of the voters lost contact with it");
+                        }
                     }
                     if let Entry::Remove { node } = &entry {
                         info!(%node, "removing a dead node: a running node has its name and address");
@@ -404,29 +452,58 @@ impl<T: Transport> Member<T> {
             Incoming::Signal { from, signal: Signal::Goodbye(goodbye) } => {
                 self.on_lifeline_lost(from, goodbye.incarnation);
             }
+            Incoming::Signal { from, signal: Signal::Behind(index) } => {
+                if !self.shared.consensus.state().read().is_edge(from) {
+                    self.shared.inner.lock().lag.announced(index);
+                }
+            }
             Incoming::Cut { node, incarnation } => {
                 debug!(%node, incarnation, "lifeline connection lost");
                 self.on_lifeline_lost(node, incarnation);
             }
-            Incoming::Call { request: ControlRequest::Reached(path), reply, .. } => {
+            Incoming::Call { from, request, reply } => match self.answer(from, request) {
                 // The caller may be gone.
-                let _ = reply.send(ControlResponse::Reached(self.shared.events.reached(&path)));
-            }
-            Incoming::Call { request: ControlRequest::IsMember(node), reply, .. } => {
-                let _ = reply.send(ControlResponse::IsMember(self.is_known_member(node)));
-            }
-            Incoming::Call { from, request, reply } => {
-                if let Some(refusal) = self.refuses(from, &request) {
-                    // The caller may be gone.
-                    let _ = reply.send(refusal);
-                    return;
+                Ok(response) => drop(reply.send(response)),
+                Err(request) => {
+                    let consensus = self.shared.consensus.clone();
+                    spawn_local(async move {
+                        let _ = reply.send(consensus.answer(from, *request).await);
+                    });
                 }
-                let consensus = self.shared.consensus.clone();
-                spawn_local(async move {
-                    let _ = reply.send(consensus.answer(from, request).await);
-                });
+            },
+        }
+    }
+
+    /// Responds to a request, or returns it if it is for Raft.
+    fn answer(&self, from: NodeId, request: ControlRequest) -> Result<ControlResponse, Box<ControlRequest>> {
+        let events = &self.shared.events;
+        {
+            let state = self.shared.consensus.state().read();
+            if state.is_edge(from)
+                && let Some(refusal) = edge_guard::refusal(&state, from, &request, |path| events.source_rule(path))
+            {
+                return Ok(refusal);
             }
         }
+        let accepted =
+            |is_accepted| if is_accepted { ControlResponse::Accepted(()) } else { ControlResponse::Unable(()) };
+        Ok(match request {
+            ControlRequest::Reached(path) => ControlResponse::Reached(events.reached(&path)),
+            // The question is whether to accept the node's Raft requests, and an edge makes none.
+            ControlRequest::IsMember(node) => ControlResponse::IsMember(
+                self.is_known_member(node) && !self.shared.consensus.state().read().is_edge(node),
+            ),
+            ControlRequest::Links(reports) => self.take_reports(from, reports),
+            ControlRequest::DialBack(()) => {
+                let is_member = self.knows(from);
+                if is_member {
+                    events.dial_back(from);
+                }
+                accepted(is_member)
+            }
+            ControlRequest::Demand(path) => accepted(self.knows(from) && events.demanded(&path)),
+            request => return self.refuses(from, &request).ok_or_else(|| Box::new(request)),
+        })
     }
 }
 

@@ -2,18 +2,26 @@
 //!
 //! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components. `Heartbeats`
 //! tracks peer health, `LeaderTasks` computes the leader's duties, `voters` chooses the voters, and `OwnedPaths`
-//! reconciles the paths this node serves with the replicated state.
+//! reconciles the paths this node serves with the replicated state. `links` keeps the link map current.
+//! `edge` has the duties of an edge, and `edge_guard` limits what others accept from one.
 
 mod adaptive_timings;
 mod apply_notifier;
 mod bootstrap;
 mod claims;
 mod config;
+mod demand;
+mod edge;
+mod edge_guard;
+mod gossip;
 mod heartbeats;
 mod history;
+mod invitations;
+mod lag;
 mod leader_tasks;
 mod leader_transfer;
 mod leaving;
+mod links;
 mod member;
 mod owned_paths;
 mod path_progress;
@@ -23,6 +31,7 @@ mod placer;
 mod reconcile;
 mod rtt_scaler;
 mod rtt_window;
+mod source_rules;
 mod status;
 mod successors;
 mod thread;
@@ -33,15 +42,17 @@ mod voters;
 pub use adaptive_timings::AdaptiveTimings;
 pub use bootstrap::{
     BootstrapError, BootstrapMode, BootstrapOptions, BootstrapProgress, RekeyError, StoredIncarnations, authorize,
+    is_edge_folder,
 };
 pub use config::{Incarnations, MemberConfig, MemberTimings};
 pub use heartbeats::{Heartbeats, LinkClock};
 pub use history::{OwnerChangeReason, OwnershipHistory, PathHistory};
+pub use invitations::InviteError;
 pub use leader_tasks::{LeaderAction, LeaderTasks};
 pub use member::{Member, MemberExit};
 pub use owned_paths::OwnershipEvents;
 pub use rtt_scaler::RttScaler;
-pub use status::{MemberStatus, NodeStatus};
+pub use status::{Detour, MemberStatus, NodeStatus};
 pub use thread::{Cluster, ClusterConfig, JoinMode};
 pub use transport::NodeTransport;
 pub use voters::{MembershipChange, VOTERS_MAX, VoterPlanner};

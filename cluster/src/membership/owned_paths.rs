@@ -6,7 +6,9 @@ use std::sync::Arc;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::relay::PathProgress;
 
-use crate::ownership::{ClaimId, NodeId, Owner, PathRecord, PublisherKind, State};
+use crate::ownership::{
+    ClaimId, LOCAL_EPOCH, MemberState, NodeId, Owner, PathRecord, PublisherKind, SourceRule, State,
+};
 
 /// Callbacks for the component that serves this node's paths. They must not block.
 pub trait OwnershipEvents: Send + Sync + 'static {
@@ -29,6 +31,19 @@ pub trait OwnershipEvents: Send + Sync + 'static {
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()
     }
+
+    /// Where a path's source may run, or `None` if it has no source.
+    fn source_rule(&self, _: &PathName) -> Option<SourceRule> {
+        None
+    }
+
+    /// Another node has a reader for an on-demand source that this node should pull. Returns whether it will.
+    fn demanded(&self, _: &PathName) -> bool {
+        false
+    }
+
+    /// A node that cannot dial this one asks for a relay connection.
+    fn dial_back(&self, _: NodeId) {}
 
     /// Reports whether the node has two-way contact with a quorum. Called on every tick.
     fn quorum(&self, _there: bool) {}
@@ -55,6 +70,8 @@ pub(super) struct OwnedPaths {
     all_changed: bool,
     /// Paths that needed an action in the last reconciliation. Actions can fail, so these are checked again.
     unsettled: BTreeSet<PathName>,
+    /// An edge keeps serving a path until it knows that another node has it.
+    pub(super) is_edge: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +82,8 @@ struct OwnedPath {
     epoch: Option<Epoch>,
     /// The claims of the path's standbys at the last reconciliation.
     awaited: Vec<ClaimId>,
+    /// On an edge, the grant that a pending claim replaces. It applies again if the claim fails.
+    previous: Option<(ClaimId, Epoch)>,
 }
 
 /// A difference between the local and the replicated state that needs an action.
@@ -90,14 +109,29 @@ pub(super) struct ReconcileView<'a> {
     pub(super) state: &'a State,
 }
 
+impl ReconcileView<'_> {
+    fn is_up(&self) -> bool {
+        let member = self.state.members().get(self.node);
+        member.is_some_and(|member| member.incarnation == self.incarnation && member.state != MemberState::Down)
+    }
+}
+
 impl OwnedPaths {
     /// Creates a claim on a path, replacing any earlier one.
     pub(super) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
-        self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: None, awaited: Vec::new() });
+        let served = self.served.get(path).filter(|served| self.is_edge && served.kind == PublisherKind::Pulled);
+        let previous = served.and_then(|served| served.epoch.map(|epoch| (served.claim, epoch)).or(served.previous));
+        self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: None, awaited: Vec::new(), previous });
         self.changed.insert(path.clone());
         claim
+    }
+
+    /// Starts serving a source without a claim. It is claimed like the paths of an earlier incarnation.
+    pub(super) fn start_local(&mut self, path: &PathName, node: NodeId) {
+        let claim = ClaimId { node, incarnation: 0, number: 0 };
+        self.take(path, Owner { claim, kind: PublisherKind::Pulled }, LOCAL_EPOCH);
     }
 
     /// Creates a standby claim on a path.
@@ -133,14 +167,17 @@ impl OwnedPaths {
         self.waiting.remove(path);
         self.changed.insert(path.clone());
         let Owner { claim, kind } = owner;
-        self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: Some(epoch), awaited: Vec::new() });
+        self.served
+            .insert(path.clone(), OwnedPath { claim, kind, epoch: Some(epoch), awaited: Vec::new(), previous: None });
     }
 
     /// Drops a failed claim.
     pub(super) fn abandon(&mut self, path: &PathName, claim: ClaimId) {
         self.changed.insert(path.clone());
-        if self.served.get(path).is_some_and(|owned_path| owned_path.claim == claim) {
-            self.served.remove(path);
+        let Some(owned_path) = self.served.get_mut(path).filter(|owned_path| owned_path.claim == claim) else { return };
+        match owned_path.previous.take() {
+            Some((claim, epoch)) => (owned_path.claim, owned_path.epoch) = (claim, Some(epoch)),
+            None => drop(self.served.remove(path)),
         }
     }
 
@@ -170,8 +207,10 @@ impl OwnedPaths {
     /// The epoch at which a path was granted to the node, even if the entry has not been applied here yet.
     pub(super) fn granted_epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
         let owned_path = self.served.get(path)?;
-        let epoch = owned_path.epoch?;
+        let epoch = owned_path.epoch.or(owned_path.previous.map(|(_, epoch)| epoch))?;
         let is_ours = match state.paths().get(path) {
+            // Whether it is lost is decided when the edge is up again.
+            _ if self.is_edge && owned_path.kind == PublisherKind::Pulled => true,
             Some(known) if known.epoch >= epoch => known.owner.is_some_and(|owner| owner.claim == owned_path.claim),
             _ => true,
         };
@@ -258,6 +297,16 @@ fn is_missing(
 ) -> Option<ReconcileAction> {
     let held = owned_path.epoch?;
     let is_of_older = owned_path.claim.incarnation != view.incarnation;
+    if owned_path.kind == PublisherKind::Pulled && view.state.is_edge(view.node) {
+        let is_unowned = ownership.map_or(is_of_older, |record| record.owner.is_none() && record.epoch >= held);
+        // Until the edge is up, the state may be old, and its sources continue.
+        if (is_unowned || held == LOCAL_EPOCH) && !view.is_up() {
+            return None;
+        }
+        if is_unowned {
+            return Some(ReconcileAction::Reclaim(path.clone(), owned_path.kind));
+        }
+    }
     match ownership {
         Some(ownership) if ownership.owner.is_some_and(|owner| owner.claim == owned_path.claim) => None,
         // Not applied yet: the response to a claim can arrive before the log entry.

@@ -26,12 +26,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(5);
 impl<T: Transport> Member<T> {
     /// Queries all live nodes and those about to connect. Returns the furthest progress reported.
     pub(super) async fn reached(&self, path: &PathName) -> Option<PathProgress> {
-        let now = self.now();
+        let (now, voters) = (self.now(), self.consensus().raft_status().voters);
         // Skip nodes that have gone silent or just lost their lifeline.
         let (heard, unheard): (Vec<NodeId>, Vec<NodeId>) = {
             let state = self.consensus().state().read();
             let inner = self.shared.inner.lock();
             let others = state.members().iter().filter(|(node, _)| *node != self.id());
+            // A far edge must not slow down a failover. Whatever it has, it got through a core node.
+            let others = others
+                .filter(|(node, _)| !state.is_edge(*node) && (!state.is_edge(self.id()) || voters.contains(node)));
             let is_asked = |(node, member): &(NodeId, &crate::ownership::MemberRecord)| {
                 let is_up = matches!(member.state, MemberState::Up | MemberState::Draining);
                 inner.heartbeats.lives(*node, member.incarnation, now) || is_up && !inner.heartbeats.has_heard(*node)
@@ -61,6 +64,8 @@ impl<T: Transport> Member<T> {
                 }
             }
         };
-        timeout_at(Instant::now() + CONNECT_TIMEOUT, asking).await.unwrap_or(Err(CallError::TimedOut))
+        timeout_at(Instant::now() + CONNECT_TIMEOUT + self.consensus().allowance(), asking)
+            .await
+            .unwrap_or(Err(CallError::TimedOut))
     }
 }

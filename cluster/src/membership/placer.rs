@@ -7,9 +7,10 @@ use std::time::Duration;
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
-use super::leader_tasks::{SOURCE_COST, candidates};
+use super::leader_tasks::candidates;
+use super::source_rules::SourceRules;
 use crate::ownership::{MemberState, NodeId, State};
-use crate::placement::{PlacementCandidate, Source, place, spread};
+use crate::placement::PlacementCandidate;
 use crate::raft::RaftStatus;
 
 /// The leader's record of recent source placements.
@@ -18,6 +19,7 @@ pub(super) struct SourcePlacer {
     /// When this node became the leader, and its last log index at that time.
     leader_since: Option<(Now, Option<u64>)>,
     placed: BTreeMap<PathName, LastPlacement>,
+    pub(super) rules: SourceRules,
 }
 
 /// The latest placement of a source.
@@ -43,7 +45,7 @@ const DECLINE_COOLDOWN: Duration = Duration::from_secs(10);
 impl SourcePlacer {
     /// Creates a placer with no placements.
     pub(super) const fn new() -> Self {
-        Self { leader_since: None, placed: BTreeMap::new() }
+        Self { leader_since: None, placed: BTreeMap::new(), rules: SourceRules::NONE }
     }
 
     /// Chooses a node and incarnation for each wanted source that has no owner.
@@ -71,18 +73,15 @@ impl SourcePlacer {
         let (tried, fresh): (Vec<&PathName>, Vec<&PathName>) =
             wanted.iter().filter(is_unowned).partition(|path| self.placed.contains_key(*path));
         let all = candidates(state, None);
-        let sources: Vec<Source> = fresh.into_iter().map(source).collect();
-        let mut found: Vec<_> = spread(&sources, &all, SOURCE_COST).into_iter().zip(sources).collect();
-        found.extend(
-            tried.into_iter().filter_map(|path| Some((self.place_again(path, state, &all, now)?, source(path)))),
-        );
-        let taken = found.into_iter().filter_map(|(node, source)| {
+        let mut found: Vec<_> = self.rules.choose(state, &fresh, &all).into_iter().zip(fresh).collect();
+        found.extend(tried.into_iter().filter_map(|path| Some((self.place_again(path, state, &all, now)?, path))));
+        let taken = found.into_iter().filter_map(|(node, path)| {
             let node = node?;
             let incarnation = state.members().get(node)?.incarnation;
-            let before = self.placed.remove(&source.path).into_iter();
+            let before = self.placed.remove(path).into_iter();
             let declined = before.flat_map(|before| before.declined.into_iter().chain([before.node])).collect();
-            self.placed.insert(source.path.clone(), LastPlacement { node, incarnation, at: now, declined });
-            Some((source.path, node, incarnation))
+            self.placed.insert(path.clone(), LastPlacement { node, incarnation, at: now, declined });
+            Some((path.clone(), node, incarnation))
         });
         taken.collect()
     }
@@ -112,7 +111,7 @@ impl SourcePlacer {
         }
         let is_untried = |node| node != placed.node && !placed.declined.contains(&node);
         let others: Vec<PlacementCandidate> = all.iter().filter(|it| is_untried(it.node)).cloned().collect();
-        Some(place(&source(path), &others))
+        self.rules.choose(state, &[path], &others).pop()
     }
 }
 
@@ -121,10 +120,6 @@ fn is_complete(state: &State, raft_status: &RaftStatus) -> bool {
     let members = state.members();
     let have_started = members.iter().all(|(_, member)| member.state != MemberState::Joined);
     have_started && raft_status.voters.iter().all(|voter| members.get(*voter).is_some() || members.was_removed(*voter))
-}
-
-fn source(path: &PathName) -> Source {
-    Source { path: path.clone(), zone: String::new() }
 }
 
 #[cfg(test)]

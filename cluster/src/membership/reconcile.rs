@@ -6,6 +6,7 @@ use tracing::{debug, info};
 use weft_proto::id::Epoch;
 
 use super::apply_notifier::AppliedChanges;
+use super::edge::keep_edge_peers;
 use super::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use super::owned_paths::{ReconcileAction, ReconcileView};
 use crate::mesh::{PeerAddress, Transport};
@@ -49,15 +50,27 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    fn review_members(&self) {
+    /// Updates the peers and their roles.
+    pub(super) fn review_members(&self) {
+        let raft_status = self.shared.consensus.raft_status();
         let state = self.shared.consensus.state().read();
+        {
+            let mut inner = self.shared.inner.lock();
+            inner.heartbeats.set_roles(state.edges(), &raft_status.voters);
+            inner.owned_paths.is_edge = state.is_edge(self.shared.id);
+            inner.voters.clone_from(&raft_status.voters);
+        }
+        self.shared
+            .topology
+            .write()
+            .set_members(state.edges(), |node| node == self.id() || state.members().get(node).is_some());
+        self.shared.transport.set_edges(state.edges().clone());
         // Keep the addresses from the join response until the log has caught up.
         if state.members().get(self.shared.id).is_none() {
             return;
         }
         let mut peers = peers(self.shared.id, &state);
         let removed = state.members().removed().clone();
-        drop(state);
         // Keep the initial peers until their removal is committed. This node may not have applied their joins yet, and
         // may need one of them to get those entries.
         let remembered = self.shared.inner.lock().remembered.clone();
@@ -65,6 +78,10 @@ impl<T: Transport> Member<T> {
         for (node, peer) in awaited {
             peers.entry(node).or_insert(peer);
         }
+        if state.is_edge(self.shared.id) {
+            keep_edge_peers(&mut peers, &state, &raft_status, &self.shared.inner.lock().uplink);
+        }
+        drop(state);
         if peers != self.shared.inner.lock().peers {
             // Set this first: dropped peers reconnect immediately and must be told that they were removed.
             self.shared.transport.set_removed(removed);
@@ -102,7 +119,14 @@ impl<T: Transport> Member<T> {
                     Ok(epoch) => member.shared.events.renewed(&path, epoch),
                     // A later claim from this node superseded this one.
                     Err(ClaimError::Owned(node)) if node == member.shared.id => {}
-                    Err(ClaimError::Owned(node)) => member.shared.events.lost(&path, Epoch::default(), Some(node)),
+                    Err(ClaimError::Owned(node)) => {
+                        member.shared.inner.lock().owned_paths.let_go(&path);
+                        member.shared.events.lost(&path, Epoch::default(), Some(node));
+                    }
+                    // An edge keeps its source running, and tries again on the next tick.
+                    Err(error) if member.is_serving(&path) && member.is_edge() => {
+                        debug!(%path, %error, "cannot reclaim path yet");
+                    }
                     Err(error) => {
                         debug!(%path, %error, "cannot reclaim path");
                         member.shared.events.lost(&path, Epoch::default(), None);

@@ -11,6 +11,7 @@ use crate::liveness::PeerHealth;
 use crate::mesh::Transport;
 use crate::ownership::{MemberInfo, MemberState, NodeId, State};
 use crate::raft::RaftStatus;
+use crate::topology::LinkMap;
 
 /// This node's view of the cluster.
 #[derive(Clone, Debug)]
@@ -26,6 +27,23 @@ pub struct MemberStatus {
     pub interruptions: u64,
     /// This node's Raft state.
     pub raft_status: RaftStatus,
+    /// Whether this node's copy of the state shows this process as up. If not, it is still catching up or rejoining.
+    pub is_up: bool,
+    /// The number of entries that this node is missing, if it has been behind for a while.
+    pub behind: Option<u64>,
+    /// The pairs of running nodes that should have a link for media and do not.
+    pub detours: Vec<Detour>,
+    /// The running nodes that cannot get this node's streams, even through another node.
+    pub cut_off: Vec<NodeId>,
+}
+
+/// A missing link between two running nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Detour {
+    /// The two nodes.
+    pub between: (NodeId, NodeId),
+    /// A node through which their media can pass, if there is one.
+    pub via: Option<NodeId>,
 }
 
 /// This node's view of one member.
@@ -47,6 +65,16 @@ pub struct NodeStatus {
     pub owned: usize,
     /// The round-trip time and clock offset to it.
     pub link: Option<LinkClock>,
+    /// Whether it is an edge.
+    pub edge: bool,
+    /// The nodes that it has a link with.
+    pub reaches: Vec<NodeId>,
+    /// Whether the voters can dial it, if they have tried.
+    pub is_dialable: Option<bool>,
+    /// The node through which this node reaches it, if they have no link.
+    pub via: Option<NodeId>,
+    /// Whether it reports that its log is behind.
+    pub is_lagging: bool,
 }
 
 impl MemberStatus {
@@ -57,23 +85,25 @@ impl MemberStatus {
         let places: BTreeSet<_> = self.nodes.iter().map(place).collect();
         let members: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let votes = self.raft_status.voters.len();
+        let may_vote = self.nodes.iter().filter(|node| node.is_dialable != Some(false)).count();
         !members.contains(&me)
             // A removed node counts as a voter until it is replaced.
             || !self.raft_status.voters.is_subset(&members)
             || places.len() < self.nodes.len()
             || self.raft_status.changing_to.is_some()
-            || votes < voters_wanted(self.nodes.len())
+            || votes < voters_wanted(may_vote)
     }
 }
 
 impl<T: Transport> Member<T> {
     /// Returns this node's view of the cluster.
     pub fn status(&self) -> MemberStatus {
-        let now = self.now();
+        let (now, is_up) = (self.now(), self.is_up());
         let raft_status = self.shared.consensus.raft_status();
         let state = self.shared.consensus.state().read();
         let inner = self.shared.inner.lock();
         let quorum = self.reaches_quorum(&raft_status, &state, &inner, now);
+        let map = self.shared.topology.read();
         let is_suspect = |id: NodeId, incarnation: u64| {
             // A verdict needs a quorum. Without one, use the local view to show which voters are missing.
             let is_missing = id != self.shared.id && !inner.heartbeats.lives(id, incarnation, now);
@@ -89,12 +119,26 @@ impl<T: Transport> Member<T> {
             voter: raft_status.voters.contains(&id),
             owned: state.paths().owned_count(id),
             link: inner.heartbeats.link(id),
+            edge: state.is_edge(id),
+            reaches: state
+                .members()
+                .iter()
+                .map(|(other, _)| other)
+                .filter(|other| is_running(&state, id) && is_running(&state, *other) && map.is_linked(id, *other))
+                .collect(),
+            is_dialable: map.is_dialable(id),
+            via: map.via(self.id(), id),
+            is_lagging: map.is_lagging(id) && is_running(&state, id),
         };
         MemberStatus {
             quorum,
             nodes: state.members().iter().map(node).collect(),
             level: state.level(),
             interruptions: inner.heartbeats.interruptions(),
+            is_up,
+            behind: inner.lag.behind(raft_status.applied.unwrap_or(0)),
+            detours: detours(&state, &raft_status, &map),
+            cut_off: media_nodes(&state).filter(|node| is_cut_off(&state, &map, self.id(), *node)).collect(),
             raft_status,
         }
     }
@@ -109,4 +153,34 @@ impl<T: Transport> Member<T> {
         let takes_part = raft_status.stopped.is_none() && raft_status.stalled.is_none();
         raft_status.leader.is_some() && takes_part && reach > raft_status.voters.len() / 2
     }
+}
+
+fn is_running(state: &State, node: NodeId) -> bool {
+    state.members().get(node).is_some_and(|member| matches!(member.state, MemberState::Up | MemberState::Draining))
+}
+
+/// The running nodes that carry media.
+fn media_nodes(state: &State) -> impl Iterator<Item = NodeId> + Clone {
+    state
+        .members()
+        .iter()
+        .filter(|(node, member)| is_running(state, *node) && !member.facts.witness)
+        .map(|(node, _)| node)
+}
+
+fn media_via(state: &State, map: &LinkMap, a: NodeId, b: NodeId) -> Option<NodeId> {
+    media_nodes(state).find(|node| state.members().is_serving(*node) && map.may_relay(*node, a, b))
+}
+
+fn is_cut_off(state: &State, map: &LinkMap, me: NodeId, node: NodeId) -> bool {
+    let has_media = media_nodes(state).any(|node| node == me);
+    has_media && node != me && !map.carries_media(me, node) && media_via(state, map, me, node).is_none()
+}
+
+fn detours(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> Vec<Detour> {
+    // An edge only has links with the voters.
+    let is_expected = |a, b| !state.is_edge(a) || raft_status.voters.contains(&b);
+    let pairs = media_nodes(state).flat_map(|a| media_nodes(state).filter(move |b| a < *b).map(move |b| (a, b)));
+    let missing = pairs.filter(|(a, b)| is_expected(*a, *b) && is_expected(*b, *a) && !map.carries_media(*a, *b));
+    missing.map(|(a, b)| Detour { between: (a, b), via: media_via(state, map, a, b) }).collect()
 }

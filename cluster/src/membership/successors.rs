@@ -12,8 +12,10 @@ pub(super) fn replaced(state: &State) -> impl Iterator<Item = Entry> {
             && member.facts.name == dead.facts.name
             && member.facts.address == dead.facts.address
     };
-    let dead = members.iter().filter(|(_, member)| member.state == MemberState::Down);
-    let replaced = dead.filter(move |(_, dead)| members.iter().any(|one| is_successor(one, dead)));
+    // Edges at different sites can have the same address, and a stolen one must not displace anybody.
+    let cores = move || members.iter().filter(|(node, _)| !state.is_edge(*node));
+    let dead = cores().filter(|(_, member)| member.state == MemberState::Down);
+    let replaced = dead.filter(move |(_, dead)| cores().any(|one| is_successor(one, dead)));
     replaced.map(|(node, _)| Entry::Remove { node })
 }
 

@@ -15,24 +15,25 @@ use tracing::error;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 use weft_proto::wire::hello::ClusterId;
-use weft_proto::wire::token::Token;
 
 use super::bootstrap::{
     Bootstrap, BootstrapError, BootstrapOptions, IdentityFiles, JoinServer, RekeyCommand, RekeyError, RekeySender,
 };
 use super::config::MemberConfig;
 use super::member::{Member, MemberExit};
+use super::source_rules::SourceRules;
 use super::status::MemberStatus;
 use super::transport::NodeTransport;
 use super::voters::VoterPlanner;
-use crate::identity::{TlsIdentity, draw_token};
-use crate::mesh::{AddressBook, Incoming, IncomingQuery, PeerStatus};
+use crate::identity::TlsIdentity;
+use crate::mesh::{AddressBook, Incoming, IncomingQuery, Mesh, PeerStatus};
 use crate::ownership::{
-    ClaimError, ClaimFuture, Entry, EntryResponse, MemberState, NodeId, OwnershipClient, PathOwnership, ProgressFuture,
-    PublisherKind, StandbyFuture,
+    ClaimError, ClaimFuture, Entry, EntryResponse, NodeId, OwnershipClient, PathOwnership, ProgressFuture,
+    PublisherKind, SourceRule, StandbyFuture,
 };
 use crate::query::QueryClient;
 use crate::raft::{ProposeError, SharedState, StartError};
+use crate::topology::Topology;
 
 /// How a node enters a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +60,8 @@ pub struct Cluster {
     pub(super) id: NodeId,
     jobs: mpsc::UnboundedSender<Job>,
     pub(super) state: SharedState,
+    pub(super) rules: SourceRules,
+    topology: Topology,
     query_client: QueryClient<NodeTransport>,
     /// The node's TLS identity and trusted CAs, or `None` if standalone.
     identity: Option<TlsIdentity>,
@@ -68,12 +71,6 @@ pub struct Cluster {
 
 /// The startup timeout for a standalone node, which only needs a few disk writes.
 const FOUND_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The timeout for committing an operator's request.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The maximum number of node addresses in a token.
-const TOKEN_ADDRESSES: usize = 8;
 
 impl Cluster {
     /// Starts the thread. If the node stops participating, the reason is sent to `ended`.
@@ -102,6 +99,21 @@ impl Cluster {
     /// The addresses of the other nodes, or `None` if standalone.
     pub fn address_book(&self) -> Option<AddressBook> {
         self.query_client.transport().address_book()
+    }
+
+    /// The connections to the other nodes, or `None` if standalone.
+    pub fn mesh(&self) -> Option<Mesh> {
+        self.query_client.transport().mesh().cloned()
+    }
+
+    /// Whether this node is an edge.
+    pub fn is_edge(&self) -> bool {
+        self.state.read().is_edge(self.id)
+    }
+
+    /// Returns where a path's source may run.
+    pub fn source_rule(&self, path: &PathName) -> SourceRule {
+        self.rules.of(path)
     }
 
     /// The control connections to the other nodes.
@@ -167,22 +179,6 @@ impl Cluster {
         crate::raft::backup(&self.state.read())
     }
 
-    /// Creates a single-use join token that expires after `valid_for`. Returns `None` if the node is standalone.
-    pub async fn invite(&self, valid_for: Duration) -> Result<Option<Token>, ProposeError> {
-        let Some(authority) = self.identity.as_ref().map(|identity| identity.authority()) else {
-            return Ok(None);
-        };
-        let asked = self.ask(move |member| async move {
-            let addresses = member.addresses().into_iter().map(|(_, address)| address).take(TOKEN_ADDRESSES).collect();
-            let token = draw_token(&authority, addresses);
-            let micros = i64::try_from(valid_for.as_micros()).unwrap_or(i64::MAX);
-            let expires_micros = member.wall().unix_micros().saturating_add(micros);
-            let add = Entry::AddToken { hash: token.secret.hash(), expires_micros };
-            member.consensus().propose(add, COMMIT_TIMEOUT).await.map(|_| Some(token))
-        });
-        asked.await.unwrap_or(Err(ProposeError::Stopped))
-    }
-
     /// Rotates the keys of the running cluster, revoking the old ones. Returns the member count.
     pub async fn rekey(&self) -> Result<usize, RekeyError> {
         let rekey_sender = self.rekey_sender.clone().ok_or(RekeyError::Alone)?;
@@ -232,16 +228,18 @@ async fn run(
     };
     let identity = join_server.as_ref().map(|((_, identity_files, _), _)| identity_files.current.clone());
     let rekey_sender = join_server.as_ref().map(|((join_server, ..), _)| join_server.rekey_sender.clone());
-    if let Some(((join_server, identity_files, taken), cluster)) = join_server {
+    if let Some(((mut join_server, identity_files, taken), cluster)) = join_server {
+        let rejoin = join_server.rejoin.take();
         spawn_local(join_server.keep(member.clone(), cluster));
         if let NodeTransport::Mesh(mesh) = member.transport() {
-            spawn_local(identity_files.maintain(mesh.clone(), member.clone(), taken));
+            spawn_local(identity_files.maintain(mesh.clone(), member.clone(), taken, rejoin));
         }
     }
     let (jobs, mut queue) = mpsc::unbounded_channel::<Job>();
     let (id, state) = (member.id(), member.consensus().state().clone());
     let query_client = QueryClient::new(id, state.clone(), member.transport().clone());
-    let cluster = Cluster { id, jobs, state, query_client, identity, rekey_sender };
+    let (rules, topology) = (member.shared.rules.clone(), member.shared.topology.clone());
+    let cluster = Cluster { id, jobs, state, rules, topology, query_client, identity, rekey_sender };
     if started.send(Ok(cluster)).is_err() {
         return;
     }
@@ -317,6 +315,22 @@ impl OwnershipClient for Cluster {
         })
     }
 
+    fn demand_source(&self, path: &PathName) -> ClaimFuture {
+        let (this, path) = (self.clone(), path.clone());
+        Box::pin(async move {
+            let asked = this.ask(move |member| async move { member.demand(&path).await }).await;
+            asked.unwrap_or(Err(ClaimError::NotServing))
+        })
+    }
+
+    fn may_pull(&self, rule: &SourceRule) -> bool {
+        rule.permits(&self.state.read(), self.id)
+    }
+
+    fn allowance(&self) -> Duration {
+        self.topology.read().commit_allowance(self.id)
+    }
+
     fn held(&self, path: &PathName) -> ClaimFuture {
         let (this, path) = (self.clone(), path.clone());
         Box::pin(async move {
@@ -386,7 +400,7 @@ impl OwnershipClient for Cluster {
         let state = self.state.read();
         let zone = state.members().get(self.id).map(|me| me.facts.zone.as_str());
         let others = state.members().iter().filter(|(node, member)| {
-            let takes = member.state == MemberState::Up && !member.facts.witness;
+            let takes = member.is_serving() && !state.is_edge(*node);
             takes && *node != self.id && !member.facts.public_host.is_empty()
         });
         let (near, far): (Vec<_>, Vec<_>) =

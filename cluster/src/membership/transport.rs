@@ -1,6 +1,7 @@
 //! The transport to the other nodes, if there are any.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -9,6 +10,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::member::Member;
 use crate::mesh::{AddressBook, CallError, IncomingQuery, Mesh, NullTransport, PeerAddress, Transport};
+use crate::topology::Topology;
 
 /// A node's transport to its peers.
 #[derive(Clone, Debug)]
@@ -20,6 +22,14 @@ pub enum NodeTransport {
 }
 
 impl NodeTransport {
+    /// The mesh, or `None` if the node is standalone.
+    pub(super) const fn mesh(&self) -> Option<&Mesh> {
+        match self {
+            Self::Alone => None,
+            Self::Mesh(mesh) => Some(mesh),
+        }
+    }
+
     /// Incoming queries from other nodes. A standalone node receives none.
     pub(super) fn queries(&self) -> mpsc::Receiver<IncomingQuery> {
         match self {
@@ -30,10 +40,7 @@ impl NodeTransport {
 
     /// The addresses of the other nodes.
     pub(super) fn address_book(&self) -> Option<AddressBook> {
-        match self {
-            Self::Alone => None,
-            Self::Mesh(mesh) => Some(mesh.address_book().clone()),
-        }
+        self.mesh().map(|mesh| mesh.address_book().clone())
     }
 }
 
@@ -76,6 +83,27 @@ impl Transport for NodeTransport {
         match self {
             Self::Alone => BTreeMap::new(),
             Self::Mesh(mesh) => mesh.round_trips(),
+        }
+    }
+
+    fn set_edges(&self, edges: BTreeSet<NodeId>) {
+        if let Self::Mesh(mesh) = self {
+            mesh.set_edges(edges);
+        }
+    }
+
+    fn topology(&self) -> Topology {
+        self.mesh().map(Mesh::topology).unwrap_or_default()
+    }
+
+    fn remote_addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
+        self.mesh().map(Mesh::remote_addresses).unwrap_or_default()
+    }
+
+    async fn can_dial(&self, node: NodeId) -> bool {
+        match self {
+            Self::Alone => false,
+            Self::Mesh(mesh) => mesh.can_dial(node).await,
         }
     }
 

@@ -64,12 +64,21 @@ impl<T: Transport> Member<T> {
         match self.record() {
             OwnRecord::Up => {}
             OwnRecord::Unknown => self.check_joined(),
+            // It can get the log through a single link, but a majority would only declare it down again.
+            OwnRecord::Down if !self.is_linked_with_majority() => {}
             OwnRecord::Older | OwnRecord::Down => {
                 self.once(MemberTask::Up, |member| async move { member.come_up().await });
             }
             OwnRecord::Newer => self.end(MemberExit::Superseded),
             OwnRecord::Removed => self.give_up_vote(),
         }
+    }
+
+    fn is_linked_with_majority(&self) -> bool {
+        let voters = self.shared.consensus.raft_status().voters;
+        let linked = self.shared.inner.lock().heartbeats.linked(self.now());
+        let reached = voters.iter().filter(|voter| **voter == self.id() || linked.contains_key(voter));
+        reached.count() * 2 >= voters.len()
     }
 
     /// An initial voter proposes its own join once the epoch base is set, so that no epoch is issued before then.
@@ -112,7 +121,9 @@ impl<T: Transport> Member<T> {
             return;
         }
         let begun = self.shared.clock.now();
-        let grace_period = self.shared.timings.liveness.suspect_after * DUPLICATE_AFTER;
+        let timings = self.shared.timings.liveness;
+        let timings = if self.is_edge() { timings.for_edge() } else { timings };
+        let grace_period = timings.suspect_after * DUPLICATE_AFTER + self.shared.consensus.allowance();
         while matches!(self.record(), OwnRecord::Older) {
             let incarnation = self.incarnation();
             let up = Entry::NodeUp { node: self.shared.id, incarnation, facts: self.shared.facts.clone() };
@@ -124,7 +135,10 @@ impl<T: Transport> Member<T> {
                     sleep(RETRY_DELAY).await;
                 }
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
-                Ok((_, EntryResponse::Done)) => return info!(incarnation, "the node is up"),
+                Ok((_, EntryResponse::Done)) => {
+                    self.warn_if_renamed();
+                    return info!(incarnation, "the node is up");
+                }
                 Ok((_, answer)) => return info!(incarnation, %answer, "the node is up"),
                 // No quorum. Retry on the next tick.
                 Err(_) => return,

@@ -40,6 +40,18 @@ impl AddressBook {
         self.0.lock().get(&node).map(|place| place.all().collect()).unwrap_or_default()
     }
 
+    /// Returns the address at which a node was last seen.
+    pub(crate) fn last_met(&self, node: NodeId) -> Option<SocketAddr> {
+        self.0.lock().get(&node)?.met.first().copied()
+    }
+
+    /// Like [`Self::of`], but starts where the node was last seen. That suits a node that is connected.
+    pub(crate) fn nearest_first(&self, node: NodeId) -> Vec<SocketAddr> {
+        let (mut addresses, last) = (self.of(node), self.last_met(node));
+        addresses.sort_by_key(|address| Some(*address) != last);
+        addresses
+    }
+
     /// Records the addresses that a node's name currently resolves to.
     pub(super) fn named(&self, node: NodeId, addresses: Vec<SocketAddr>) {
         self.0.lock().entry(node).or_default().named = addresses;

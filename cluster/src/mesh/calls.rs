@@ -19,17 +19,20 @@ use super::refusal::ConnectionRefusal;
 use super::sockets::canonical;
 use super::{CallError, Incoming, Shared};
 use crate::limits::{
-    ANSWER_DEADLINE, CALL_BYTES_MAX, INCOMING_FOR_SIGNALS, QUERY_RESPONSE_BYTES_MAX, REQUEST_DEADLINE,
+    ANSWER_DEADLINE, CALL_BYTES_MAX, INCOMING_FOR_SIGNALS, LINK_BYTES_MIN, QUERY_RESPONSE_BYTES_MAX, REQUEST_DEADLINE,
     SMALL_CALL_BYTES_MAX,
 };
 
 /// Granularity of memory accounting for requests, in bytes.
 pub(super) const MEMORY_UNIT: usize = 1 << 10;
 
-/// Request kinds that carry log entries, a snapshot chunk or a configuration: `Append`, `Snapshot`, `Propose`.
-const LARGE_KINDS: [u16; 3] = [1, 4, 16];
+/// Request kinds that can be large: `Append`, `Snapshot`, `Propose`, `Links`, `Forward` and `Forwarded`.
+const LARGE_KINDS: [u16; 6] = [1, 4, 16, 26, 27, 28];
 
-/// Response kinds that can be large: `Inquired`.
+/// Larger requests yield to smaller ones. Raft's heartbeats are of the same kind as its batches of entries.
+const URGENT_BYTES_MAX: usize = 1024;
+
+/// Response kinds that can be large: `QueryResult`.
 const LARGE_RESPONSE_KINDS: [u16; 1] = [25];
 
 /// A datagram never exceeds one packet.
@@ -78,12 +81,13 @@ const CANCELLED: u32 = 0;
 async fn ask(shared: &Shared, connection: &Connection, request: &ControlRequest) -> Result<ControlResponse, CallError> {
     let (question, mut answer) = connection.open_bi().await.map_err(|_| CallError::Unreachable)?;
     let mut question = PendingCall(question);
-    if LARGE_KINDS.contains(&request.kind()) {
+    let frame = request.encode();
+    if frame.len() > URGENT_BYTES_MAX {
         // Let small, urgent messages go first.
         let _ = question.0.set_priority(-1);
     }
     // From here on, a failure leaves it unknown whether the peer has read the request.
-    question.0.write_all(&request.encode()).await.map_err(|_| CallError::TimedOut)?;
+    question.0.write_all(&frame).await.map_err(|_| CallError::TimedOut)?;
     question.0.finish().map_err(|_| CallError::TimedOut)?;
     let head = match read_head(&mut answer, response_bytes_max).await {
         Some(head) => head,
@@ -129,18 +133,17 @@ async fn handle_call(
     mut answer: SendStream,
     mut question: RecvStream,
 ) {
-    let read = timeout(REQUEST_DEADLINE, read_request(&shared, &mut question)).await;
-    let response = match read {
-        Ok(Some(Some(request))) => tokio::select! {
+    let response = match read_request(&shared, node, &mut question).await {
+        Some(Some(request)) => tokio::select! {
             response = shared.take_call(node, request) => response,
             // The peer has stopped waiting.
             _ = answer.stopped() => return,
         },
-        Ok(Some(None)) => {
+        Some(None) => {
             shared.counts.calls_unknown.fetch_add(1, Ordering::Relaxed);
             ControlResponse::Unsupported(())
         }
-        Ok(None) | Err(_) => {
+        None => {
             if connection.close_reason().is_none() && !is_cancelled(&mut question).await {
                 shared.refusal_log.note(ConnectionRefusal::BadRequest, canonical(connection.remote_address()), "call");
             }
@@ -164,17 +167,30 @@ async fn is_cancelled(question: &mut RecvStream) -> bool {
     matches!(reset, Ok(Ok(Some(code))) if code == VarInt::from_u32(CANCELLED))
 }
 
-/// Reads a request. Returns `None` if it is malformed, and `Some(None)` if its kind is unknown.
-async fn read_request(shared: &Shared, from: &mut RecvStream) -> Option<Option<ControlRequest>> {
-    let head: WireFrameHead = read_head(from, request_bytes_max).await?;
-    let _room = reserve_memory(&shared.request_memory, head.length).await?;
-    let frame = read_body(from, head).await?;
+/// Reads a request. Returns `None` if it is malformed or late, and `Some(None)` if its kind is unknown.
+async fn read_request(shared: &Shared, node: NodeId, from: &mut RecvStream) -> Option<Option<ControlRequest>> {
+    // An edge has nothing large to send, so it gets no share of the memory for large requests.
+    let is_edge = shared.topology.read().is_edge(node);
+    let bytes_max = |kind| if is_edge { SMALL_CALL_BYTES_MAX } else { request_bytes_max(kind) };
+    let head: WireFrameHead = timeout(REQUEST_DEADLINE, read_head(from, bytes_max)).await.ok()??;
+    let body = async {
+        let _room = reserve_memory(&shared.request_memory, head.length).await?;
+        read_body(from, head).await
+    };
+    let frame =
+        timeout(REQUEST_DEADLINE + Duration::from_secs(head.length as u64 / LINK_BYTES_MIN), body).await.ok()??;
     ControlRequest::decode(&frame).ok()
 }
 
 impl Shared {
     async fn take_call(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
+        let unwrapped = match request {
+            ControlRequest::Forwarded(call) => self.unwrap_forwarded(from, call),
+            request => Some((from, request)),
+        };
+        let Some((from, request)) = unwrapped else { return ControlResponse::Unable(()) };
         let request = match request {
+            ControlRequest::Forward(call) => return self.forward(from, call).await,
             ControlRequest::Query(question) => return self.take_query(from, question).await,
             other => other,
         };

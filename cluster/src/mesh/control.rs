@@ -26,6 +26,7 @@ use super::sockets::canonical;
 use super::table::{DialAction, PeerLink};
 use super::tls::{self, CONTROL_PROTOCOLS, ClientAuth, JOIN_PROTOCOL, ServerAuth};
 use super::{MeshAlert, Shared, calls, join};
+use crate::congestion::LiveControllerFactory;
 use crate::identity::{TlsIdentity, server_name};
 use crate::limits::{CALLS_PER_PEER_MAX, HANDSHAKE_DEADLINE, HANDSHAKES_UNPROVEN_MAX};
 
@@ -56,6 +57,7 @@ pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option
 pub(super) fn transport() -> Arc<TransportConfig> {
     let mut transport = TransportConfig::default();
     transport
+        .congestion_controller_factory(Arc::new(LiveControllerFactory::CONTROL))
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_MILLIS))))
         .initial_rtt(INITIAL_RTT)
@@ -249,7 +251,7 @@ async fn dial(
 ) -> Result<Option<PeerLink<Connection>>, ConnectionRefusal> {
     let name = server_name(node);
     let found = shared.locate(node, address, patience).await;
-    let connection = reach(shared, &shared.clients.member, &found, &name, patience).await?;
+    let connection = reach(&shared.endpoint, &shared.clients.member, &found, &name, patience).await?;
     if !shared.table.lock().may_send_hello(node, attempt) {
         CloseReason::Done.close(&connection);
         return Ok(None);
@@ -278,8 +280,8 @@ async fn dial(
 }
 
 /// Connects to the first address that responds, waiting up to `patience` for each one's first packets.
-async fn reach(
-    shared: &Shared,
+pub(super) async fn reach(
+    endpoint: &Endpoint,
     config: &ClientConfig,
     addresses: &[SocketAddr],
     name: &str,
@@ -287,7 +289,7 @@ async fn reach(
 ) -> Result<Connection, ConnectionRefusal> {
     let mut last = ConnectionRefusal::Deadline;
     for address in addresses {
-        let Ok(mut connecting) = shared.endpoint.connect_with(config.clone(), *address, name) else { continue };
+        let Ok(mut connecting) = endpoint.connect_with(config.clone(), *address, name) else { continue };
         let handshake = async {
             let heard = timeout(patience, connecting.handshake_data()).await.map(|data| data.map(drop));
             match heard {
@@ -322,11 +324,19 @@ async fn greet(connection: &Connection, mine: &Hello) -> Result<(Hello, SendStre
 pub(super) async fn acquaint(shared: &Arc<Shared>, address: &str) -> Result<(Hello, SocketAddr), ConnectionRefusal> {
     let found = resolve(address, HELLO_DEADLINE).await;
     // TLS requires a server name, but the verifier uses the name in the certificate instead.
-    let connection = reach(shared, &shared.clients.anyone, &found, "node", HELLO_DEADLINE).await?;
-    let greeted = timeout(HELLO_DEADLINE, greet(&connection, &shared.hello(ConnectionPurpose::Acquaintance))).await;
-    let is_named = |hello: &Hello| tls::peer_of(&connection) == Some(hello.node);
+    let connection = reach(&shared.endpoint, &shared.clients.anyone, &found, "node", HELLO_DEADLINE).await?;
+    identify(shared, &connection).await
+}
+
+/// Exchanges hellos on a new connection, and closes it.
+pub(super) async fn identify(
+    shared: &Shared,
+    connection: &Connection,
+) -> Result<(Hello, SocketAddr), ConnectionRefusal> {
+    let greeted = timeout(HELLO_DEADLINE, greet(connection, &shared.hello(ConnectionPurpose::Acquaintance))).await;
+    let is_named = |hello: &Hello| tls::peer_of(connection) == Some(hello.node);
     let hello = greeted.unwrap_or(Err(ConnectionRefusal::Deadline)).map(|(hello, ..)| hello);
-    CloseReason::Done.close(&connection);
+    CloseReason::Done.close(connection);
     let at = canonical(connection.remote_address());
     hello.and_then(|hello| if is_named(&hello) { Ok((hello, at)) } else { Err(ConnectionRefusal::Certificate) })
 }
@@ -340,7 +350,7 @@ pub(crate) async fn resolve(address: &str, patience: Duration) -> Vec<SocketAddr
 }
 
 impl Shared {
-    /// Returns a peer's resolved addresses, followed by its observed ones. The name is resolved every time, because a
+    /// Returns a peer's resolved addresses, and those at which it was seen. The name is resolved every time, because a
     /// node may restart at another address. A DNS outage or a wrong name must not separate nodes that can reach each
     /// other.
     async fn locate(&self, node: NodeId, address: &str, patience: Duration) -> Vec<SocketAddr> {
@@ -348,7 +358,13 @@ impl Shared {
         if !found.is_empty() {
             self.found(node, found.into_iter().map(canonical).collect());
         }
-        self.address_book.of(node)
+        let mut addresses = self.address_book.of(node);
+        let mut heard = self.topology.read().heard_at(node);
+        heard.retain(|address| !addresses.contains(address));
+        // Each dead address costs a timeout, so those that other nodes confirm come right after the first.
+        let at = addresses.len().min(1);
+        addresses.splice(at..at, heard.into_iter().take(ADDRESSES_MAX));
+        addresses
     }
 }
 

@@ -1,7 +1,8 @@
 //! The connections between nodes: sockets, QUIC, TLS, the lifeline.
 //!
 //! Each pair of nodes has one QUIC control connection and one lifeline. `control` establishes the control connection,
-//! `table` decides which of several to keep, and `calls` uses it. `join` serves nodes that have no certificate yet. The
+//! `table` decides which of several to keep, and `calls` uses it. `forwarding` passes calls through a third node.
+//! `join` serves nodes that have no certificate yet. The
 //! `lifeline` is a silent TLS connection over TCP whose only purpose is to signal the peer's death by closing.
 //!
 //! Everything runs on the cluster thread's runtime. Dropping the runtime ends the mesh abruptly, like a killed process;
@@ -12,10 +13,12 @@ mod calls;
 mod control;
 mod discovery;
 pub mod faults;
+mod forwarding;
 mod handshake_limiter;
 mod hello;
 mod join;
 mod lifeline;
+mod probe;
 mod queries;
 mod refusal;
 mod sockets;
@@ -48,15 +51,19 @@ use self::faults::{FaultDirection, Faults};
 use self::handshake_limiter::HandshakeLimiter;
 use self::join::JoinRateLimiter;
 use self::refusal::{CloseReason, RefusalLog};
+use self::sockets::canonical;
 use self::status::MeshCounters;
-use self::table::Displaced;
 pub(crate) use self::table::PeerTable;
+use self::table::{Displaced, PeerLink};
 use crate::identity::TlsIdentity;
 use crate::limits::{ANSWERS_BYTES_MAX, CALLS_BYTES_MAX, INCOMING_MAX, JOINS_WAITING_MAX};
+use crate::topology::Topology;
 
 pub(crate) use self::control::resolve;
 #[cfg(test)]
 pub(crate) use self::control::{Backoff, HELLO_DEADLINE, IDLE_MILLIS};
+#[cfg(test)]
+pub(crate) use self::forwarding::is_forwardable;
 pub(crate) use self::hello::{read_body, read_head};
 pub use self::queries::IncomingQuery;
 pub(crate) use self::sockets::bind_udp;
@@ -144,6 +151,7 @@ struct Shared {
     since: Mutex<BTreeMap<u64, Instant>>,
     /// Member addresses, used for dialing and to prioritize members' handshakes.
     address_book: AddressBook,
+    topology: Topology,
     faults: Option<Faults>,
     incoming: mpsc::Sender<Incoming>,
     notices: mpsc::Sender<MeshAlert>,
@@ -202,6 +210,7 @@ impl Mesh {
             changed: watch::Sender::new(()),
             since: Mutex::default(),
             address_book: AddressBook::default(),
+            topology: Topology::default(),
             incoming,
             notices,
             joins,
@@ -237,7 +246,7 @@ impl Mesh {
         }
     }
 
-    /// Disconnects all nodes that are not known members. Actual members reconnect immediately.
+    /// Disconnects edges, and nodes that are not known members. Those with a valid certificate reconnect immediately.
     pub fn dismiss_guests(&self) {
         let left = self.0.table.lock().dismiss_guests();
         self.0.end(left, CloseReason::Done);
@@ -283,12 +292,11 @@ impl Transport for Mesh {
         request: ControlRequest,
         within: Duration,
     ) -> impl Future<Output = Result<ControlResponse, CallError>> + Send {
-        let link = self.0.table.lock().link(to).map(|link| link.connection.clone());
-        calls::call(&self.0, link, request, within)
+        self.0.call(to, request, within)
     }
 
     fn signal(&self, to: NodeId, signal: Signal) {
-        let link = self.0.table.lock().link(to).map(|link| link.connection.clone());
+        let link = self.0.connection(to);
         #[cfg(debug_assertions)]
         if let Some(connection) = &link
             && let Some(message) = weft_proto::wire::next_level::unknown_message()
@@ -323,6 +331,31 @@ impl Transport for Mesh {
     fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         let table = self.0.table.lock();
         table.links().map(|(node, link)| (node, link.connection.rtt())).collect()
+    }
+
+    fn set_edges(&self, edges: BTreeSet<NodeId>) {
+        self.0.table.lock().set_edges(edges);
+    }
+
+    fn topology(&self) -> Topology {
+        self.0.topology.clone()
+    }
+
+    fn remote_addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
+        let remote =
+            |(node, link): (NodeId, &PeerLink<Connection>)| (node, canonical(link.connection.remote_address()));
+        let addresses: BTreeMap<_, _> = self.0.table.lock().links().map(remote).collect();
+        // QUIC follows a peer to a new address without telling us.
+        for (node, address) in &addresses {
+            if self.0.address_book.last_met(*node) != Some(*address) {
+                self.0.met(*node, *address);
+            }
+        }
+        addresses
+    }
+
+    fn can_dial(&self, node: NodeId) -> impl Future<Output = bool> + Send {
+        probe::can_dial(&self.0, node)
     }
 
     fn set_incarnation(&self, incarnation: u64) {

@@ -31,6 +31,8 @@ pub(crate) struct PeerTable<C> {
     slots: BTreeMap<NodeId, PeerSlot<C>>,
     /// Nodes that were removed from the cluster.
     removed: BTreeSet<NodeId>,
+    /// Members that are never dialed, and may not forward calls.
+    edges: BTreeSet<NodeId>,
     /// The last serial number given to an attempt, link or lifeline.
     serial: u64,
     /// Whether this node is shutting down and no longer admits guests.
@@ -99,7 +101,14 @@ pub(crate) struct Displaced<C> {
 
 impl<C: Clone> PeerTable<C> {
     pub(crate) fn new(me: Hello) -> Self {
-        Self { me, slots: BTreeMap::new(), removed: BTreeSet::new(), serial: 0, is_leaving: false }
+        Self {
+            me,
+            slots: BTreeMap::new(),
+            removed: BTreeSet::new(),
+            edges: BTreeSet::new(),
+            serial: 0,
+            is_leaving: false,
+        }
     }
 
     /// Updates this node's hello.
@@ -110,6 +119,16 @@ impl<C: Clone> PeerTable<C> {
     /// Sets the nodes that were permanently removed.
     pub(crate) fn set_removed(&mut self, removed: BTreeSet<NodeId>) {
         self.removed = removed;
+    }
+
+    /// Sets the members that are edges.
+    pub(crate) fn set_edges(&mut self, edges: BTreeSet<NodeId>) {
+        self.edges = edges;
+    }
+
+    /// Whether a node is a known member and not an edge.
+    pub(crate) fn is_core_peer(&self, node: NodeId) -> bool {
+        self.slots.get(&node).is_some_and(|slot| !slot.guest) && !self.edges.contains(&node)
     }
 
     fn number(&mut self) -> u64 {
@@ -152,7 +171,8 @@ impl<C: Clone> PeerTable<C> {
     pub(crate) fn next(&mut self, node: NodeId) -> DialAction {
         let attempt = self.number();
         let Some(slot) = self.slots.get_mut(&node).filter(|slot| !slot.guest) else { return DialAction::Stop };
-        if slot.link.is_some() || slot.answered.is_some() || slot.dial != DialState::Idle {
+        if slot.link.is_some() || slot.answered.is_some() || slot.dial != DialState::Idle || self.edges.contains(&node)
+        {
             return DialAction::Wait;
         }
         slot.dial = DialState::Handshake(attempt);
@@ -290,9 +310,9 @@ impl<C: Clone> PeerTable<C> {
         self.slots.iter().filter_map(|(node, slot)| Some((*node, slot.link.as_ref()?)))
     }
 
-    /// Returns the peers that are not connected.
+    /// Returns the peers that should be dialed and are not connected.
     pub(crate) fn missing(&self) -> BTreeSet<NodeId> {
-        let missing = self.slots.iter().filter(|(_, slot)| !slot.guest && slot.link.is_none());
+        let missing = self.slots.iter().filter(|(node, slot)| self.is_core_peer(**node) && slot.link.is_none());
         missing.map(|(node, _)| *node).collect()
     }
 
@@ -340,15 +360,16 @@ impl<C: Clone> PeerTable<C> {
         }
     }
 
-    /// Removes all guests and returns their connections.
+    /// Removes all guests. Returns their connections and those of the edges.
     pub(crate) fn dismiss_guests(&mut self) -> Vec<Displaced<C>> {
-        let guests = self.slots.extract_if(.., |_, slot| slot.guest);
-        guests
-            .map(|(_, slot)| Displaced {
-                link: slot.link,
-                close_signal: slot.lifeline.map(|lifeline| lifeline.close_signal),
-            })
-            .collect()
+        let take = |slot: &mut PeerSlot<C>| Displaced {
+            link: slot.link.take(),
+            close_signal: slot.lifeline.take().map(|lifeline| lifeline.close_signal),
+        };
+        let dismissed = self.slots.iter_mut().filter(|(node, slot)| slot.guest || self.edges.contains(node));
+        let displaced = dismissed.map(|(_, slot)| take(slot)).collect();
+        self.slots.retain(|_, slot| !slot.guest);
+        displaced
     }
 
     /// Removes all peers and returns their connections.

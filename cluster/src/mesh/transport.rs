@@ -3,15 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
+use crate::topology::Topology;
+
 /// Sends messages to other nodes.
 pub trait Transport: Clone + Send + Sync + 'static {
-    /// Sends a request and waits up to `within` for the response.
+    /// Sends a request and waits for the response, for `within` plus a few round trips.
     fn call(
         &self,
         to: NodeId,
@@ -31,6 +34,24 @@ pub trait Transport: Clone + Send + Sync + 'static {
     /// Returns the round-trip time to each connected node, if this transport measures it.
     fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         BTreeMap::new()
+    }
+
+    /// Sets the peers that are edges. They are never dialed.
+    fn set_edges(&self, _: BTreeSet<NodeId>) {}
+
+    /// Returns the link map that this transport routes by. The caller keeps it up to date.
+    fn topology(&self) -> Topology {
+        Topology::default()
+    }
+
+    /// Returns the address that each connected node's packets currently come from.
+    fn remote_addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
+        BTreeMap::new()
+    }
+
+    /// Checks whether a node accepts a connection from a new port. Behind NAT it does not, even while it is connected.
+    fn can_dial(&self, _: NodeId) -> impl Future<Output = bool> + Send {
+        std::future::ready(true)
     }
 
     /// Sets the incarnation that this node announces from now on.

@@ -1,12 +1,13 @@
 //! The cluster interface that path actors use to acquire a path before accepting a publisher.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 use weft_proto::wire::relay::PathProgress;
 
-use super::{NodeId, State};
+use super::{NodeId, SourceRule, State};
 
 /// The reason that a claim failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,6 +25,9 @@ pub enum ClaimError {
     /// The maximum number of paths has been reached.
     #[error("the cluster has reached its maximum number of paths")]
     TooMany,
+    /// No node that may pull the source is up and reachable.
+    #[error("no node that `sourceZone` and `sourceNodes` permit is available")]
+    NoNode,
 }
 
 /// The committed ownership of a path, from this node's point of view.
@@ -91,6 +95,22 @@ pub trait OwnershipClient: Send + Sync + 'static {
     /// Like [`Self::claim`], for a path whose source this node is pulling or is about to pull.
     fn claim_source(&self, path: &PathName, take_over: bool) -> ClaimFuture {
         self.claim(path, take_over)
+    }
+
+    /// Claims an on-demand source for a local reader. If another node has to pull it, asks that node to start, and fails
+    /// with [`ClaimError::Owned`].
+    fn demand_source(&self, path: &PathName) -> ClaimFuture {
+        self.claim_source(path, false)
+    }
+
+    /// Whether this node may pull a source with this rule.
+    fn may_pull(&self, _: &SourceRule) -> bool {
+        true
+    }
+
+    /// The time to add to a claim's deadline for the distance to the other nodes.
+    fn allowance(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// Returns the epoch under which this node already owns the path, without acquiring it.

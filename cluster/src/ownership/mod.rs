@@ -16,9 +16,11 @@ mod fence;
 mod index;
 mod members;
 mod paths;
+mod sites;
+mod source_rule;
 mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod tokens;
 
 #[cfg(test)]
@@ -27,11 +29,16 @@ pub use client::{ClaimError, ClaimFuture, OwnedBy, OwnershipClient, PathOwnershi
 pub use fence::Fence;
 pub use members::{MemberRecord, MemberState, Members};
 pub use paths::{Owner, PathRecord, Paths, Standby};
+pub use sites::SourceFind;
+pub use source_rule::SourceRule;
 pub use state::State;
 pub use weft_proto::wire::entry::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
     TokenHash, TokenSigningKey,
 };
+
+/// The epoch of a source that an edge starts without a quorum. It is below every granted epoch, and is never relayed.
+pub(crate) const LOCAL_EPOCH: weft_proto::id::Epoch = weft_proto::id::Epoch(1);
 
 // The released name. `#[deprecated]` has no effect on a re-export.
 #[doc(hidden)]

@@ -1,9 +1,13 @@
 //! The replicated state, and how each entry changes it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
+use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::entry::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
     TokenSigningKey,
@@ -12,11 +16,12 @@ use weft_proto::wire::entry::{
 use super::claims::Claims;
 use super::members::{MemberState, Members};
 use super::paths::{Owner, Paths, Standby};
+use super::sites::{Sites, SourceFind};
 use super::tokens::Tokens;
 use crate::limits::{DOCUMENT_BYTES_MAX, REVISIONS_BYTES_MAX, REVISIONS_KEPT};
 
 /// The cluster's replicated state.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     base: u64,
     level: u32,
@@ -27,12 +32,56 @@ pub struct State {
     /// Configurations with their revision numbers, oldest first.
     revisions: VecDeque<(u64, String)>,
     signing_key: Option<TokenSigningKey>,
+    sites: Sites,
 }
+
+/// `sites` follows its level number, and only if it is in use. Until then, older releases can read the state.
+impl Encode for State {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites } = self;
+        (base, level, members, paths, claims, tokens, revisions, signing_key).encode(encoder)?;
+        if *sites == Sites::default() { Ok(()) } else { (SITES_LEVEL, sites).encode(encoder) }
+    }
+}
+
+impl<Context> Decode<Context> for State {
+    fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (base, level, members, paths, claims, tokens, revisions, signing_key) = Decode::decode(decoder)?;
+        let sites = match u32::decode(decoder) {
+            Ok(SITES_LEVEL) => Sites::decode(decoder)?,
+            Ok(_) | Err(DecodeError::UnexpectedEnd { .. }) => Sites::default(),
+            Err(error) => return Err(error),
+        };
+        Ok(Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites })
+    }
+}
+
+bincode::impl_borrow_decode!(State);
 
 impl State {
     /// Returns the cluster's members.
     pub const fn members(&self) -> &Members {
         &self.members
+    }
+
+    /// Returns the members that joined as edges.
+    pub const fn edges(&self) -> &BTreeSet<NodeId> {
+        &self.sites.edges
+    }
+
+    /// Whether a member joined as an edge.
+    pub fn is_edge(&self, node: NodeId) -> bool {
+        self.sites.edges.contains(&node)
+    }
+
+    /// Whether a node is a member and not an edge.
+    pub fn is_core(&self, node: NodeId) -> bool {
+        self.members.get(node).is_some() && !self.is_edge(node)
+    }
+
+    /// Returns the record of the node that reached a path's source after others had failed.
+    pub fn source_find(&self, path: &PathName) -> Option<&SourceFind> {
+        self.sites.finds.get(path)
     }
 
     /// Returns the ownership records of all paths.
@@ -72,7 +121,8 @@ impl State {
 
     /// Returns a copy without secrets, namely the join tokens and the signing key.
     pub fn without_secrets(&self) -> Self {
-        Self { tokens: Tokens::default(), signing_key: None, ..self.clone() }
+        let sites = Sites { edge_tokens: BTreeSet::new(), ..self.sites.clone() };
+        Self { tokens: Tokens::default(), signing_key: None, sites, ..self.clone() }
     }
 
     /// Returns a copy without secrets in which `node` is the only member and no path has an owner. Future epochs exceed
@@ -87,6 +137,7 @@ impl State {
             state.lose(gone, answer);
         }
         state.lose(node, EntryResponse::Done);
+        state.sites = Sites::default();
         if state.members.get(node).is_none() {
             // A restored node has a newly generated id, so it is not a member yet.
             state.members.join(node, facts);
@@ -105,15 +156,9 @@ impl State {
             }
             Entry::RaiseLevel { level } => self.raise_level(*level),
             Entry::Join { node, facts, token } => self.join(*node, facts, *token),
-            Entry::Remove { node } => {
-                let answer = self.members.remove(*node);
-                self.lose(*node, answer)
-            }
+            Entry::Remove { node } => self.remove(*node),
             Entry::NodeUp { facts, .. } if facts.level < self.level => EntryResponse::Refused(EntryRefusal::TooOld),
-            Entry::NodeUp { node, incarnation, facts } => {
-                let answer = self.members.up(*node, *incarnation, facts);
-                self.lose(*node, answer)
-            }
+            Entry::NodeUp { node, incarnation, facts } => self.node_up(*node, *incarnation, facts),
             Entry::NodeDown { node, incarnation, plan } => self.node_down(index, *node, *incarnation, plan),
             Entry::Drain { node, incarnation, drained } => self.members.drain(*node, *incarnation, *drained),
             Entry::Claim { id, path, kind, now_micros, take_over } => {
@@ -128,6 +173,19 @@ impl State {
             Entry::Configure { expected, document } => self.configure(index, *expected, document),
             Entry::Seal { key } => {
                 self.signing_key.get_or_insert(*key);
+                EntryResponse::Done
+            }
+            Entry::AddEdgeToken { hash, expires_micros } => {
+                let answer = self.tokens.add(*hash, *expires_micros);
+                self.sites.edge_tokens.insert(*hash);
+                self.sites.edge_tokens.retain(|hash| self.tokens.is_unused(hash));
+                answer
+            }
+            Entry::SourceFound { node, .. } if self.members.get(*node).is_none() => {
+                EntryResponse::Refused(EntryRefusal::NotAMember)
+            }
+            Entry::SourceFound { path, node, failures } => {
+                self.sites.record_find(index, path, *node, failures);
                 EntryResponse::Done
             }
             #[cfg(debug_assertions)]
@@ -205,6 +263,25 @@ impl State {
         done(serving.and_then(|()| self.paths.add_standby(path, Standby { claim: id, rank })))
     }
 
+    fn remove(&mut self, node: NodeId) -> EntryResponse {
+        let answer = self.members.remove(node);
+        if self.sites.remove(node) {
+            // The edge may have been stolen, and its disk has this key. The remaining nodes propose a new one.
+            self.signing_key = None;
+        }
+        self.lose(node, answer)
+    }
+
+    fn node_up(&mut self, node: NodeId, incarnation: u64, facts: &MemberInfo) -> EntryResponse {
+        let mut facts = facts.clone();
+        if let Some(joined) = self.members.get(node).filter(|_| self.is_edge(node)) {
+            // These decide which sources an edge gets, so it cannot change them.
+            (facts.name, facts.zone, facts.witness) = (joined.facts.name.clone(), joined.facts.zone.clone(), false);
+        }
+        let answer = self.members.up(node, incarnation, &facts);
+        self.lose(node, answer)
+    }
+
     fn node_down(&mut self, index: u64, node: NodeId, incarnation: u64, plan: &[PathMove]) -> EntryResponse {
         let answer = self.members.down(node, incarnation);
         if answer != EntryResponse::Done {
@@ -261,11 +338,27 @@ impl State {
         if facts.level < self.level {
             return EntryResponse::Refused(EntryRefusal::BadLevel);
         }
+        let is_edge = token.is_some_and(|token| self.sites.edge_tokens.contains(&token.hash));
+        if is_edge && let Err(refusal) = self.check_edge(node, facts) {
+            return EntryResponse::Refused(refusal);
+        }
         let answer = self.members.join(node, facts);
         if let (EntryResponse::Done, Some(invitation)) = (answer, token) {
             self.tokens.spend(&invitation, node);
+            if self.sites.edge_tokens.remove(&invitation.hash) {
+                self.sites.edges.insert(node);
+            }
         }
         answer
+    }
+
+    fn check_edge(&self, node: NodeId, facts: &MemberInfo) -> Result<(), EntryRefusal> {
+        // A valid token also gets an absent member a new certificate. An edge's token must not get that of a core node.
+        if self.is_core(node) {
+            return Err(EntryRefusal::BadToken);
+        }
+        let is_name_used = self.members.iter().any(|(_, member)| member.facts.name == facts.name);
+        if is_name_used && !self.is_edge(node) { Err(EntryRefusal::NameUsed) } else { Ok(()) }
     }
 
     fn raise_level(&mut self, level: u32) -> EntryResponse {

@@ -5,6 +5,7 @@ use weft_proto::id::{Epoch, PathName};
 use super::*;
 
 mod properties;
+pub(crate) mod sites;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);

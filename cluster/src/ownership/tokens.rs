@@ -30,6 +30,11 @@ impl Tokens {
         EntryResponse::Done
     }
 
+    /// Whether the token is still stored as unused.
+    pub(super) fn is_unused(&self, hash: &TokenHash) -> bool {
+        self.valid.contains_key(hash)
+    }
+
     /// Checks that the token is unused and has not expired.
     pub(super) fn check(&self, invitation: &PresentedToken) -> Result<(), EntryRefusal> {
         let valid = self.valid.get(&invitation.hash).is_some_and(|expires| invitation.now_micros < *expires);

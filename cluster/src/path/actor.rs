@@ -192,7 +192,9 @@ impl PathActor {
         debug!(%path, "publisher wanted");
         match self.directory.relays.get().filter(|_| self.is_elsewhere()) {
             Some(relays) => relays.want(self.shared.clone()),
-            None if self.shared.policy().source.is_some() => self.registry.do_send(SourceDemand { path: path.clone() }),
+            None if self.shared.policy().source.is_some() => {
+                self.registry.do_send(SourceDemand { path: path.clone(), is_delegated: false });
+            }
             None => {}
         }
     }

@@ -10,7 +10,7 @@ use super::assignments::Assignments;
 use super::core::PathSettings;
 use super::shared::{PathShared, SessionInfo};
 use crate::clock::Clock;
-use crate::ownership::{OwnedBy, OwnershipClient};
+use crate::ownership::{OwnedBy, OwnershipClient, SourceRule};
 use crate::stream::{Budget, StartLimits, StreamSettings};
 
 /// The configuration of one path.
@@ -82,6 +82,11 @@ pub trait Policy: Send + Sync + 'static {
     fn sources(&self) -> Arc<[PathName]> {
         Arc::default()
     }
+
+    /// Where a path's source, command or filler may run; `None` if it has none.
+    fn source_rule(&self, _: &PathName) -> Option<SourceRule> {
+        None
+    }
 }
 
 /// Starts and stops the relaying of other nodes' paths to this one.
@@ -137,6 +142,15 @@ impl Directory {
 
     pub(crate) fn find(&self, path: &PathName) -> Option<Arc<PathShared>> {
         self.paths.read().get(path).cloned()
+    }
+
+    /// Returns the path's source, if its rule lets this node pull it.
+    pub(crate) fn source_for_here(&self, path: &PathName) -> Option<PulledSource> {
+        let source = self.policy.path(path)?.source?;
+        // A standalone node runs every source, so that a cluster's configuration can be tried on it.
+        let is_permitted =
+            !self.is_clustered() || self.policy.source_rule(path).is_none_or(|rule| self.ownership.may_pull(&rule));
+        is_permitted.then_some(source)
     }
 
     /// Whether there can be other nodes. A standalone node has no relays.

@@ -15,7 +15,8 @@ impl Registry {
     /// Assigns a path that is always hosted to this node, if it has become the owner for a client.
     pub(super) fn host_if_owned(&self, path: &PathName, ctx: &mut Context<Self>) {
         let is_hosted = self.directory.policy.path(path).is_some_and(|policy| policy.is_always_hosted());
-        if !is_hosted || self.directory.assignments.of(path).is_some() {
+        if !is_hosted || self.directory.source_for_here(path).is_none() || self.directory.assignments.of(path).is_some()
+        {
             return;
         }
         let (held, path) = (self.directory.ownership.held(path).into_actor(self), path.clone());

@@ -34,11 +34,20 @@ pub(crate) struct TakeSource {
     pub(crate) path: PathName,
 }
 
+/// Cancels a [`TakeSource`] whose source has not delivered media.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct CancelTake {
+    pub(crate) path: PathName,
+}
+
 /// A reader wants a source that is pulled on demand.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct SourceDemand {
     pub(crate) path: PathName,
+    /// Another node has the reader, and has chosen this one.
+    pub(crate) is_delegated: bool,
 }
 
 /// An on-demand source is no longer needed.
@@ -52,8 +61,10 @@ pub(crate) struct SourceDemandGone {
 const TAKEOVER_CLAIM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Applies the short takeover timeout to a claim.
-pub(super) fn with_takeover_timeout(claim: ClaimFuture) -> ClaimFuture {
-    Box::pin(async { tokio::time::timeout(TAKEOVER_CLAIM_TIMEOUT, claim).await.unwrap_or(Err(ClaimError::NoQuorum)) })
+pub(super) fn with_takeover_timeout(claim: ClaimFuture, allowance: Duration) -> ClaimFuture {
+    Box::pin(async move {
+        tokio::time::timeout(TAKEOVER_CLAIM_TIMEOUT + allowance, claim).await.unwrap_or(Err(ClaimError::NoQuorum))
+    })
 }
 
 impl Registry {
@@ -102,10 +113,10 @@ impl Registry {
         }
     }
 
-    /// Applies a configuration change: releases the sources that were removed and updates the others.
+    /// Applies a configuration change: releases the sources that were removed or belong elsewhere, and updates the others.
     pub(super) fn review_assignments(&mut self, ctx: &Context<Self>) {
         for path in self.directory.assignments.paths() {
-            match self.directory.policy.path(&path).and_then(|policy| policy.source) {
+            match self.directory.source_for_here(&path) {
                 None => self.give_up(&path),
                 Some(source) => {
                     self.directory.assignments.assign(&path, &source);
@@ -149,15 +160,18 @@ impl Handler<TakeSource> for Registry {
     type Result = ();
 
     fn handle(&mut self, TakeSource { path }: TakeSource, ctx: &mut Self::Context) {
-        let source = self.directory.policy.path(&path).and_then(|policy| policy.source);
+        let source = self.directory.source_for_here(&path);
         let (Some(source), None) = (source, self.directory.assignments.of(&path)) else { return };
         if source.is_hosted() {
             return self.take_hosted(path, ctx);
         }
-        self.taking_over.insert(path.clone());
+        self.takeovers += 1;
+        let number = self.takeovers;
+        self.taking_over.insert(path.clone(), number);
         self.directory.assignments.assign(&path, &source);
         ctx.run_later(TAKEOVER_TIMEOUT, move |this, _| {
-            if this.taking_over.remove(&path) {
+            if this.taking_over.get(&path) == Some(&number) {
+                this.taking_over.remove(&path);
                 warn!(%path, "taking over the source timed out: it stays on its current node");
                 this.directory.assignments.unassign(&path);
             }
@@ -165,12 +179,24 @@ impl Handler<TakeSource> for Registry {
     }
 }
 
+impl Handler<CancelTake> for Registry {
+    type Result = ();
+
+    fn handle(&mut self, CancelTake { path }: CancelTake, _: &mut Self::Context) {
+        if self.taking_over.remove(&path).is_some() {
+            self.directory.assignments.unassign(&path);
+        }
+    }
+}
+
 impl Handler<SourceDemand> for Registry {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, SourceDemand { path }: SourceDemand, _: &mut Self::Context) -> Self::Result {
-        let claim = self.directory.ownership.claim_source(&path, false).into_actor(self);
-        Box::pin(claim.map(move |claimed, this, ctx| match claimed {
+    fn handle(&mut self, SourceDemand { path, is_delegated }: SourceDemand, _: &mut Self::Context) -> Self::Result {
+        let ownership = &self.directory.ownership;
+        let is_here = is_delegated || !self.directory.is_clustered();
+        let claim = if is_here { ownership.claim_source(&path, false) } else { ownership.demand_source(&path) };
+        Box::pin(claim.into_actor(self).map(move |claimed, this, ctx| match claimed {
             Ok(epoch) => match this.directory.policy.path(&path).and_then(|policy| policy.source) {
                 Some(source) => {
                     this.directory.assignments.assign(&path, &source);
@@ -178,7 +204,7 @@ impl Handler<SourceDemand> for Registry {
                 }
                 None => this.directory.ownership.let_go(&path),
             },
-            // Another node claimed the source at the same time and won.
+            // Another node has to pull the source, or claimed it at the same time and won.
             Err(ClaimError::Owned(_)) => {
                 debug!(%path, "another node pulls the source");
                 if let (Some(relays), Some(shared)) = (this.directory.relays.get(), this.directory.find(&path)) {

@@ -64,7 +64,7 @@ impl From<ClaimError> for PublishError {
         match error {
             ClaimError::Owned(_) => Self::PublishedElsewhere,
             ClaimError::NoQuorum => Self::NoQuorum,
-            ClaimError::NotServing => Self::NotServing,
+            ClaimError::NotServing | ClaimError::NoNode => Self::NotServing,
             ClaimError::TooMany => Self::NotConfigured,
         }
     }

@@ -3,7 +3,7 @@
 //! actix drops an actor whose handler panicked and does not restart it. The registry detects this from a failed send or
 //! its periodic sweep, and rebuilds the core from [`PathShared`]. Publishers and readers are not affected.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::future::ready;
 use std::num::NonZeroU8;
 use std::pin::Pin;
@@ -50,8 +50,10 @@ pub(crate) struct Registry {
     followed: Option<u64>,
     /// The paths that have standbys.
     pub(super) standby_paths: StandbyPaths,
-    /// Paths of other nodes whose sources this one is about to take over.
-    pub(super) taking_over: HashSet<PathName>,
+    /// Paths of other nodes whose sources this one is about to take over, each with the number of its attempt.
+    pub(super) taking_over: HashMap<PathName, u64>,
+    /// The number of the last attempt.
+    pub(super) takeovers: u64,
 }
 
 /// A request to publish to a path.
@@ -133,7 +135,8 @@ impl Registry {
             claim_tracker: ClaimTracker::default(),
             followed: None,
             standby_paths: StandbyPaths::default(),
-            taking_over: HashSet::new(),
+            taking_over: HashMap::new(),
+            takeovers: 0,
         }
     }
 
@@ -365,10 +368,10 @@ impl Handler<PublishRequest> for Registry {
         }
         // The path must be owned before it is published.
         let take_over = self.claim_tracker.begin_claim(&path, &policy.life) && standby.is_none();
-        let is_taken = origin == PublisherOrigin::Source && self.taking_over.remove(&path);
+        let is_taken = origin == PublisherOrigin::Source && self.taking_over.remove(&path).is_some();
         let ownership = &self.directory.ownership;
         let claim = match pulled {
-            true if is_taken => with_takeover_timeout(ownership.claim_source(&path, true)),
+            true if is_taken => with_takeover_timeout(ownership.claim_source(&path, true), ownership.allowance()),
             true => ownership.held(&path),
             false if policy.is_always_hosted() => ownership.claim_source(&path, take_over),
             false => ownership.claim(&path, take_over),

@@ -5,5 +5,5 @@
 
 mod plan;
 
-pub(crate) use plan::mix;
 pub use plan::{PlacementCandidate, Source, place, spread};
+pub(crate) use plan::{mix, spread_among};

@@ -39,24 +39,33 @@ const WEIGHT_MIN: f64 = 0.001;
 
 /// Picks the node that should pull a source, or `None` if there are no candidates.
 pub fn place(source: &Source, candidates: &[PlacementCandidate]) -> Option<NodeId> {
-    place_with(source, candidates, &BTreeMap::new(), 0.0)
+    place_with(source, candidates.iter(), &BTreeMap::new(), 0.0)
 }
 
 /// Picks a node for each source, in order. Each placement adds `cost` to that node's load, so that a dead node's
 /// sources spread over the remaining nodes before any of them reports a new load.
 pub fn spread(sources: &[Source], candidates: &[PlacementCandidate], cost: f64) -> Vec<Option<NodeId>> {
+    spread_among(sources, |_| candidates, cost)
+}
+
+/// Like [`spread`], but each source has its own candidates.
+pub(crate) fn spread_among<'a, C: IntoIterator<Item = &'a PlacementCandidate>>(
+    sources: &[Source],
+    candidates: impl Fn(&Source) -> C,
+    cost: f64,
+) -> Vec<Option<NodeId>> {
     let mut placed = BTreeMap::new();
     let mut place_one = |source| {
-        let node = place_with(source, candidates, &placed, cost)?;
+        let node = place_with(source, candidates(source).into_iter(), &placed, cost)?;
         *placed.entry(node).or_insert(0u32) += 1;
         Some(node)
     };
     sources.iter().map(&mut place_one).collect()
 }
 
-fn place_with(
+fn place_with<'a>(
     source: &Source,
-    candidates: &[PlacementCandidate],
+    candidates: impl Iterator<Item = &'a PlacementCandidate>,
     placed: &BTreeMap<NodeId, u32>,
     cost: f64,
 ) -> Option<NodeId> {
@@ -67,7 +76,7 @@ fn place_with(
         let weight = if near { free } else { free * OTHER_ZONE };
         -weight / unit(mix(source.path.as_str(), candidate.node)).ln()
     };
-    let scored = candidates.iter().map(|candidate| (score(candidate), candidate.node));
+    let scored = candidates.map(|candidate| (score(candidate), candidate.node));
     // Ties are very unlikely. Break them by id, so that all nodes agree.
     scored.max_by(|(a, node_a), (b, node_b)| a.total_cmp(b).then(node_a.cmp(node_b))).map(|(_, node)| node)
 }

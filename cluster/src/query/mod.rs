@@ -17,6 +17,7 @@ use crate::limits::{QUERIES_IN_FLIGHT_MAX, QUERY_BYTES_MAX};
 use crate::mesh::Transport;
 use crate::ownership::{MemberState, NodeId, State};
 use crate::raft::SharedState;
+use crate::topology::allowance;
 
 #[cfg(test)]
 mod tests;
@@ -65,18 +66,46 @@ impl<T: Transport> QueryClient<T> {
         &self.transport
     }
 
-    /// Queries all other members and waits up to `within`. Members known to be down count as missing immediately.
+    /// Queries all other members and waits up to `within`, plus a few round trips to each. Members known to be down count as
+    /// missing immediately.
     pub async fn query_all(&self, question: &[u8], within: Duration) -> QueryResponses {
         let QueryTargets { ask, missing } = round(self.me, &self.state.read());
         let asked = ask.into_iter().map(|(node, name)| (node, name, question.to_vec())).collect();
         self.gather(asked, missing, within).await
     }
 
+    /// Like [`Self::query_all`], but only among core nodes: for secrets, and answers that must be trustworthy. An edge
+    /// asks nobody.
+    pub async fn query_core(&self, question: &[u8], within: Duration) -> QueryResponses {
+        let QueryTargets { ask, missing } = {
+            let state = self.state.read();
+            round_among(self.me, &state, |node| !state.is_edge(node) && !state.is_edge(self.me))
+        };
+        let asked = ask.into_iter().map(|(node, name)| (node, name, question.to_vec())).collect();
+        self.gather(asked, missing, within).await
+    }
+
     /// Sends each of the given nodes its own query.
     pub async fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> QueryResponses {
-        let named = |(node, question)| (node, label(&self.state.read(), node), question);
-        let asked = questions.into_iter().map(named).collect();
-        self.gather(asked, Vec::new(), within).await
+        self.gather(self.named(questions), Vec::new(), within).await
+    }
+
+    /// Like [`Self::query_each`], for queries that take seconds and have small responses. They do not wait for other
+    /// queries, nor delay them.
+    pub async fn query_slowly(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> QueryResponses {
+        gather(&self.transport, self.named(questions), Vec::new(), Instant::now() + within).await
+    }
+
+    fn named(&self, questions: Vec<(NodeId, Vec<u8>)>) -> Vec<QueryFuture> {
+        let state = self.state.read();
+        questions.into_iter().map(|(node, question)| (node, label(&state, node), question)).collect()
+    }
+
+    /// Queries that wait for a far node hold their turn longer, so those behind them may wait longer too.
+    fn longest_allowance(&self, asked: &[QueryFuture]) -> Duration {
+        let topology = self.transport.topology();
+        let map = topology.read();
+        allowance(asked.iter().map(|(node, ..)| map.round_trip(self.me, *node)).max().unwrap_or_default())
     }
 
     async fn gather(&self, asked: Vec<QueryFuture>, missing: Vec<String>, within: Duration) -> QueryResponses {
@@ -84,11 +113,11 @@ impl<T: Transport> QueryClient<T> {
         if asked.is_empty() {
             return QueryResponses { parts: Vec::new(), missing };
         }
-        let Ok(Ok(_turn)) = timeout_at(deadline, self.asking.acquire()).await else {
+        let Ok(Ok(_turn)) = timeout_at(deadline + self.longest_allowance(&asked), self.asking.acquire()).await else {
             let names = asked.into_iter().map(|(_, name, _)| name);
             return QueryResponses { parts: Vec::new(), missing: sorted(missing.into_iter().chain(names)) };
         };
-        gather(&self.transport, asked, missing, deadline).await
+        gather(&self.transport, asked, missing, deadline.max(Instant::now() + within / 2)).await
     }
 }
 
@@ -102,7 +131,11 @@ struct QueryTargets {
 }
 
 fn round(me: NodeId, state: &State) -> QueryTargets {
-    let members = || state.members().iter().filter(|(node, _)| *node != me);
+    round_among(me, state, |_| true)
+}
+
+fn round_among(me: NodeId, state: &State, is_asked: impl Fn(NodeId) -> bool) -> QueryTargets {
+    let members = || state.members().iter().filter(|(node, _)| *node != me && is_asked(*node));
     let is_known_down = |state| state == MemberState::Down;
     let is_back = |name: &str| {
         state.members().iter().any(|(_, member)| member.facts.name == name && !is_known_down(member.state))

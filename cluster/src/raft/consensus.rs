@@ -15,9 +15,10 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse
 use weft_proto::wire::entry::{Entry, EntryResponse, NodeId};
 use weft_proto::wire::{levels, raft as wire};
 
+use super::batch::transfer_time;
 use super::clock;
 use super::disk::{Disk, DiskImage};
-use super::log::LogStore;
+use super::log::{LogStore, entry_weight};
 use super::network::NetworkFactory;
 use super::spans::trace_commit;
 use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
@@ -25,6 +26,7 @@ use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
 use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::mesh::Transport;
 use crate::metrics::METRICS;
+use crate::topology::Topology;
 
 /// Raft heartbeat and election timings. All nodes should use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,6 +135,7 @@ pub struct Consensus<T> {
     log: LogStore,
     disk: Arc<dyn Disk>,
     transport: T,
+    topology: Topology,
     state: SharedState,
     incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
 }
@@ -188,7 +191,16 @@ impl<T: Transport> Consensus<T> {
         let network = NetworkFactory::new(id, transport.clone());
         let raft = Raft::new(id, Arc::new(settings), network, log.clone(), machine).await;
         let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
-        Ok(Self { id, raft, log, disk, transport, state, incoming_snapshot: Arc::default() })
+        Ok(Self {
+            id,
+            raft,
+            log,
+            disk,
+            topology: transport.topology(),
+            transport,
+            state,
+            incoming_snapshot: Arc::default(),
+        })
     }
 
     /// Initializes a new cluster with these voters, including this node. Call it once per cluster, on one node, which
@@ -240,6 +252,11 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
+    /// The time that commits and reads get on top of their deadlines, for the distance to the other core nodes.
+    pub fn allowance(&self) -> Duration {
+        self.topology.read().commit_allowance(self.id)
+    }
+
     /// The disk error that is blocking durable writes, if any. Requests would hang inside Raft, so they are refused.
     fn stalled(&self) -> Option<String> {
         self.disk.failure().filter(|failure| failure.waits).map(|failure| failure.cause)
@@ -268,7 +285,7 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn propose_until(&self, entry: &Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + within + self.allowance();
         let attempts = async {
             let mut hint = None;
             loop {
@@ -291,17 +308,22 @@ impl<T: Transport> Consensus<T> {
         let Some(leader) = hint.or(known).filter(|leader| *leader != self.id) else {
             return self.propose_here(entry).await;
         };
-        match self.ask(leader, ControlRequest::Propose(entry.clone())).await {
+        match self.ask(leader, ControlRequest::Propose(entry.clone()), self.attempt_timeout(entry)).await {
             Some(ControlResponse::Proposed(proposed)) => Ok(proposed),
             _ => Ok(ProposeResponse::NotLeader(None)),
         }
     }
 
+    /// A large entry on a thin line is not proposed again while it is still being sent.
+    fn attempt_timeout(&self, entry: &Entry) -> Duration {
+        ATTEMPT_TIMEOUT + self.allowance() + transfer_time(entry_weight(entry))
+    }
+
     /// Sends a request to the leader. Gives up when the leader changes, so a dead leader costs only one election.
-    async fn ask(&self, leader: NodeId, request: ControlRequest) -> Option<ControlResponse> {
+    async fn ask(&self, leader: NodeId, request: ControlRequest, within: Duration) -> Option<ControlResponse> {
         tokio::select! {
             biased;
-            answer = self.transport.call(leader, request, ATTEMPT_TIMEOUT) => answer.ok(),
+            answer = self.transport.call(leader, request, within) => answer.ok(),
             () = self.leader_changed(leader) => None,
         }
     }
@@ -324,7 +346,7 @@ impl<T: Transport> Consensus<T> {
 
     async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
         let begun = Instant::now();
-        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.raft.client_write(entry.clone())).await {
+        match tokio::time::timeout(self.attempt_timeout(entry), self.raft.client_write(entry.clone())).await {
             Ok(Ok(written)) => {
                 let (index, answer) = (written.log_id.index, written.data);
                 trace_commit(index, entry, answer, &self.state.read(), begun.elapsed());
@@ -342,7 +364,7 @@ impl<T: Transport> Consensus<T> {
     /// Waits until this node has applied everything committed before the call. Reads from [`Self::state`] are then
     /// linearizable.
     pub async fn catch_up(&self, within: Duration) -> Result<(), ProposeError> {
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + within + self.allowance();
         let reads = async {
             loop {
                 match self.read_index().await? {
@@ -361,14 +383,19 @@ impl<T: Transport> Consensus<T> {
     async fn read_index(&self) -> Result<ReadIndex, ProposeError> {
         let leader = self.leader()?;
         let Some(leader) = leader.filter(|leader| *leader != self.id) else { return self.read_index_here().await };
-        match self.ask(leader, ControlRequest::ReadIndex(())).await {
+        match self.ask(leader, ControlRequest::ReadIndex(()), ATTEMPT_TIMEOUT).await {
             Some(ControlResponse::ReadIndex(index)) => Ok(index),
             _ => Ok(ReadIndex::Unsure),
         }
     }
 
     async fn read_index_here(&self) -> Result<ReadIndex, ProposeError> {
-        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+        match tokio::time::timeout(
+            ATTEMPT_TIMEOUT + self.allowance(),
+            self.raft.ensure_linearizable(ReadPolicy::ReadIndex),
+        )
+        .await
+        {
             Ok(Ok(read)) => Ok(ReadIndex::At(Some(read.log_id().index))),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 Ok(ReadIndex::NotLeader(forward.leader_id))
@@ -458,6 +485,11 @@ impl<T: Transport> Consensus<T> {
             | ControlRequest::Rekey(_)
             | ControlRequest::IsMember(_)
             | ControlRequest::Reached(_)
+            | ControlRequest::Links(_)
+            | ControlRequest::Forward(_)
+            | ControlRequest::Forwarded(_)
+            | ControlRequest::DialBack(())
+            | ControlRequest::Demand(_)
             | ControlRequest::Query(_) => ControlResponse::Unsupported(()),
             ControlRequest::ReadIndex(()) => {
                 self.read_index_here().await.map_or(ControlResponse::Unable(()), ControlResponse::ReadIndex)

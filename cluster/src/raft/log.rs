@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use weft_proto::wire::entry::Entry;
 use weft_proto::wire::{from_bytes, raft as wire, to_bytes};
 
+use super::batch::BATCH_BYTES_MAX;
 use super::disk::{Disk, DiskImage, Write};
 use super::types::{self, LogEntry, LogId, TypeConfig, Vote};
 
@@ -111,22 +112,29 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let enough = |entry: &LogEntry| {
             let first = bytes == 0;
             bytes += weight(entry);
-            first || bytes <= BATCH_BYTES
+            first || bytes <= BATCH_BYTES_MAX
         };
         Ok(inner.entries.range(start..end).map(|(_, entry)| entry).cloned().take_while(enough).collect())
     }
 }
 
-/// The maximum size of a replication batch. Two maximum-size configurations exceed it.
-const BATCH_BYTES: usize = 4 << 20;
-
-fn weight(entry: &LogEntry) -> usize {
+/// The approximate size of a log entry.
+pub(super) fn weight(entry: &LogEntry) -> usize {
     match &entry.payload {
-        types::Payload::Normal(Entry::Configure { document, .. }) => document.len() + 256,
-        types::Payload::Normal(Entry::NodeDown { plan, .. }) => plan.len() * 64 + 256,
-        _ => 256,
+        types::Payload::Normal(entry) => entry_weight(entry),
+        _ => SMALL_ENTRY_BYTES,
     }
 }
+
+pub(super) fn entry_weight(entry: &Entry) -> usize {
+    match entry {
+        Entry::Configure { document, .. } => document.len() + SMALL_ENTRY_BYTES,
+        Entry::NodeDown { plan, .. } => plan.len() * 64 + SMALL_ENTRY_BYTES,
+        _ => SMALL_ENTRY_BYTES,
+    }
+}
+
+const SMALL_ENTRY_BYTES: usize = 256;
 
 impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;

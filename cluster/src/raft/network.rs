@@ -12,14 +12,18 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use tokio::time::Instant;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::raft as wire;
 
+use super::batch::BatchBudget;
 use super::clock::stretch;
+use super::log::weight;
 use super::types::{self, Snapshot, TypeConfig, Vote};
 use crate::limits::SNAPSHOT_PART_BYTES;
 use crate::mesh::{CallError, Transport};
+use crate::topology::Topology;
 
 /// Creates a [`RaftClient`] for each Raft peer.
 #[derive(Clone)]
@@ -36,7 +40,18 @@ pub(crate) struct RaftClient<T> {
     transport: T,
     /// The number of consecutive snapshot timeouts.
     late: u32,
+    budget: BatchBudget,
+    topology: Topology,
+    /// Whether openraft uses this client for heartbeats only.
+    is_for_heartbeats: bool,
+    /// When an edge was last sent a heartbeat.
+    heartbeat_sent: Option<Instant>,
+    /// The highest index that the peer has acknowledged to this client.
+    acknowledged: Option<u64>,
 }
+
+/// How often an edge gets a heartbeat. It never starts an election, and only needs to learn the commit index.
+const EDGE_HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// openraft suggests one heartbeat interval for every message, which is too short for a follower that writes many entries or
 /// needs a retransmission. This does not extend heartbeats: openraft itself abandons those after one interval.
@@ -47,10 +62,10 @@ const RPC_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 const RPC_TIMEOUT_FACTOR: u32 = 4;
 
 /// The timeout for one snapshot part, after which the whole snapshot is resent. It is short so that a lost part does
-/// not delay a follower once the link recovers. It doubles after each timeout, up to 32 s, enough for one part at 64
+/// not delay a follower once the link recovers. It doubles after each timeout, up to 128 s, enough for one part at 16
 /// kbit/s.
 const PART_TIMEOUT: Duration = Duration::from_secs(2);
-const DOUBLINGS_MAX: u32 = 4;
+const DOUBLINGS_MAX: u32 = 6;
 
 /// The lowest assumed disk speed in bytes per second. The last part is acknowledged only after the whole snapshot is
 /// written and decoded.
@@ -70,13 +85,86 @@ impl<T: Transport> RaftNetworkFactory<TypeConfig> for NetworkFactory<T> {
     type Network = RaftClient<T>;
 
     async fn new_client(&mut self, peer: NodeId, _: &EmptyNode) -> RaftClient<T> {
-        RaftClient { id: self.id, peer, transport: self.transport.clone(), late: 0 }
+        RaftClient::new(self.id, peer, self.transport.clone())
+    }
+
+    async fn new_heartbeat_client(&mut self, peer: NodeId, _: &EmptyNode) -> RaftClient<T> {
+        RaftClient { is_for_heartbeats: true, ..RaftClient::new(self.id, peer, self.transport.clone()) }
     }
 }
 
 type Rpc<V> = Result<V, RPCError<TypeConfig>>;
 
 impl<T: Transport> RaftClient<T> {
+    fn new(id: NodeId, peer: NodeId, transport: T) -> Self {
+        let (budget, topology) = (BatchBudget::new(), transport.topology());
+        Self {
+            id,
+            peer,
+            transport,
+            late: 0,
+            budget,
+            topology,
+            is_for_heartbeats: false,
+            heartbeat_sent: None,
+            acknowledged: None,
+        }
+    }
+
+    fn is_edge(&self) -> bool {
+        self.topology.read().is_edge(self.peer)
+    }
+
+    /// Sends an edge only some of the heartbeats, and does not wait: openraft would abandon the call long before a
+    /// distant edge responds, and the response does not count towards the leader's lease.
+    fn heartbeat_to_edge(&mut self, rpc: AppendEntriesRequest<TypeConfig>) {
+        if self.heartbeat_sent.is_none_or(|sent| sent.elapsed() >= EDGE_HEARTBEAT) {
+            self.heartbeat_sent = Some(Instant::now());
+            let (transport, peer, request) = (self.transport.clone(), self.peer, append_to_wire(rpc));
+            tokio::task::spawn_local(async move {
+                transport.call(peer, ControlRequest::Append(request), EDGE_HEARTBEAT).await
+            });
+        }
+    }
+
+    /// Sends as many of the entries as suit the link. openraft sends the rest again.
+    async fn append(
+        &mut self,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
+        within: Duration,
+    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+        let (count, bytes) = self.budget.fit(rpc.entries.iter().map(weight));
+        let is_partial = count < rpc.entries.len();
+        rpc.entries.truncate(count);
+        let (previous, last) = (rpc.prev_log_id.map(|id| id.index), rpc.entries.last().map(|entry| entry.log_id));
+        let (request, within) =
+            (ControlRequest::Append(append_to_wire(rpc)), within + self.budget.transfer_time(bytes));
+        let begun = Instant::now();
+        let response = self.call(RPCTypes::AppendEntries, request, within).await;
+        if matches!(response, Err(RPCError::Timeout(_))) {
+            self.budget.timed_out();
+        }
+        let ControlResponse::Appended(response) = response? else { return Err(unexpected_response()) };
+        match response {
+            wire::AppendResponse::All => {
+                let round_trip = self.topology.read().round_trip(self.id, self.peer);
+                self.budget.acknowledged(bytes, begun.elapsed().saturating_sub(round_trip));
+                self.acknowledged = self.acknowledged.max(last.map(|id| id.index)).max(previous);
+                Ok(if is_partial {
+                    AppendEntriesResponse::PartialSuccess(last)
+                } else {
+                    AppendEntriesResponse::Success
+                })
+            }
+            wire::AppendResponse::Conflict if previous > self.acknowledged => Ok(AppendEntriesResponse::Conflict),
+            // With any other response, a stolen edge could depose the leader or corrupt its record of progress.
+            _ if self.is_edge() => Err(unexpected_response()),
+            wire::AppendResponse::Conflict => Ok(AppendEntriesResponse::Conflict),
+            wire::AppendResponse::Upto(id) => Ok(AppendEntriesResponse::PartialSuccess(id.map(types::log_id))),
+            wire::AppendResponse::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(types::vote(vote))),
+        }
+    }
+
     async fn call(&self, action: RPCTypes, request: ControlRequest, within: Duration) -> Rpc<ControlResponse> {
         let answer = self.transport.call(self.peer, request, within).await;
         match answer {
@@ -123,6 +211,9 @@ impl<T: Transport> RaftClient<T> {
                 if offset == total { PART_TIMEOUT + Duration::from_secs(total / SLOWEST_DISK) } else { PART_TIMEOUT };
             let within = within * (1 << self.late.min(DOUBLINGS_MAX));
             match self.call(RPCTypes::InstallSnapshot, request, stretch(within)).await? {
+                ControlResponse::SnapshotTaken(theirs) if self.is_edge() && types::vote(theirs) != vote => {
+                    return Err(unexpected_response());
+                }
                 ControlResponse::SnapshotTaken(theirs) => answer = Some(types::vote(theirs)),
                 _ => return Err(unexpected_response()),
             }
@@ -174,20 +265,11 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for RaftClient<T> {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        match self
-            .call(RPCTypes::AppendEntries, ControlRequest::Append(append_to_wire(rpc)), rpc_timeout(&option))
-            .await?
-        {
-            ControlResponse::Appended(wire::AppendResponse::All) => Ok(AppendEntriesResponse::Success),
-            ControlResponse::Appended(wire::AppendResponse::Upto(id)) => {
-                Ok(AppendEntriesResponse::PartialSuccess(id.map(types::log_id)))
-            }
-            ControlResponse::Appended(wire::AppendResponse::Conflict) => Ok(AppendEntriesResponse::Conflict),
-            ControlResponse::Appended(wire::AppendResponse::HigherVote(vote)) => {
-                Ok(AppendEntriesResponse::HigherVote(types::vote(vote)))
-            }
-            _ => Err(unexpected_response()),
+        if self.is_for_heartbeats && self.is_edge() {
+            self.heartbeat_to_edge(rpc);
+            return Err(unreachable("heartbeats to an edge are not awaited"));
         }
+        self.append(rpc, rpc_timeout(&option)).await
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
@@ -307,6 +389,6 @@ mod tests {
 
     #[tokio::test]
     async fn snapshot_timeout_doubles_on_retry() {
-        assert_eq!(given(1000, 6).await, [1, 2, 4, 8, 16, 16, 16].map(|times| PART_TIMEOUT * times));
+        assert_eq!(given(1000, 8).await, [1, 2, 4, 8, 16, 32, 64, 64, 64].map(|times| PART_TIMEOUT * times));
     }
 }

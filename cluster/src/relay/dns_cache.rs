@@ -26,21 +26,25 @@ impl DnsCache {
         Self { resolved: Mutex::default(), met }
     }
 
-    /// Returns the candidate addresses of a node's relays: resolved addresses first, then those derived from its
-    /// control connection. The latter are needed if only the node itself can resolve its name.
+    /// Returns the candidate addresses of a node's relays. The first is derived from its control connection, which is
+    /// right even if DNS is stale or the node has moved. Resolved addresses follow, and then earlier ones.
     pub(super) async fn find(&self, node: NodeId, address: &str) -> Vec<SocketAddr> {
         let mut found = self.locate(node, address).await;
         let next = |at: SocketAddr| Some(SocketAddr::new(at.ip(), at.port().checked_add(1)?));
         let met: Vec<SocketAddr> = self.met.of(node).into_iter().filter_map(next).collect();
         found.extend(met.into_iter().filter(|at| !found.contains(at)).collect::<Vec<_>>());
+        let current = self.met.last_met(node).and_then(next);
+        found.sort_by_key(|at| Some(*at) != current);
         found
     }
 
     /// Resolves a node's name. This is done every time, because a node may restart at another address. Falls back to
     /// the cached result if the lookup fails, so that a DNS outage does not stop relaying.
     async fn locate(&self, node: NodeId, address: &str) -> Vec<SocketAddr> {
+        let is_met = self.met.last_met(node).is_some();
         let known = self.resolved.lock().get(&node).filter(|(name, _)| name == address).map(|(_, found)| found.clone());
-        let found = resolve(address, if known.is_some() { LOOKUP_TIMEOUT_CACHED } else { LOOKUP_TIMEOUT }).await;
+        let found =
+            resolve(address, if known.is_some() || is_met { LOOKUP_TIMEOUT_CACHED } else { LOOKUP_TIMEOUT }).await;
         if found.is_empty() {
             return known.unwrap_or_default();
         }
@@ -75,11 +79,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn falls_back_to_control_address() {
+    async fn control_address_comes_first() {
         let names = DnsCache::default();
         names.met.met(NodeId(2), "127.0.0.1:7".parse().unwrap());
         assert_eq!(names.find(NodeId(2), "b.invalid:1").await, ["127.0.0.1:8".parse().unwrap()]);
-        let both = ["127.0.0.2:1", "127.0.0.1:8"].map(|at| at.parse::<SocketAddr>().unwrap());
+        let both = ["127.0.0.1:8", "127.0.0.2:1"].map(|at| at.parse::<SocketAddr>().unwrap());
         assert_eq!(names.find(NodeId(2), "127.0.0.2:1").await, both);
     }
 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 use quinn::{Connection, ConnectionStats};
 use weft_proto::wire::entry::NodeId;
 
+use super::Relays;
 use super::sender::RelaySender;
-use super::shard::Shard;
+use super::shard::{NOT_A_MEMBER, Shard};
 use crate::metrics::METRICS;
 
 /// Statistics of a relay connection over the last second.
@@ -67,6 +68,16 @@ impl Children {
 
     pub(super) fn remove(&mut self, number: u64) {
         self.all.remove(&number);
+    }
+
+    /// Disconnects children that were removed from the cluster, and tells the others' senders whether they lag.
+    pub(super) fn review(&self, relays: &Relays) {
+        for (node, connection, sender) in self.all.values() {
+            if !relays.is_member(*node) {
+                connection.close(NOT_A_MEMBER.into(), b"no member");
+            }
+            sender.set_child_lagging(relays.0.topology.read().is_lagging(*node));
+        }
     }
 }
 

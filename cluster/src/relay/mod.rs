@@ -6,7 +6,7 @@
 //! Relays run on the workers. Each worker has a [`shard`] with its own sockets, and [`shard_assignment`] assigns each
 //! path to one shard of the receiving node.
 
-mod congestion;
+mod connect;
 mod dns_cache;
 mod framing;
 mod links;
@@ -15,6 +15,7 @@ mod peer;
 mod receiver;
 mod reorder;
 mod request;
+mod routing;
 mod scheduler;
 mod sender;
 mod shard;
@@ -39,6 +40,7 @@ use tokio::sync::oneshot;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::entry::NodeId;
 
+use self::connect::AwaitedParents;
 use self::dns_cache::DnsCache;
 use self::request::PendingRequest;
 use self::shard::{Job, Shard};
@@ -47,12 +49,13 @@ use self::unreachable_nodes::UnreachableNodes;
 use self::upstream::ShardMigration;
 use crate::clock::Clock;
 use crate::identity::TlsIdentity;
-use crate::mesh::AddressBook;
 use crate::mesh::faults::Faults;
-use crate::ownership::{MemberRecord, MemberState};
+use crate::mesh::{AddressBook, Mesh, Transport as _};
+
 use crate::path::{Identity, PathShared, ReaderRole, RegistryHandle, RelayControl, SessionInfo};
 use crate::raft::SharedState;
 use crate::subscription::ReaderHandle;
+use crate::topology::Topology;
 
 pub use self::links::{LinkDirection, RelayLink};
 pub use self::request::RequestHandler;
@@ -90,6 +93,10 @@ struct Shared {
     latency_max: Duration,
     faults: Option<Faults>,
     registry: OnceLock<Weak<RegistryHandle>>,
+    /// For asking a parent to dial back.
+    mesh: Option<Mesh>,
+    topology: Topology,
+    awaited_parents: AwaitedParents,
     /// Handlers for requests from other nodes.
     answers: Mutex<Vec<Arc<dyn RequestHandler>>>,
     shards: Mutex<Shards>,
@@ -132,6 +139,11 @@ struct Route {
 impl Relays {
     /// Creates the relays without any sockets. Add them with [`Self::open`].
     pub fn new(config: RelayConfig) -> Self {
+        Self::over(config, None)
+    }
+
+    /// Like [`Self::new`]. With a mesh, the relays also reach nodes that cannot be dialed, and go round broken links.
+    pub fn over(config: RelayConfig, mesh: Option<Mesh>) -> Self {
         let RelayConfig { me, identity, state, clock, latency_max, faults, address_book } = config;
         Self(Arc::new(Shared {
             me,
@@ -141,6 +153,9 @@ impl Relays {
             latency_max,
             faults,
             registry: OnceLock::new(),
+            topology: mesh.as_ref().map(Mesh::topology).unwrap_or_default(),
+            mesh,
+            awaited_parents: AwaitedParents::default(),
             answers: Mutex::default(),
             shards: Mutex::default(),
             names: DnsCache::new(address_book),
@@ -189,18 +204,14 @@ impl Relays {
             let question = PendingRequest { node, question, bytes_max, answer };
             shards.tell(shards.assignment.choose_from(node), Job::Ask(question));
         }
-        tokio::time::timeout(within, answered).await.ok()?.ok()?
+        // The connection may have to be opened first.
+        tokio::time::timeout(within + self.allowance(node) * 2, answered).await.ok()?.ok()?
     }
 
-    /// Returns the nodes that may hold data of a path, starting with its relay parent.
-    pub(crate) fn others(&self, path: &PathName) -> Vec<NodeId> {
-        let parent = self.route(path).map(|route| route.parent);
-        let state = self.0.state.read();
-        let serves = |(node, member): (NodeId, &MemberRecord)| {
-            let is_there = matches!(member.state, MemberState::Up | MemberState::Draining) && !member.facts.witness;
-            (is_there && node != self.0.me && Some(node) != parent).then_some(node)
-        };
-        parent.into_iter().chain(state.members().iter().filter_map(serves)).collect()
+    /// Dials a child that has asked for it. All its connections leave from one shard, like those of a child that dials.
+    pub(crate) fn dial_back(&self, child: NodeId) {
+        let shards = self.0.shards.lock();
+        shards.tell(shards.assignment.choose_from(child), Job::DialBack(child));
     }
 
     /// Registers a new shard. Returns its index and its job queue.
@@ -244,11 +255,6 @@ impl Relays {
         }
     }
 
-    /// Returns a value that changes whenever routes may have changed.
-    fn routing_version(&self) -> (Option<u64>, u64) {
-        (self.0.state.applied(), self.0.unseen.lock().1)
-    }
-
     /// Closes all connections at shutdown, so that peers do not have to wait for a timeout.
     pub(crate) async fn close(&self) {
         let closed: Vec<_> = {
@@ -289,24 +295,6 @@ impl Relays {
             Some(shard) => shards.tell(Some(shard), Job::Continue(moving)),
             None => shards.assignment.done(&name),
         }
-    }
-
-    /// Returns the route for a path, or `None` if no other node owns it.
-    fn route(&self, path: &PathName) -> Option<Route> {
-        let state = self.0.state.read();
-        let ownership = state.paths().get(path)?;
-        let owner = ownership.owner_node().filter(|owner| *owner != self.0.me)?;
-        let unseen = self.0.unseen.lock();
-        // A draining node only serves as the parent for paths that it owns.
-        let candidates = state.members().iter().filter(|(node, member)| match member.state {
-            _ if member.facts.witness => false,
-            _ if unseen.0.contains(node) && *node != owner => false,
-            MemberState::Draining => [self.0.me, owner].contains(node),
-            state => state == MemberState::Up,
-        });
-        let candidates = candidates.map(|(node, member)| tree::RelayCandidate { node, zone: &member.facts.zone });
-        let parent = tree::parent(path, self.0.me, owner, candidates);
-        Some(Route { parent, epoch: ownership.epoch })
     }
 
     /// Returns a node's latest known incarnation.

@@ -16,6 +16,7 @@ use super::sender::RelaySender;
 use super::shard::Shard;
 use super::{framing, request, tree};
 use crate::limits::{RELAY_DEADLINE, RELAY_HANDED_ON_MAX};
+use crate::ownership::LOCAL_EPOCH;
 use crate::subscription::ReaderHandle;
 use crate::trace::{SpanKey, Trace, Waiter};
 
@@ -59,9 +60,9 @@ async fn subscription(
     let first = tokio::time::timeout(RELAY_DEADLINE, framing::read(&mut recv, RELAY_DEADLINE)).await.ok()?.ok()?;
     let request = match ToParent::decode(&first) {
         Ok(Some(ToParent::Subscribe(request))) => request,
-        Ok(Some(ToParent::Ask(what))) => {
+        Ok(Some(question)) => {
             // If there is no response or the child has gone, the stream simply ends.
-            let _ = request::reply(shard, what, &mut send).await;
+            let _ = request::reply(shard, child, question, &mut send).await;
             return Some(());
         }
         _ => return None,
@@ -137,8 +138,16 @@ async fn accept(
     if stream.epoch() < *epoch {
         return Err(RelayRefusal::NoStream);
     }
+    // What an edge published while it was cut off stays there. The child retries, and starts with the next group.
+    let start = stream.find(request.from);
+    if stream.look(start, |entry| entry.position.epoch == LOCAL_EPOCH).is_some_and(|end| end > start) {
+        stream.want_keyframe();
+        return Err(RelayRefusal::NoStream);
+    }
     let children = relays.registry().map(|registry| registry.children_of(path)).unwrap_or_default();
     if let Some(others) = tree::redirect_targets(path, hops, &children)
+        && let others = relays.usable_parents(child, others)
+        && !others.is_empty()
         && shard.redirected.borrow_mut().note(path, child)
     {
         return Err(RelayRefusal::Busy(others));

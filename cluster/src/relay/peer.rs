@@ -3,21 +3,20 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::time::Duration;
 
-use futures_util::future::select_ok;
 use quinn::{Connection, RecvStream, VarInt};
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::{debug, info, warn};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::relay::{GroupError, GroupReader};
 
+use super::connect;
 use super::receiver::RelayReceiver;
 use super::reorder::GroupStreamKey;
 use super::shard::Shard;
-use crate::identity::server_name;
+
 use crate::limits::RELAY_DEADLINE;
 use crate::mesh::faults::with_resets;
 
@@ -33,9 +32,6 @@ pub(super) struct ParentConnection {
     changed: Notify,
     receivers: RefCell<HashMap<u64, Rc<RelayReceiver>>>,
 }
-
-/// Delay before trying the next address. A live node responds within this time unless it is very far away.
-const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// Maximum bytes per read from a stream.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -109,19 +105,11 @@ impl ParentConnection {
         self.end_if_over();
     }
 
-    /// Dials the parent and receives media until the connection closes.
+    /// Connects to the parent and receives media until the connection closes.
     pub(super) async fn run(self: Rc<Self>, shard: &Shard) {
-        let dialed = timeout(RELAY_DEADLINE, self.dial(shard)).await;
         let relays = &shard.relays.0;
-        match (&dialed, shard.relays.address(self.node)) {
-            (Ok(Some(_)), _) => relays.unreachable_nodes.over(self.node),
-            (_, address) => {
-                relays.names.forget(self.node);
-                relays.unreachable_nodes.failed(self.node, &address.unwrap_or_default(), relays.clock.now());
-            }
-        }
-        match dialed {
-            Ok(Some(connection)) => {
+        match connect::to_parent(shard, self.node).await {
+            Some(connection) => {
                 info!(node = %self.node, remote = %connection.remote_address(), "relay upstream connected");
                 let _ = self.connection.set(connection.clone());
                 self.end_if_over();
@@ -136,35 +124,12 @@ impl ParentConnection {
                 let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
                 info!(node = %self.node, reason, "relay upstream disconnected");
             }
-            Ok(None) | Err(_) => debug!(node = %self.node, "relay upstream not connected"),
+            None => debug!(node = %self.node, "relay upstream not connected"),
         }
         self.closed.set(true);
         self.changed.notify_waiters();
         let receivers = core::mem::take(&mut *self.receivers.borrow_mut());
         receivers.values().for_each(|receiver| receiver.cut());
-    }
-
-    /// Dials all addresses with staggered starts, because the first one may be stale.
-    async fn dial(&self, shard: &Shard) -> Option<Connection> {
-        let address = shard.relays.address(self.node)?;
-        let name = server_name(self.node);
-        let found = shard.relays.0.names.find(self.node, &address).await;
-        let dialed = found.into_iter().zip(0..).map(|(address, turn)| {
-            let name = &name;
-            Box::pin(async move {
-                sleep(NEXT_ADDRESS_AFTER * turn).await;
-                if let Some(faults) = &shard.relays.0.faults {
-                    faults.found(self.node, [address]);
-                }
-                let connecting = shard.dial(address, name).ok_or(())?;
-                connecting.await.map_err(|error| {
-                    debug!(node = %self.node, %address, %error, "cannot connect to relay upstream");
-                })
-            })
-        });
-        let mut dialed = dialed.peekable();
-        dialed.peek()?;
-        select_ok(dialed).await.ok().map(|(connection, _)| connection)
     }
 
     /// Reads one track of one group.

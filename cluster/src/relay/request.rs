@@ -9,17 +9,24 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::LocalBoxFuture;
 use quinn::{RecvStream, SendStream};
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 use weft_proto::wire::entry::NodeId;
+use weft_proto::wire::links::ForwardedCall;
 use weft_proto::wire::relay::{ToChild, ToParent};
 
 use super::framing;
 use super::shard::Shard;
-use crate::limits::RELAY_DEADLINE;
+use crate::limits::{RELAY_DEADLINE, RELAY_FORWARDED_BYTES_MAX};
 
 /// Handles requests from other nodes.
 pub trait RequestHandler: Send + Sync {
     /// Handles a request on the worker that received it. Returns `None` if this handler has no response.
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>>;
+
+    /// Whether an edge may make this request. An edge can be stolen, so it may only read.
+    fn permits_edge(&self, _question: &Bytes) -> bool {
+        false
+    }
 }
 
 /// An outgoing request.
@@ -52,10 +59,17 @@ impl PendingRequest {
 }
 
 async fn answer(shard: &Rc<Shard>, node: NodeId, question: Vec<u8>, bytes_max: usize) -> Option<Bytes> {
+    match shard.relays.detour(node) {
+        Some(via) => exchange(shard, via, ToParent::Forward(ForwardedCall { node, frame: question }), bytes_max).await,
+        None => exchange(shard, node, ToParent::Ask(question), bytes_max).await,
+    }
+}
+
+async fn exchange(shard: &Rc<Shard>, node: NodeId, request: ToParent, bytes_max: usize) -> Option<Bytes> {
     let _place = shard.asking.acquire().await.ok()?;
     let peer = shard.peer(node).await?;
     let (mut send, mut recv) = peer.connection()?.open_bi().await.ok()?;
-    framing::write(&mut send, ToParent::Ask(question).encode()).await.ok()?;
+    framing::write(&mut send, request.encode()).await.ok()?;
     send.finish().ok()?;
     let message = framing::read(&mut recv, ANSWER_DEADLINE).await.ok()?;
     match ToChild::decode(&message) {
@@ -76,18 +90,32 @@ async fn read(recv: &mut RecvStream, bytes_max: usize) -> Option<Bytes> {
     Some(answer.freeze())
 }
 
-/// Responds to a child's request.
-pub(super) async fn reply(shard: &Shard, question: Vec<u8>, send: &mut SendStream) -> Option<()> {
+/// Passes a request to the first handler that has a response.
+async fn handle(shard: &Shard, origin: NodeId, question: Vec<u8>) -> Option<Vec<Bytes>> {
     let (handlers, question) = (shard.relays.0.answers.lock().clone(), Bytes::from(question));
-    let first_answer = async {
-        for handler in handlers {
-            if let Some(pieces) = handler.answer(question.clone()).await {
-                return Some(pieces);
-            }
+    let is_core = shard.relays.0.state.read().is_core(origin);
+    for handler in handlers.iter().filter(|handler| is_core || handler.permits_edge(&question)) {
+        if let Some(pieces) = handler.answer(question.clone()).await {
+            return Some(pieces);
         }
-        None
+    }
+    None
+}
+
+/// Responds to a child's request, or gets the response from the node that it is for.
+pub(super) async fn reply(shard: &Rc<Shard>, child: NodeId, request: ToParent, send: &mut SendStream) -> Option<()> {
+    let is_from_core = shard.relays.0.state.read().is_core(child);
+    let pieces = match request {
+        ToParent::Ask(question) => timeout(RELAY_DEADLINE, handle(shard, child, question)).await.ok()??,
+        ToParent::Forwarded(call) if is_from_core => {
+            timeout(RELAY_DEADLINE, handle(shard, call.node, call.frame)).await.ok()??
+        }
+        ToParent::Forward(ForwardedCall { node, frame }) => {
+            let request = ToParent::Forwarded(ForwardedCall { node: child, frame });
+            vec![timeout(ANSWER_DEADLINE, exchange(shard, node, request, RELAY_FORWARDED_BYTES_MAX)).await.ok()??]
+        }
+        _ => return None,
     };
-    let pieces = tokio::time::timeout(RELAY_DEADLINE, first_answer).await.ok()??;
     send.set_priority(RESPONSE_PRIORITY).ok()?;
     framing::write(send, ToChild::Answered(()).encode()).await.ok()?;
     let written = async {
@@ -96,5 +124,5 @@ pub(super) async fn reply(shard: &Shard, question: Vec<u8>, send: &mut SendStrea
         }
         send.finish().ok()
     };
-    tokio::time::timeout(ANSWER_DEADLINE, written).await.ok()?
+    timeout(ANSWER_DEADLINE, written).await.ok()?
 }

@@ -41,6 +41,10 @@ struct Inner {
     scheduler: SendScheduler,
     opening: Option<OpenStreamFuture>,
     window_updated: Option<Instant>,
+    /// Whether the child's Raft log is behind.
+    is_child_lagging: bool,
+    /// Whether media leaves room on the link for the log. It starts once the link is also found to be full.
+    is_yielding: bool,
 }
 
 type OpenStreamFuture = Pin<Box<dyn Future<Output = Result<SendStream, ConnectionError>>>>;
@@ -68,6 +72,9 @@ const WINDOW_UPDATE_INTERVAL: Duration = Duration::from_millis(20);
 const SLACK: Duration = Duration::from_millis(50);
 const SLACK_MIN: u64 = 64 << 10;
 const SLACK_MAX: u64 = 1 << 20;
+
+/// The smallest send window while media yields to the Raft log.
+const YIELDING_WINDOW_MIN: u64 = 8 << 10;
 
 impl RelaySender {
     /// Creates the sender for a newly connected child.
@@ -106,6 +113,11 @@ impl RelaySender {
         if let Some(waker) = self.waker.take() {
             waker.wake();
         }
+    }
+
+    /// Sets whether the child's Raft log is behind. On a full link, media then yields until it has caught up.
+    pub(super) fn set_child_lagging(&self, is_lagging: bool) {
+        self.inner.borrow_mut().is_child_lagging = is_lagging;
     }
 
     /// Returns the number of tracks with units waiting for the connection, and the longest wait.
@@ -220,6 +232,11 @@ impl Inner {
         }
         self.window_updated = Some(Instant::now());
         let (window, rtt) = (connection.congestion_state().window(), connection.rtt().max(Duration::from_micros(100)));
+        self.is_yielding = self.is_child_lagging && (self.is_yielding || !self.scheduler.is_empty());
+        if self.is_yielding {
+            // The window is twice what the link holds, so this leaves half of it free.
+            return connection.set_send_window((window / 4).max(YIELDING_WINDOW_MIN));
+        }
         let slack = (window as f64 * SLACK.as_secs_f64() / rtt.as_secs_f64()) as u64;
         connection.set_send_window(window.saturating_add(slack.clamp(SLACK_MIN, SLACK_MAX)));
     }

@@ -18,7 +18,7 @@ use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 
-use super::congestion::LiveControllerFactory;
+use super::connect::{self, DIALED_BACK_PROTOCOL, Dialer};
 use super::links::Children;
 use super::parent::RedirectedChildren;
 use super::peer::ParentConnection;
@@ -26,6 +26,7 @@ use super::request::PendingRequest;
 use super::sender::RelaySender;
 use super::upstream::{ShardMigration, Upstream, UpstreamEnd};
 use super::{Relays, links, parent};
+use crate::congestion::LiveControllerFactory;
 use crate::identity::TlsIdentity;
 use crate::limits::{
     RELAY_CONNECTIONS_MAX, RELAY_DEADLINE, RELAY_PACKET_BYTES_MAX, RELAY_QUESTIONS_MAX, RELAY_STREAM_WINDOW,
@@ -74,6 +75,8 @@ pub(super) struct Shard {
     /// The bind address for `client`.
     any: SocketAddr,
     config: ClientConfig,
+    /// For connections that this node dials as the parent.
+    back_config: ClientConfig,
     pub(super) peers: RefCell<HashMap<NodeId, Rc<ParentConnection>>>,
     pub(super) children: RefCell<Children>,
     pub(super) redirected: RefCell<RedirectedChildren>,
@@ -97,6 +100,8 @@ pub(super) enum Job {
     Forget(PathName),
     /// Send a request to another node.
     Ask(PendingRequest),
+    /// Dial a child that cannot dial this node.
+    DialBack(NodeId),
     /// Take over a path from another shard.
     Continue(ShardMigration),
     /// Shut down, and respond once the peers have been notified.
@@ -121,6 +126,7 @@ impl Shard {
             client: OnceCell::new(),
             any,
             config,
+            back_config: dial_config(identity, &[DIALED_BACK_PROTOCOL])?,
             relays,
             peers: RefCell::default(),
             children: RefCell::default(),
@@ -135,6 +141,9 @@ impl Shard {
         spawn_local(shard.clone().listen());
         spawn_local(shard.clone().follow());
         spawn_local(links::measure(shard.clone()));
+        if number == 0 && shard.relays.0.mesh.is_some() {
+            spawn_local(connect::probe(shard.clone()));
+        }
         let this = shard.clone();
         spawn_local(async move {
             while let Some(job) = queue.recv().await {
@@ -143,6 +152,7 @@ impl Shard {
                     Job::Continue(moving) => this.carry(Upstream::continued(moving)),
                     Job::Forget(path) => this.forget(&path),
                     Job::Ask(question) => drop(spawn_local(question.ask(this.clone()))),
+                    Job::DialBack(child) => drop(spawn_local(this.clone().dial_back(child))),
                     Job::Close(done) => {
                         this.close().await;
                         let _ = done.send(());
@@ -246,6 +256,7 @@ impl Shard {
             if routing_version != seen {
                 seen = routing_version;
                 self.upstreams.borrow().values().for_each(|upstream| upstream.look(&self.relays));
+                self.children.borrow().review(&self.relays);
             }
         }
     }
@@ -283,6 +294,26 @@ impl Shard {
         if let Some(faults) = &self.relays.0.faults {
             faults.found(child, [from]);
         }
+        match Dialer::of(&connection) {
+            Dialer::Child => self.serve(connection, child).await,
+            Dialer::Parent => self.relays.0.awaited_parents.arrived(child, connection),
+        }
+    }
+
+    async fn dial_back(self: Rc<Self>, child: NodeId) {
+        if self.connections.get() >= RELAY_CONNECTIONS_MAX {
+            return;
+        }
+        self.connections.set(self.connections.get() + 1);
+        if let Ok(Some(connection)) =
+            tokio::time::timeout(RELAY_DEADLINE, connect::dial(&self, child, Dialer::Parent)).await
+        {
+            self.serve(connection, child).await;
+        }
+        self.connections.set(self.connections.get() - 1);
+    }
+
+    async fn serve(self: &Rc<Self>, connection: quinn::Connection, child: NodeId) {
         let serving = parent::serve(self, connection.clone(), child);
         faults::with_resets(self.relays.0.faults.as_ref(), child, &connection, serving).await;
     }
@@ -306,7 +337,7 @@ impl Shard {
     }
 
     /// Dials an address.
-    pub(super) fn dial(&self, address: SocketAddr, name: &str) -> Option<quinn::Connecting> {
+    pub(super) fn dial(&self, address: SocketAddr, name: &str, dialer: Dialer) -> Option<quinn::Connecting> {
         let client = match self.client.get() {
             Some(client) => client,
             None => match self.open_client() {
@@ -317,7 +348,8 @@ impl Shard {
                 }
             },
         };
-        client.connect_with(self.config.clone(), address, name).ok()
+        let config = if dialer == Dialer::Child { &self.config } else { &self.back_config };
+        client.connect_with(config.clone(), address, name).ok()
     }
 
     fn open_client(&self) -> io::Result<Endpoint> {
@@ -346,16 +378,21 @@ fn endpoint(
 }
 
 pub(super) fn server_config(identity: &TlsIdentity) -> io::Result<ServerConfig> {
-    let crypto = tls::server(identity, ClientAuth::Certified, RELAY_PROTOCOLS).and_then(tls::quic_server);
+    let protocols = [RELAY_PROTOCOLS, &[DIALED_BACK_PROTOCOL]].concat();
+    let crypto = tls::server(identity, ClientAuth::Certified, &protocols).and_then(tls::quic_server);
     let mut config = ServerConfig::with_crypto(crypto.map_err(io::Error::other)?);
     config.transport_config(transport());
-    // Nodes do not move while they are connected.
+    // A moved peer's packets could reach another shard. It connects again instead.
     config.migration(false);
     Ok(config)
 }
 
 pub(super) fn client_config(identity: &TlsIdentity) -> io::Result<ClientConfig> {
-    let crypto = tls::client(identity, ServerAuth::Dialed, RELAY_PROTOCOLS).and_then(tls::quic_client);
+    dial_config(identity, RELAY_PROTOCOLS)
+}
+
+fn dial_config(identity: &TlsIdentity, protocols: &[&str]) -> io::Result<ClientConfig> {
+    let crypto = tls::client(identity, ServerAuth::Dialed, protocols).and_then(tls::quic_client);
     let mut config = ClientConfig::new(crypto.map_err(io::Error::other)?);
     config.transport_config(transport());
     Ok(config)
@@ -364,7 +401,7 @@ pub(super) fn client_config(identity: &TlsIdentity) -> io::Result<ClientConfig> 
 fn transport() -> Arc<TransportConfig> {
     let mut transport = TransportConfig::default();
     transport
-        .congestion_controller_factory(Arc::new(LiveControllerFactory))
+        .congestion_controller_factory(Arc::new(LiveControllerFactory::MEDIA))
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_MILLIS))))
         .initial_rtt(INITIAL_RTT)
@@ -388,5 +425,5 @@ const IDLE_MILLIS: u32 = 3000;
 const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// Time allowed for the close frames to be sent.
 const CLOSE_WITHIN: Duration = Duration::from_millis(20);
-const NOT_A_MEMBER: u32 = 1;
+pub(super) const NOT_A_MEMBER: u32 = 1;
 const SHUTDOWN: u32 = 5;

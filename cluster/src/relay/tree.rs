@@ -1,13 +1,17 @@
 //! Chooses a node's relay parent for a path. Pure, so nodes with the same state agree.
 //!
 //! A path crosses into each zone only once. One node in the zone, chosen by rendezvous hashing, subscribes to the
-//! owner, and the others subscribe to that node. Nodes in the owner's zone subscribe to the owner directly.
+//! owner, and the others subscribe to that node. Nodes in the owner's zone subscribe to the owner directly. A node that
+//! has no link with the owner goes through a core node that has one with both.
+
+use std::time::Duration;
 
 use weft_proto::id::PathName;
 use weft_proto::wire::entry::NodeId;
 
 use crate::limits::{RELAY_CHILDREN_MAX, RELAY_DEPTH_MAX};
 use crate::placement::mix;
+use crate::topology::LinkMap;
 
 /// A node that could relay a path.
 #[derive(Clone, Debug)]
@@ -19,20 +23,46 @@ pub(super) struct RelayCandidate<'a> {
 /// Returns the parent of `me` for a path of `owner`. `candidates` are the serving nodes, including `me` and the owner.
 pub(super) fn parent<'a>(
     path: &PathName,
-    me: NodeId,
-    owner: NodeId,
+    (me, owner): (NodeId, NodeId),
     candidates: impl Iterator<Item = RelayCandidate<'a>> + Clone,
+    map: &LinkMap,
 ) -> NodeId {
     let zone_of = |node| candidates.clone().find(|candidate| candidate.node == node).map(|candidate| candidate.zone);
     let (Some(mine), Some(owners)) = (zone_of(me), zone_of(owner)) else { return owner };
-    if mine == owners {
-        return owner;
+    // An edge's uplink is thin, so its paths cross it once even if no zones are set.
+    let crosses = mine != owners || map.is_edge(owner);
+    let may_enter = |node: NodeId| {
+        node != owner && if node == me { map.carries_media(me, owner) } else { map.may_relay(node, me, owner) }
+    };
+    let neighbours = candidates.clone().filter(|candidate| crosses && candidate.zone == mine);
+    match best(path.as_str(), neighbours.map(|candidate| candidate.node).filter(|node| may_enter(*node))) {
+        Some(entry) if entry != me => entry,
+        _ => detour(path.as_str(), (me, owner), candidates.map(|candidate| candidate.node), map).unwrap_or(owner),
     }
-    let entry = candidates
-        .filter(|candidate| candidate.zone == mine)
-        .map(|candidate| candidate.node)
-        .max_by_key(|node| (mix(path.as_str(), *node), *node));
-    entry.filter(|entry| *entry != me).unwrap_or(owner)
+}
+
+/// Returns the node to go through if two nodes cannot exchange media directly. It is among those with the shortest way
+/// round, and `key` chooses the same one for all readers of a path.
+pub(super) fn detour(
+    key: &str,
+    (me, to): (NodeId, NodeId),
+    candidates: impl Iterator<Item = NodeId> + Clone,
+    map: &LinkMap,
+) -> Option<NodeId> {
+    if map.carries_media(me, to) {
+        return None;
+    }
+    let length = |node: NodeId| map.round_trip(node, me) + map.round_trip(node, to);
+    let between = candidates.filter(|node| map.may_relay(*node, me, to));
+    let shortest = between.clone().map(length).min()?;
+    best(key, between.filter(|node| length(*node) <= shortest * 3 / 2 + DETOUR_SLACK))
+}
+
+/// Detours that differ by less than this are equally good, whatever their length.
+const DETOUR_SLACK: Duration = Duration::from_millis(30);
+
+fn best(key: &str, nodes: impl Iterator<Item = NodeId>) -> Option<NodeId> {
+    nodes.max_by_key(|node| (mix(key, *node), *node))
 }
 
 /// Whether a node may relay a path to a child without creating a loop or exceeding the maximum depth. `above` runs from
@@ -59,12 +89,33 @@ pub(super) fn redirect_targets(path: &PathName, below: &[NodeId], children: &[No
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topology::tests::map_of;
 
     const ZONES: [(u64, &str); 6] = [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "b"), (6, "c")];
 
     fn parent_of(path: &str, me: u64, owner: u64) -> u64 {
+        parent_in(&LinkMap::default(), path, me, owner)
+    }
+
+    fn parent_in(map: &LinkMap, path: &str, me: u64, owner: u64) -> u64 {
         let candidates = ZONES.iter().map(|(node, zone)| RelayCandidate { node: NodeId(*node), zone });
-        parent(&PathName::new(path).unwrap(), NodeId(me), NodeId(owner), candidates).0
+        parent(&PathName::new(path).unwrap(), (NodeId(me), NodeId(owner)), candidates, map).0
+    }
+
+    #[test]
+    fn missing_link_causes_detour() {
+        let map = map_of(6, &[], &[(1, 6), (2, 6)]);
+        assert_eq!([parent_in(&map, "cam", 2, 1), parent_in(&map, "cam", 6, 1)], [6, 1]);
+        assert_eq!(parent_in(&map_of(6, &[6], &[(1, 6), (2, 6)]), "cam", 2, 1), 1, "never through an edge");
+    }
+
+    #[test]
+    fn path_leaves_edge_once() {
+        let map = map_of(6, &[5, 6], &[(1, 2), (1, 5), (2, 5), (1, 6), (2, 6)]);
+        for path in (0..20).map(|n| format!("cam/{n}")) {
+            let parents = [1, 2, 5].map(|me| parent_in(&map, &path, me, 6));
+            assert!(parents == [6, 1, 1] || parents == [2, 6, 2], "{parents:?}");
+        }
     }
 
     #[test]

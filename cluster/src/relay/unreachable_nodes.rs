@@ -41,8 +41,8 @@ impl UnreachableNodes {
             failure.warned = Some(now);
             warn!(
                 %node, %address,
-                "relay upstream unreachable: its paths cannot be read on this node; check that the address is right \
-                 and its UDP port is open"
+                "relay upstream unreachable, and it cannot dial back: its paths need a detour; check that the address \
+                 is right and its UDP port is open"
             );
         }
     }
@@ -53,6 +53,11 @@ impl UnreachableNodes {
         if failure.is_some_and(|failure| failure.warned.is_some()) {
             info!(%node, "relay upstream reachable again");
         }
+    }
+
+    /// Forgets a node that has no link at all, which is reported elsewhere.
+    pub(super) fn forget(&self, node: NodeId) {
+        self.0.lock().remove(&node);
     }
 
     /// Returns the nodes for which a warning was logged, with their addresses.

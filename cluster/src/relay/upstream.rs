@@ -240,7 +240,8 @@ impl Upstream {
             }
             answer
         };
-        let others = match ask(route.parent, RELAY_DEADLINE).await {
+        let within = RELAY_DEADLINE + shard.relays.allowance(route.parent);
+        let others = match ask(route.parent, within).await {
             Err(Some(RelayRefusal::Busy(others))) => others,
             answer => return answer,
         };
@@ -248,11 +249,11 @@ impl Upstream {
             if self.ended.get() || self.route.get() != Some(route) {
                 return Err(None);
             }
-            if let Ok(found) = ask(node, REDIRECT_TIMEOUT).await {
+            if let Ok(found) = ask(node, REDIRECT_TIMEOUT + shard.relays.allowance(node)).await {
                 return Ok(found);
             }
         }
-        ask(route.parent, RELAY_DEADLINE).await
+        ask(route.parent, within).await
     }
 
     /// Subscribes to the path on one node.
@@ -300,7 +301,8 @@ impl Upstream {
         self.parent.set(Some(session.peer.node()));
         relays.0.above.lock().insert(self.name().clone(), above);
         let mut state = self.state.borrow_mut();
-        let wait_max = relays.0.latency_max;
+        // A lost packet is resent after more than one round trip.
+        let wait_max = relays.0.latency_max.max(relays.allowance(session.peer.node()) * 3 / 4);
         let last = self.path.stream.newest();
         // Units from the previous parent that were not released yet are requested again.
         state.reorder = Some(ReorderBuffer::new(last, wait_max));
@@ -359,7 +361,11 @@ impl Upstream {
                 self.changed.notified().await;
             }
         };
-        let _ = timeout(CATCH_UP, ready).await;
+        let _ = timeout(
+            CATCH_UP + self.parent.get().map_or(Duration::ZERO, |parent| shard.relays.allowance(parent)),
+            ready,
+        )
+        .await;
         let Some(tracks) = self.state.borrow().tracks.clone() else { return true };
         let Some(registry) = shard.relays.registry() else { return false };
         let identity = Identity { user: String::new(), address: None };

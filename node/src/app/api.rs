@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
-use weft_cluster::membership::Cluster;
+use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
 use weft_proto::bitstream::{CodecProp, codec_props};
@@ -174,6 +174,12 @@ impl ApiSource for NodeApi {
                 return Readiness::NotReady("draining".into());
             }
             match self.cluster.status().await {
+                Some(MemberStatus { quorum: true, behind: Some(entries), .. }) => {
+                    Readiness::NotReady(format!("catching up: the log is behind the leader's by {entries} entries"))
+                }
+                Some(status) if status.quorum && !status.is_up => {
+                    Readiness::NotReady("catching up with the cluster".into())
+                }
                 Some(status) if status.quorum => {
                     // Rolling restarts check this before stopping the next node. Later voter changes are ignored.
                     let is_new = !self.settled.load(Ordering::Relaxed) && self.since.elapsed() < SETTLE_TIMEOUT;
@@ -181,7 +187,10 @@ impl ApiSource for NodeApi {
                         return Readiness::NotReady("waiting to become a voter or to replace a dead node".into());
                     }
                     self.settled.store(true, Ordering::Relaxed);
-                    Readiness::Ready
+                    match super::sites::unreadable(&self.cluster.state().read(), &status) {
+                        Some(warning) => Readiness::Impaired(vec![warning]),
+                        None => Readiness::Ready,
+                    }
                 }
                 Some(status) => Readiness::NotReady(match status.raft_status.stalled {
                     Some(why) => format!("{why}: streams continue, new publishers have to wait"),

@@ -9,7 +9,7 @@ use tracing::error;
 use weft_cluster::liveness::LivenessTimings;
 use weft_cluster::membership::{
     AdaptiveTimings, BootstrapMode, BootstrapOptions, BootstrapProgress, Cluster, ClusterConfig, MemberConfig,
-    MemberExit, MemberTimings, OwnershipEvents, StoredIncarnations, levels,
+    MemberExit, MemberTimings, OwnershipEvents, StoredIncarnations, is_edge_folder, levels,
 };
 use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::MemberInfo;
@@ -37,6 +37,7 @@ pub(super) async fn start(
     faults: Option<Faults>,
 ) -> Result<(Cluster, oneshot::Receiver<MemberExit>), StartError> {
     let mode = mode(config)?;
+    check_role(config, &mode, &state).map_err(|error| StartError::Cluster(error.into()))?;
     let alone = matches!(mode, BootstrapMode::Alone) && state.cluster.is_none();
     let disk: Arc<dyn Disk> = match &storage {
         Some(storage) => Arc::new(storage.clone()),
@@ -82,6 +83,26 @@ pub(super) async fn start(
     Ok((cluster, ended))
 }
 
+/// Refuses a `mode` that contradicts the join token or the data folder, which decide whether a node is an edge.
+fn check_role(config: &Config, mode: &BootstrapMode, state: &NodeState) -> Result<(), &'static str> {
+    let is_member = state.cluster.is_some();
+    let is_edge = match mode {
+        _ if is_member => is_edge_folder(&config.data_dir),
+        BootstrapMode::Token(token) => token.is_edge,
+        _ => false,
+    };
+    match (config.mode, is_edge) {
+        (Mode::Edge, false) if is_member => Err(
+            "this node did not join as an edge: remove it from the cluster, and join it again with a new data folder",
+        ),
+        (Mode::Edge, false) => Err("an edge needs `--join` with a token from `weft cluster token --edge`"),
+        (Mode::Witness, true) => {
+            Err("an edge cannot be a witness: use a token from `weft cluster token` without `--edge`")
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Opens the node's relay endpoints on all workers. A standalone node has none.
 pub(super) fn open_relays(
     config: &Config,
@@ -99,7 +120,7 @@ pub(super) fn open_relays(
     })?);
     let sockets = Relays::bind(address, pool.len())
         .map_err(|error| StartError::Cluster(format!("cannot listen on UDP {address} for relays: {error}")))?;
-    let relays = Relays::new(RelayConfig {
+    let relay_config = RelayConfig {
         me: cluster.id(),
         identity: identity.clone(),
         state: cluster.state().clone(),
@@ -107,7 +128,8 @@ pub(super) fn open_relays(
         latency_max: config.cluster.relay_latency_max,
         faults,
         address_book: cluster.address_book().unwrap_or_default(),
-    });
+    };
+    let relays = Relays::over(relay_config, cluster.mesh());
     fabric.set_relays(&relays);
     let opened = relays.clone();
     pool.run(sockets, move |_, socket| {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
-use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
+use weft_cluster::membership::{Cluster, Detour, InviteError, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::{
     Entry, EntryRefusal, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State,
 };
@@ -13,9 +13,11 @@ use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
+use super::offers::SourceOffers;
+use super::sites;
 use crate::admin::api::{
-    ClusterError, ClusterFuture, ClusterSource, MoveTarget, NamedNode, NodeView, PathView, RelayLinkView, StatusView,
-    Timestamp, TokenView, WhyView,
+    ClusterError, ClusterFuture, ClusterSource, DetourView, MoveTarget, NamedNode, NodeView, PathView, RelayLinkView,
+    StatusView, Timestamp, TokenView, WhyView,
 };
 
 /// Serves this node's view of the cluster.
@@ -25,6 +27,7 @@ pub(super) struct ClusterApi {
     node: String,
     /// `None` on a standalone node.
     relays: Option<Relays>,
+    offers: Arc<SourceOffers>,
 }
 
 /// How long a read waits to catch up with the leader before it falls back to local state.
@@ -40,8 +43,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl ClusterApi {
-    pub(super) fn new(cluster: Cluster, history: Arc<OwnershipHistory>, node: String, relays: Option<Relays>) -> Self {
-        Self { cluster, history, node, relays }
+    pub(super) fn new(
+        cluster: Cluster,
+        history: Arc<OwnershipHistory>,
+        node: String,
+        relays: Option<Relays>,
+        offers: Arc<SourceOffers>,
+    ) -> Self {
+        Self { cluster, history, node, relays, offers }
+    }
+
+    /// Refers a change to the core nodes, if this node is an edge.
+    fn refuse_on_edge(&self) -> Result<(), ClusterError> {
+        sites::referral(&self.cluster).map_or(Ok(()), |referral| Err(ClusterError::Conflict(referral)))
     }
 
     fn links(&self) -> Vec<RelayLink> {
@@ -49,14 +63,14 @@ impl ClusterApi {
     }
 
     /// Describes problems that the members' states do not show.
-    fn troubles(&self) -> Vec<String> {
+    fn troubles(&self, status: &MemberStatus) -> Vec<String> {
         let unreachable = self.relays.as_ref().map(Relays::unreachable).unwrap_or_default();
         let state = self.cluster.state().read();
         let sentence = |(node, address): (NodeId, String)| {
             let node = label(&state, node);
-            format!("paths of {node} cannot be read here: relay address {address} (UDP) does not answer")
+            format!("paths of {node} cannot be read here directly: relay address {address} (UDP) does not answer")
         };
-        unreachable.into_iter().map(sentence).collect()
+        unreachable.into_iter().map(sentence).chain(sites::unreadable(&state, status)).collect()
     }
 
     async fn member_status(&self) -> Result<MemberStatus, ClusterError> {
@@ -154,7 +168,19 @@ fn link_view(link: &RelayLink) -> RelayLinkView {
     }
 }
 
-fn node_view(node: &NodeStatus, links: &[RelayLink]) -> NodeView {
+fn name_in(status: &MemberStatus, id: NodeId) -> String {
+    status.nodes.iter().find(|node| node.id == id).map_or_else(|| id.to_string(), |node| node.facts.name.clone())
+}
+
+fn detour_view(status: &MemberStatus, Detour { between: (a, b), via }: Detour) -> DetourView {
+    let (a, b) = (name_in(status, a), name_in(status, b));
+    let (from, to) = if a <= b { (a, b) } else { (b, a) };
+    DetourView { from, to, via: via.map(|via| name_in(status, via)) }
+}
+
+fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> NodeView {
+    let mut reaches: Vec<String> = node.reaches.iter().map(|other| name_in(status, *other)).collect();
+    reaches.sort_unstable();
     let state = match node.state {
         MemberState::Joined => "joined",
         MemberState::Up if node.suspect => "suspect",
@@ -163,6 +189,7 @@ fn node_view(node: &NodeStatus, links: &[RelayLink]) -> NodeView {
         MemberState::Down => "down",
     };
     let role = match (node.facts.witness, node.voter) {
+        _ if node.edge => "edge",
         (true, _) => "witness",
         (false, true) => "voter",
         (false, false) => "learner",
@@ -180,6 +207,10 @@ fn node_view(node: &NodeStatus, links: &[RelayLink]) -> NodeView {
         round_trip_ms: node.link.map(|link| link.round_trip.as_secs_f64() * 1e3),
         clock_offset_ms: node.link.map(|link| link.offset_micros as f64 / 1e3),
         relay_links: links.iter().filter(|link| link.node == node.id).map(link_view).collect(),
+        reaches,
+        accepts_connections: node.is_dialable,
+        via: node.via.map(|via| name_in(status, via)),
+        lagging: node.is_lagging,
     }
 }
 
@@ -200,8 +231,9 @@ impl ClusterSource for ClusterApi {
                 node: self.node.clone(),
                 term: status.raft_status.term,
                 log: [status.raft_status.last, status.raft_status.applied],
-                nodes: status.nodes.iter().map(|node| node_view(node, &links)).collect(),
-                troubles: self.troubles(),
+                nodes: status.nodes.iter().map(|node| node_view(&status, node, &links)).collect(),
+                troubles: self.troubles(&status),
+                detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
             })
         }
         .boxed()
@@ -219,10 +251,22 @@ impl ClusterSource for ClusterApi {
     fn why(&self, path: PathName) -> ClusterFuture<'_, WhyView> {
         async move {
             self.refresh().await;
+            let (attempts, rule) = (self.offers.attempts(&path).await, self.cluster.source_rule(&path));
             let state = self.cluster.state().read();
-            let nobody = || ClusterError::NotFound(format!("{path}: it has no owner, and had none in the last minute"));
+            let placement = sites::describe_rule(&state, &rule);
+            let nobody = || {
+                let end = if placement.is_empty() { "" } else { "." };
+                ClusterError::NotFound(format!(
+                    "{path}: it has no owner, and had none in the last minute{end}{placement}"
+                ))
+            };
             let ownership = state.paths().get(&path).ok_or_else(nobody)?;
-            let why = self.sentence(&state, &path, ownership);
+            let search = if attempts.is_empty() {
+                sites::describe_find(&state, &path)
+            } else {
+                sites::describe_attempts(&state, &attempts)
+            };
+            let why = self.sentence(&state, &path, ownership) + &placement + &search;
             Ok(WhyView { path: Self::path_view(&state, &path, ownership), why, relays: Vec::new() })
         }
         .boxed()
@@ -230,6 +274,7 @@ impl ClusterSource for ClusterApi {
 
     fn mover(&self, path: PathName, node: String) -> ClusterFuture<'_, MoveTarget> {
         async move {
+            self.refuse_on_edge()?;
             self.refresh().await;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
@@ -238,7 +283,12 @@ impl ClusterSource for ClusterApi {
                     "node {node} cannot pull sources: it is not up, is being drained, or is a witness"
                 )));
             }
-            let state = self.cluster.state().read();
+            let (rule, state) = (self.cluster.source_rule(&path), self.cluster.state().read());
+            if !rule.permits(&state, known.id) {
+                return Err(ClusterError::Conflict(format!(
+                    "{path}: its `sourceZone` and `sourceNodes` do not permit node {node}"
+                )));
+            }
             let owner = state.paths().get(&path).and_then(|ownership| ownership.owner);
             let owner = owner.filter(|owner| owner.kind == PublisherKind::Pulled);
             let owner = owner.ok_or_else(|| ClusterError::NotFound(format!("{path}: no node pulls it")))?;
@@ -265,18 +315,28 @@ impl ClusterSource for ClusterApi {
         .boxed()
     }
 
-    fn invite(&self, valid_for: Duration) -> ClusterFuture<'_, TokenView> {
+    fn invite(&self, valid_for: Duration, edge: bool) -> ClusterFuture<'_, TokenView> {
         async move {
-            let token = self.cluster.invite(valid_for).await.map_err(unavailable)?;
+            self.refuse_on_edge()?;
+            let token = if edge {
+                self.cluster.invite_edge(valid_for).await
+            } else {
+                self.cluster.invite(valid_for).await.map_err(InviteError::from)
+            };
+            let token = token.map_err(|error| match error {
+                InviteError::Propose(error) => unavailable(error),
+                error => ClusterError::Conflict(error.to_string()),
+            })?;
             let alone = || ClusterError::Conflict("this node is standalone: start it with a `cluster` section".into());
             let token = token.ok_or_else(alone)?.to_string();
-            Ok(TokenView { token, expires: Timestamp(SystemTime::now() + valid_for) })
+            Ok(TokenView { token, expires: Timestamp(SystemTime::now() + valid_for), edge })
         }
         .boxed()
     }
 
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView> {
         async move {
+            self.refuse_on_edge()?;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
             if status.nodes.len() == 1 {
@@ -288,7 +348,7 @@ impl ClusterSource for ClusterApi {
                 let message = format!("removing {node} would leave the cluster without a quorum");
                 return Err(ClusterError::Conflict(message + "; `--force` removes it anyway"));
             }
-            let view = node_view(known, &self.links());
+            let view = node_view(&status, known, &self.links());
             let (_, answer) =
                 self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_TIMEOUT).await.map_err(unavailable)?;
             match answer {
@@ -305,13 +365,20 @@ impl ClusterSource for ClusterApi {
         async move {
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
+            if known.id != self.cluster.id() {
+                self.refuse_on_edge()?;
+            }
             Ok(NamedNode { id: known.id, name: known.facts.name.clone(), here: known.id == self.cluster.id() })
         }
         .boxed()
     }
 
     fn rekey(&self) -> ClusterFuture<'_, usize> {
-        async { self.cluster.rekey().await.map_err(|error| ClusterError::Conflict(error.to_string())) }.boxed()
+        async {
+            self.refuse_on_edge()?;
+            self.cluster.rekey().await.map_err(|error| ClusterError::Conflict(error.to_string()))
+        }
+        .boxed()
     }
 
     fn backup(&self) -> ClusterFuture<'_, Vec<u8>> {

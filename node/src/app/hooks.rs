@@ -56,9 +56,15 @@ pub(super) fn collections(hooks: &Arc<Hooks>) -> [Collection; 2] {
     ]
 }
 
+impl ReaderQueryRequest {
+    pub(super) fn path(&self) -> Option<PathName> {
+        PathName::new(&self.reader_query_of).ok()
+    }
+}
+
 /// Handles a peer's request for a reader's query.
 pub(super) fn answer(hooks: &Hooks, request: &ReaderQueryRequest) -> Option<Vec<u8>> {
-    serde_json::to_vec(&hooks.local_query(&PathName::new(&request.reader_query_of).ok()?)).ok()
+    serde_json::to_vec(&hooks.local_query(&request.path()?)).ok()
 }
 
 #[async_trait]
@@ -72,6 +78,7 @@ impl HookPeers for Cluster {
 
     fn is_first_node(&self) -> bool {
         let state = self.state().read();
-        state.members().iter().filter(|(_, member)| member.is_serving()).map(|(id, _)| id).min() == Some(self.id())
+        state.members().iter().filter(|(id, member)| member.is_serving() && !state.is_edge(*id)).map(|(id, _)| id).min()
+            == Some(self.id())
     }
 }

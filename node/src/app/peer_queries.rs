@@ -14,6 +14,7 @@ use weft_proto::id::PathName;
 
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
+use super::offers::{OfferRequest, SourceOffers};
 use crate::admin::acme::{AcmeQuery, AcmeState};
 use crate::admin::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
@@ -27,6 +28,22 @@ enum PeerQuery {
     Acme(AcmeQuery),
     Hooks(ReaderQueryRequest),
     Auth(AuthPeerRequest),
+    Offer(OfferRequest),
+}
+
+impl PeerQuery {
+    /// Returns the query as an edge may make it. An edge can be stolen, so it gets no keys and changes nothing.
+    fn for_edge(self, cluster: &Cluster, edge: NodeId) -> Option<Self> {
+        let is_its =
+            |path| cluster.state().read().paths().get(&path).is_some_and(|record| record.owner_node() == Some(edge));
+        match self {
+            Self::Api(request) => request.for_edge().map(Self::Api),
+            Self::Hooks(ref request) => request.path().is_some_and(is_its).then_some(self),
+            // An offer is only taken from the path's owner.
+            Self::Console(_) | Self::Auth(AuthPeerRequest::AuthCounters) | Self::Offer(_) => Some(self),
+            Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => None,
+        }
+    }
 }
 
 /// The other nodes, over the mesh.
@@ -53,37 +70,52 @@ impl PeerNodes for MeshPeers {
         let path = PathName::new(path).ok()?;
         self.cluster.owner(&path).map(|(node, _)| node)
     }
+
+    fn referral(&self) -> Option<String> {
+        super::sites::referral(&self.cluster)
+    }
 }
 
 /// Spawns a task on this thread that serves peers' queries. They are handled in sequence because none of them has
-/// to wait. The console's reports take longer and get their own task.
+/// to wait. The console's reports and offers of sources take longer, and get their own tasks.
 pub(super) fn answer(
     backends: &ApiBackends,
     console: Arc<Console>,
     acme: Rc<AcmeState>,
     hooks: Arc<Hooks>,
+    offers: Arc<SourceOffers>,
     cluster: &Cluster,
 ) {
     let (source, auth) = (backends.node.clone(), backends.auth.clone());
-    let mut queries = cluster.queries();
+    let (mut queries, cluster) = (cluster.queries(), cluster.clone());
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
             // Skip queries whose sender has given up.
             if !inquiry.is_wanted() {
                 continue;
             }
-            let answer = match serde_json::from_slice(&inquiry.question) {
-                Ok(PeerQuery::Api(request)) => api::answer(&*source, request).await,
-                Ok(PeerQuery::Console(request)) => {
+            let query = serde_json::from_slice::<PeerQuery>(&inquiry.question).ok();
+            // A sender that is not in this node's log yet may be an edge.
+            let is_core = cluster.state().read().is_core(inquiry.from);
+            let answer = match query
+                .and_then(|query| if is_core { Some(query) } else { query.for_edge(&cluster, inquiry.from) })
+            {
+                Some(PeerQuery::Offer(request)) => {
+                    let trial = offers.clone().answer(inquiry.from, request);
+                    actix_rt::spawn(trial.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+                    continue;
+                }
+                Some(PeerQuery::Api(request)) => api::answer(&*source, request).await,
+                Some(PeerQuery::Console(request)) => {
                     let report = console.clone().answer(request);
                     actix_rt::spawn(report.map(|answer| answer.map(|answer| inquiry.answer(answer))));
                     continue;
                 }
-                Ok(PeerQuery::Acme(query)) => acme.answer(query),
-                Ok(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
-                Ok(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),
-                // A query from a newer node.
-                Err(_) => None,
+                Some(PeerQuery::Acme(query)) => acme.answer(query),
+                Some(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
+                Some(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),
+                // A query from a newer node, or one that an edge may not make.
+                None => None,
             };
             if let Some(answer) = answer {
                 inquiry.answer(answer);

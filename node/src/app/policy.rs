@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use weft_cluster::ownership::SourceRule;
 use weft_cluster::path::{OnDemand, PathSettings};
 use weft_cluster::stream::{LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
@@ -125,6 +126,16 @@ impl Policy for ConfigPolicy {
                 None => hosted(found),
             },
         })
+    }
+
+    fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
+        let config = self.config.load();
+        let (_, found) = config.path(path)?;
+        let (is_exclusive, is_hosted) = match &found.source {
+            PathSource::Pulled(source) => (source.exclusive, false),
+            _ => (false, hosted(found).map(|_| true)?),
+        };
+        Some(SourceRule { zone: found.source_zone.clone(), nodes: found.source_nodes.clone(), is_exclusive, is_hosted })
     }
 
     fn sources(&self) -> Arc<[PathName]> {

@@ -15,7 +15,9 @@ use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
 use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
-use super::{Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, peer_queries, sources};
+use super::{
+    Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, offers, peer_queries, sources,
+};
 use crate::admin::acme::AcmeService;
 use crate::admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
 use crate::auth::AuthManager;
@@ -96,6 +98,7 @@ impl Node {
 
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).collect();
+        let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone());
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
         acme.start(config, &cluster);
         let label = cluster::name(config);
@@ -105,7 +108,7 @@ impl Node {
         let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
         let answers = control::ApiBackends {
             node: api,
-            cluster: Arc::new(cluster_api::ClusterApi::new(cluster.clone(), history, label, relays)),
+            cluster: Arc::new(cluster_api::ClusterApi::new(cluster.clone(), history, label, relays, offers.clone())),
             config: configuration.clone(),
             others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
@@ -113,7 +116,7 @@ impl Node {
             recordings,
         };
         let console = super::console::start(&answers, &fabric);
-        peer_queries::answer(&answers, console.clone(), acme.state(), services.hooks.clone(), &cluster);
+        peer_queries::answer(&answers, console.clone(), acme.state(), services.hooks.clone(), offers, &cluster);
         let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();
         actix_rt::spawn(configuration::import(configuration.clone()));

@@ -93,6 +93,7 @@ fn mode(layers: &Layers, word: &str) -> Mode {
     match word {
         "cluster" => Mode::Cluster,
         "witness" => Mode::Witness,
+        "edge" => Mode::Edge,
         _ if !said && layers.global.contains_key("cluster") => Mode::Cluster,
         _ => Mode::Standalone,
     }
@@ -159,6 +160,8 @@ fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> Pa
         filler: FillerConfig::of(&view).ok().flatten(),
         redirect: RedirectTarget::of(&view, &source).ok().flatten(),
         source,
+        source_zone: view.text("sourceZone"),
+        source_nodes: view.texts("sourceNodes"),
         max_readers: some_unless_zero(view.int("maxReaders")),
         override_publisher: view.bool("overridePublisher"),
         reader_start: StartMode::named(&view.text("readerStart")).unwrap_or_default(),

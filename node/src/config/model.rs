@@ -147,6 +147,8 @@ pub enum Mode {
     Cluster,
     /// Votes but carries no media.
     Witness,
+    /// Carries media at a site, and never votes. The join token decides that; this only checks it.
+    Edge,
 }
 
 /// Where and how to log.
@@ -229,6 +231,10 @@ pub struct PathConfig {
     pub is_disabled: bool,
     /// `source`.
     pub source: PathSource,
+    /// `sourceZone`; empty for any.
+    pub source_zone: String,
+    /// `sourceNodes`; empty for any.
+    pub source_nodes: Vec<String>,
     /// `maxReaders`; `None` is no limit.
     pub max_readers: Option<u64>,
     /// `overridePublisher`: a new publisher replaces the current one.

@@ -3,6 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::entry::{Entry, EntryResponse, NodeId};
+use super::links::{ForwardedCall, LinkReport};
 use super::messages;
 use super::raft::{AppendRequest, AppendResponse, SnapshotPart, TransferRequest, Vote, VoteRequest, VoteResponse};
 use super::rekey::Rekey;
@@ -38,6 +39,16 @@ messages! {
         24 => Reached(PathName),
         /// A query from a higher layer, which the cluster does not interpret.
         25 => Query(Vec<u8>),
+        /// The sender's link report, and those of nodes that the receiver has no link with.
+        26 => Links(Vec<LinkReport>),
+        /// Asks the receiver to pass a request on. The response is that of the destination.
+        27 => Forward(ForwardedCall),
+        /// A request that the sender passes on for another node.
+        28 => Forwarded(ForwardedCall),
+        /// Asks the receiver to open a relay connection to the sender, which cannot dial it.
+        29 => DialBack(()),
+        /// Asks the receiver to start this on-demand source for a reader on the sender.
+        30 => Demand(PathName),
     }
 }
 
@@ -68,6 +79,8 @@ messages! {
         24 => Reached(Option<PathProgress>),
         /// Response to `Query`, which the cluster does not interpret.
         25 => QueryResult(Vec<u8>),
+        /// Response to `Links`, `DialBack` and `Demand`.
+        26 => Accepted(()),
         /// The node cannot respond, because it is shutting down or its disk has failed.
         32 => Unable(()),
         /// The node does not know this kind of request.
@@ -84,6 +97,8 @@ messages! {
         1 => Heartbeat(Heartbeat),
         /// The sender is shutting down gracefully.
         2 => Goodbye(Goodbye),
+        /// The leader has applied the log up to this index, and the receiver has not acknowledged all of it.
+        3 => Behind(u64),
     }
 }
 

@@ -211,6 +211,22 @@ pub enum Entry {
         /// A random key.
         key: TokenSigningKey,
     },
+    /// Adds a single-use join token that makes its node an edge for good. Level 3.
+    AddEdgeToken {
+        /// The token's hash.
+        hash: TokenHash,
+        /// The expiry time in microseconds since 1970.
+        expires_micros: i64,
+    },
+    /// Records that a node has reached a source that others could not. Level 3.
+    SourceFound {
+        /// The path that the source feeds.
+        path: PathName,
+        /// The node that reached it.
+        node: NodeId,
+        /// The nodes that tried before, each with its error.
+        failures: Vec<(NodeId, String)>,
+    },
     /// A no-op that stands in for a future release's entry in rolling upgrade tests.
     #[cfg(debug_assertions)]
     NextLevel(super::next_level::NextLevelEntry),
@@ -295,6 +311,12 @@ pub enum EntryRefusal {
     /// The node's version does not support the cluster's protocol level.
     #[error("the node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]
     TooOld,
+    /// An edge's name must be unique, because `sourceNodes` refers to it.
+    #[error("another member has this name")]
+    NameUsed,
+    /// Only a core node may propose this entry.
+    #[error("an edge node may not make this change")]
+    NotFromEdge,
 }
 
 /// Formats a short description for logs.
@@ -318,6 +340,8 @@ impl fmt::Display for Entry {
             Self::AddToken { .. } => f.write_str("join token"),
             Self::Configure { expected, .. } => write!(f, "configuration based on revision {expected}"),
             Self::Seal { .. } => f.write_str("token signing key"),
+            Self::AddEdgeToken { .. } => f.write_str("join token for an edge"),
+            Self::SourceFound { path, node, .. } => write!(f, "{node} reaches the source of {path}"),
             #[cfg(debug_assertions)]
             Self::NextLevel(entry) => write!(f, "an entry of the next level in term {}", entry.term),
         }

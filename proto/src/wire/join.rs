@@ -92,4 +92,7 @@ pub enum JoinRefusal {
     /// The presented certificate does not belong to a member. Only sent in response to a renewal.
     #[error("the cluster does not know this node: it was removed, or belongs to another cluster")]
     NoMember,
+    /// Another member has the name of the joining edge.
+    #[error("another member has this node's name: give the edge a unique `cluster.node`, or remove the other member")]
+    NameUsed,
 }

@@ -19,6 +19,7 @@ mod frame;
 mod handshake_test;
 pub mod hello;
 pub mod join;
+pub mod links;
 #[cfg(debug_assertions)]
 pub mod next_level;
 pub mod raft;
@@ -66,9 +67,10 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 
 /// Returns the lowest and highest protocol levels that this build supports.
 ///
-/// Level 2: HLS viewer tokens are valid from any address.
+/// - Level 2: HLS viewer tokens are valid from any address.
+/// - Level 3: edge nodes, and the record of which node reached a source.
 pub fn levels() -> (u32, u32) {
-    let (lowest, highest) = (1, 2);
+    let (lowest, highest) = (1, SITES_LEVEL);
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
     (lowest, highest)
@@ -76,6 +78,9 @@ pub fn levels() -> (u32, u32) {
 
 /// The first level at which all nodes accept HLS tokens that are not bound to an address.
 pub const ROAMING_LEVEL: u32 = 2;
+
+/// The first level with edge nodes. A node that supports it also handles link reports and forwarded calls.
+pub const SITES_LEVEL: u32 = 3;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {

@@ -11,6 +11,7 @@ use super::entry::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
     TokenHash, TokenSigningKey,
 };
+use super::links::{ForwardedCall, LinkReport, ReportedLink};
 use super::raft::{
     AppendRequest, AppendResponse, LogEntry, LogId, LogPayload, Membership, SnapshotPart, TransferRequest, Vote,
     VoteRequest, VoteResponse,
@@ -118,7 +119,29 @@ fn requests() -> Vec<ControlRequest> {
         ControlRequest::Rekey(Rekey::Adopt { certificate: vec![0x30, 5], key: Some("-----BEGIN".into()) }),
         ControlRequest::Rekey(Rekey::Finish),
         ControlRequest::IsMember(NodeId(9)),
+        ControlRequest::Links(vec![link_report()]),
+        ControlRequest::Forward(forwarded()),
+        ControlRequest::Forwarded(forwarded()),
+        ControlRequest::DialBack(()),
+        ControlRequest::Demand(PathName::new("cam/front").unwrap()),
+        ControlRequest::Propose(Entry::AddEdgeToken { hash: TokenHash([6; 32]), expires_micros: 1 }),
+        ControlRequest::Propose(Entry::SourceFound {
+            path: PathName::new("cam/front").unwrap(),
+            node: NodeId(9),
+            failures: vec![(NodeId(7), "refused".into())],
+        }),
     ]
+}
+
+fn link_report() -> LinkReport {
+    let address = Some(([192, 0, 2, 1], 8700).into());
+    let link =
+        ReportedLink { node: NodeId(7), address, round_trip_millis: 150, is_dialable: Some(true), carries_media: true };
+    LinkReport { node: NodeId(9), version: (4, 12), links: vec![link], is_lagging: false }
+}
+
+fn forwarded() -> ForwardedCall {
+    ForwardedCall { node: NodeId(9), frame: vec![1, 2, 3] }
 }
 
 fn responses() -> Vec<ControlResponse> {
@@ -152,6 +175,7 @@ fn responses() -> Vec<ControlResponse> {
         ControlResponse::QueryResult(b"me".to_vec()),
         ControlResponse::Rekeyed(vec![0x30, 6]),
         ControlResponse::IsMember(true),
+        ControlResponse::Accepted(()),
     ];
     proposed.into_iter().chain(others).collect()
 }
@@ -178,7 +202,12 @@ fn relay_messages() -> (Vec<ToParent>, Vec<ToChild>) {
         ToChild::Answered(()),
         ToChild::Live(LiveEdge { micros: 70_000_000, newest: position }),
     ];
-    let others = [ToParent::KeyframeWanted(()), ToParent::Ask(vec![1, 2, 3])];
+    let others = [
+        ToParent::KeyframeWanted(()),
+        ToParent::Ask(vec![1, 2, 3]),
+        ToParent::Forward(forwarded()),
+        ToParent::Forwarded(forwarded()),
+    ];
     let to_parent = requests.map(ToParent::Subscribe).into_iter().chain(others);
     (to_parent.collect(), to_child.into())
 }
@@ -215,7 +244,7 @@ fn signals() -> Vec<Signal> {
         echo: Some(Echo { number: 999, wall_micros: 1_700_000_000_000_000, held_micros: 250 }),
         reports: vec![HealthReport { node: NodeId(9), incarnation: 4, down: true }],
     };
-    vec![Signal::Heartbeat(heartbeat), Signal::Goodbye(Goodbye { incarnation: 4 })]
+    vec![Signal::Heartbeat(heartbeat), Signal::Goodbye(Goodbye { incarnation: 4 }), Signal::Behind(900)]
 }
 
 fn golden(name: &str) -> PathBuf {

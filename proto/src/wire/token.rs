@@ -1,5 +1,6 @@
 //! Join tokens: `weft1.` followed by unpadded base64url (RFC 4648 section 5). The encoded data is a secret, the SHA-256
-//! of the authority's certificate, and newline-separated addresses of nodes to contact.
+//! of the authority's certificate, and newline-separated addresses of nodes to contact. The token of an edge
+//! begins with `weftedge1.`, which only informs the joining node: the cluster knows the role by the secret.
 
 use core::fmt;
 use core::str::FromStr;
@@ -37,6 +38,8 @@ pub struct Token {
     pub authority: [u8; 32],
     /// `host:port` of the nodes that can admit it.
     pub addresses: Vec<String>,
+    /// Whether the node joins as an edge.
+    pub is_edge: bool,
 }
 
 /// The text is not a valid join token.
@@ -48,7 +51,8 @@ impl FromStr for Token {
     type Err = BadToken;
 
     fn from_str(text: &str) -> Result<Self, BadToken> {
-        let text = text.trim().strip_prefix(PREFIX).ok_or(BadToken)?;
+        let is_edge = text.trim().starts_with(EDGE_PREFIX);
+        let text = text.trim().strip_prefix(prefix(is_edge)).ok_or(BadToken)?;
         if text.len() > TEXT_BYTES_MAX {
             return Err(BadToken);
         }
@@ -61,7 +65,7 @@ impl FromStr for Token {
         if !are_fine {
             return Err(BadToken);
         }
-        Ok(Self { secret: TokenSecret(*secret), authority: *authority, addresses })
+        Ok(Self { secret: TokenSecret(*secret), authority: *authority, addresses, is_edge })
     }
 }
 
@@ -71,7 +75,7 @@ impl fmt::Display for Token {
         let addresses = self.addresses.iter().filter(|address| is_address(address)).take(TOKEN_ADDRESSES_MAX);
         let addresses: Vec<&str> = addresses.map(String::as_str).collect();
         let bytes = [&self.secret.0[..], &self.authority, addresses.join("\n").as_bytes()].concat();
-        write!(f, "{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))
+        write!(f, "{}{}", prefix(self.is_edge), URL_SAFE_NO_PAD.encode(bytes))
     }
 }
 
@@ -81,7 +85,12 @@ fn is_address(text: &str) -> bool {
     is_short && text.contains(':') && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
+const fn prefix(is_edge: bool) -> &'static str {
+    if is_edge { EDGE_PREFIX } else { PREFIX }
+}
+
 const PREFIX: &str = "weft1.";
+const EDGE_PREFIX: &str = "weftedge1.";
 
 /// The maximum token length. Base64 uses four characters for every three bytes.
 const TEXT_BYTES_MAX: usize = (64 + TOKEN_ADDRESSES_MAX * (TOKEN_ADDRESS_BYTES_MAX + 1)) * 4 / 3 + 4;
@@ -92,7 +101,7 @@ mod tests {
 
     fn token() -> Token {
         let addresses = vec!["a.example:8700".to_owned(), "[::1]:8700".to_owned()];
-        Token { secret: TokenSecret([7; 32]), authority: [9; 32], addresses }
+        Token { secret: TokenSecret([7; 32]), authority: [9; 32], addresses, is_edge: false }
     }
 
     #[test]
@@ -120,5 +129,13 @@ mod tests {
     #[test]
     fn debug_hides_secret() {
         assert!(!format!("{:?}", token()).contains("7, 7"));
+    }
+
+    #[test]
+    fn edge_token_round_trips() {
+        let text = Token { is_edge: true, ..token() }.to_string();
+        assert!(text.starts_with("weftedge1."));
+        assert!(text.parse::<Token>().unwrap().is_edge);
+        assert!(!token().to_string().parse::<Token>().unwrap().is_edge);
     }
 }

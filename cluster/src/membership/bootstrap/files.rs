@@ -11,6 +11,7 @@ use weft_proto::wire::entry::NodeId;
 
 use super::BootstrapError;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf, LeafKey, TlsIdentity};
+use crate::mesh::JoinedCluster;
 use crate::storage::Storage;
 
 const AUTHORITY: &str = "ca.pem";
@@ -25,6 +26,8 @@ const PAIR: &str = "node.pair";
 const MEMBERS: &str = "members";
 /// The key of a pending join request.
 const JOIN_KEY: &str = "join.key";
+/// Marks the data folder of an edge, which must start even if its certificate has expired.
+const EDGE: &str = "edge";
 
 /// A node's credentials and their storage.
 pub(in crate::membership) struct IdentityFiles {
@@ -114,6 +117,8 @@ impl IdentityFiles {
             }
             // Still valid, so it can be renewed in the background.
             (Ok(leaf), None) if !leaf.is_over(now) => leaf,
+            // An edge serves its site first, and renews once it has an uplink.
+            (Ok(leaf), None) if is_edge_folder(folder) => leaf,
             (expired, None) => return Ok(StoredIdentity::Stale { trusted, expired: expired.ok() }),
         };
         let current = TlsIdentity::new(&leaf, trusted.clone())?;
@@ -131,6 +136,14 @@ impl IdentityFiles {
         self.current.replace(&leaf)?;
         self.leaf = leaf;
         Ok(())
+    }
+
+    /// Switches to the certificate and CA that the cluster gave a returning edge.
+    pub(super) async fn rejoin(&mut self, joined: &JoinedCluster) -> Result<(), BootstrapError> {
+        let leaf = joined.leaf.renewed(joined.leaf.certificate().clone())?;
+        self.adopt(leaf, joined.authority.clone(), None).await?;
+        self.trust_only_own_ca().await?;
+        Ok(keep_members(&self.storage, &joined.members).await?)
     }
 
     /// Adds a trusted CA.
@@ -181,6 +194,20 @@ fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
         Ok(pem) => Ok(CaCertificate::all_from_pem(&pem)?),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether a data folder belongs to a node that joined as an edge.
+pub fn is_edge_folder(folder: &Path) -> bool {
+    folder.join(EDGE).exists()
+}
+
+/// Marks or unmarks the data folder as that of an edge.
+pub(super) async fn set_edge(storage: &Storage, is_edge: bool) -> io::Result<()> {
+    match (is_edge, is_edge_folder(storage.folder())) {
+        (true, _) => write(storage, EDGE, String::new()).await,
+        (false, true) => fs::remove_file(storage.folder().join(EDGE)),
+        (false, false) => Ok(()),
     }
 }
 

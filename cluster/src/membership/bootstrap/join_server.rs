@@ -162,6 +162,7 @@ async fn admit(
             EntryRefusal::IdUsed => JoinRefusal::IdUsed,
             EntryRefusal::TooMany => JoinRefusal::TooMany,
             EntryRefusal::BadLevel => JoinRefusal::Level,
+            EntryRefusal::NameUsed => JoinRefusal::NameUsed,
             _ => JoinRefusal::BadToken,
         }),
         Ok(_) | Err(_) => Err(JoinRefusal::NotNow),

@@ -12,6 +12,7 @@ use weft_proto::wire::rekey::Rekey;
 
 use super::BootstrapError;
 use super::files::IdentityFiles;
+use super::rejoin::EdgeRejoin;
 use super::rekey::{PendingRekey, RekeyCommand};
 use crate::identity::{Authority, LeafKey};
 use crate::membership::member::Member;
@@ -31,6 +32,7 @@ impl IdentityFiles {
         mesh: Mesh,
         member: Member<NodeTransport>,
         mut rekey_sender: mpsc::Receiver<RekeyCommand>,
+        mut rejoin: Option<EdgeRejoin>,
     ) {
         let mut check = tokio::time::interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -54,7 +56,11 @@ impl IdentityFiles {
                 }
                 _ = check.tick() => {}
             }
-            let error = self.check(&mesh, &member).await.err().map(|error| error.to_string());
+            let mut checked = self.check(&mesh, &member).await;
+            if let Some(rejoin) = &mut rejoin {
+                checked = checked.and(rejoin.check(&mut self, &mesh, &member).await);
+            }
+            let error = checked.err().map(|error| error.to_string());
             if let Some(error) = &error
                 && failed != Some(error.clone())
             {

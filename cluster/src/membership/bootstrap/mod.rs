@@ -14,6 +14,7 @@ mod formation;
 mod join_server;
 mod maintenance;
 mod progress;
+mod rejoin;
 mod rekey;
 mod renewal;
 
@@ -34,8 +35,10 @@ use weft_proto::wire::token::Token;
 
 pub(super) use self::files::IdentityFiles;
 use self::files::SharedAuthority;
+pub use self::files::is_edge_folder;
 use self::formation::FormationAuth;
 pub use self::progress::BootstrapProgress;
+use self::rejoin::EdgeRejoin;
 pub use self::rekey::RekeyError;
 pub(super) use self::rekey::{RekeyCommand, RekeySender};
 pub use self::renewal::authorize;
@@ -146,6 +149,8 @@ pub(super) struct JoinServer {
     /// The channel for key rotation steps.
     pub(super) rekey_sender: RekeySender,
     pub(super) to_member: mpsc::Sender<Incoming>,
+    /// Set on an edge, and handed to the maintenance task.
+    pub(super) rejoin: Option<EdgeRejoin>,
 }
 
 impl BootstrapOptions {
@@ -176,7 +181,9 @@ impl BootstrapOptions {
             let (mesh, output) = self.start_mesh(&identity_files.current, cluster)?;
             let members = files::members(&self.folder);
             greet(&mesh, members.clone());
-            return Ok(bootstrap(mesh, output, identity_files, formation_auth, joining).among(members));
+            return Ok(bootstrap(mesh, output, identity_files, formation_auth, joining)
+                .among(members)
+                .rejoining(self.edge_rejoin(cluster)));
         }
         match &self.mode {
             BootstrapMode::Alone | BootstrapMode::Found => self.found(storage, clock.wall()).await,
@@ -224,12 +231,15 @@ impl BootstrapOptions {
         let joined = self.join_until_decided(token, &key, facts).await?;
         let identity_files = IdentityFiles::of(joined.leaf, joined.authority, storage.clone()).await?;
         files::keep_members(&storage, &joined.members).await?;
+        files::set_edge(&storage, token.is_edge).await?;
         self.settle(&storage, joined.cluster, false).await?;
         files::forget_waiting_key(&self.folder);
         self.progress.finish("joined the cluster");
         let (mesh, output) = self.start_mesh(&identity_files.current, joined.cluster)?;
         greet(&mesh, joined.members.clone());
-        Ok(bootstrap(mesh, output, identity_files, None, JoinMode::Admitted).among(joined.members))
+        Ok(bootstrap(mesh, output, identity_files, None, JoinMode::Admitted)
+            .among(joined.members)
+            .rejoining(self.edge_rejoin(joined.cluster)))
     }
 }
 
@@ -237,6 +247,13 @@ impl Bootstrap {
     /// Sets the known members.
     fn among(self, members: Vec<(NodeId, String)>) -> Self {
         Self { members, ..self }
+    }
+
+    fn rejoining(mut self, rejoin: Option<EdgeRejoin>) -> Self {
+        if let Some((join_server, ..)) = &mut self.join_server {
+            join_server.rejoin = rejoin;
+        }
+        self
     }
 }
 
@@ -256,8 +273,14 @@ fn bootstrap(
     let (to_member, incoming) = mpsc::channel(crate::limits::INCOMING_MAX);
     let link = NodeTransport::Mesh(mesh);
     let (rekey_sender, taken) = mpsc::channel(1);
-    let join_server =
-        JoinServer { output, authority: identity_files.authority.clone(), formation_auth, rekey_sender, to_member };
+    let join_server = JoinServer {
+        output,
+        authority: identity_files.authority.clone(),
+        formation_auth,
+        rekey_sender,
+        to_member,
+        rejoin: None,
+    };
     let join_server = Some((join_server, identity_files, taken));
     Bootstrap { link, joining, incoming, join_server, members: Vec::new() }
 }

@@ -2,7 +2,8 @@
 //!
 //! There are three steps: all members trust the new CA alongside the old one, each switches to a certificate from the
 //! new CA, and then all drop the old CA. Members accept each other throughout and existing connections stay open, so
-//! there is no disruption. All members must be reachable. An interrupted rotation is harmless and is retried from the
+//! there is no disruption. All core members must be reachable; an edge that is not rejoins by token later.
+//! An interrupted rotation is harmless and is retried from the
 //! start.
 
 use std::time::Duration;
@@ -95,10 +96,13 @@ impl Member<NodeTransport> {
         let failed = |error: crate::identity::IdentityError| RekeyError::Keys(error.to_string());
         let authority = Authority::from_seed(&AuthoritySeed::draw()).map_err(failed)?;
         let trusted = authority.certificate().der().to_vec();
+        let is_edge = |node| self.consensus().state().read().is_edge(node);
         let mut requests = Vec::new();
-        for node in self.all_members()? {
+        let members = self.all_members()?;
+        for node in members.iter().copied() {
             match self.command(node, &own, Rekey::Trust(trusted.clone())).await {
                 Ok(request) => requests.push((node, authority.issue_for(node, &request, self.wall()).map_err(failed)?)),
+                Err(_) if is_edge(node) => {}
                 Err(error) => {
                     // No node uses the new CA yet, so roll back on a best-effort basis.
                     for (prepared, _) in requests {
@@ -109,31 +113,45 @@ impl Member<NodeTransport> {
             }
         }
         let voters = self.consensus().raft_status().voters;
-        let count = requests.len();
+        let mut adopted = Vec::new();
         for (node, certificate) in requests {
             let key = voters.contains(&node).then(|| authority.key_pem());
-            self.command(node, &own, Rekey::Adopt { certificate: certificate.to_vec(), key }).await?;
+            match self.command(node, &own, Rekey::Adopt { certificate: certificate.to_vec(), key }).await {
+                Ok(_) => adopted.push(node),
+                Err(_) if is_edge(node) => {}
+                Err(error) => return Err(error),
+            }
         }
-        let members = self.all_members()?;
-        if members.len() != count {
+        if self.all_members()?.into_iter().any(|node| !members.contains(&node) && !is_edge(node)) {
             return Err(RekeyError::Unfinished("a node that joined during the rotation".into()));
         }
-        for node in members {
-            self.command(node, &own, Rekey::Finish).await?;
+        // Edges go first, because the last step makes a core node disconnect them.
+        adopted.sort_by_key(|node| !is_edge(*node));
+        for node in &adopted {
+            if let Err(error) = self.command(*node, &own, Rekey::Finish).await
+                && !is_edge(*node)
+            {
+                return Err(error);
+            }
         }
-        Ok(count)
+        let state = self.consensus().state().read();
+        for (_, edge) in state.members().iter().filter(|(node, _)| state.is_edge(*node) && !adopted.contains(node)) {
+            warn!(node = edge.facts.name, "an absent edge did not get the new keys: it needs a new token to rejoin");
+        }
+        Ok(adopted.len())
     }
 
-    /// Returns all members, or an error if any is unreachable.
+    /// Returns the members that are present, or an error if a core member is unreachable.
     fn all_members(&self) -> Result<Vec<NodeId>, RekeyError> {
-        let state = self.consensus().state().read();
+        let members = self.consensus().state().read().members().clone();
         let is_there = |node: NodeId, state: MemberState| {
             matches!(state, MemberState::Up | MemberState::Draining) && (node == self.id() || self.hears(node))
         };
-        let away = state.members().iter().find(|(node, member)| !is_there(*node, member.state));
-        match away {
+        let (present, away): (Vec<_>, Vec<_>) =
+            members.iter().partition(|(node, member)| is_there(*node, member.state));
+        match away.into_iter().find(|(node, _)| !self.consensus().state().read().is_edge(*node)) {
             Some((_, member)) => Err(RekeyError::Away(member.facts.name.clone())),
-            None => Ok(state.members().iter().map(|(node, _)| node).collect()),
+            None => Ok(present.into_iter().map(|(node, _)| node).collect()),
         }
     }
 

@@ -33,7 +33,7 @@ async fn old_parent_is_kept_until_new_responds() {
     // A new node comes up and becomes the path's entry point into the child's zone.
     let brings_it = |entry: &NodeId| {
         let nodes = [(A, ""), (B, "west"), (*entry, "west")].map(|(node, zone)| RelayCandidate { node, zone });
-        tree::parent(&cam(), B, A, nodes.into_iter()) == *entry
+        tree::parent(&cam(), (B, A), nodes.into_iter(), &Default::default()) == *entry
     };
     let entry = of_the_other_shard().find(brings_it).unwrap();
     let in_west = |relays: SocketAddr| {

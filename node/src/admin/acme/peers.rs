@@ -123,5 +123,5 @@ pub(super) async fn reports(cluster: &Cluster, spec: CertificateSpec) -> (Vec<(N
 
 async fn ask(cluster: &Cluster, query: &AcmeQuery) -> QueryResponses {
     // Strings always serialize.
-    cluster.query_client().query_all(&serde_json::to_vec(query).unwrap_or_default(), QUERY_TIMEOUT).await
+    cluster.query_client().query_core(&serde_json::to_vec(query).unwrap_or_default(), QUERY_TIMEOUT).await
 }

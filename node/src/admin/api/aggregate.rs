@@ -1,6 +1,7 @@
 //! Merges this node's data with that of its peers into cluster-wide responses.
 //!
-//! Peers have 200 ms to respond. Those that miss the deadline are reported as missing.
+//! Peers have 200 ms plus a few round trips to respond.
+//! Those that miss the deadline are reported as missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +28,11 @@ pub trait PeerNodes: Send + Sync {
 
     /// Returns the label of a path's committed owner.
     fn owner(&self, path: &str) -> Option<String>;
+
+    /// If this node is an edge, returns a message that refers changes to the core nodes.
+    fn referral(&self) -> Option<String> {
+        None
+    }
 }
 
 /// How long peers have to respond.
@@ -165,6 +171,9 @@ impl Aggregator {
         let Some(others) = self.others.as_ref().filter(|_| !local) else {
             return if was_here { Ok(()) } else { Err(ApiError::not_found(kind)) };
         };
+        if let Some(referral) = others.referral() {
+            return if was_here { Ok(()) } else { Err(ApiError::BadRequest(referral)) };
+        }
         let request = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
         let QueryResponses { parts, missing } = others.query_all(encode_request(&request), PEER_TIMEOUT).await;
         let mut missing: MissingNodes = missing.into_iter().collect();

@@ -63,13 +63,13 @@ pub trait ClusterSource: Send + Sync {
     /// Waits until that node owns the path.
     fn moved(&self, path: PathName, node: String) -> ClusterFuture<'_, PathView>;
 
-    /// Creates a single-use join token.
-    fn invite(&self, valid_for: Duration) -> ClusterFuture<'_, TokenView>;
+    /// Creates a single-use join token, for an edge or a core node.
+    fn invite(&self, valid_for: Duration, is_edge: bool) -> ClusterFuture<'_, TokenView>;
 
     /// Removes a node by id or label. Without `force`, the remaining nodes must still have a quorum.
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView>;
 
-    /// Looks up a node by id or label.
+    /// Looks up a node by id or label, in order to drain it.
     fn named(&self, node: String) -> ClusterFuture<'_, NamedNode>;
 
     /// Rotates the cluster's keys and returns the number of nodes.
@@ -98,6 +98,19 @@ pub struct StatusView {
     pub nodes: Vec<NodeView>,
     /// Descriptions of problems that the members' states do not show.
     pub troubles: Vec<String>,
+    /// The pairs of running nodes that should have a link for media and do not.
+    pub detours: Vec<DetourView>,
+}
+
+/// A missing link between two nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct DetourView {
+    /// The label of one end.
+    pub from: String,
+    /// The label of the other end.
+    pub to: String,
+    /// A node that their media can pass through, if there is one.
+    pub via: Option<String>,
 }
 
 /// A member.
@@ -112,7 +125,7 @@ pub struct NodeView {
     pub zone: String,
     /// `up`, `suspect`, `down`, `draining`, or `joined` if it has never come up.
     pub state: &'static str,
-    /// `voter`, `learner` or `witness`.
+    /// `voter`, `learner`, `witness` or `edge`.
     pub role: &'static str,
     /// The Weft version that it runs.
     pub version: String,
@@ -128,6 +141,14 @@ pub struct NodeView {
     pub clock_offset_ms: Option<f64>,
     /// Its relay connections with the responding node, measured over the last second.
     pub relay_links: Vec<RelayLinkView>,
+    /// The labels of the nodes that it has a working link with.
+    pub reaches: Vec<String>,
+    /// Whether the voters can dial it; null if they have not tried.
+    pub accepts_connections: Option<bool>,
+    /// The node through which the responding node reaches it, if they have no link.
+    pub via: Option<String>,
+    /// Whether its copy of the log stays behind the leader's.
+    pub lagging: bool,
 }
 
 /// A relay connection, as seen by the responding node.
@@ -193,6 +214,8 @@ pub struct TokenView {
     pub token: String,
     /// When the token expires.
     pub expires: Timestamp,
+    /// Whether the node that uses it becomes an edge.
+    pub edge: bool,
 }
 
 type ClusterState = State<Arc<dyn ClusterSource>>;
@@ -322,7 +345,9 @@ fn tree(relays: &[Value]) -> String {
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct TokenRequest {
-    valid_for_seconds: u64,
+    valid_for_seconds: Option<u64>,
+    /// Create a token for an edge.
+    edge: Option<bool>,
 }
 
 /// A token is valid for an hour by default, and for a day at most.
@@ -331,15 +356,18 @@ const TOKEN_SECONDS_DEFAULT: u64 = 3600;
 
 async fn invite(State(source): ClusterState, body: Bytes) -> Result<Json<TokenView>, Response> {
     let request = if body.is_empty() {
-        Ok(TokenRequest { valid_for_seconds: TOKEN_SECONDS_DEFAULT })
+        Some((TOKEN_SECONDS_DEFAULT, false))
     } else {
-        serde_json::from_slice::<TokenRequest>(&body)
+        // A misspelt field must not yield a token with the defaults.
+        let request = serde_json::from_slice::<TokenRequest>(&body)
+            .ok()
+            .filter(|it| it.valid_for_seconds.is_some() || it.edge.is_some());
+        request.map(|it| (it.valid_for_seconds.unwrap_or(TOKEN_SECONDS_DEFAULT), it.edge.unwrap_or(false)))
     };
-    let request = request.ok().filter(|request| TOKEN_SECONDS.contains(&request.valid_for_seconds));
-    let request = request.ok_or_else(|| {
+    let (seconds, is_edge) = request.filter(|(seconds, _)| TOKEN_SECONDS.contains(seconds)).ok_or_else(|| {
         failure(StatusCode::BAD_REQUEST, "expected {\"validForSeconds\": n} with n between 1 and 86400")
     })?;
-    let token = source.invite(Duration::from_secs(request.valid_for_seconds)).await;
+    let token = source.invite(Duration::from_secs(seconds), is_edge).await;
     token.map(Json).map_err(IntoResponse::into_response)
 }
 

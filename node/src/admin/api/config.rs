@@ -57,6 +57,9 @@ pub enum ConfigError {
     /// Another change was made under the same `Idempotency-Key` (422).
     #[error("another change was made under this Idempotency-Key")]
     OtherChange,
+    /// This node is an edge, and the message names the core nodes (409).
+    #[error("{0}")]
+    OnEdge(String),
     /// The cluster cannot reach consensus right now (503).
     #[error("{0}")]
     Unavailable(String),
@@ -384,6 +387,7 @@ impl IntoResponse for ConfigError {
                     .into_response();
             }
             Self::OtherRevision(_) => StatusCode::PRECONDITION_FAILED,
+            Self::OnEdge(_) => StatusCode::CONFLICT,
             Self::OtherChange => StatusCode::UNPROCESSABLE_ENTITY,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Internal(error) => {

@@ -58,7 +58,8 @@ use crate::recording::record::Archive;
 pub use aggregate::PeerNodes;
 pub use auth::{AuthPeerRequest, answer_auth};
 pub use cluster::{
-    ClusterError, ClusterFuture, ClusterSource, NodeView, PathView, RelayLinkView, StatusView, TokenView, WhyView,
+    ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, TokenView,
+    WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
 pub use console::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic, ReportRequest};
@@ -194,6 +195,9 @@ struct ReadyBody {
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
+    /// Problems of a node that is ready nevertheless.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// A success without content.
@@ -220,10 +224,12 @@ async fn health(State(source): State<Arc<dyn ApiSource>>) -> Json<HealthBody> {
 
 async fn ready(State(source): State<Arc<dyn ApiSource>>) -> (StatusCode, Json<ReadyBody>) {
     match source.readiness().await {
-        Readiness::Ready => (StatusCode::OK, Json(ReadyBody { status: "ready", reason: None })),
-        Readiness::NotReady(reason) => {
-            (StatusCode::SERVICE_UNAVAILABLE, Json(ReadyBody { status: "not ready", reason: Some(reason) }))
-        }
+        Readiness::Ready => (StatusCode::OK, Json(ReadyBody { status: "ready", reason: None, warnings: Vec::new() })),
+        Readiness::Impaired(warnings) => (StatusCode::OK, Json(ReadyBody { status: "ready", reason: None, warnings })),
+        Readiness::NotReady(reason) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            Json(ReadyBody { status: "not ready", reason: Some(reason), warnings: Vec::new() }),
+        ),
     }
 }
 

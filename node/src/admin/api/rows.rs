@@ -45,6 +45,15 @@ pub enum PeerRequest {
     Take { path: String },
 }
 
+impl PeerRequest {
+    /// Returns the request as an edge may make it: only reads, and without secrets.
+    pub fn for_edge(mut self) -> Option<Self> {
+        let (Self::List { queries, .. } | Self::Get { queries, .. }) = &mut self else { return None };
+        *queries = Queries::Redacted;
+        Some(self)
+    }
+}
+
 /// How the queries of sessions are shown. Older nodes neither send nor read this, and always redact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -52,6 +52,8 @@ pub struct NodeInfo {
 pub enum Readiness {
     /// The node accepts clients.
     Ready,
+    /// The node accepts clients, but has these problems.
+    Impaired(Vec<String>),
     /// The node is not ready, for this reason.
     NotReady(String),
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use weft_cluster::membership::OwnershipEvents;
-use weft_cluster::ownership::NodeId;
+use weft_cluster::ownership::{NodeId, SourceRule};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::relay::PathProgress;
 
@@ -84,6 +84,20 @@ impl OwnershipEvents for DeferredOwnershipEvents {
 
     fn sources(&self) -> Arc<[PathName]> {
         self.host.get().map(|host| host.sources()).unwrap_or_default()
+    }
+
+    fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
+        self.host.get()?.source_rule(path)
+    }
+
+    fn demanded(&self, path: &PathName) -> bool {
+        self.host.get().is_some_and(|host| host.demanded(path))
+    }
+
+    fn dial_back(&self, node: NodeId) {
+        if let Some(host) = self.host.get() {
+            host.dial_back(node);
+        }
     }
 
     fn unseen(&self, nodes: BTreeSet<NodeId>) {

@@ -44,7 +44,9 @@ pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
 
 /// Picks the leader. If that is a witness, whose file has no media settings, picks the non-witness with the lowest id.
 fn importer(status: &MemberStatus) -> Option<NodeId> {
-    let can = |node: &&weft_cluster::membership::NodeStatus| node.state == MemberState::Up && !node.facts.witness;
+    let can = |node: &&weft_cluster::membership::NodeStatus| {
+        node.state == MemberState::Up && !node.facts.witness && !node.edge
+    };
     let mut able = status.nodes.iter().filter(can);
     let leader = status.raft_status.leader?;
     if able.clone().any(|node| node.id == leader) {

@@ -194,6 +194,9 @@ impl ConfigManager {
     }
 
     async fn write(&self, edit: Edit, write_request: WriteRequest) -> Result<WriteResponse, ConfigError> {
+        if let Some(referral) = super::sites::referral(&self.cluster) {
+            return Err(ConfigError::OnEdge(referral));
+        }
         let claim_timeout = self.in_force.load().config.cluster.timings.claim_timeout;
         let deadline = Instant::now() + claim_timeout;
         let turn = timeout_at(deadline, self.writing.lock()).await;

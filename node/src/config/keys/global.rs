@@ -44,9 +44,9 @@ pub(super) static GENERAL: &[Key] = &[
 pub(super) static WEFT: &[Key] = &[
     key(
         "mode",
-        Choice(&["standalone", "cluster", "witness"]),
+        Choice(&["standalone", "cluster", "witness", "edge"]),
         "standalone",
-        "Run standalone, in a cluster, or as a witness that only votes; `cluster` if there is a `cluster` section.",
+        "Run standalone, in a cluster, as a witness that only votes, or as an edge; `cluster` with that section.",
     )
     .served()
     .at_restart(),

@@ -1,6 +1,6 @@
 //! Keys of a path.
 
-use super::Kind::{Bool, Choice, Duration, Int, Records, Secret, Size, Text};
+use super::Kind::{Bool, Choice, Duration, Int, Records, Secret, Size, Text, Texts};
 use super::{CENTURY, DAY, Key, key};
 
 pub(super) static SOURCE: &[Key] = &[
@@ -65,6 +65,22 @@ pub(super) static WEFT: &[Key] = &[
     key("disabled", Bool, "no", "Keep the path's settings and recordings, but end its stream and refuse its clients.")
         .shared()
         .since("0.2.0"),
+    key(
+        "sourceZone",
+        Text,
+        "",
+        "Only nodes of this `cluster.zone` pull the source, or run the path's command or filler.",
+    )
+    .shared()
+    .since("0.2.0"),
+    key(
+        "sourceNodes",
+        Texts,
+        "[]",
+        "Only nodes with these names do. An edge gets a source only through this key or `sourceZone`.",
+    )
+    .shared()
+    .since("0.2.0"),
     key(
         "sourceExclusive",
         Bool,

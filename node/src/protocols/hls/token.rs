@@ -9,10 +9,11 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
-use std::sync::OnceLock;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use arc_swap::ArcSwapOption;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign};
 use base64::Engine as _;
@@ -38,7 +39,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Issues and verifies tokens with the cluster's shared key, or with a node-local key until the shared one is known.
 pub(super) struct TokenSigner {
     own: Key,
-    shared: OnceLock<Key>,
+    shared: ArcSwapOption<Key>,
     /// Notified when the shared key is set.
     changed: Notify,
     /// A wait for the shared key has already timed out.
@@ -82,17 +83,16 @@ impl TokenSigner {
     pub(super) fn new(key: &[u8; 32]) -> Self {
         Self {
             own: Key::new(HMAC_SHA256, key),
-            shared: OnceLock::new(),
+            shared: ArcSwapOption::empty(),
             changed: Notify::new(),
             is_late: AtomicBool::new(false),
             roams: AtomicBool::new(false),
         }
     }
 
-    /// Switches to the cluster's shared key for new tokens.
+    /// Switches to the cluster's shared key for new tokens. Tokens of an earlier shared key become invalid.
     pub(super) fn share(&self, key: &[u8; 32]) {
-        // The cluster never changes the key once it is set.
-        let _ = self.shared.set(Key::new(HMAC_SHA256, key));
+        self.shared.store(Some(Arc::new(Key::new(HMAC_SHA256, key))));
         self.changed.notify_waiters();
     }
 
@@ -104,7 +104,7 @@ impl TokenSigner {
     /// Waits for the shared key. If that times out, new tokens are only valid on this node.
     pub(super) async fn ready(&self) {
         let changed = self.changed.notified();
-        if self.shared.get().is_none()
+        if self.shared.load().is_none()
             && !self.is_late.load(Ordering::Relaxed)
             && timeout(SHARED_KEY_TIMEOUT, changed).await.is_err()
         {
@@ -114,7 +114,8 @@ impl TokenSigner {
 
     /// Issues a token for a client at `address`.
     pub(super) fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
-        let (key, path) = (self.shared.get().unwrap_or(&self.own), &*scope(path, &subject.sealed_grant));
+        let shared = self.shared.load();
+        let (key, path) = (shared.as_deref().unwrap_or(&self.own), &*scope(path, &subject.sealed_grant));
         let signed = match self.roams.load(Ordering::Relaxed) {
             true => roaming(key, subject, seconds(now).saturating_add(TOKEN_LIFETIME.as_secs() as u32), path),
             false => bound(key, subject.id, address, path),
@@ -126,7 +127,7 @@ impl TokenSigner {
     pub(super) fn seal(&self, id: Uuid, grant: &Grant) -> String {
         let sealed = || {
             let (key, mut bytes) =
-                (sealing_key(self.shared.get().unwrap_or(&self.own), id)?, serde_json::to_vec(grant).ok()?);
+                (sealing_key(self.shared.load().as_deref().unwrap_or(&self.own), id)?, serde_json::to_vec(grant).ok()?);
             let nonce = key.seal_in_place_append_tag(Aad::empty(), &mut bytes).ok()?;
             Some(URL_SAFE_NO_PAD.encode([&nonce.as_ref()[..], &bytes].concat()))
         };
@@ -140,7 +141,8 @@ impl TokenSigner {
         }
         let bytes = URL_SAFE_NO_PAD.decode(&subject.sealed_grant).ok()?;
         let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
-        self.shared.get().into_iter().chain([&self.own]).find_map(|key| {
+        let shared = self.shared.load();
+        shared.as_deref().into_iter().chain([&self.own]).find_map(|key| {
             let (key, mut bytes) = (sealing_key(key, subject.id)?, sealed.to_vec());
             serde_json::from_slice(key.open_in_place(Nonce::from(nonce), Aad::empty(), &mut bytes).ok()?).ok()
         })
@@ -151,9 +153,10 @@ impl TokenSigner {
         let (token, sealed) = token.split_once('.').unwrap_or((token, ""));
         let (bytes, sealed_grant, path) = (from_hex(token)?, sealed.to_owned(), &*scope(path, sealed));
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
+        let shared = self.shared.load();
         let is_valid = |made: &dyn Fn(&Key) -> String| {
             let is_by = |key| constant_time_eq(made(key).as_bytes(), token.as_bytes());
-            self.shared.get().is_some_and(is_by) || is_by(&self.own)
+            shared.as_deref().is_some_and(is_by) || is_by(&self.own)
         };
         if bytes.len() == ID_BYTES + MAC_BYTES {
             let subject = TokenSubject { id, user: String::new(), sealed_grant };

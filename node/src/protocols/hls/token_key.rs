@@ -16,32 +16,48 @@ const SIGNING_KEY_WAIT: Duration = Duration::from_secs(2);
 /// Delay before checking for the key again.
 const SIGNING_KEY_RETRY: Duration = Duration::from_millis(20);
 
-/// Poll interval for the cluster's level while it has nodes of an older release.
-const LEVEL_POLL: Duration = Duration::from_secs(1);
+/// Poll interval for the key and the cluster's level.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Agrees on a key with the cluster and installs it, then enables roaming tokens once all nodes support them.
+/// Keeps the cluster's key installed, and enables roaming tokens once all nodes support them. The key changes when an
+/// edge is removed.
 pub(super) async fn share(server: Arc<HlsServer>, cluster: Cluster) {
-    let key = loop {
-        if let Some(key) = cluster.state().read().signing_key() {
-            break key;
+    let mut installed = None;
+    loop {
+        let key = agree(&cluster).await;
+        if installed.replace(key) != Some(key) {
+            server.signer.share(&key.0);
         }
-        // The first proposal wins, and later ones have no effect.
-        let proposed = cluster.propose(Entry::Seal { key: TokenSigningKey(random()) }, SIGNING_KEY_WAIT).await;
-        if let Err(error) = proposed {
+        let may_have_old_nodes = {
+            let state = cluster.state().read();
+            state.members().iter().len() > 1 && state.level() < ROAMING_LEVEL
+        };
+        if !may_have_old_nodes {
+            server.signer.roam();
+        }
+        if cluster.identity().is_none() {
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the cluster's key, and proposes one if there is none.
+async fn agree(cluster: &Cluster) -> TokenSigningKey {
+    loop {
+        if let Some(key) = cluster.state().read().signing_key() {
+            return key;
+        }
+        // The first proposal wins, and later ones have no effect. An edge may not make one.
+        let seal = Entry::Seal { key: TokenSigningKey(random()) };
+        if !cluster.is_edge()
+            && let Err(error) = cluster.propose(seal, SIGNING_KEY_WAIT).await
+        {
             debug!(%error, "the cluster's key for HLS session tokens is not available yet");
         }
         // This node applies the committed entry a moment later.
         tokio::time::sleep(SIGNING_KEY_RETRY).await;
-    };
-    server.signer.share(&key.0);
-    let may_have_old_nodes = || {
-        let state = cluster.state().read();
-        state.members().iter().len() > 1 && state.level() < ROAMING_LEVEL
-    };
-    while may_have_old_nodes() {
-        tokio::time::sleep(LEVEL_POLL).await;
     }
-    server.signer.roam();
 }
 
 /// Generates a random key.

@@ -55,6 +55,11 @@ impl Store {
 }
 
 impl RequestHandler for Store {
+    fn permits_edge(&self, question: &Bytes) -> bool {
+        let frame = WireFrame::read(question.clone(), REQUEST_BYTES_MAX);
+        frame.is_ok_and(|frame| !matches!(RecordingRequest::decode(&frame), Ok(Some(RecordingRequest::Delete(_)))))
+    }
+
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
         let store = self.clone();
         async move {

@@ -12,8 +12,10 @@ pub async fn connect(pull: &PullContext, url: &Url, port: u16, encrypted: bool) 
     let name = url.host_str().ok_or_else(|| SourceEnd::Server("the URL has no host".into()))?;
     let port = url.port().unwrap_or(port);
     let dial = || async move {
+        pull.record.connecting();
         let dialed = client::dial(name, port).await;
         let stream = dialed.map_err(|error| SourceEnd::Connect { host: format!("{name}:{port}"), error })?;
+        pull.record.connected();
         MaybeTlsStream::tune(&stream)?;
         Ok(stream)
     };

@@ -21,7 +21,7 @@ use weft_proto::media::Tracks;
 
 use crate::config::SourceConfig;
 pub use connection::connect;
-pub use registry::{SourceRegistry, SourceStatus};
+pub use registry::{SourceRegistry, SourceStatus, Unreachable};
 pub use retry::run_with_retries;
 
 /// The context for pulling one path's source.

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::SystemTime;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use url::Url;
@@ -15,6 +15,9 @@ use super::{SourceEnd, login};
 
 /// The limit on idle entries, since regular expressions can match any number of paths. Each takes about 500 bytes.
 const IDLE_MAX: usize = 4096;
+
+/// A connection that takes longer to open is probably being dropped by a firewall or sent nowhere.
+const SLOW_CONNECT: Duration = Duration::from_secs(2);
 
 /// All sources of a node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +32,17 @@ pub struct SourceFailure {
     pub since: SystemTime,
 }
 
+/// A source whose server cannot be reached from this node, as opposed to one that refuses a request.
+#[derive(Debug)]
+pub struct Unreachable {
+    /// The error.
+    pub reason: String,
+    /// Whether this node has reached it before.
+    pub has_worked: bool,
+    /// The source's status.
+    pub status: Arc<SourceStatus>,
+}
+
 /// The status of one source.
 #[derive(Debug)]
 pub struct SourceStatus {
@@ -37,6 +51,12 @@ pub struct SourceStatus {
     pub(super) logged: Mutex<RetryLogThrottle>,
     /// The backend that last delivered media. The numbering is protocol-specific.
     backend: AtomicU8,
+    /// When the connection that is being opened was started.
+    connecting: Mutex<Option<Instant>>,
+    is_unreachable: AtomicBool,
+    has_worked: AtomicBool,
+    /// Held during an attempt, and while attempts are paused.
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl SourceRegistry {
@@ -54,6 +74,17 @@ impl SourceRegistry {
         record
     }
 
+    /// Returns a path's source if its server cannot be reached.
+    pub fn unreachable(&self, path: &PathName) -> Option<Unreachable> {
+        let status = self.0.lock().get(path)?.clone();
+        let failure = status.failure.lock().clone().filter(|_| status.is_unreachable.load(Ordering::Relaxed));
+        let is_slow = status.connecting.lock().is_some_and(|since| since.elapsed() >= SLOW_CONNECT);
+        let reason = failure
+            .map(|failure| failure.reason)
+            .or_else(|| is_slow.then(|| "connecting gets no response".to_owned()))?;
+        Some(Unreachable { reason, has_worked: status.has_worked.load(Ordering::Relaxed), status })
+    }
+
     /// Returns the current failure of a path's source, if any.
     pub fn failure(&self, path: &PathName) -> Option<SourceFailure> {
         self.0.lock().get(path)?.failure.lock().clone()
@@ -63,12 +94,24 @@ impl SourceRegistry {
 impl SourceStatus {
     fn new(url: &str) -> Self {
         let (failure, logged) = (Mutex::default(), Mutex::default());
-        Self { url: url.to_owned(), failure, logged, backend: AtomicU8::new(0) }
+        Self {
+            url: url.to_owned(),
+            failure,
+            logged,
+            backend: AtomicU8::new(0),
+            connecting: Mutex::default(),
+            is_unreachable: AtomicBool::new(false),
+            has_worked: AtomicBool::new(false),
+            turn: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Records a failure and returns its redacted message.
     pub fn fail(&self, end: &SourceEnd) -> String {
         let reason = without_secrets(&end.to_string(), &self.url);
+        // An attempt that times out while it connects is cancelled, and leaves its start time behind.
+        let is_unreachable = self.connecting.lock().take().is_some() || matches!(end, SourceEnd::Connect { .. });
+        self.is_unreachable.store(is_unreachable, Ordering::Relaxed);
         let mut failure = self.failure.lock();
         let since = failure.as_ref().map_or_else(SystemTime::now, |before| before.since);
         *failure = Some(SourceFailure { reason: without_errno(&reason), since });
@@ -78,6 +121,24 @@ impl SourceStatus {
     /// Clears the failure when the source recovers or stops.
     pub fn clear_failure(&self) {
         *self.failure.lock() = None;
+        *self.connecting.lock() = None;
+    }
+
+    /// Records that a connection to the server is being opened.
+    pub(super) fn connecting(&self) {
+        *self.connecting.lock() = Some(Instant::now());
+    }
+
+    /// Records that the server has accepted a connection.
+    pub(super) fn connected(&self) {
+        *self.connecting.lock() = None;
+        self.is_unreachable.store(false, Ordering::Relaxed);
+        self.has_worked.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits for the current attempt to end. No other starts until the guard is dropped.
+    pub async fn pause(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.turn.lock().await
     }
 
     /// Whether the source is failing.

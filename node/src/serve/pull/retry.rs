@@ -16,7 +16,11 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
     let mut backoff = Backoff::default();
     loop {
         let begun = Instant::now();
-        let end = watch_recovery(&pull, attempt(&pull)).await;
+        let end = tokio::select! {
+            biased;
+            _turn = pull.record.pause() => watch_recovery(&pull, attempt(&pull)).await,
+            () = pull.stop.cancelled() => SourceEnd::Stopped,
+        };
         if is_final(&end) {
             pull.record.clear_failure();
             info!(%path, source = kind, "source stopped: {end}");

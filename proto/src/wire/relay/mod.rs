@@ -19,6 +19,7 @@ pub use group::{GroupError, GroupHead, GroupReader, ReceivedUnit, UnitHead, Unit
 pub use tracks::{decode_tracks, encode_tracks};
 
 use super::entry::NodeId;
+use super::links::ForwardedCall;
 use super::{WireFrame, from_bytes, messages};
 use crate::id::{Epoch, PathName, Position};
 use crate::media::marks::Numbers;
@@ -32,6 +33,10 @@ messages! {
         2 => KeyframeWanted(()),
         /// A request from a higher layer, which the fabric does not interpret. It is the only message on its stream.
         3 => Ask(Vec<u8>),
+        /// Like `Ask`, for a node that the sender has no link with. The receiver passes it on.
+        4 => Forward(ForwardedCall),
+        /// An `Ask` that the sender passes on for another node.
+        5 => Forwarded(ForwardedCall),
     }
 }
 

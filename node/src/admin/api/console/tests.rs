@@ -44,10 +44,24 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
         paths: 0,
         round_trip_ms: None,
         clock_offset_ms: None,
+        reaches: Vec::new(),
+        accepts_connections: None,
+        via: None,
+        lagging: false,
         relay_links: Vec::new(),
     };
     let (leader, nodes, log) = (Some(leader.into()), vec![node("a", "up"), node("b", state_of_b)], [Some(applied); 2]);
-    Arc::new(StatusView { leader, quorum: true, level: 1, node: "a".into(), term: 1, log, nodes, troubles: Vec::new() })
+    Arc::new(StatusView {
+        leader,
+        quorum: true,
+        level: 1,
+        node: "a".into(),
+        term: 1,
+        log,
+        nodes,
+        detours: Vec::new(),
+        troubles: Vec::new(),
+    })
 }
 
 fn report(node: &str, state: &str) -> (String, NodeReport) {

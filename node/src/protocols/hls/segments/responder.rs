@@ -39,6 +39,10 @@ impl WindowResponder {
 }
 
 impl RequestHandler for WindowResponder {
+    fn permits_edge(&self, _: &Bytes) -> bool {
+        true
+    }
+
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
         let (muxers, fabric) = (self.muxers.clone(), self.fabric.clone());
         async move {

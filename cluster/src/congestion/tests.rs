@@ -58,7 +58,7 @@ impl LinkSimulation {
             packet,
             ms: 0,
             link,
-            live: LiveController::new(begin, packet as u16),
+            live: LiveController::new(begin, packet as u16, INITIAL_BYTES),
             in_flight: VecDeque::new(),
             free_at: 0.0,
             count: 0,

@@ -1,4 +1,4 @@
-//! Congestion control for live media, which limits the data in flight to a child.
+//! Congestion control for relays and control connections. It keeps queues short, which heartbeats and live media need.
 //!
 //! Like BBR (draft-ietf-ccwg-bbr), it models the link by its delivery rate and its round-trip time (RTT) without
 //! queueing. The window is twice their product (the BDP), so extra bandwidth is discovered within a round trip and
@@ -25,12 +25,21 @@ use delivery_rate::{DeliveryRateEstimator, RateSample};
 use filter::{MaxRateFilter, MinRttFilter};
 
 /// Creates a controller for each connection.
-#[derive(Debug, Default)]
-pub(super) struct LiveControllerFactory;
+#[derive(Debug)]
+pub(crate) struct LiveControllerFactory {
+    initial_bytes: u64,
+}
+
+impl LiveControllerFactory {
+    /// For relays.
+    pub(crate) const MEDIA: Self = Self { initial_bytes: INITIAL_BYTES };
+    /// For control connections. The first burst of a large entry delays heartbeats by only 25 ms at 10 Mbit/s.
+    pub(crate) const CONTROL: Self = Self { initial_bytes: 32_000 };
+}
 
 impl ControllerFactory for LiveControllerFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        Box::new(LiveController::new(now, current_mtu))
+        Box::new(LiveController::new(now, current_mtu, self.initial_bytes))
     }
 }
 
@@ -89,6 +98,7 @@ const PROBE_EVERY: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 struct LiveController {
     packet: u64,
+    initial_bytes: u64,
     window: u64,
     startup: Option<Startup>,
     deliveries: DeliveryRateEstimator,
@@ -142,11 +152,12 @@ struct RoundStats {
 }
 
 impl LiveController {
-    fn new(now: Instant, mtu: u16) -> Self {
+    fn new(now: Instant, mtu: u16, initial_bytes: u64) -> Self {
         Self {
             packet: u64::from(mtu),
-            window: INITIAL_BYTES,
-            startup: Some(Startup { floor: INITIAL_BYTES, rate: 0.0, rounds: 0 }),
+            initial_bytes,
+            window: initial_bytes,
+            startup: Some(Startup { floor: initial_bytes, rate: 0.0, rounds: 0 }),
             deliveries: DeliveryRateEstimator::new(now),
             rate: MaxRateFilter::default(),
             round_trip: MinRttFilter::new(now),
@@ -236,9 +247,9 @@ impl LiveController {
 
     fn end_round(&mut self, limited: bool) {
         let RoundStats { delivered, lost } = core::mem::take(&mut self.round);
-        let is_log_oversized =
+        let is_heavy_loss =
             lost >= HEAVY_LOSS_PACKETS * self.packet && lost as f64 > HEAVY_LOSS * (lost + delivered) as f64;
-        if is_log_oversized {
+        if is_heavy_loss {
             self.startup = None;
             self.rate.forget_older();
             self.ceiling = Some((delivered as f64 * CEILING) as u64);
@@ -330,7 +341,7 @@ impl Controller for LiveController {
     }
 
     fn initial_window(&self) -> u64 {
-        INITIAL_BYTES
+        self.initial_bytes
     }
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {

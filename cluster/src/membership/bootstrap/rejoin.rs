@@ -1,0 +1,120 @@
+//! Gets a cut-off edge back into its cluster, without interrupting what it serves locally.
+//!
+//! While it was away, its certificate may have expired, the voters may have been replaced, or the keys rotated. A renewal
+//! cures the first two, since its response lists the members. The last needs a new token.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+use weft_proto::wire::hello::ClusterId;
+use weft_proto::wire::join::JoinRefusal;
+use weft_proto::wire::token::Token;
+
+use super::files::{self, IdentityFiles};
+use super::{BootstrapError, BootstrapMode, BootstrapOptions};
+use crate::identity::LeafKey;
+use crate::membership::member::Member;
+use crate::membership::transport::NodeTransport;
+use crate::mesh::{JoinError, JoinedCluster, Mesh, Transport as _, join, renew};
+
+/// The pause between attempts. Control connections are retried much more often, and usually succeed first.
+const ATTEMPT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often an attempt checks whether the edge has connected anyway.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The state of an edge's attempts to rejoin.
+pub(in crate::membership) struct EdgeRejoin {
+    cluster: ClusterId,
+    seeds: Vec<String>,
+    token: Option<Token>,
+    next: Instant,
+    /// The last failure that was logged.
+    logged: Option<String>,
+}
+
+impl BootstrapOptions {
+    /// Returns `None` unless this node is an edge.
+    pub(super) fn edge_rejoin(&self, cluster: ClusterId) -> Option<EdgeRejoin> {
+        let token = if let BootstrapMode::Token(token) = &self.mode { Some(token.clone()) } else { None };
+        let rejoin = EdgeRejoin { cluster, seeds: self.seeds.clone(), token, next: Instant::now(), logged: None };
+        files::is_edge_folder(&self.folder).then_some(rejoin)
+    }
+}
+
+impl EdgeRejoin {
+    /// Tries to get a new certificate, if the edge has no connection and an attempt is due.
+    pub(super) async fn check(
+        &mut self,
+        files: &mut IdentityFiles,
+        mesh: &Mesh,
+        member: &Member<NodeTransport>,
+    ) -> Result<(), BootstrapError> {
+        let is_connected = || !mesh.round_trips().is_empty();
+        let is_stuck = member.shared.inner.lock().uplink.is_offline()
+            || !member.knows(member.id())
+            || files.leaf.is_over(member.wall());
+        if is_connected() || !is_stuck || Instant::now() < self.next {
+            return Ok(());
+        }
+        let connected = async {
+            while !is_connected() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let attempt = tokio::select! {
+            biased;
+            attempt = self.attempt(files, member) => attempt,
+            () = connected => return Ok(()),
+        };
+        self.next = Instant::now() + ATTEMPT_INTERVAL;
+        match attempt {
+            Ok(joined) if joined.cluster == self.cluster => {
+                files.rejoin(&joined).await?;
+                member.relearn(&joined.members);
+                self.logged = None;
+                info!("received a new node certificate; rejoining the cluster");
+            }
+            Ok(_) => self.log(&JoinError::OtherCluster),
+            Err(JoinError::Unreachable(_) | JoinError::Socket(_) | JoinError::Refused(JoinRefusal::NotNow)) => {}
+            Err(error) => self.log(&error),
+        }
+        Ok(())
+    }
+
+    async fn attempt(&self, files: &IdentityFiles, member: &Member<NodeTransport>) -> Result<JoinedCluster, JoinError> {
+        let remembered: Vec<_> =
+            member.shared.inner.lock().remembered.values().map(|peer| peer.address.clone()).collect();
+        let mut addresses: Vec<String> = member.addresses().into_iter().map(|(_, address)| address).collect();
+        addresses.extend(remembered.into_iter().chain(self.seeds.iter().cloned()));
+        addresses.retain(|address| *address != member.shared.facts.address);
+        addresses.sort();
+        addresses.dedup();
+        let (authority, mut last) = (files.current.authority(), JoinError::Refused(JoinRefusal::NotNow));
+        for address in addresses {
+            match renew(&[address], &files.leaf, &authority).await {
+                Err(JoinError::Unreachable(_) | JoinError::Refused(JoinRefusal::NotNow)) => {}
+                Err(error) => last = error,
+                joined => return joined,
+            }
+        }
+        match self.token.as_ref().filter(|token| token.authority != authority.hash()) {
+            Some(token) if last == JoinError::OtherCluster => {
+                join(token, member.id(), &LeafKey::draw()?, member.shared.facts.clone()).await
+            }
+            _ => Err(last),
+        }
+    }
+
+    fn log(&mut self, error: &JoinError) {
+        let text = match error {
+            JoinError::OtherCluster => "the cluster's keys were rotated while it was away".to_owned(),
+            error => error.to_string(),
+        };
+        if self.logged.as_ref() != Some(&text) {
+            warn!("this edge cannot rejoin: {text}; restart it with a new token from `weft cluster token --edge`");
+            self.logged = Some(text);
+        }
+    }
+}

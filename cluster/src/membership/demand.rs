@@ -1,0 +1,64 @@
+//! Starts an on-demand source for a local reader: on this node, or on another if this one may not or cannot pull it.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::wire::control::{ControlRequest, ControlResponse};
+
+use super::leader_tasks::candidates;
+use super::member::Member;
+use crate::mesh::Transport;
+use crate::ownership::{ClaimError, LOCAL_EPOCH, NodeId, PublisherKind};
+
+/// The timeout for the request to the other node, which responds before it claims the path.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl<T: Transport> Member<T> {
+    /// Claims an on-demand source. If another node pulls it instead, fails with [`ClaimError::Owned`] once that node
+    /// owns the path.
+    pub async fn demand(&self, path: &PathName) -> Result<Epoch, ClaimError> {
+        if self.start_offline(path) {
+            return Ok(LOCAL_EPOCH);
+        }
+        if let Some(epoch) = self.held(path) {
+            return Ok(epoch);
+        }
+        match self.puller_of(path).ok_or(ClaimError::NoNode)? {
+            node if node == self.id() => self.claim(path, PublisherKind::Pulled, false).await,
+            node => Err(self.delegate(path, node).await),
+        }
+    }
+
+    fn puller_of(&self, path: &PathName) -> Option<NodeId> {
+        let state = self.consensus().state().read();
+        let rule = self.shared.rules.of(path);
+        let found = state.source_find(path).map(|find| find.node);
+        let found = found.filter(|node| state.members().is_serving(*node) && rule.permits(&state, *node));
+        // A node that has only just joined does not know its own record yet.
+        let is_permitted = rule.permits(&state, self.id()) || state.members().get(self.id()).is_none();
+        let elsewhere = || self.shared.rules.choose(&state, &[path], &candidates(&state, None)).pop().flatten();
+        found.or(is_permitted.then_some(self.id())).or_else(elsewhere)
+    }
+
+    async fn delegate(&self, path: &PathName, node: NodeId) -> ClaimError {
+        let response = self.transport().call(node, ControlRequest::Demand(path.clone()), REQUEST_TIMEOUT).await;
+        if response != Ok(ControlResponse::Accepted(())) {
+            return ClaimError::NoNode;
+        }
+        let state = self.consensus().state();
+        let owned = async {
+            loop {
+                // Read the index before checking, so that any later entry ends the wait.
+                let seen = state.applied();
+                let owner = state.read().paths().get(path).and_then(|record| record.owner_node());
+                match owner {
+                    Some(owner) if owner != self.id() => return ClaimError::Owned(owner),
+                    _ => state.wait_for(seen.map_or(0, |seen| seen + 1)).await,
+                }
+            }
+        };
+        let within = self.shared.timings.claim_timeout + self.consensus().allowance();
+        timeout(within, owned).await.unwrap_or(ClaimError::NoQuorum)
+    }
+}

@@ -1,0 +1,118 @@
+//! An edge's own duties: choosing its peers, and starting its sources while it is cut off.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tracing::{info, warn};
+use weft_proto::id::PathName;
+use weft_proto::time::Now;
+
+use super::member::Member;
+use crate::mesh::{PeerAddress, Transport};
+use crate::ownership::{LOCAL_EPOCH, NodeId, State};
+use crate::raft::RaftStatus;
+
+/// How long an edge waits for its cluster before it starts sources from its last known configuration.
+const OFFLINE_AFTER: Duration = Duration::from_secs(3);
+
+/// How often it then looks for sources to start.
+const OFFLINE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether an edge is in contact with its cluster.
+#[derive(Debug, Default)]
+pub(super) struct Uplink {
+    down_since: Option<Now>,
+    scanned: Option<Now>,
+    is_offline: bool,
+}
+
+impl Uplink {
+    /// Whether the edge has been cut off for a while.
+    pub(super) const fn is_offline(&self) -> bool {
+        self.is_offline
+    }
+
+    /// Records the current state. Returns whether to look for sources to start.
+    fn update(&mut self, is_up: bool, now: Now) -> bool {
+        self.down_since = if is_up { None } else { self.down_since.or(Some(now)) };
+        self.is_offline = self.down_since.is_some_and(|since| now.since(since) >= OFFLINE_AFTER);
+        let is_due = self.is_offline && self.scanned.is_none_or(|at| now.since(at) >= OFFLINE_SCAN_INTERVAL);
+        if is_due {
+            self.scanned = Some(now);
+        }
+        is_due
+    }
+}
+
+impl<T: Transport> Member<T> {
+    /// Whether this node joined as an edge.
+    pub fn is_edge(&self) -> bool {
+        self.consensus().state().read().is_edge(self.id())
+    }
+
+    /// Follows the state of an edge's uplink. Called on every tick.
+    pub(super) fn review_uplink(&self, has_quorum: bool, now: Now) {
+        if !self.is_edge() {
+            return;
+        }
+        let is_up = has_quorum && self.is_up();
+        let (was_offline, is_due, is_offline) = {
+            let uplink = &mut self.shared.inner.lock().uplink;
+            (uplink.is_offline, uplink.update(is_up, now), uplink.is_offline)
+        };
+        match (was_offline, is_offline) {
+            (false, true) => warn!("this edge is cut off from its cluster: local sources and viewers continue"),
+            (true, false) => info!("this edge is connected to its cluster again"),
+            _ => {}
+        }
+        if was_offline != is_offline {
+            self.review_members();
+        }
+        if is_due {
+            for path in self.shared.events.sources().iter() {
+                if self.start_offline(path) && !self.shared.events.assigned(path, LOCAL_EPOCH) {
+                    self.let_go(path);
+                }
+            }
+        }
+    }
+
+    /// Takes a source without a claim, if this edge is cut off and no other node may pull it. It is claimed when the edge
+    /// is up again.
+    pub(super) fn start_offline(&self, path: &PathName) -> bool {
+        if !self.shared.inner.lock().uplink.is_offline || self.is_serving(path) {
+            return false;
+        }
+        let rule = self.shared.rules.of(path);
+        if !rule.permits_offline(&self.consensus().state().read(), self.id()) {
+            return false;
+        }
+        info!(%path, "starting the source without the cluster: it is local until this edge rejoins");
+        self.shared.inner.lock().owned_paths.start_local(path, self.id());
+        true
+    }
+
+    /// Warns if an edge's configuration has another name or zone than it joined with.
+    pub(super) fn warn_if_renamed(&self) {
+        let state = self.consensus().state().read();
+        let Some(joined) = state.members().get(self.id()).filter(|_| state.is_edge(self.id())) else { return };
+        if (&joined.facts.name, &joined.facts.zone) != (&self.shared.facts.name, &self.shared.facts.zone) {
+            warn!(
+                name = joined.facts.name,
+                zone = joined.facts.zone,
+                "an edge keeps the name and zone that it joined with: to change them, remove it and join it again"
+            );
+        }
+    }
+}
+
+/// Reduces an edge's peers to the voters. While it is cut off it tries all core nodes, since the voters may have changed.
+pub(super) fn keep_edge_peers(
+    peers: &mut BTreeMap<NodeId, PeerAddress>,
+    state: &State,
+    raft_status: &RaftStatus,
+    uplink: &Uplink,
+) {
+    let tries_all = uplink.is_offline || raft_status.voters.is_empty();
+    peers.retain(|node, _| !state.is_edge(*node) && (tries_all || raft_status.voters.contains(node)));
+}

@@ -1,0 +1,40 @@
+//! Which nodes may pull a source.
+
+use super::{NodeId, State};
+
+/// A path's restrictions on where its source runs. Without any, it runs on a core node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SourceRule {
+    /// The zone that the node must be in, or empty for any.
+    pub zone: String,
+    /// The names of the permitted nodes, or empty for any.
+    pub nodes: Vec<String>,
+    /// The source is only pulled while its node is part of a quorum.
+    pub is_exclusive: bool,
+    /// Clients publish to the path, and only its command or filler is placed.
+    pub is_hosted: bool,
+}
+
+impl SourceRule {
+    /// Whether a member may pull the source. An edge must be named, or its zone: the same private address can belong to
+    /// a different camera at every site.
+    pub fn permits(&self, state: &State, node: NodeId) -> bool {
+        let Some(facts) = state.members().get(node).map(|member| &member.facts) else { return false };
+        if self.zone.is_empty() && self.nodes.is_empty() {
+            return !state.is_edge(node);
+        }
+        (self.zone.is_empty() || self.zone == facts.zone) && (self.nodes.is_empty() || self.nodes.contains(&facts.name))
+    }
+
+    /// Whether an edge may start the source without a quorum. That is safe if no other node could be pulling it.
+    pub fn permits_offline(&self, state: &State, node: NodeId) -> bool {
+        let is_named_alone = self.nodes.first().is_some_and(|first| self.nodes.iter().all(|name| name == first));
+        state.is_edge(node) && is_named_alone && !self.is_exclusive && self.permits(state, node)
+    }
+
+    /// The nodes that are up and may pull the source.
+    pub fn candidates<'a>(&'a self, state: &'a State) -> impl Iterator<Item = NodeId> + 'a {
+        let serving = state.members().iter().filter(|(_, member)| member.is_serving());
+        serving.map(|(node, _)| node).filter(|node| self.permits(state, *node))
+    }
+}

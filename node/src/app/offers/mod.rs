@@ -1,0 +1,205 @@
+//! Offers a source that this node cannot reach to the other nodes that may pull it.
+//!
+//! An offer is a move: the other node connects first, and claims the path only once it has media. A dead camera therefore
+//! keeps its owner and causes no commits. The node that succeeds records that, and is preferred from then on.
+
+mod plan;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+use tracing::info;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{Entry, NodeId};
+use weft_cluster::{Assignment, Fabric};
+use weft_proto::id::PathName;
+use weft_proto::wire::SITES_LEVEL;
+
+use self::plan::OfferPlan;
+use crate::serve::pull::{SourceRegistry, Unreachable};
+
+/// How often the sources are checked.
+const SCAN_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How many nodes try a source at once. An exclusive source is tried by one, while its owner waits.
+const PARALLEL_OFFERS: usize = 4;
+
+/// The most sources that are on offer at once. Each holds a request open on the other nodes.
+const PENDING_MAX: usize = 32;
+
+/// How long a node tries an offered source, and how often it checks the result.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(8);
+const TRIAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The timeout for an offer, which outlasts the trial.
+const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The timeout for asking an owner about its offers, and for recording a success.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A query about a source. Older nodes do not answer it.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum OfferRequest {
+    /// Try the source. The answer is `null` on success, or else the error.
+    OfferSource { path: String, failures: Vec<(u64, String)> },
+    /// List the errors of the nodes that the source was offered to.
+    SourceAttempts { path: String },
+}
+
+/// The offers that this node makes and takes.
+pub(super) struct SourceOffers {
+    cluster: Cluster,
+    fabric: Fabric,
+    sources: SourceRegistry,
+    plans: Mutex<BTreeMap<PathName, OfferPlan>>,
+}
+
+impl SourceOffers {
+    /// Starts offering sources, unless the node is standalone. Must be called on the control thread.
+    pub(super) fn start(cluster: Cluster, fabric: Fabric, sources: SourceRegistry) -> Arc<Self> {
+        let offers = Arc::new(Self { cluster, fabric, sources, plans: Mutex::default() });
+        if offers.cluster.identity().is_some() {
+            let offers = offers.clone();
+            actix_rt::spawn(async move {
+                loop {
+                    sleep(SCAN_INTERVAL).await;
+                    offers.scan();
+                }
+            });
+        }
+        offers
+    }
+
+    fn owner(&self, path: &PathName) -> Option<NodeId> {
+        self.cluster.state().read().paths().get(path)?.owner_node()
+    }
+
+    fn scan(self: &Arc<Self>) {
+        let assignments = self.fabric.assignments().borrow().clone();
+        let unreachable = |assignment: Assignment| {
+            let unreachable = self.sources.unreachable(&assignment.path)?;
+            (self.owner(&assignment.path) == Some(self.cluster.id()))
+                .then_some((assignment.path, (assignment.source.exclusive, unreachable)))
+        };
+        let failing: BTreeMap<_, _> = assignments.into_iter().filter_map(unreachable).collect();
+        let (mut plans, now) = (self.plans.lock(), Instant::now());
+        plans.retain(|path, plan| failing.contains_key(path) || plan.is_pending());
+        let mut pending = plans.values().filter(|plan| plan.is_pending()).count();
+        if !*self.fabric.quorum().borrow() {
+            return;
+        }
+        for (path, (is_exclusive, unreachable)) in failing {
+            let plan = plans.entry(path.clone()).or_insert_with(|| OfferPlan::new(unreachable.has_worked, now));
+            if pending >= PENDING_MAX {
+                continue;
+            }
+            let nodes = plan.next(&self.candidates(&path), if is_exclusive { 1 } else { PARALLEL_OFFERS }, now);
+            if !nodes.is_empty() {
+                pending += 1;
+                let failures = [(self.cluster.id(), unreachable.reason.clone())].into_iter().chain(plan.failures());
+                let failures = failures.map(|(node, error)| (node.0, error)).collect();
+                actix_rt::spawn(self.clone().offer(path, nodes, failures, is_exclusive.then_some(unreachable)));
+            }
+        }
+    }
+
+    /// The other nodes that may pull a source and understand offers.
+    fn candidates(&self, path: &PathName) -> Vec<NodeId> {
+        let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
+        let takes_offers =
+            |node: &NodeId| state.members().get(*node).is_some_and(|member| member.facts.level >= SITES_LEVEL);
+        rule.candidates(&state).filter(|node| *node != self.cluster.id()).filter(takes_offers).collect()
+    }
+
+    async fn offer(
+        self: Arc<Self>,
+        path: PathName,
+        nodes: Vec<NodeId>,
+        failures: Vec<(u64, String)>,
+        exclusive: Option<Unreachable>,
+    ) {
+        let _paused = match &exclusive {
+            Some(source) => Some(source.status.pause().await),
+            None => None,
+        };
+        let request =
+            serde_json::to_vec(&OfferRequest::OfferSource { path: path.to_string(), failures }).unwrap_or_default();
+        let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
+        let responses = self.cluster.query_client().query_slowly(requests, OFFER_TIMEOUT).await;
+        let failure = |node: NodeId| {
+            let answer = responses.parts.iter().find(|part| part.node == node);
+            let error = answer.and_then(|part| serde_json::from_slice::<Option<String>>(&part.answer).ok());
+            Some((node, error.unwrap_or_else(|| Some("it did not answer".to_owned()))?))
+        };
+        let failures: Vec<_> = nodes.iter().copied().filter_map(failure).collect();
+        if failures.len() < nodes.len() {
+            // Until this node has learned that it lost the path, it would connect again and repeat the offer.
+            let _ = self.cluster.catch_up(SHORT_TIMEOUT).await;
+            sleep(SCAN_INTERVAL).await;
+        }
+        if let Some(plan) = self.plans.lock().get_mut(&path) {
+            plan.answered(failures, Instant::now());
+        }
+    }
+
+    /// Handles another node's query.
+    pub(super) async fn answer(self: Arc<Self>, from: NodeId, request: OfferRequest) -> Option<Vec<u8>> {
+        match request {
+            OfferRequest::OfferSource { path, failures } => {
+                let path = PathName::new(&path).ok().filter(|path| self.owner(path) == Some(from))?;
+                let failures = failures.into_iter().map(|(node, error)| (NodeId(node), error)).collect();
+                serde_json::to_vec(&self.try_source(path, failures).await.err()).ok()
+            }
+            OfferRequest::SourceAttempts { path } => {
+                let attempts = self.own_attempts(&PathName::new(&path).ok()?);
+                serde_json::to_vec(&attempts.into_iter().map(|(node, error)| (node.0, error)).collect::<Vec<_>>()).ok()
+            }
+        }
+    }
+
+    async fn try_source(&self, path: PathName, failures: Vec<(NodeId, String)>) -> Result<(), String> {
+        let (begun, deadline) = (SystemTime::now(), Instant::now() + TRIAL_TIMEOUT);
+        if !self.fabric.take_source(&path) {
+            return Err("its configuration does not let it pull the source".to_owned());
+        }
+        while self.owner(&path) != Some(self.cluster.id()) {
+            let failure = self.sources.failure(&path).filter(|failure| failure.since >= begun);
+            let error = failure.map(|failure| failure.reason);
+            if let Some(error) = error.or_else(|| (Instant::now() >= deadline).then(|| "timed out".to_owned())) {
+                self.fabric.cancel_take(&path);
+                return Err(error);
+            }
+            sleep(TRIAL_POLL_INTERVAL).await;
+        }
+        info!(%path, "took over a source that its previous node cannot reach");
+        if self.cluster.state().read().level() >= SITES_LEVEL {
+            // Without the record, the source is found again by the same search.
+            let _ = self
+                .cluster
+                .propose(Entry::SourceFound { path, node: self.cluster.id(), failures }, SHORT_TIMEOUT)
+                .await;
+        }
+        Ok(())
+    }
+
+    fn own_attempts(&self, path: &PathName) -> Vec<(NodeId, String)> {
+        self.plans.lock().get(path).map(|plan| plan.failures().collect()).unwrap_or_default()
+    }
+
+    /// Returns the errors of the nodes that a path's owner has offered its source to.
+    pub(super) async fn attempts(&self, path: &PathName) -> Vec<(NodeId, String)> {
+        let Some(owner) = self.owner(path).filter(|owner| *owner != self.cluster.id()) else {
+            return self.own_attempts(path);
+        };
+        let request = serde_json::to_vec(&OfferRequest::SourceAttempts { path: path.to_string() }).unwrap_or_default();
+        let responses = self.cluster.query_client().query_each(vec![(owner, request)], SCAN_INTERVAL).await;
+        let attempts =
+            responses.parts.first().and_then(|part| serde_json::from_slice::<Vec<(u64, String)>>(&part.answer).ok());
+        attempts.into_iter().flatten().map(|(node, error)| (NodeId(node), error)).collect()
+    }
+}

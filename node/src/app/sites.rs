@@ -1,0 +1,61 @@
+//! The API's messages about edges, links and source placement.
+
+use weft_cluster::membership::{Cluster, MemberStatus};
+use weft_cluster::ownership::{NodeId, SourceRule, State};
+use weft_proto::id::PathName;
+
+use super::cluster_api::label;
+
+/// If this node is an edge, returns the message that refers changes to the core nodes.
+pub(super) fn referral(cluster: &Cluster) -> Option<String> {
+    let state = cluster.state().read();
+    let cores = state.members().iter().filter(|(node, member)| state.is_core(*node) && !member.facts.witness);
+    let names = state.is_edge(cluster.id()).then(|| labels(&state, cores.map(|(node, _)| node)))?;
+    Some(format!("this node is an edge and makes no changes: send them to the API of a core node ({names})"))
+}
+
+/// The sorted labels of some nodes.
+fn labels(state: &State, nodes: impl Iterator<Item = NodeId>) -> String {
+    let mut labels: Vec<String> = nodes.map(|node| label(state, node)).collect();
+    labels.sort_unstable();
+    labels.join(", ")
+}
+
+/// Says where this node's streams cannot be read, if anywhere.
+pub(super) fn unreadable(state: &State, status: &MemberStatus) -> Option<String> {
+    let nodes = (!status.cut_off.is_empty()).then(|| labels(state, status.cut_off.iter().copied()))?;
+    Some(format!(
+        "streams cannot pass between this node and {nodes}, directly or through another node: check that UDP to the \
+         cluster port and the one after it is allowed"
+    ))
+}
+
+/// Explains where a path's source may run.
+pub(super) fn describe_rule(state: &State, rule: &SourceRule) -> String {
+    let permitted = || state.members().iter().map(|(node, _)| node).filter(|node| rule.permits(state, *node));
+    if rule.zone.is_empty() && rule.nodes.is_empty() {
+        String::new()
+    } else if permitted().next().is_none() {
+        " No member matches its `sourceZone` and `sourceNodes`.".to_owned()
+    } else if rule.candidates(state).next().is_none() {
+        format!(" Its source may only run on {}, and no such node is up.", labels(state, permitted()))
+    } else {
+        format!(" Its source may only run on {}.", labels(state, permitted()))
+    }
+}
+
+/// Explains which node has reached a path's source after others failed.
+pub(super) fn describe_find(state: &State, path: &PathName) -> String {
+    let Some(find) = state.source_find(path) else { return String::new() };
+    let failures = describe_attempts(state, &find.failures);
+    format!("{failures} Node {} reached the source, and is preferred for it.", label(state, find.node))
+}
+
+/// Lists failed attempts to reach a source.
+pub(super) fn describe_attempts(state: &State, attempts: &[(NodeId, String)]) -> String {
+    attempts
+        .iter()
+        .map(|(node, error)| format!(" Node {} tried: {error}.", label(state, *node)))
+        .collect::<Vec<_>>()
+        .concat()
+}
