@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use weft_proto::id::{Epoch, PathName};
 
+use super::sites::{EDGE, site_source};
 use crate::ownership::{ClaimId, Entry, EntryResponse, NodeId, PresentedToken, State, TokenHash};
 use crate::raft::Observer;
 
@@ -216,6 +217,11 @@ impl Checker {
             let changed = before.is_none_or(|(epoch, was)| epoch != ownership.epoch || owner.is_some() && was != owner);
             if !changed {
                 continue;
+            }
+            let is_misplaced =
+                |node| if *path == site_source() { node != EDGE } else { node == EDGE && sources().contains(path) };
+            if let Some(claim) = owner.filter(|claim| is_misplaced(claim.node)) {
+                broken.push(format!("{path} was given to {}", claim.node));
             }
             if before.is_some_and(|(epoch, _)| ownership.epoch <= epoch) {
                 broken.push(format!("{path}: epoch {:?} after {:?}", ownership.epoch, before));

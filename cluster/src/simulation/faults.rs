@@ -6,6 +6,7 @@ use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::net::NetConditions;
+use super::sites::EDGE;
 use super::world::World;
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId};
 use crate::raft::RaftStatus;
@@ -34,9 +35,14 @@ enum SimFault {
     HandOver,
     LateVerdict,
     JoinWhileAway,
+    BehindNat,
+    JoinBehindNat,
+    ThinLine,
+    CutUplink,
+    CutLink,
 }
 
-const FAULTS: [SimFault; 21] = [
+const FAULTS: [SimFault; 26] = [
     SimFault::Kill,
     SimFault::KillAndRestart,
     SimFault::KillLeader,
@@ -58,6 +64,11 @@ const FAULTS: [SimFault; 21] = [
     SimFault::HandOver,
     SimFault::LateVerdict,
     SimFault::JoinWhileAway,
+    SimFault::BehindNat,
+    SimFault::JoinBehindNat,
+    SimFault::ThinLine,
+    SimFault::CutUplink,
+    SimFault::CutLink,
 ];
 
 /// The machine limit. Each machine makes a run slower.
@@ -116,7 +127,9 @@ async fn inject(world: &mut World, fault: SimFault) {
         }
         SimFault::Stop => stop(world, n),
         SimFault::StopLeader => leader(world).into_iter().for_each(|leader| stop(world, leader)),
-        SimFault::Isolate | SimFault::Split | SimFault::OneWay | SimFault::Bridge => part(world, fault, n),
+        SimFault::Isolate | SimFault::Split | SimFault::OneWay | SimFault::Bridge | SimFault::CutLink => {
+            part(world, fault, n)
+        }
         SimFault::Conditions => conditions(world),
         SimFault::Heal => world.net.heal(),
         SimFault::SlowDisk => {
@@ -152,6 +165,10 @@ async fn inject(world: &mut World, fault: SimFault) {
         SimFault::HandOver => hand_over(world, n).await,
         SimFault::LateVerdict => late_verdict(world, n, lose).await,
         SimFault::JoinWhileAway => join_while_away(world, n, lose).await,
+        SimFault::BehindNat => world.move_behind_nat(n, lose),
+        SimFault::JoinBehindNat => world.join_behind_nat().await,
+        SimFault::ThinLine => world.thin_line(n).await,
+        SimFault::CutUplink => world.cut_uplink(lose).await,
     }
 }
 
@@ -190,6 +207,7 @@ fn part(world: &mut World, kind: SimFault, n: usize) {
                 SimFault::Isolate => a == n || b == n,
                 SimFault::Split => cut.contains(&a) != cut.contains(&b),
                 SimFault::OneWay => a == n,
+                SimFault::CutLink => [a, b].contains(&n) && [a, b].contains(&((n + 1) % ids.len())),
                 // Every node reaches the bridge node, and otherwise only its own half.
                 _ => a != n && b != n && cut.contains(&a) != cut.contains(&b),
             };
@@ -202,6 +220,7 @@ fn part(world: &mut World, kind: SimFault, n: usize) {
         SimFault::Isolate => "isolations",
         SimFault::Split => "splits",
         SimFault::OneWay => "one-way partitions",
+        SimFault::CutLink => "cut links",
         _ => "bridges",
     });
 }
@@ -223,7 +242,7 @@ fn conditions(world: &mut World) {
 async fn replace(world: &mut World, n: usize) {
     // An operator would not remove a voter while others are down or unreachable.
     world.net.heal();
-    if !world.is_healthy() {
+    if !world.is_healthy() || world.machines[n].id == EDGE {
         return;
     }
     let old = world.machines[n].id;

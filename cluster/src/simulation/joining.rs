@@ -87,7 +87,7 @@ impl World {
     /// Returns a token already used by a request whose response was lost. Other nodes that present it are refused.
     async fn invite(&mut self, node: NodeId) -> Option<PresentedToken> {
         let hash = TokenHash(self.rng.random());
-        let member = self.members().find(|member| member.is_up())?;
+        let member = self.members().find(|member| member.is_up() && !member.is_edge())?;
         let add = Entry::AddToken { hash, expires_micros: i64::MAX };
         member.consensus().propose(add, Duration::from_secs(1)).await.ok()?;
         let invitation = PresentedToken { hash, request: self.rng.random(), now_micros: EPOCH_MICROS };

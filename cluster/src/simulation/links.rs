@@ -20,6 +20,7 @@ use crate::limits::HANDSHAKE_DEADLINE;
 use crate::mesh::{
     Backoff, ConnectionRefusal, DialAction, HELLO_DEADLINE, IDLE_MILLIS, Incoming, PeerAddress, PeerTable,
 };
+use crate::topology::Topology;
 
 /// The queue size for a stopped process. Further messages are dropped, as the kernel would drop them.
 const QUEUE: usize = 4096;
@@ -39,6 +40,7 @@ pub(super) struct SimEndpoint {
     peers: Arc<Mutex<Peers>>,
     /// Notified when the peer table changes.
     changed: Arc<Notify>,
+    pub(super) topology: Topology,
     /// Notified when a peer reports that this node was removed.
     removed: Arc<Notify>,
 }
@@ -83,7 +85,8 @@ impl SimEndpoint {
         let peers = Peers { table: PeerTable::new(me.clone()), me, keep_alive: Instant::now() };
         let (changed, removed) = (Arc::default(), Arc::<Notify>::default());
         let peers = Arc::new(Mutex::new(peers));
-        let endpoint = Self { process, events, backlog, peers, changed, removed: removed.clone() };
+        let endpoint =
+            Self { process, events, backlog, peers, changed, topology: Topology::default(), removed: removed.clone() };
         (endpoint, EndpointReceivers { incoming, removed, backlog: backlog_rx })
     }
 
@@ -154,6 +157,10 @@ impl SimMesh {
 
     pub(super) fn set_removed(&self, removed: BTreeSet<NodeId>) {
         self.endpoint.peers.lock().table.set_removed(removed);
+    }
+
+    pub(super) fn set_edges(&self, edges: BTreeSet<NodeId>) {
+        self.endpoint.peers.lock().table.set_edges(edges);
     }
 
     pub(super) fn set_incarnation(&self, incarnation: u64) {
@@ -245,7 +252,8 @@ impl SimMesh {
     async fn reach(&self, peer: NodeId) -> SimEndpoint {
         let mut pause = FIRST_RETRY;
         loop {
-            if self.net.carry(self.node, peer, true).await
+            if self.net.accepts_connections(peer)
+                && self.net.carry(self.node, peer, true).await
                 && let Some(endpoint) = self.net.endpoint(peer)
                 && self.net.carry(peer, self.node, true).await
             {

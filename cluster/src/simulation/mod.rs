@@ -24,6 +24,7 @@ mod links;
 mod net;
 mod process;
 mod registry;
+mod sites;
 mod tests;
 mod unknown_peers_test;
 mod world;

@@ -1,4 +1,4 @@
-//! A simulated network with delay, loss, duplication, reordering and partitions.
+//! A simulated network with delay, loss, duplication, reordering, partitions, NAT and thin lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
 use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
-use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport};
+use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport, is_forwardable};
+use crate::topology::{Topology, allowance};
 
 /// The impairments applied to traffic.
 #[derive(Clone, Debug)]
@@ -49,6 +50,10 @@ struct Inner {
     conditions: NetConditions,
     /// The blocked (from, to) pairs.
     partitions: BTreeSet<(NodeId, NodeId)>,
+    /// The nodes that can dial, and cannot be dialed.
+    behind_nat: BTreeSet<NodeId>,
+    /// The rates of thin lines, in bytes per second.
+    lines: BTreeMap<NodeId, u32>,
     endpoints: BTreeMap<NodeId, SimEndpoint>,
     /// The last connection number.
     connections: u64,
@@ -61,6 +66,8 @@ impl Net {
             rng,
             conditions: NetConditions::default(),
             partitions: BTreeSet::new(),
+            behind_nat: BTreeSet::new(),
+            lines: BTreeMap::new(),
             endpoints: BTreeMap::new(),
             connections: 0,
         };
@@ -76,8 +83,32 @@ impl Net {
         self.inner.lock().partitions.insert((from, to));
     }
 
+    /// Refuses new connections to a node. Those that it dials still work in both directions.
+    pub(super) fn put_behind_nat(&self, node: NodeId) {
+        self.inner.lock().behind_nat.insert(node);
+    }
+
+    pub(super) fn accepts_connections(&self, node: NodeId) -> bool {
+        !self.inner.lock().behind_nat.contains(&node)
+    }
+
+    /// Limits the rate of a node's line, in bytes per second.
+    pub(super) fn limit_rate(&self, node: NodeId, rate: u32) {
+        self.inner.lock().lines.insert(node, rate);
+    }
+
+    /// Waits until a request has passed the slower line of two nodes. Small messages overtake it, as in the mesh.
+    async fn transmit(&self, nodes: [NodeId; 2], request: &ControlRequest) {
+        let rate = nodes.iter().filter_map(|node| self.inner.lock().lines.get(node).copied()).min();
+        if let Some(rate) = rate {
+            sleep(Duration::from_secs_f64(request.encode().len() as f64 / f64::from(rate))).await;
+        }
+    }
+
     pub(super) fn heal(&self) {
         let mut inner = self.inner.lock();
+        inner.behind_nat.clear();
+        inner.lines.clear();
         inner.partitions.clear();
         inner.conditions = NetConditions::default();
     }
@@ -186,26 +217,70 @@ impl SimTransport {
         self.net.endpoint(to).filter(|endpoint| endpoint.connection(self.node) == Some(connection))
     }
 
-    async fn exchange(&self, to: NodeId, request: ControlRequest) -> Result<ControlResponse, CallError> {
-        let stuck = std::future::pending::<Result<ControlResponse, CallError>>;
+    /// Sends a request over this node's own connection, on behalf of `origin`.
+    async fn exchange(
+        &self,
+        origin: NodeId,
+        to: NodeId,
+        request: ControlRequest,
+    ) -> Result<ControlResponse, CallError> {
         let Some(connection) = self.connection(to) else { return Err(CallError::Unreachable) };
+        let stuck = || self.unanswered(to, connection);
+        self.net.transmit([self.node, to], &request).await;
         if !self.net.carry(self.node, to, true).await {
             return stuck().await;
         }
         // A connection dies silently with the remote process.
         let Some(endpoint) = self.end(to, connection) else { return stuck().await };
         let (reply, answer) = oneshot::channel();
-        if !endpoint.deliver(Incoming::Call { from: self.node, request, reply }) {
+        if !endpoint.deliver(Incoming::Call { from: origin, request, reply }) {
             return Err(CallError::Unreachable);
         }
         let Ok(answer) = answer.await else { return stuck().await };
         if self.net.carry(to, self.node, true).await { Ok(answer) } else { stuck().await }
     }
+
+    /// Fails a call whose request or response was lost. As with QUIC, it does not outlast its connection or the outage.
+    async fn unanswered(&self, to: NodeId, connection: u64) -> Result<ControlResponse, CallError> {
+        loop {
+            sleep(Duration::from_millis(500)).await;
+            let works = self.net.passes(self.node, to) && self.end(to, connection).is_some();
+            if works || self.connection(to) != Some(connection) {
+                return Err(CallError::TimedOut);
+            }
+        }
+    }
+
+    /// Sends a request through a third node.
+    async fn exchange_via(
+        &self,
+        via: NodeId,
+        to: NodeId,
+        request: ControlRequest,
+    ) -> Result<ControlResponse, CallError> {
+        let connection = self.connection(via).ok_or(CallError::Unreachable)?;
+        self.net.transmit([self.node, via], &request).await;
+        if self.net.carry(self.node, via, true).await && self.end(via, connection).is_some() {
+            let answer = Self { node: via, net: self.net.clone() }.exchange(self.node, to, request).await;
+            if self.end(via, connection).is_some() && self.net.carry(via, self.node, true).await {
+                return Ok(answer.unwrap_or(ControlResponse::Unable(())));
+            }
+        }
+        self.unanswered(via, connection).await
+    }
 }
 
 impl Transport for SimTransport {
     async fn call(&self, to: NodeId, request: ControlRequest, within: Duration) -> Result<ControlResponse, CallError> {
-        timeout(within, self.exchange(to, request)).await.unwrap_or(Err(CallError::TimedOut))
+        let topology = self.topology();
+        let (via, round_trip) = (topology.read().via(self.node, to), topology.read().round_trip(self.node, to));
+        let exchange = async {
+            match via.filter(|_| is_forwardable(&request)) {
+                Some(via) => self.exchange_via(via, to, request).await,
+                None => self.exchange(self.node, to, request).await,
+            }
+        };
+        timeout(within + allowance(round_trip), exchange).await.unwrap_or(Err(CallError::TimedOut))
     }
 
     fn signal(&self, to: NodeId, signal: Signal) {
@@ -233,6 +308,22 @@ impl Transport for SimTransport {
         if let Some(links) = self.links() {
             links.set_removed(removed);
         }
+    }
+
+    fn set_edges(&self, edges: BTreeSet<NodeId>) {
+        if let Some(links) = self.links() {
+            links.set_edges(edges);
+        }
+    }
+
+    fn topology(&self) -> Topology {
+        self.net.endpoint(self.node).map(|endpoint| endpoint.topology).unwrap_or_default()
+    }
+
+    async fn can_dial(&self, node: NodeId) -> bool {
+        self.net.accepts_connections(node)
+            && self.net.carry(self.node, node, true).await
+            && self.net.carry(node, self.node, true).await
     }
 
     fn set_incarnation(&self, incarnation: u64) {

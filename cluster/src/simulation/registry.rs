@@ -12,8 +12,9 @@ use weft_proto::time::Now;
 
 use super::checker::{Checker, sources};
 use super::failover::{FailoverNode, failover_path};
+use super::sites::{site_rule, site_source};
 use crate::membership::OwnershipEvents;
-use crate::ownership::NodeId;
+use crate::ownership::{NodeId, SourceRule};
 use crate::path::{ClaimTracker, Command, Core, Event, Identity, PathSettings, ReaderRole, SessionId};
 
 /// The registry of one process.
@@ -223,6 +224,7 @@ impl Inner {
 impl OwnershipEvents for SimRegistry {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
         assert!(owner.is_none() || owner != self.node, "{path} was reported lost to this node itself ({owner:?})");
+        assert!(*path != site_source(), "the edge stopped its source, which no other node may pull");
         if *path == failover_path() {
             return self.failover.lock().lost();
         }
@@ -248,13 +250,17 @@ impl OwnershipEvents for SimRegistry {
         let mut inner = self.inner.lock();
         inner.record_epoch(path, epoch);
         // Always-on sources are never released.
-        if !sources().contains(path) {
+        if !sources().contains(path) && *path != site_source() {
             inner.assigned.push((path.clone(), epoch));
         }
         true
     }
 
     fn sources(&self) -> Arc<[PathName]> {
-        sources().into()
+        sources().into_iter().chain([site_source()]).collect()
+    }
+
+    fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
+        if *path == site_source() { Some(site_rule()) } else { sources().contains(path).then(SourceRule::default) }
     }
 }

@@ -22,8 +22,9 @@ use super::faults;
 use super::net::{Net, SimTransport};
 use super::process::Process;
 use super::registry::SimRegistry;
+use super::sites::EDGE;
 use crate::clock::Clock;
-use crate::membership::{AdaptiveTimings, Incarnations, Member, MemberConfig, MemberExit, MemberTimings};
+use crate::membership::{AdaptiveTimings, Incarnations, Member, MemberConfig, MemberExit, MemberTimings, levels};
 use crate::mesh::PeerAddress;
 use crate::ownership::{ClaimError, MemberInfo, MemberState, NodeId, PublisherKind};
 use crate::raft::Disk;
@@ -320,7 +321,7 @@ impl World {
         .await;
         self.wait_until("each source is pulled by exactly one node", |world| {
             let pull = |source: &PathName| world.members().filter(|member| member.is_serving(source)).count();
-            sources().iter().all(|source| pull(source) == 1)
+            sources().iter().all(|source| pull(source) == 1) && world.is_site_served()
         })
         .await;
     }
@@ -335,7 +336,11 @@ impl World {
             state.members().iter().len() == self.machines.len()
                 && state.members().iter().all(|(_, member)| member.state == MemberState::Up)
         });
-        let wanted = self.machines.len() - (self.machines.len() + 1) % 2;
+        if raft_status.voters.contains(&EDGE) {
+            self.checker.violation("the edge is a voter");
+        }
+        let cores = self.machines.iter().filter(|machine| machine.id != EDGE).count();
+        let wanted = cores - (cores + 1) % 2;
         let agree = members.iter().all(|member| {
             let theirs = member.consensus().raft_status();
             let is_settled = theirs.changing_to.is_none() && theirs.voters == raft_status.voters;
@@ -381,5 +386,5 @@ impl World {
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) fn facts(node: NodeId) -> MemberInfo {
-    MemberInfo { name: format!("n{}", node.0), level: 1, ..MemberInfo::default() }
+    MemberInfo { name: format!("n{}", node.0), level: levels().1, ..MemberInfo::default() }
 }
