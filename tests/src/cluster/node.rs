@@ -198,7 +198,7 @@ impl Node {
     }
 
     /// Picks a new mesh port for the next start.
-    pub(super) fn change_mesh_port(&mut self) {
+    pub fn change_mesh_port(&mut self) {
         self.mesh = ports::tcp_and_udp();
     }
 

@@ -57,6 +57,13 @@ fn timings_adapt_without_false_failures() {
         }
     }
     assert!(publishers.iter().all(|publisher| publisher.is_connected()));
+    cluster.wait("the API to list the far nodes' sessions", |cluster| {
+        cluster.nodes[0].get("/v3/rtmpconns/list").zip(cluster.nodes[0].get("/v3/rtspsessions/list")).is_some_and(
+            |(rtmp, rtsp)| {
+                rtmp["itemCount"].as_u64().zip(rtsp["itemCount"].as_u64()).map(|(rtmp, rtsp)| rtmp + rtsp) == Some(3)
+            },
+        )
+    });
 
     let leader = cluster.leader();
     let other = (leader + 1) % 3;

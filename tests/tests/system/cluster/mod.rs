@@ -1,11 +1,13 @@
 //! Clusters form, relay streams and recover.
 
 mod disk_and_node_loss;
+mod edges;
 mod formation;
 mod high_latency;
 mod low_bandwidth;
 mod merged_api;
 mod partitions;
+mod reachability;
 mod recovery_times;
 mod rejoin;
 mod relays;

@@ -13,7 +13,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
-const DAY_MICROS: i64 = 86_400 * 1_000_000;
+pub(super) const DAY_MICROS: i64 = 86_400 * 1_000_000;
 
 /// A certificate is valid from a day before it was issued until 90 days after, and is renewed after two thirds of that.
 const DUE_AFTER_MICROS: i64 = 91 * DAY_MICROS * 2 / 3 - DAY_MICROS;
@@ -44,7 +44,7 @@ fn certificate_aged(cluster: &Cluster, at: usize, age_micros: i64) -> Leaf {
 }
 
 /// Kills a node and replaces its certificate with one of the given age.
-fn age_certificate(cluster: &mut Cluster, at: usize, age_micros: i64) {
+pub(super) fn age_certificate(cluster: &mut Cluster, at: usize, age_micros: i64) {
     cluster.nodes[at].kill();
     let (old, folder) = (certificate_aged(cluster, at, age_micros), cluster.nodes[at].data());
     fs::remove_file(folder.join("node.pair")).expect("remove the newest certificate");
