@@ -102,6 +102,9 @@ struct TargetArgs {
     /// The server binary that replaces it after a kill or restart.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "existing")]
     upgrade_to: Option<PathBuf>,
+    /// Give each node a network namespace, for sites behind NAT and faults in the kernel. Needs root, ip, nft and tc.
+    #[arg(long, conflicts_with = "existing")]
+    namespaces: bool,
     /// A running Compose project. Repeat to spread a suite's runs over several projects.
     #[arg(long, value_name = "PROJECT", group = "existing")]
     compose: Vec<String>,
@@ -262,6 +265,7 @@ impl TargetArgs {
         let absolute = |program: &PathBuf| program.canonicalize().unwrap_or_else(|_| program.clone());
         let beside = std::env::current_exe().ok().map(|own| own.with_file_name("weft")).filter(|weft| weft.is_file());
         let weft = self.weft.as_ref().map(absolute).or(beside).unwrap_or_else(|| "weft".into());
-        vec![TargetSpec::Local { weft, upgrade_to: self.upgrade_to.as_ref().map(absolute) }; jobs.into()]
+        let upgrade_to = self.upgrade_to.as_ref().map(absolute);
+        vec![TargetSpec::Local { weft, upgrade_to, in_namespaces: self.namespaces }; jobs.into()]
     }
 }

@@ -5,22 +5,35 @@ use std::ops::Range;
 
 use hdrhistogram::Histogram;
 
-use super::millis;
 use super::observe::watch::{DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
 use super::observe::{NodeRecord, Observations, ReaderRecord, fencing, history, slope};
-use super::schema::{Measure, Probe};
+use super::schema::{Action, Measure, Probe};
+use super::{SECOND_NS, millis};
 use crate::report::quantile;
 
+/// How long after a node is stopped an election counts as its consequence.
+const ELECTION_GRACE_NS: u64 = 10 * SECOND_NS;
+
 pub(super) fn figure(probe: &Probe, seen: &Observations, now_ns: u64) -> Option<f64> {
-    figure_of(&ReaderFigures(seen.readers(probe.readers, probe.protocol)), probe, seen, now_ns)
+    figure_of(&ReaderFigures(readers_of(probe, seen)), probe, seen, now_ns)
 }
 
 /// Returns the readers that individually violate the probe's tolerance. Empty if the probe does not measure readers.
 pub(super) fn offenders(probe: &Probe, seen: &Observations, now_ns: u64) -> BTreeSet<String> {
     let of = |readers| figure_of(&ReaderFigures(readers), probe, seen, now_ns);
-    let mut readers = if of(Vec::new()).is_none() { seen.readers(probe.readers, probe.protocol) } else { Vec::new() };
+    let mut readers = if of(Vec::new()).is_none() { readers_of(probe, seen) } else { Vec::new() };
     readers.retain(|reader| of(vec![reader]).is_some_and(|value| !probe.tolerance.allows(value)));
     readers.into_iter().map(ReaderRecord::name).collect()
+}
+
+fn readers_of<'a>(probe: &Probe, seen: &'a Observations) -> Vec<&'a ReaderRecord> {
+    let mut readers = seen.readers(probe.readers, probe.protocol);
+    readers.retain(|reader| {
+        // A reader's path begins with the run's prefix, which has two parts.
+        probe.path.as_deref().is_none_or(|path| reader.path.splitn(3, '/').nth(2) == Some(path))
+            && probe.node.as_ref().is_none_or(|node| *node == reader.node)
+    });
+    readers
 }
 
 fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, now_ns: u64) -> Option<f64> {
@@ -44,6 +57,8 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         PublishersRefused => count(seen.publishers_refused),
         StandbysMissing => standbys_missing(seen),
         PullOverlap => pull_overlap(seen).map(millis),
+        CamerasMisplaced => cameras_misplaced(seen),
+        RecordingGap => seen.recording_gap_ns.map(millis),
         ClaimGap => claim_gap(seen, now_ns).map(millis),
         ClaimP50 => quantile(granted(seen).map(|time| millis(time.end - time.start)), 0.5),
         ClaimP99 => quantile(granted(seen).map(|time| millis(time.end - time.start)), 0.99),
@@ -52,6 +67,9 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         OwnerChanges => count(seen.owners().values().map(|epochs| changes(seen, epochs.values())).sum()),
         EpochChanges => count(history::epoch_changes(seen)),
         LeaderChanges => count(changes(seen, seen.leaders.values())),
+        NeedlessElections => count(needless_elections(seen)),
+        LogLag => log_lag(seen).map(|entries| entries as f64),
+        Detours => count(seen.nodes.values().map(|node| node.detours).max()?),
         ChangesAcknowledged => count(seen.changes.acknowledged),
         ChangesLost => count(seen.changes.lost).filter(|_| seen.changes.acknowledged > 0),
         NodesUnready => nodes(|node| !node.view_at(u64::MAX).is_whole),
@@ -128,6 +146,29 @@ fn pull_overlap(seen: &Observations) -> Option<u64> {
     overlaps.max()
 }
 
+/// Counts the epochs in which a node outside a camera's site owned its path.
+fn cameras_misplaced(seen: &Observations) -> Option<f64> {
+    let (owners, mut misplaced) = (seen.owners(), 0);
+    for (path, nodes) in &seen.camera_nodes {
+        let epochs = owners.get(path.as_str())?;
+        misplaced += epochs.values().filter(|(owner, _)| !nodes.iter().any(|node| node.as_str() == *owner)).count();
+    }
+    count(misplaced)
+}
+
+/// Counts the terms that got a leader since the method began, except soon after a fault stopped a node.
+fn needless_elections(seen: &Observations) -> usize {
+    let stops = || seen.faults.iter().filter(|fault| fault.action.stops_process()).map(|fault| fault.time.start);
+    let is_provoked = |at_ns: u64| stops().any(|stop_ns| (stop_ns..stop_ns + ELECTION_GRACE_NS).contains(&at_ns));
+    seen.leaders.values().filter(|(_, at_ns)| *at_ns > seen.began_ns() && !is_provoked(*at_ns)).count()
+}
+
+/// Returns by how many applied log entries the last node is behind the first.
+fn log_lag(seen: &Observations) -> Option<u64> {
+    let applied = || seen.nodes.values().map(|node| node.applied.unwrap_or(0));
+    Some(applied().max()? - applied().min()?)
+}
+
 fn granted(seen: &Observations) -> impl Iterator<Item = &Range<u64>> {
     seen.claims.iter().filter(|claim| claim.is_granted && claim.time.end > seen.began_ns()).map(|claim| &claim.time)
 }
@@ -165,7 +206,8 @@ fn down_time(seen: &Observations) -> Option<u64> {
 
 /// Returns the time from the end of the last node, link or disk fault until every node saw a healthy cluster.
 fn heal_time(seen: &Observations) -> Option<u64> {
-    let faults = seen.faults.iter().filter(|fault| fault.action.takes_node_away() || fault.action.is_leased());
+    let disturbs = |action: Action| action.takes_node_away() || action.is_leased() || action.is_in_kernel();
+    let faults = seen.faults.iter().filter(|fault| disturbs(fault.action));
     let end_ns = faults.map(|fault| fault.time.end).max()?;
     let moments = seen.nodes.values().flat_map(|node| &node.views).map(|(at_ns, _)| end_ns.max(*at_ns));
     Some(moments.filter(|at_ns| seen.nodes.values().all(|node| node.view_at(*at_ns).is_whole)).min()? - end_ns)
@@ -181,4 +223,35 @@ fn steepest(seen: &Observations, series: &str) -> Option<f64> {
     let all = || seen.nodes.values().map(|node| node.longest_series(series));
     let longest = all().map(<[_]>::len).max()?;
     all().filter(|values| values.len() * 4 >= longest * 3).filter_map(slope).reduce(f64::max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::experiment::observe::FaultRecord;
+
+    #[test]
+    fn only_a_stop_excuses_an_election() {
+        let mut seen = Observations::default();
+        seen.begin(SECOND_NS);
+        for (action, second) in [(Action::NodeKill, 5), (Action::UplinkCut, 30)] {
+            let time = second * SECOND_NS..60 * SECOND_NS;
+            seen.faults.push(FaultRecord { step: 0, action, nodes: Vec::new(), time, evidence: Ok(String::new()) });
+        }
+        for (term, second, needless) in [(1, 0, 0), (2, 6, 0), (3, 31, 1)] {
+            seen.leaders.insert(term, ("a".into(), second * SECOND_NS));
+            assert_eq!(needless_elections(&seen), needless, "term {term}");
+        }
+    }
+
+    #[test]
+    fn owner_at_another_site_is_misplaced() {
+        let mut seen = Observations::default();
+        seen.camera_nodes.insert("cam".into(), vec!["d".into()]);
+        assert_eq!(cameras_misplaced(&seen), None);
+        for (owner, epoch, misplaced) in [("d", 1, 0.0), ("e", 2, 1.0)] {
+            seen.nodes.entry("a".into()).or_default().note_owner("cam", (owner.into(), epoch), true, 0);
+            assert_eq!(cameras_misplaced(&seen), Some(misplaced));
+        }
+    }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::guardian::Guardian;
-use super::observe::{Observations, TraceCollector, watch};
+use super::observe::{Observations, TraceCollector, recording, watch};
 use super::schedule::{self, Planned};
 use super::schema::Experiment;
 use super::target::{Node, Target, TargetSpec, retry};
@@ -56,7 +56,7 @@ pub(super) fn run(experiment: &Experiment, options: &RunOptions<'_>) -> Journal 
     let mut journal = Journal::begin(experiment, options.seed, options.target.kind());
     if let Some(reason) = options.target.unsupported_reason(experiment) {
         journal.stop(RunStatus::Skipped, reason);
-    } else if let Err(error) = open_and_execute(experiment, options, &mut journal) {
+    } else if let Err(error) = options.target.within_reach(|| open_and_execute(experiment, options, &mut journal)) {
         journal.stop(RunStatus::Failed, error);
     }
     if process::is_interrupted() {
@@ -124,6 +124,7 @@ impl Run {
         journal.steady_states.after = Some(self.await_steady_state());
         workload::changes::verify(self);
         watch::sample_all(self);
+        recording::check(self);
         let logs = self.logs();
         let mut seen = self.seen.lock();
         seen.logged_panics = logs.iter().map(|(_, log)| log.matches(" panicked at ").count()).sum();

@@ -53,7 +53,7 @@ impl Injection<'_> {
         self.lease(&holders, &effects, "writes")
     }
 
-    fn peers(&self) -> Result<Vec<String>> {
+    pub(super) fn peers(&self) -> Result<Vec<String>> {
         let (all, others) = (self.run.target.nodes(), self.others());
         Ok(match &self.step.target {
             _ if self.step.plane == Plane::Webrtc => vec!["*".into()],

@@ -2,6 +2,7 @@
 
 mod clients;
 mod leases;
+mod lines;
 mod machine;
 mod nodes;
 
@@ -94,6 +95,9 @@ impl Injection<'_> {
                 self.disturb_network()
             }
             Bridge => self.bridge(),
+            LinkCut | UplinkCut => self.on_each(|node| self.cut_line(node)),
+            LineLimit => self.on_each(|node| self.limit_line(node)),
+            AddressChange => self.on_each(|node| self.change_address(node)),
             DiskSlow | DiskFull | FsyncFail => self.disturb_disks(),
             PublisherDrop | PublisherFlap => self.drop_publisher(),
             PublisherStall => self.stall_publisher(),

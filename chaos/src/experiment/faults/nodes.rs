@@ -65,8 +65,8 @@ impl Injection<'_> {
 
         let mut config: Value =
             serde_json::from_str(&local.read(name, "weft.yml")?).map_err(|error| error.to_string())?;
-        config["cluster"]["join"] =
-            self.eventually(|| other()?.api.send("POST", "/cluster/tokens", &Value::Null))?["token"].take();
+        let is_edge = config["mode"] == "edge";
+        config["cluster"]["join"] = self.eventually(|| local.join_token(&*other()?, is_edge))?;
         config["cluster"].as_object_mut().and_then(|cluster| cluster.remove("bootstrap"));
         local.write(name, "weft.yml", &format!("{config:#}"))?;
         std::fs::remove_dir_all(local.file(name, "data")).map_err(|error| error.to_string())?;

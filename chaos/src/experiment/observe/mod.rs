@@ -5,6 +5,7 @@ pub(crate) mod fencing;
 pub(super) mod history;
 mod node;
 mod reader;
+pub(super) mod recording;
 mod traces;
 pub(crate) mod watch;
 
@@ -32,6 +33,10 @@ pub(crate) struct Observations {
     pub(crate) leaders: BTreeMap<u64, (String, u64)>,
     /// The paths that should have a standby.
     pub(super) with_standby: Vec<String>,
+    /// The nodes at the site of each path's camera.
+    pub(super) camera_nodes: BTreeMap<String, Vec<String>>,
+    /// The longest hole in a recording. It is measured once, at the end.
+    pub(super) recording_gap_ns: Option<u64>,
     pub(super) publishers_refused: usize,
     pub(super) claims: Vec<ClaimRecord>,
     pub(super) changes: ChangeLedger,

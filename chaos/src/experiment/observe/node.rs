@@ -13,6 +13,10 @@ pub(crate) struct NodeRecord {
     pub(crate) views: Vec<(u64, ClusterView)>,
     /// Number of times a fault has killed the process.
     pub(crate) kills: u32,
+    /// The index of the last log entry that it has applied.
+    pub(crate) applied: Option<u64>,
+    /// The number of detours in its latest status.
+    pub(crate) detours: usize,
     /// Ownership history, keyed by path.
     pub(crate) owners: BTreeMap<String, Vec<OwnerSpan>>,
     /// The paths that have a standby now.

@@ -68,7 +68,10 @@ fn note_status(run: &Run, node: &Node, status: Option<&ClusterStatus>) {
         }
     });
     let mut seen = run.seen.lock();
-    seen.nodes.entry(node.name.clone()).or_default().note_view(view.unwrap_or_default(), now_ns());
+    let record = seen.nodes.entry(node.name.clone()).or_default();
+    record.note_view(view.unwrap_or_default(), now_ns());
+    record.applied = status.and_then(|status| status.log[1]).or(record.applied);
+    record.detours = status.map_or(0, |status| status.detours.iter().filter(|one| one["via"].is_string()).count());
     if let Some(ClusterStatus { leader: Some(leader), term, .. }) = status {
         seen.leaders.entry(*term).or_insert_with(|| (leader.clone(), now_ns()));
     }

@@ -67,11 +67,36 @@ pub(crate) struct ClusterSpec {
     pub(crate) labels: BTreeMap<String, BTreeMap<String, String>>,
     /// Settings for `weft.yml`.
     pub(crate) config: Map<String, Value>,
+    /// Networks behind NAT, keyed by name. A site's name is the zone of its nodes.
+    pub(crate) sites: BTreeMap<String, SiteSpec>,
+}
+
+/// A private network behind a router that masquerades. Its nodes join by token.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct SiteSpec {
+    pub(crate) nodes: Vec<String>,
+    /// Whether its nodes are edges instead of core nodes.
+    pub(crate) edge: bool,
+    /// The rate of its line, in each direction.
+    pub(crate) rate: Option<Bitrate>,
+    /// The latency of its line, in each direction.
+    pub(crate) latency: Time,
 }
 
 impl ClusterSpec {
     pub(crate) fn nodes(&self) -> usize {
         self.nodes.unwrap_or(3)
+    }
+
+    /// Returns the names of local nodes.
+    pub(crate) fn names(&self) -> Vec<String> {
+        ('a'..='z').take(self.nodes()).map(String::from).collect()
+    }
+
+    /// Returns the name and description of a node's site.
+    pub(crate) fn site_of(&self, node: &str) -> Option<(&String, &SiteSpec)> {
+        self.sites.iter().find(|(_, site)| site.nodes.iter().any(|name| name == node))
     }
 }
 
@@ -103,6 +128,8 @@ pub(crate) struct StreamSpec {
     pub(crate) count: usize,
     /// Whether the tool acts as an RTSP camera that the cluster pulls from.
     pub(crate) pulled: bool,
+    /// The site on whose private network the camera is.
+    pub(crate) site: Option<String>,
     /// An earlier stream that the cluster pulls over HLS from its publisher's node.
     pub(crate) copy_of: Option<String>,
     pub(crate) publish: Protocol,
@@ -124,6 +151,10 @@ impl StreamSpec {
     pub(crate) const fn is_pushed(&self) -> bool {
         !self.pulled && self.copy_of.is_none()
     }
+
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.config.get("record").and_then(Value::as_bool) == Some(true)
+    }
 }
 
 impl Default for StreamSpec {
@@ -132,6 +163,7 @@ impl Default for StreamSpec {
             path: "cam".into(),
             count: 1,
             pulled: false,
+            site: None,
             copy_of: None,
             publish: Protocol::Rtsp,
             publish_on: Selector::default(),
@@ -217,6 +249,10 @@ impl Experiment {
     pub(crate) fn probes(&self) -> impl Iterator<Item = &Probe> {
         let lists = [&self.steady_state.probes, &self.abort_on.probes, &self.verdict.probes];
         lists.into_iter().chain(self.method.iter().map(|step| &step.probes)).flatten()
+    }
+
+    pub(crate) fn has_probe(&self, measure: Measure) -> bool {
+        self.probes().any(|probe| probe.probe == measure)
     }
 
     pub(crate) fn needs_traces(&self) -> bool {

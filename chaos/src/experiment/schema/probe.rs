@@ -13,6 +13,10 @@ pub(crate) struct Probe {
     pub(crate) protocol: Option<Protocol>,
     #[serde(default)]
     pub(crate) readers: ReaderGroup,
+    /// Restricts the probe to readers of this stream.
+    pub(crate) path: Option<String>,
+    /// Restricts the probe to readers on this node.
+    pub(crate) node: Option<String>,
     /// A series of `/metrics`: `name` or `name{label="value"}`.
     pub(crate) metric: Option<String>,
     pub(crate) tolerance: Tolerance,
@@ -24,12 +28,14 @@ impl Probe {
     /// Creates a probe that requires a value of 0 across all readers.
     pub(crate) fn zero(probe: Measure, name: &str) -> Self {
         let (name, tolerance) = (Some(name.into()), Tolerance::Exactly(0.0));
-        Self { name, probe, protocol: None, readers: ReaderGroup::All, metric: None, tolerance, aim: None }
+        let readers = ReaderGroup::All;
+        Self { name, probe, protocol: None, readers, path: None, node: None, metric: None, tolerance, aim: None }
     }
 
     pub(crate) fn name(&self) -> String {
         let readers = (self.readers != ReaderGroup::Spared).then(|| keyword(self.readers));
-        let words = [Some(keyword(self.probe)), self.metric.clone(), self.protocol.map(keyword), readers];
+        let (path, node) = (self.path.clone(), self.node.as_ref().map(|node| format!("on {node}")));
+        let words = [Some(keyword(self.probe)), self.metric.clone(), self.protocol.map(keyword), readers, path, node];
         self.name.clone().unwrap_or_else(|| words.into_iter().flatten().collect::<Vec<_>>().join(" "))
     }
 }
@@ -54,6 +60,8 @@ pub(crate) enum Measure {
     PublishersRefused,
     StandbysMissing,
     PullOverlap,
+    CamerasMisplaced,
+    RecordingGap,
     ClaimGap,
     ClaimP50,
     ClaimP99,
@@ -62,6 +70,9 @@ pub(crate) enum Measure {
     OwnerChanges,
     EpochChanges,
     LeaderChanges,
+    NeedlessElections,
+    LogLag,
+    Detours,
     ChangesAcknowledged,
     ChangesLost,
     NodesUnready,
@@ -85,7 +96,7 @@ impl Measure {
         use Measure::*;
         match self {
             GapMax | GapP99 | LatencyP50 | LatencyP99 | FirstFrameP50 | FirstFrameP99 | BehindLive | PullOverlap
-            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime => "ms",
+            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap => "ms",
             MemorySlope | HeapSlope => "MB/h",
             DescriptorSlope => "per hour",
             _ => "",

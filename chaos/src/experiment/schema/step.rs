@@ -86,6 +86,10 @@ pub(crate) enum Action {
     Reset,
     Partition,
     Bridge,
+    LinkCut,
+    UplinkCut,
+    LineLimit,
+    AddressChange,
     DiskSlow,
     DiskFull,
     FsyncFail,
@@ -118,6 +122,11 @@ impl Action {
         matches!(self, Delay | Loss | Duplicate | Corrupt | Reorder | Bandwidth | Netem | Reset | Partition | Bridge)
     }
 
+    /// Whether the kernel applies the fault, which requires nodes in namespaces.
+    pub(crate) const fn is_in_kernel(self) -> bool {
+        matches!(self, Self::LinkCut | Self::UplinkCut | Self::LineLimit | Self::AddressChange)
+    }
+
     pub(crate) const fn is_on_publisher(self) -> bool {
         use Action::*;
         matches!(self, PublisherDrop | PublisherFlap | PublisherMove | PublisherStall | PublisherAdd)
@@ -125,7 +134,7 @@ impl Action {
 
     /// Whether the affected nodes are unable to serve clients during the fault.
     pub(crate) const fn takes_node_away(self) -> bool {
-        self.stops_process() || matches!(self, Self::NodeDrain | Self::Partition)
+        self.stops_process() || matches!(self, Self::NodeDrain | Self::Partition | Self::UplinkCut)
     }
 }
 

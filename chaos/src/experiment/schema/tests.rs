@@ -45,6 +45,10 @@ fn errors_describe_the_mistake() {
         ("action: loss, duration: 1s", "needs `loss`"),
         ("action: loss, duration: 1s, loss: {loss: 101}", "not a percentage"),
         ("action: partition, duration: 2h", "less than an hour"),
+        ("action: link-cut, duration: 1s", "needs `target`"),
+        ("action: uplink-cut, duration: 1s, target: {}", "takes no `target`"),
+        ("action: line-limit, duration: 1s", "needs `bandwidth`"),
+        ("action: check, probes: [{probe: recording-gap, tolerance: 0}]", "record: true"),
         ("action: publisher-move, path: other", "no stream"),
         ("action: check, probes: [{probe: claim-gap, tolerance: 0}]", "workload.claims"),
         ("action: check, probes: [{probe: gap-max, tolerance: low}]", "[least, most]"),
@@ -55,4 +59,18 @@ fn errors_describe_the_mistake() {
     assert!(parse("kind: IOChaos\nspec: {volumePath: /}").unwrap_err().contains("not supported"));
     assert!(parse("metadata: {name: ../x}\nmethod: [{action: reset}]").unwrap_err().contains("metadata.name"));
     assert!(parse("").unwrap_err().contains("no experiment"));
+}
+
+#[test]
+fn sites_are_checked() {
+    for (part, expected) in [
+        ("cluster: {sites: {shop: {}}}", "needs `nodes`"),
+        ("cluster: {sites: {shop: {nodes: [a]}}}", "other than `a`"),
+        ("cluster: {sites: {shop: {nodes: [d]}}}", "one of the cluster's nodes"),
+        ("cluster: {sites: {shop: {nodes: [c]}, ship: {nodes: [c]}}}", "one site only"),
+        ("workload: {streams: [{pulled: true, site: shop}]}", "cluster.sites"),
+    ] {
+        let error = parse(&format!("metadata: {{name: x}}\nmethod: [{{action: reset}}]\n{part}")).unwrap_err();
+        assert!(error.contains(expected), "{part}: {error}");
+    }
 }

@@ -5,13 +5,14 @@ use std::time::Duration;
 use weft_cluster::limits::FAULT_LEASE_MAX;
 use weft_proto::id::PathName;
 
-use super::{Action, Experiment, Measure, Mode, Plane, Probe, Protocol, Step, StreamSpec, Tolerance};
+use super::{Action, ClusterSpec, Experiment, Measure, Mode, Plane, Probe, Protocol, Step, StreamSpec, Tolerance};
 use crate::experiment::Result;
 
 /// Each client needs its own thread.
 const CLIENTS_MAX: usize = 1000;
 const STEPS_MAX: usize = 1000;
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
+const LATENCY_MAX: Duration = Duration::from_secs(5);
 
 impl Experiment {
     pub(super) fn validate(&self) -> Result<()> {
@@ -21,11 +22,14 @@ impl Experiment {
         require(is_plain, "metadata.name needs 1 to 100 letters, digits, `-`, `_` or `.`")?;
         require((1..=STEPS_MAX).contains(&self.method.len()), "`method` needs 1 to 1000 steps")?;
         require((2..=7).contains(&self.cluster.nodes()), "cluster.nodes must be from 2 to 7")?;
+        self.cluster.validate_sites()?;
         require(self.runs.is_none_or(|runs| (1..=10_000).contains(&runs)), "`runs` must be from 1 to 10000")?;
         let mut intervals = [self.workload.claims, self.workload.changes].into_iter().flatten();
         require(intervals.all(|every| every.0 >= INTERVAL_MIN), "`claims` and `changes` must be at least 10ms")?;
         for (index, stream) in streams.iter().enumerate() {
             stream.validate(&streams[..index]).map_err(|error| format!("stream {:?}: {error}", stream.path))?;
+            let fits = stream.site.as_ref().is_none_or(|site| stream.pulled && self.cluster.sites.contains_key(site));
+            require(fits, &format!("stream {:?}: `site` needs `pulled` and a name from cluster.sites", stream.path))?;
         }
         require(streams.iter().map(|stream| stream.count).sum::<usize>() <= CLIENTS_MAX, "at most 1000 streams")?;
         for (number, step) in (1..).zip(&self.method) {
@@ -34,6 +38,23 @@ impl Experiment {
         }
         self.probes()
             .try_for_each(|probe| probe.validate(self).map_err(|error| format!("probe {:?}: {error}", probe.name())))
+    }
+}
+
+impl ClusterSpec {
+    fn validate_sites(&self) -> Result<()> {
+        // The workload makes its changes through the first node.
+        let mut free = self.names().split_off(1);
+        for (name, site) in &self.sites {
+            require(!site.nodes.is_empty(), &format!("site {name:?} needs `nodes`"))?;
+            require(site.latency.0 <= LATENCY_MAX, &format!("site {name:?}: `latency` must be at most 5s"))?;
+            for node in &site.nodes {
+                let rule = "must be one of the cluster's nodes other than `a`, and at one site only";
+                require(free.contains(node), &format!("site {name:?}: node {node:?} {rule}"))?;
+                free.retain(|other| other != node);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -63,7 +84,8 @@ impl Step {
         require(self.at.is_none() || self.after.is_none(), "give `at` or `after`, not both")?;
         require(self.every.is_some() == self.until.is_some(), "`every` and `until` must be used together")?;
         require(self.every.is_none_or(|every| every.0 >= INTERVAL_MIN), "`every` must be at least 10ms")?;
-        let is_instant = matches!(self.action, NodeKill | NodeRestart | CertExpire | Reset | PublisherMove | Check);
+        let is_instant =
+            matches!(self.action, NodeKill | NodeRestart | CertExpire | Reset | AddressChange | PublisherMove | Check);
         require(is_instant || self.duration.is_some(), "it needs a `duration`")?;
         let fits = !self.action.is_leased() || self.duration.is_none_or(|duration| duration.1 < FAULT_LEASE_MAX);
         require(fits, "a network or disk fault must last less than an hour; repeat it with `every`")
@@ -78,7 +100,7 @@ impl Step {
             ("duplicate", self.duplicate.is_some(), &[Duplicate], &[Netem]),
             ("corrupt", self.corrupt.is_some(), &[Corrupt], &[Netem]),
             ("reorder", self.reorder.is_some(), &[Reorder], &[Netem]),
-            ("bandwidth", self.bandwidth.is_some(), &[Bandwidth], &[Netem]),
+            ("bandwidth", self.bandwidth.is_some(), &[Bandwidth, LineLimit], &[Netem]),
             ("timeOffset", self.time_offset.is_some(), &[ClockStep], &[]),
             ("load", self.load.is_some(), &[CpuStress], &[]),
             ("count", self.count.is_some(), &[ReaderStorm, PublisherFlap], &[]),
@@ -102,8 +124,9 @@ impl Step {
             "`count` must be from 1 to 1000",
         )?;
         let has_peers = self.action.is_on_network() && self.action != Bridge;
+        require(self.action != LinkCut || self.target.is_some(), "it needs `target`")?;
         require(
-            has_peers || self.target.is_none() && self.plane == Plane::Mesh,
+            has_peers || (self.target.is_none() || self.action == LinkCut) && self.plane == Plane::Mesh,
             "its action takes no `target` or `plane`",
         )?;
         let peers = self.target.as_ref().and_then(|target| Some((target.mode?, target.value)));
@@ -131,7 +154,15 @@ impl Probe {
             is_metric == self.metric.is_some(),
             "`metric` is required for the metric and metric-increase probes, and not allowed for others",
         )?;
+        let is_known = self.path.as_ref().is_none_or(|path| workload.streams.iter().any(|stream| stream.path == *path));
+        require(is_known, "`path` matches no stream in the workload")?;
         match self.probe {
+            CamerasMisplaced => {
+                require(workload.streams.iter().any(|stream| stream.site.is_some()), "it needs a stream with a `site`")
+            }
+            RecordingGap => {
+                require(workload.streams.iter().any(StreamSpec::is_recorded), "it needs a stream with `record: true`")
+            }
             ClaimGap | ClaimP50 | ClaimP99 | ClaimsOutOfOrder => {
                 require(workload.claims.is_some(), "it needs workload.claims")
             }

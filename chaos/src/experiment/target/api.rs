@@ -39,7 +39,12 @@ pub(crate) struct ClusterStatus {
     pub(crate) leader: Option<String>,
     pub(crate) quorum: bool,
     pub(crate) term: u64,
+    /// The indexes of the node's last log entry and last applied entry.
+    #[serde(default)]
+    pub(crate) log: [Option<u64>; 2],
     pub(crate) nodes: Vec<MemberStatus>,
+    #[serde(default)]
+    pub(crate) detours: Vec<Value>,
 }
 
 #[derive(Clone, Debug, Deserialize)]

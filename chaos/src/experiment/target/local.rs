@@ -9,8 +9,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use super::network::Network;
 use super::ports::PortBlock;
-use super::{Interruption, Node, START_TIMEOUT, Target, retry};
+use super::{ApiClient, Interruption, Node, START_TIMEOUT, Target, retry};
 use crate::access::AccessArgs;
 use crate::experiment::Result;
 use crate::experiment::guardian::{Guardian, Held, Undo};
@@ -29,6 +30,8 @@ pub(crate) struct LocalCluster {
     nodes: Vec<Arc<Node>>,
     processes: Mutex<BTreeMap<String, (Child, Held)>>,
     guardian: Guardian,
+    /// Only set if the nodes run in namespaces.
+    pub(super) network: Option<Network>,
 }
 
 impl LocalCluster {
@@ -38,15 +41,16 @@ impl LocalCluster {
         experiment: &Experiment,
         guardian: &Guardian,
         collector: Option<String>,
+        network: Option<Network>,
     ) -> Result<Self> {
         let (spec, variables) = (&experiment.cluster, variables(experiment, collector)?);
         let folder = std::env::temp_dir().join(format!("weft-chaos-{:016x}", rand::random::<u64>()));
         process::create_private_folder(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
         guardian.hold(Undo::RemoveFolder(folder.clone()))?;
-        let names: Vec<String> = ('a'..='z').take(spec.nodes()).map(String::from).collect();
+        let names = spec.names();
         let ports = names.iter().map(|name| Ok((name.clone(), PortBlock::reserve()?))).collect::<Result<_>>()?;
         let (nodes, processes, guardian) = (Vec::new(), Mutex::default(), guardian.clone());
-        let mut this = Self { program: weft.into(), folder, variables, ports, nodes, processes, guardian };
+        let mut this = Self { program: weft.into(), folder, variables, ports, nodes, processes, guardian, network };
 
         let secret = format!("{:032x}", rand::random::<u128>());
         let configs: Vec<Value> =
@@ -55,13 +59,24 @@ impl LocalCluster {
             this.write(name, "cluster.key", &secret)?;
             this.write(name, "clock", "+0")?;
             this.write(name, "weft.yml", &format!("{config:#}"))?;
-            this.spawn(name)?;
+            if spec.site_of(name).is_none() {
+                this.spawn(name)?;
+            }
         }
-        for (name, config) in names.iter().zip(&configs) {
+        let mut order: Vec<(&String, Value)> = names.iter().zip(configs).collect();
+        // The nodes at sites come last, because they need a token from the others.
+        order.sort_by_key(|(name, _)| spec.site_of(name).is_some());
+        for (name, mut config) in order {
+            if let Some((_, site)) = spec.site_of(name) {
+                config["cluster"]["join"] = retry(START_TIMEOUT, || this.join_token(&this.nodes[0], site.edge))?;
+                this.write(name, "weft.yml", &format!("{config:#}"))?;
+                this.spawn(name)?;
+            }
             let mut node = this.await_node(config["apiAddress"].as_str().unwrap_or_default())?;
             node.labels.extend(spec.labels.get(name).cloned().unwrap_or_default());
             this.nodes.push(Arc::new(node));
         }
+        this.nodes.sort_by(|one, other| one.name.cmp(&other.name));
         this.program = upgrade_to.unwrap_or(weft).into();
         Ok(this)
     }
@@ -82,13 +97,25 @@ impl LocalCluster {
         written.and_then(|()| fs::rename(draft, &file)).map_err(|error| format!("{}: {error}", file.display()))
     }
 
+    /// Creates a token with which a node joins. Except on loopback, that needs credentials.
+    pub(crate) fn join_token(&self, issuer: &Node, for_edge: bool) -> Result<Value> {
+        let mut api = ApiClient::new(&issuer.api.base, &AccessArgs::default())?;
+        if self.network.is_some() {
+            api.url.user = None;
+            api.url.token = Some(self.read(&issuer.name, "data/api.token")?.trim().to_owned());
+        }
+        let request = if for_edge { json!({"edge": true}) } else { Value::Null };
+        Ok(api.send("POST", "/cluster/tokens", &request)?["token"].take())
+    }
+
     /// Kills all nodes, which also unblocks any clients waiting on them.
     pub(crate) fn stop(&self) {
         self.ports.keys().for_each(|node| self.end(node, Signal::Kill));
     }
 
     fn config(&self, index: usize, name: &str, spec: &ClusterSpec) -> Value {
-        let address = |block: &PortBlock, index| format!("127.0.0.1:{}", block.port(index));
+        let host = self.network.as_ref().map_or("127.0.0.1", |network| network.management_address(name));
+        let address = |block: &PortBlock, index| format!("{host}:{}", block.port(index));
         let peers: Vec<String> = self.ports.values().map(|block| address(block, 0)).collect();
         let mut config = json!({
             "chaos": true,
@@ -96,7 +123,7 @@ impl LocalCluster {
             "metricsPerSession": false,
             "rtspTransports": ["tcp", "udp"],
             "webrtcIPsFromInterfaces": false,
-            "webrtcAdditionalHosts": ["127.0.0.1"],
+            "webrtcAdditionalHosts": [host],
             "cluster": {
                 "node": name,
                 "zone": spec.zones.iter().cycle().nth(index).map_or("", String::as_str),
@@ -106,6 +133,9 @@ impl LocalCluster {
         });
         for (listener, index) in LISTENERS.iter().zip(2..) {
             config[format!("{listener}Address")] = address(&self.ports[name], index).into();
+        }
+        if let Some(network) = &self.network {
+            network.configure(name, spec, &mut config);
         }
         for (key, value) in &spec.config {
             match (&mut config[key], value) {
@@ -126,7 +156,11 @@ impl LocalCluster {
         let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
         command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
         command.envs(self.variables.clone()).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
-        let child = process::spawn_detached(&mut command).map_err(|error| {
+        let spawned = match &self.network {
+            Some(network) => network.namespace(node).inside(|| process::spawn_detached(&mut command)).flatten(),
+            None => process::spawn_detached(&mut command),
+        };
+        let child = spawned.map_err(|error| {
             format!("cannot run {}: {error}; specify the server with --weft", self.program.display())
         })?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;

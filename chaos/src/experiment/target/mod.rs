@@ -1,9 +1,12 @@
-//! Experiment targets: local processes, containers, pods, or any cluster reachable through its API.
+//! Experiment targets: local processes, with or without network namespaces, containers, pods, or any cluster reachable
+//! through its API.
 
 mod api;
 mod compose;
 mod kubernetes;
+mod line;
 mod local;
+mod network;
 mod node;
 mod ports;
 mod remote;
@@ -15,10 +18,11 @@ use std::time::{Duration, Instant};
 
 pub(super) use self::api::{ApiClient, ClusterStatus, PathStatus};
 pub(super) use self::local::LocalCluster;
+use self::network::Network;
 pub(super) use self::node::Node;
 use super::Result;
 use super::guardian::{Guardian, Held};
-use super::schema::{Action, Experiment, keyword};
+use super::schema::{Action, Experiment, Measure, keyword};
 use crate::access::AccessArgs;
 use crate::sys::process;
 
@@ -40,6 +44,11 @@ pub(super) trait Target: Send + Sync {
     fn local(&self) -> Option<&LocalCluster> {
         None
     }
+
+    /// Returns the network of nodes that run in namespaces.
+    fn network(&self) -> Result<&Network> {
+        self.local().and_then(|local| local.network.as_ref()).ok_or_else(|| "this requires --namespaces".into())
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +61,7 @@ pub(super) enum Interruption {
 /// A target as specified on the command line.
 #[derive(Clone, Debug)]
 pub(super) enum TargetSpec {
-    Local { weft: PathBuf, upgrade_to: Option<PathBuf> },
+    Local { weft: PathBuf, upgrade_to: Option<PathBuf>, in_namespaces: bool },
     Compose { project: String },
     Kubernetes { namespace: String, selector: String },
     Api { urls: Vec<String> },
@@ -61,6 +70,7 @@ pub(super) enum TargetSpec {
 impl TargetSpec {
     pub(super) const fn kind(&self) -> &'static str {
         match self {
+            Self::Local { in_namespaces: true, .. } => "network namespaces",
             Self::Local { .. } => "local processes",
             Self::Compose { .. } => "Compose",
             Self::Kubernetes { .. } => "Kubernetes",
@@ -71,6 +81,13 @@ impl TargetSpec {
     /// Returns the reason why this kind of target cannot run the experiment, if any.
     pub(super) fn unsupported_reason(&self, experiment: &Experiment) -> Option<String> {
         use Action::*;
+        let impossible = |what: String| format!("{what} is not possible with the target {}", self.kind());
+        if matches!(self, Self::Local { in_namespaces: true, .. }) {
+            return needs_loopback(experiment).map(impossible);
+        }
+        if let Some(what) = needs_namespaces(experiment) {
+            return Some(format!("{}: it needs --namespaces", impossible(what)));
+        }
         let lacks = |action: &Action| match (self, action) {
             (_, MembershipChange | CertExpire | ClockStep | CpuStress) => true,
             // A container's init process ignores SIGSTOP sent from inside the container.
@@ -84,8 +101,12 @@ impl TargetSpec {
             (!experiment.cluster.config.is_empty()).then(|| "cluster.config".into()),
             (!experiment.cluster.zones.is_empty()).then(|| "cluster.zones".into()),
         ];
-        let missing = missing.into_iter().flatten().next().filter(|_| !matches!(self, Self::Local { .. }))?;
-        Some(format!("{missing} is not possible with the target {}", self.kind()))
+        missing.into_iter().flatten().next().filter(|_| !matches!(self, Self::Local { .. })).map(impossible)
+    }
+
+    /// Runs `work` where the target's nodes can be reached. [`Self::open`] must be called within it.
+    pub(super) fn within_reach(&self, work: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+        if matches!(self, Self::Local { in_namespaces: true, .. }) { network::isolated(work) } else { work() }
     }
 
     /// Starts or finds the cluster. Local nodes send their traces to `collector`.
@@ -97,8 +118,9 @@ impl TargetSpec {
         collector: Option<String>,
     ) -> Result<Box<dyn Target>> {
         Ok(match self {
-            Self::Local { weft, upgrade_to } => {
-                Box::new(LocalCluster::start(weft, upgrade_to.as_deref(), experiment, guardian, collector)?)
+            Self::Local { weft, upgrade_to, in_namespaces } => {
+                let network = in_namespaces.then(|| Network::build(&experiment.cluster)).transpose()?;
+                Box::new(LocalCluster::start(weft, upgrade_to.as_deref(), experiment, guardian, collector, network)?)
             }
             Self::Compose { project } => Box::new(compose::ComposeProject::find(project, access, guardian)?),
             Self::Kubernetes { namespace, selector } => {
@@ -107,6 +129,23 @@ impl TargetSpec {
             Self::Api { urls } => Box::new(remote::RemoteCluster::find(urls, access)?),
         })
     }
+}
+
+/// Returns a part of the experiment that works only with nodes in namespaces.
+fn needs_namespaces(experiment: &Experiment) -> Option<String> {
+    let parts = [
+        (!experiment.cluster.sites.is_empty()).then(|| "cluster.sites".to_owned()),
+        experiment.method.iter().map(|step| step.action).find(|action| action.is_in_kernel()).map(keyword),
+        experiment.has_probe(Measure::RecordingGap).then(|| keyword(Measure::RecordingGap)),
+    ];
+    parts.into_iter().flatten().next()
+}
+
+/// Returns a part of the experiment in which nodes connect to the loopback address of the tool or of each other.
+fn needs_loopback(experiment: &Experiment) -> Option<String> {
+    let has_copy = experiment.workload.streams.iter().any(|stream| stream.copy_of.is_some());
+    let parts = [(has_copy, "copyOf"), (experiment.needs_traces(), "a trace probe")];
+    parts.into_iter().find_map(|(is_used, name)| is_used.then(|| name.to_owned()))
 }
 
 /// Runs a program without a shell and returns its standard output.

@@ -19,6 +19,7 @@ pub(crate) struct Node {
     pub(crate) namespace: Option<String>,
     pub(crate) api: ApiClient,
     pub(crate) metrics: Option<ApiClient>,
+    pub(crate) playback: Option<ApiClient>,
     pub(crate) allows_faults: bool,
     /// The base URL of each enabled protocol, with a placeholder path.
     pub(crate) urls: BTreeMap<Protocol, Url>,
@@ -56,6 +57,7 @@ impl Node {
             labels: ["app", "app.kubernetes.io/name"].map(|key| (key.into(), "weft".into())).into(),
             namespace: None,
             metrics: base("metrics", "http").map(|base| ApiClient::new(&base, access)).transpose()?,
+            playback: base("playback", "http").map(|base| ApiClient::new(&base, access)).transpose()?,
             allows_faults: api.text("/cluster/faults").is_ok(),
             api,
             urls,

@@ -16,8 +16,17 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Starts the camera and returns its address.
 pub(super) fn start(run: &Arc<Run>, stream: &StreamSpec) -> Result<SocketAddr> {
-    let (listener, address) =
-        listen(&run.target.nodes()[0].api.url.authority).map_err(|error| format!("start the camera: {error}"))?;
+    let failed = |error: io::Error| format!("start the camera: {error}");
+    let listener = match &stream.site {
+        Some(site) => {
+            let nodes = run.experiment.cluster.sites[site].nodes.clone();
+            run.seen.lock().camera_nodes.insert(run.path(&stream.path), nodes);
+            run.target.network()?.add_camera(site)?
+        }
+        None => listen(&run.target.nodes()[0].api.url.authority).map_err(failed)?,
+    };
+    socket2::SockRef::from(&listener).set_read_timeout(Some(ACCEPT_TIMEOUT)).map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
     let stream = Arc::new(stream.clone());
     run.spawn(move |run| {
         for socket in listener.incoming().take_while(|_| !run.over.is_set()).flatten() {
@@ -30,11 +39,8 @@ pub(super) fn start(run: &Arc<Run>, stream: &StreamSpec) -> Result<SocketAddr> {
 }
 
 /// Listens on the local address that this machine uses to reach `node`.
-fn listen(node: &str) -> io::Result<(TcpListener, SocketAddr)> {
-    let listener = TcpListener::bind((TcpStream::connect(node)?.local_addr()?.ip(), 0))?;
-    socket2::SockRef::from(&listener).set_read_timeout(Some(ACCEPT_TIMEOUT))?;
-    let address = listener.local_addr()?;
-    Ok((listener, address))
+fn listen(node: &str) -> io::Result<TcpListener> {
+    TcpListener::bind((TcpStream::connect(node)?.local_addr()?.ip(), 0))
 }
 
 fn serve(run: &Run, stream: &StreamSpec, socket: TcpStream) -> io::Result<()> {

@@ -2,4 +2,5 @@
 
 mod cleanup;
 mod experiments_in_containers;
+mod namespaces;
 mod verdicts;
