@@ -114,6 +114,9 @@ pub(super) enum ClusterCommand {
         /// How long it is valid, in seconds; at most a day
         #[arg(long, value_name = "SECONDS", value_parser = number, default_value_t = 3600)]
         valid_for: u64,
+        /// For an edge node, which never votes and needs no inbound port
+        #[arg(long)]
+        edge: bool,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -270,7 +273,7 @@ pub(super) struct ServeArgs {
     /// Where the node keeps its state [default: weft-data]
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<String>,
-    /// standalone, cluster or witness [default: cluster with a `cluster` section or --join, else standalone]
+    /// standalone, cluster, witness or edge [default: cluster with a `cluster` section or --join, else standalone]
     #[arg(long, value_name = "MODE")]
     mode: Option<String>,
     /// Join a cluster with a token from `weft cluster token`, unless the node is already in one

@@ -14,7 +14,7 @@ use weft_cluster::{NodeState, Storage};
 use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
-use super::{complain, drain, refuse, say};
+use super::{complain, drain, reach, refuse, say};
 use crate::base::exit::Exit;
 use crate::config::{Config, LoadSource};
 
@@ -33,8 +33,12 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             let message = |path: &Value| format!("node {} pulls {}", text(&path["node"]), text(&path["name"]));
             change(&api(client), Method::POST, "/cluster/paths/move", Some(request), message)
         }
-        ClusterCommand::Token { valid_for, ask: client } => {
-            let request = json!({"validForSeconds": valid_for});
+        ClusterCommand::Token { valid_for, edge, ask: client } => {
+            let mut request = json!({"validForSeconds": valid_for});
+            // Older nodes do not know this field.
+            if edge {
+                request["edge"] = true.into();
+            }
             change(&api(client), Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
         }
         ClusterCommand::Rekey(client) => {
@@ -103,7 +107,8 @@ fn status(status: &Value) -> String {
     let configuration = configuration(&status["configuration"]);
     let (level, nodes) = (&status["level"], table_of_nodes(&status["nodes"]));
     let troubles = status["troubles"].as_array().into_iter().flatten().map(|one| format!("trouble: {}\n", text(one)));
-    let troubles: String = troubles.collect();
+    let detours = reach::detours(status).into_iter().map(|detour| format!("detour: {detour}\n"));
+    let troubles: String = troubles.chain(detours).collect();
     format!("leader: {leader}\nquorum: {quorum}\nlevel: {level}\n{configuration}{troubles}\n{nodes}")
 }
 
@@ -119,8 +124,9 @@ fn configuration(configuration: &Value) -> String {
     format!("configuration: revision {revision}{differs}\n")
 }
 
-/// Formats a table of the members, followed by a table of the responding node's links to them.
+/// Formats tables of the members, of the responding node's links to them, and of whom each reaches.
 fn table_of_nodes(nodes: &Value) -> String {
+    let links = reach::links(nodes).map(|links| format!("\n\n{links}")).unwrap_or_default();
     let millis = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
     let nodes = || nodes.as_array().into_iter().flatten();
     let who =
@@ -132,7 +138,7 @@ fn table_of_nodes(nodes: &Value) -> String {
     };
     let who = table(&["NAME", "STATE", "ROLE", "ZONE", "PATHS", "VERSION", "ID"], nodes().map(who));
     let ways = table(&["NAME", "ADDRESS", "FROM IT", "TO IT", "ROUND TRIP", "CLOCK"], nodes().map(way));
-    format!("{who}\n\n{ways}")
+    format!("{who}\n\n{ways}{links}")
 }
 
 /// Formats the total bitrate in one direction over all connections to a node.

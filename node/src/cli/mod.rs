@@ -16,6 +16,7 @@ mod inspect;
 mod list;
 mod local_node;
 mod paths;
+mod reach;
 mod sessions;
 mod table;
 #[cfg(test)]

@@ -85,8 +85,18 @@ function pathFacts(path, frame) {
   });
 }
 
-function nodeFacts(/** @type {Member} */ { zone, role, address, version, id, clockOffsetMs }) {
-  return facts({ Zone: zone, Role: role, Address: address, Version: version, 'Clock offset': milliseconds(clockOffsetMs), Id: id });
+function nodeFacts(/** @type {Member} */ { zone, role, address, version, id, clockOffsetMs, reaches, acceptsConnections, via }) {
+  return facts({
+    Zone: zone,
+    Role: role,
+    Address: address,
+    'Accepts connections': typeof acceptsConnections === 'boolean' && (acceptsConnections ? 'Yes' : 'No, it only dials out'),
+    Reaches: reaches?.join(', '),
+    ...(via ? { 'Reached through': nodeLink(via) } : {}),
+    Version: version,
+    'Clock offset': milliseconds(clockOffsetMs),
+    Id: id,
+  });
 }
 
 /** @type {(node: string, frame: Frame) => Child} */

@@ -1,12 +1,12 @@
 // @ts-check
 // The start page: the cluster's health and any problems.
 
-/** @import { Frame, View } from './types.js' */
+/** @import { Detour, Frame, View } from './types.js' */
 import { charts } from './charts.js';
 import { h, panel } from './dom.js';
 import { count, number, sentence } from './format.js';
-import { eventList, pathTable } from './lists.js';
-import { href } from './route.js';
+import { eventList, pathTable, table } from './lists.js';
+import { href, nodeLink } from './route.js';
 import { legend, topology } from './topology.js';
 
 /** @type {View} */
@@ -20,6 +20,7 @@ export const overviewView = {
     h('div.columns', {},
       panel('Cluster', legend(), topology(frame)),
       panel('Events', h('a', { href: href('events') }, 'All events'), h('div.scroll', { tabindex: 0 }, eventList(frame.events)))),
+    detourPanel(frame.status.detours || []),
     panel('Most watched', h('a', { href: href('paths') }, `All paths (${number(frame.pathCount)})`), pathTable({ ...frame, paths: frame.paths.slice(0, 6) }, false)),
   ],
 };
@@ -30,8 +31,20 @@ export function problems(/** @type {Frame} */ { status, loads, failing }) {
     const words = { up: 'reports no statistics', suspect: 'is suspected', joined: 'has not come up yet' }[state] || `is ${state}`;
     return { text: `Node ${name} ${words}`, state: state === 'down' ? 'error' : 'warning', link: href('node', { node: name }) };
   });
+  for (const { name } of status.nodes.filter(({ state, lagging }) => state === 'up' && lagging)) {
+    found.push({ text: `Node ${name} lags`, state: 'warning', link: href('node', { node: name }) });
+  }
   if (failing) found.push({ text: `${count(failing, 'source')} failing`, state: 'error', link: href('paths', { search: 'failing' }) });
   return [...found, ...status.troubles.map((text) => ({ text: sentence(text), state: 'error', link: href('node', { node: status.node }) }))];
+}
+
+/** Lists the pairs of nodes that have no direct link. */
+function detourPanel(/** @type {Detour[]} */ detours) {
+  return detours.length > 0 && panel('Detours', null, table(detours, ({ from, to }) => `${from} ${to}`, [
+    { title: 'From', cell: ({ from }) => nodeLink(from) },
+    { title: 'To', cell: ({ to }) => nodeLink(to) },
+    { title: 'Through', kind: 'wide', cell: ({ via }) => (via ? nodeLink(via) : h('b.problem', {}, 'No route')) },
+  ]));
 }
 
 function summary(/** @type {Frame} */ frame) {

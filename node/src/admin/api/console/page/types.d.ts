@@ -5,7 +5,10 @@ export interface Load { paths: number; readers: number; inbound: number; outboun
 export interface Member {
   id: string; name: string; zone: string; state: string; role: string; version: string; address: string;
   paths: number; clockOffsetMs: number | null;
+  reaches?: string[]; acceptsConnections?: boolean | null; via?: string | null; lagging?: boolean;
 }
+
+export interface Detour { from: string; to: string; via: string | null }
 
 export interface Link { from: string; to: string; roundTripMs: number | null; lossPercent: number | null; bitsPerSecond: number; paths: number }
 
@@ -23,7 +26,7 @@ export interface ClusterEvent { id: number; time: string; level: string; text: s
 
 export interface Frame {
   time: string; user: string | null; revision: number; failing: number; omitted: number;
-  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; troubles: string[] };
+  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; troubles: string[]; detours?: Detour[] };
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
   paths: Path[]; pathCount: number; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
