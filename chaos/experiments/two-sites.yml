@@ -2,8 +2,8 @@ kind: Experiment
 metadata:
   name: two-sites
   description: >-
-    Two edges behind separate NATs, one on a slow line, have cameras that play everywhere. The leader is killed, and then
-    an uplink is cut for two minutes.
+    Two edges behind separate NATs, one on a slow line, have cameras that play everywhere.
+    The leader is killed, and then an uplink is cut for two minutes.
   labels: {target: namespaces, suite: long}
 runs: 1
 cluster:

@@ -59,7 +59,7 @@ impl NodeRecord {
         }
     }
 
-    pub(super) fn note_owner(
+    pub(in crate::experiment) fn note_owner(
         &mut self,
         path: &str,
         (owner, epoch): (String, u64),

@@ -46,7 +46,7 @@ workload:
     - {path: cam, pulled: true, site: shop, read: [rtsp], bitrate: 100k, config: {sourceZone: shop, record: true}}
 method:
   - {action: line-limit, selector: {nodes: [d]}, bandwidth: {rate: 2mbit}, duration: 500ms}
-  - {action: link-cut, selector: {nodes: [d]}, target: {selector: {nodes: [b]}}, duration: 500ms}
+  - {action: link-cut, selector: {nodes: [d]}, target: {selector: {nodes: [b]}}, duration: 1500ms}
   - {action: uplink-cut, selector: {nodes: [d]}, duration: 6s}
   - {action: check, at: 3s, duration: 4s, probes: [{probe: readers-stalled, tolerance: 3}]}
   - {action: address-change, selector: {nodes: [d]}, at: 6s}
