@@ -1,0 +1,31 @@
+"""The Compose overlay isolates its edge, and publishes the ports that the core nodes advertise."""
+
+import json
+
+import yaml
+
+from harness import DEPLOY, compose_programs, run
+
+FLAGS = [*(f"--file={DEPLOY}/compose/{name}.yml" for name in ["docker-compose", "edge"]), "--profile=edge"]
+
+
+def test_edge_shares_no_network_or_secret() -> None:
+    for compose in compose_programs():
+        services = yaml.safe_load(run(compose, *FLAGS, "config"))["services"]
+        edge = services.pop("edge")
+        assert list(edge["networks"]) == ["shop"] and "secrets" not in edge
+        assert edge["command"] == ["--mode", "edge"]
+        for core in services.values():
+            assert "shop" not in core.get("networks", {})
+            assert "WEFT_WEBRTCLOCALUDPADDRESS" in core["environment"]
+
+
+def test_advertised_ports_are_published() -> None:
+    services = json.loads(run("docker-compose", *FLAGS, "--profile=more", "config", "--format=json"))["services"]
+    assert not {8700, 8701} & {port["target"] for port in services.pop("edge")["ports"]}
+    assert set(services) == set("abcd")
+    for core in services.values():
+        host, text = core["environment"]["WEFT_CLUSTER_ADVERTISE"].split(":")
+        ports = [port for port in core["ports"] if port["host_ip"] == host]
+        published = {(int(port["published"]), port["target"], port["protocol"]) for port in ports}
+        assert published == {(int(text), 8700, "tcp"), (int(text), 8700, "udp"), (int(text) + 1, 8701, "udp")}
