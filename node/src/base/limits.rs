@@ -57,6 +57,12 @@ pub const RTSP_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Units buffered while a publisher's tracks are being aligned. 3.5 s of 60 fps video with audio is 400 units.
 pub const ALIGN_UNITS_MAX: usize = 512;
 
+/// Media held back while a container's other tracks are awaited. Beyond it, the known tracks are published.
+pub const TRACK_GATE_BYTES_MAX: usize = 4 << 20;
+
+/// MPEG-TS media buffered while its path is being claimed: 5 s at 50 Mbit/s. More ends the publisher.
+pub const TS_QUEUE_BYTES_MAX: usize = 32 << 20;
+
 /// Bytes of incomplete messages and units per publisher: one keyframe at 2 Mbit/s. Any excess comes from the shared
 /// budget.
 pub const PARTIAL_UNIT_BYTES: usize = 64 << 10;

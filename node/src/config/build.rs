@@ -150,7 +150,9 @@ fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> Pa
         source if source == "publisher" => PathSource::Publisher,
         source if source == "redirect" => PathSource::Redirect,
         url => match sources::pulled_by(&url) {
-            Some((kind, keys)) => PathSource::Pulled(Box::new(source(&view, url, kind, view.only(keys)))),
+            Some((kind, own)) => {
+                PathSource::Pulled(Box::new(source(&view, url, kind, view.only(own.iter().chain(keys::INGEST)))))
+            }
             None => PathSource::NotServed(url),
         },
     };
@@ -171,7 +173,7 @@ fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> Pa
         log_keep: view.duration("logKeep"),
         record: if has_own_record { Arc::new(RecordConfig::of(&view)) } else { default_record.clone() },
         hooks: PathHooks::of(&view),
-        protocol_keys: view.only(sections().flat_map(|section| section.path_keys)),
+        protocol_keys: view.only(sections().flat_map(|section| section.path_keys).chain(keys::INGEST)),
     }
 }
 

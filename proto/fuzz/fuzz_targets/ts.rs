@@ -6,7 +6,7 @@ use weft_proto::ts::{PACKET_BYTES, PackedAudioDemuxer, TsDemuxer};
 
 fuzz_target!(|input: (u16, bool, &[u8])| {
     let (chunk_size, tables, bytes) = input;
-    let mut demuxer = TsDemuxer::new();
+    let mut demuxer = TsDemuxer::for_program((chunk_size % 3 == 0).then_some(1));
     // Valid tables that list every stream type save the fuzzer from having to guess CRCs.
     if tables {
         demuxer.push(include_bytes!("../seeds/ts_tables.ts"));

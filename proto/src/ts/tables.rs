@@ -60,7 +60,7 @@ impl PsiTables {
 }
 
 /// Builds a single section with its pointer field and CRC.
-fn section(table: u8, id: u16, body: &[u8]) -> Vec<u8> {
+pub(super) fn section(table: u8, id: u16, body: &[u8]) -> Vec<u8> {
     let mut section = vec![0, table];
     // The length also covers the ID, version and section numbers before the body, and the CRC after it.
     section.extend_from_slice(&(0xb000 | (5 + body.len() + 4) as u16).to_be_bytes());

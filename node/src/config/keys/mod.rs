@@ -16,6 +16,7 @@ use super::section::sections;
 
 pub use deprecated::{DeprecatedKey, Replacement};
 pub use global::{BOOTSTRAP, CLUSTER};
+pub use path::INGEST;
 
 /// A configuration key.
 #[derive(Debug)]
@@ -162,6 +163,7 @@ pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
     let first = [group("Source", path::SOURCE), group("Weft", path::WEFT), group("Recording", path::RECORD)];
     let protocols = sections().map(|section| group(section.title, section.path_keys));
     let last = [
+        group("MPEG-TS", INGEST),
         group("Particular sources", path::PARTICULAR),
         group("Raspberry Pi camera", camera::CAMERA),
         group("Hooks", path::HOOKS),

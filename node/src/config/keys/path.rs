@@ -164,6 +164,16 @@ pub(super) static RECORD: &[Key] = &[
     .since("0.2.0"),
 ];
 
+/// Keys that several protocols read. They are part of every set of protocol keys.
+pub static INGEST: &[Key] = &[key(
+    "mpegtsProgram",
+    Int(0, 65_535),
+    "0",
+    "The number of the program to take from an MPEG-TS publisher or source; 0 is the first.",
+)
+.shared()
+.since("0.2.0")];
+
 pub(super) static PARTICULAR: &[Key] = &[
     key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared(),
     key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),

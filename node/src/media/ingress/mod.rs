@@ -1,3 +1,5 @@
 //! Protocol-independent ingest: converts packets to units for the fabric.
 
 pub mod rtp;
+pub mod track_gate;
+pub mod ts;

@@ -14,6 +14,7 @@ mod threaded;
 mod tls;
 
 use std::io;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -71,6 +72,11 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
 pub trait ProtocolClient: Send + Sync {
     /// Connects to `pull.url` and publishes the stream until it ends. Runs on a worker; the caller retries.
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd>;
+
+    /// The local address that a source listens on, if its URL names one. Only a node with that address can pull it.
+    fn local_address(&self, _url: &str) -> Option<IpAddr> {
+        None
+    }
 }
 
 /// An error applying a configuration to a server.

@@ -1,6 +1,6 @@
 //! Demuxes a transport stream, in arbitrary chunks, into the units of one program.
 //!
-//! [`TsDemuxer`] synchronises to packet boundaries, follows the tables of the first listed program, reassembles PES
+//! [`TsDemuxer`] synchronises to packet boundaries, follows the tables of one program, reassembles PES
 //! packets and converts them to units. Damage costs only the affected unit. The demuxer has no notion of clocks or
 //! segments, so HLS and any other transport drive it the same way.
 //!
@@ -37,8 +37,14 @@ use sync::Synchronizer;
 pub struct TsDemuxer {
     sync: Synchronizer,
     association: SectionAssembler,
-    /// The PID of the program map table.
-    map_pid: Option<u16>,
+    /// The number of the program to demux; `None` takes the first.
+    wanted: Option<u16>,
+    /// The number and PMT PID of the current program.
+    selected: Option<(u16, u16)>,
+    /// Whether the PMT PID may also carry the maps of other programs.
+    shares_map_pid: bool,
+    /// The programs on offer, if the wanted one is not among them.
+    other_programs: Option<Vec<u16>>,
     map: SectionAssembler,
     program: Program,
     clock: PtsUnwrapper,
@@ -65,6 +71,21 @@ impl TsDemuxer {
     /// Creates a demuxer, which can start anywhere in a stream.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Creates a demuxer for the program with this number, or for the first one.
+    pub fn for_program(number: Option<u16>) -> Self {
+        Self { wanted: number, ..Self::default() }
+    }
+
+    /// Returns the numbers of the stream's programs if the wanted one is not among them.
+    pub fn other_programs(&self) -> Option<&[u16]> {
+        self.other_programs.as_deref()
+    }
+
+    /// Whether the program has a video stream whose parameters have not arrived yet.
+    pub fn awaits_video(&self) -> bool {
+        self.program.slots.iter().any(|slot| slot.is_video() && slot.track().is_none())
     }
 
     /// Feeds the next bytes. Drain the resulting units before pushing more.
@@ -139,16 +160,11 @@ impl TsDemuxer {
         let Some((header, payload)) = TsHeader::parse(packet) else { return };
         match header.pid {
             Pat::PID => {
-                let mut found = None;
-                self.association.packet(&header, payload, |section| {
-                    found = Pat::parse(section).map(|association| association.map_pid).or(found);
-                });
-                if let Some(pid) = found.filter(|pid| self.map_pid != Some(*pid)) {
-                    self.map_pid = Some(pid);
-                    self.map = SectionAssembler::default();
-                }
+                let mut tables = Vec::new();
+                self.association.packet(&header, payload, |section| tables.extend(Pat::parse(section)));
+                tables.iter().for_each(|table| self.follow_association(table));
             }
-            pid if Some(pid) == self.map_pid => {
+            pid if self.selected.is_some_and(|(_, map_pid)| map_pid == pid) => {
                 let mut maps = Vec::new();
                 self.map.packet(&header, payload, |section| maps.extend(program::Pmt::parse(section)));
                 maps.into_iter().for_each(|map| self.follow_map(map));
@@ -162,9 +178,28 @@ impl TsDemuxer {
         }
     }
 
+    /// Selects the wanted program. Without a preference, stays with the current one for as long as it is listed.
+    fn follow_association(&mut self, table: &Pat) {
+        let number = self.wanted.or(self.selected.map(|(number, _)| number));
+        let listed = table.programs.iter().find(|(own, _)| Some(*own) == number);
+        let may_switch = self.wanted.is_none() && (table.is_whole || self.selected.is_none());
+        let Some(&found) = listed.or(table.programs.first().filter(|_| may_switch)) else {
+            if self.wanted.is_some() && table.is_whole {
+                self.other_programs = Some(table.programs.iter().map(|(number, _)| *number).collect());
+            }
+            return;
+        };
+        self.other_programs = None;
+        self.shares_map_pid = !table.is_whole || table.programs.iter().filter(|(_, pid)| *pid == found.1).count() > 1;
+        if self.selected.replace(found) != Some(found) {
+            self.map = SectionAssembler::default();
+        }
+    }
+
     /// Applies a program map, starting any streams that are new or changed.
     fn follow_map(&mut self, map: program::Pmt) {
-        if self.program.map.as_ref() == Some(&map) {
+        let is_other = self.shares_map_pid && self.selected.is_some_and(|(number, _)| number != map.number);
+        if is_other || self.program.map.as_ref() == Some(&map) {
             return;
         }
         let mut before = core::mem::take(&mut self.program.slots);
@@ -224,6 +259,8 @@ impl TsDemuxer {
             return;
         };
         let times = times.map(|(pts, dts)| self.clock.unwrap(pts, dts));
+        // Asynchronous KLV has no timestamps (MISB ST 1402). It belongs to the media around it.
+        let times = times.or_else(|| self.clock.last.filter(|_| slot.is_klv()).map(|last| (last, None)));
         let (generation, units) = (&mut self.generation, &mut self.units);
         self.dropped += slot.take(&body, times, &mut |output| match output {
             ParserOutput::Renewed => *generation += 1,
@@ -257,5 +294,7 @@ const fn place(index: usize) -> TrackId {
     TrackId(index as u8)
 }
 
+#[cfg(test)]
+mod program_tests;
 #[cfg(test)]
 mod tests;

@@ -18,6 +18,7 @@ pub(super) struct Program {
 /// A program map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Pmt {
+    pub(super) number: u16,
     entries: Vec<PmtEntry>,
 }
 
@@ -53,7 +54,7 @@ impl Pmt {
             let pid = u16::from_be_bytes([head[1] & 0x1f, head[2]]);
             entries.push(PmtEntry { pid, stream_type: head[0], descriptors });
         }
-        Some(Self { entries })
+        Some(Self { number: u16::from_be_bytes([section[3], section[4]]), entries })
     }
 
     /// Whether this map still lists the stream unchanged.
@@ -109,6 +110,13 @@ impl PmtEntry {
         const REGISTRATION: u8 = 5;
         self.descriptor(REGISTRATION)?.first_chunk()
     }
+
+    /// Whether a registration or metadata descriptor (section 2.6.60) declares KLV.
+    pub(super) fn is_klv(&self) -> bool {
+        const METADATA: u8 = 0x26;
+        let names_klv = |content: &[u8]| content.windows(4).any(|name| name == b"KLVA");
+        self.registration() == Some(b"KLVA") || self.descriptor(METADATA).is_some_and(names_klv)
+    }
 }
 
 impl DemuxerStream {
@@ -118,6 +126,10 @@ impl DemuxerStream {
 
     pub(super) const fn is_video(&self) -> bool {
         self.parser.is_video()
+    }
+
+    pub(super) fn is_klv(&self) -> bool {
+        self.entry.is_klv()
     }
 
     /// The track, once it is known.

@@ -78,20 +78,23 @@ pub(super) fn body(section: &[u8], table: u8) -> Option<&[u8]> {
     (section[0] == table && section[1] & 0x80 != 0 && is_in_force).then_some(body)
 }
 
-/// The program association table (section 2.4.4.3), reduced to the PMT PID of the first program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A section of the program association table (section 2.4.4.3).
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Pat {
-    pub(super) map_pid: u16,
+    /// The number and PMT PID of each program.
+    pub(super) programs: Vec<(u16, u16)>,
+    /// Whether the table has no other sections.
+    pub(super) is_whole: bool,
 }
 
 impl Pat {
     pub(super) const PID: u16 = 0;
 
     pub(super) fn parse(section: &[u8]) -> Option<Self> {
-        let body = body(section, 0)?;
-        let (programs, _) = body.as_chunks::<4>();
+        let (entries, _) = body(section, 0)?.as_chunks::<4>();
+        let programs =
+            entries.iter().map(|[a, b, c, d]| (u16::from_be_bytes([*a, *b]), u16::from_be_bytes([c & 0x1f, *d])));
         // Program 0 refers to the network information table.
-        let program = programs.iter().find(|program| program[..2] != [0, 0])?;
-        Some(Self { map_pid: u16::from_be_bytes([program[2] & 0x1f, program[3]]) })
+        Some(Self { programs: programs.filter(|(number, _)| *number != 0).collect(), is_whole: section[7] == 0 })
     }
 }

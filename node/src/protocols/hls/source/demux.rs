@@ -5,6 +5,8 @@ use weft_proto::media::Track;
 use weft_proto::mp4;
 use weft_proto::ts::{PackedAudioDemuxer, TsDemuxer};
 
+use crate::media::ingress::ts::TsIngressError;
+
 /// A demuxer for one segment format.
 #[derive(Debug, Default)]
 pub(super) enum SegmentDemuxer {
@@ -33,13 +35,13 @@ impl SegmentDemuxer {
     }
 
     /// Feeds the next bytes. `near` is a recent 90 kHz timestamp from the other renditions, used for unwrapping.
-    pub(super) fn push(&mut self, bytes: &[u8], near: Option<i64>) -> Result<(), String> {
+    pub(super) fn push(&mut self, bytes: &[u8], near: Option<i64>, program: Option<u16>) -> Result<(), String> {
         const SYNC: u8 = 0x47;
         if matches!(self, Self::Unknown) {
             *self = match bytes {
                 [] => return Ok(()),
                 [SYNC, ..] => {
-                    let mut demuxer = Box::new(TsDemuxer::new());
+                    let mut demuxer = Box::new(TsDemuxer::for_program(program));
                     near.into_iter().for_each(|ticks| demuxer.follow(ticks));
                     Self::Ts(demuxer)
                 }
@@ -55,7 +57,12 @@ impl SegmentDemuxer {
         }
         match self {
             Self::Unknown => {}
-            Self::Ts(demuxer) => demuxer.push(bytes),
+            Self::Ts(demuxer) => {
+                demuxer.push(bytes);
+                if let (Some(wanted), Some(found)) = (program, demuxer.other_programs()) {
+                    return Err(TsIngressError::NoSuchProgram { wanted, found: found.to_vec() }.to_string());
+                }
+            }
             Self::Packed(packed) => packed.push(bytes),
             Self::Mp4(reader) => return reader.push(bytes).map_err(|error| error.to_string()),
         }

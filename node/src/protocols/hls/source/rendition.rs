@@ -19,6 +19,8 @@ use super::decrypt::DecryptError;
 use super::demux::SegmentDemuxer;
 use super::http::Client;
 use super::preload::PreloadHints;
+use crate::media::ingress::track_gate::TrackGate;
+use crate::media::ingress::ts::configured_program;
 use crate::serve::pull::{PullContext, SourceEnd};
 
 /// The delay before retrying a failed request.
@@ -29,9 +31,6 @@ const FAILURES_MAX: u32 = 2;
 
 /// After this many segments without tracks, the other renditions continue without this one.
 const TRACKLESS_MAX: u32 = 3;
-
-/// The limit on data held back while waiting for an announced track.
-const HELD_BYTES_MAX: usize = 4 << 20;
 
 /// How many times playout skips to the live edge. The first playlist may be one part old; the result of a blocking
 /// reload is fresh.
@@ -53,13 +52,9 @@ pub(super) struct RenditionLoader<'a> {
     base: Url,
     buffer: Rc<PlayoutBuffer>,
     media: SegmentDemuxer,
-    /// The number of tracks announced to the buffer.
-    announced: Option<usize>,
+    gate: TrackGate<BufferedUnit>,
     /// The last download was a part, so a unit may continue in the next one.
     is_divided: bool,
-    /// Units held until their tracks are announced.
-    held: Vec<BufferedUnit>,
-    generation: u32,
     discontinuity: Option<u64>,
     /// The number of the segment that was read last.
     number: Option<u64>,
@@ -116,10 +111,8 @@ impl<'a> RenditionLoader<'a> {
             base,
             buffer,
             media: SegmentDemuxer::default(),
-            announced: None,
+            gate: TrackGate::default(),
             is_divided: false,
-            held: Vec::new(),
-            generation: 0,
             discontinuity: None,
             number: None,
             jumped: false,
@@ -291,7 +284,7 @@ impl<'a> RenditionLoader<'a> {
             self.push(&decryptor.finish().map_err(undecryptable)?).map_err(partly)?;
         }
         self.end(is_part);
-        if self.announced.is_none() && !is_part {
+        if !self.gate.is_open() && !is_part {
             self.count_trackless();
         }
         Ok(())
@@ -310,9 +303,7 @@ impl<'a> RenditionLoader<'a> {
                 Some((_, init)) => SegmentDemuxer::after(&init).map_err(SourceEnd::Server)?,
                 None => SegmentDemuxer::default(),
             };
-            self.announced = None;
-            self.held.clear();
-            self.generation = 0;
+            self.gate = TrackGate::default();
             self.date = None;
             // An initialisation segment declares the tracks before the first unit.
             self.announce_tracks(false);
@@ -326,7 +317,7 @@ impl<'a> RenditionLoader<'a> {
 
     fn push(&mut self, bytes: &[u8]) -> Result<(), SourceEnd> {
         let near = self.buffer.shared().near.get();
-        self.media.push(bytes, near).map_err(SourceEnd::Server)?;
+        self.media.push(bytes, near, configured_program(&self.pull.config.protocol_keys)).map_err(SourceEnd::Server)?;
         self.drain(false);
         Ok(())
     }
@@ -351,27 +342,18 @@ impl<'a> RenditionLoader<'a> {
     /// Moves demuxed units to the buffer.
     fn drain(&mut self, is_over: bool) {
         while let Some((generation, taken)) = self.media.take() {
-            if generation != self.generation {
-                // The held units belong to the previous track list.
-                self.held.clear();
-                (self.generation, self.announced) = (generation, None);
-            }
-            let buffered = self.store(taken);
-            if self.announced.is_some() {
+            let (bytes, buffered) = (taken.unit.payload.len(), self.store(taken));
+            if let Some(buffered) = self.gate.admit(generation, buffered, bytes) {
                 self.buffer.put(buffered);
-            } else {
-                self.held.push(buffered);
             }
         }
-        // Stop waiting for a track that has been silent this long.
-        let held = self.held.iter().map(BufferedUnit::bytes).sum::<usize>();
-        self.announce_tracks(is_over || held > HELD_BYTES_MAX);
+        self.announce_tracks(is_over);
     }
 
     /// Counts a segment without tracks, so that an unusable rendition does not block the others.
     fn count_trackless(&mut self) {
         self.trackless += 1;
-        if self.announced.is_none() && self.trackless == TRACKLESS_MAX {
+        if !self.gate.is_open() && self.trackless == TRACKLESS_MAX {
             warn!(path = %self.pull.path, source = "hlsSource", "no tracks found in a playlist");
             self.buffer.begin(Vec::new(), false);
         }
@@ -380,15 +362,10 @@ impl<'a> RenditionLoader<'a> {
     /// Announces the tracks once all are known, or the known ones at the end of a segment.
     fn announce_tracks(&mut self, is_over: bool) {
         let tracks = self.media.tracks();
-        let known = tracks.iter().flatten().count();
-        let is_announced = self.announced.is_some_and(|announced| announced >= known);
-        if is_announced || known == 0 || known < tracks.len() && !is_over {
-            return;
-        }
+        let Some(held) = self.gate.open(&tracks, is_over) else { return };
         self.buffer.begin(tracks, core::mem::take(&mut self.jumped));
-        self.announced = Some(known);
         self.has_tracks = true;
-        self.held.drain(..).for_each(|buffered| self.buffer.put(buffered));
+        held.into_iter().for_each(|buffered| self.buffer.put(buffered));
     }
 
     fn store(&mut self, mut taken: ElementaryUnit) -> BufferedUnit {
