@@ -23,6 +23,8 @@ pub struct Listener {
     pub is_udp: bool,
     /// Connections begin with TLS.
     pub is_encrypted: bool,
+    /// The node runs without this listener if its port is taken.
+    pub is_optional: bool,
 }
 
 impl Listener {
@@ -41,8 +43,23 @@ impl Listener {
         Some(Self { is_udp: true, ..Self::tcp(keys, key, name)? })
     }
 
+    /// Makes the listener optional while its key has the default value. For listeners that an earlier release did not
+    /// open, whose configurations must still start.
+    #[must_use]
+    pub fn optional_by_default(self, keys: &KeySet) -> Self {
+        Self { is_optional: !keys.is_set(self.key), ..self }
+    }
+
+    /// Whether the two need the same port.
+    pub fn clashes_with(&self, other: &Self) -> bool {
+        other.is_udp == self.is_udp
+            && other.key != self.key
+            && other.address.port == self.address.port
+            && overlap(&other.address, &self.address)
+    }
+
     pub(super) const fn at(address: Address, key: &'static str, name: &'static str) -> Self {
-        Self { key, name, address, is_udp: false, is_encrypted: false }
+        Self { key, name, address, is_udp: false, is_encrypted: false, is_optional: false }
     }
 }
 
@@ -82,16 +99,12 @@ pub(super) fn check(layers: &mut Layers, config: &Config) {
     let used: Vec<Listener> = config
         .listeners()
         .into_iter()
-        .filter(|listener| listener.address.port != 0 && !layers.refused.contains(listener.key))
+        .filter(|listener| {
+            listener.address.port != 0 && !listener.is_optional && !layers.refused.contains(listener.key)
+        })
         .collect();
     for (at, one) in used.iter().enumerate() {
-        let clashes = |other: &&Listener| {
-            other.is_udp == one.is_udp
-                && other.key != one.key
-                && other.address.port == one.address.port
-                && overlap(&other.address, &one.address)
-        };
-        if let Some(first) = used[..at].iter().find(clashes) {
+        if let Some(first) = used[..at].iter().find(|other| one.clashes_with(other)) {
             let transport = if one.is_udp { "UDP" } else { "TCP" };
             let message = format!(
                 "`{}` and `{}` both use {transport} port {}: give one of them another port, or switch its server off",

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use socket2::Socket;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::tls::Certificate;
 use super::{Generation, Listeners, ManagedCertificate, ServerError};
@@ -15,7 +15,7 @@ use crate::config::network::IpRange;
 use crate::config::section::Declaration;
 use crate::config::value::Address;
 use crate::config::{Config, Listener};
-use crate::io::worker::bind::{self, PortSharing};
+use crate::io::worker::bind::{self, BindError, PortSharing};
 
 /// One server's bound sockets, certificate and listener settings.
 #[derive(Default)]
@@ -49,7 +49,8 @@ impl Sockets {
         let managed = self.managed.clone();
         let certificate =
             encrypted.map(|listener| Certificate::load(listener, files, config, managed.clone())).transpose()?;
-        let bound = declared.listeners.into_iter().map(|listener| self.keep_or_bind(listener, config, workers));
+        let bound =
+            declared.listeners.into_iter().filter_map(|listener| self.open(listener, config, workers).transpose());
         let trusted_proxies = declared.trusted_proxies.and_then(|proxies| proxies.ranges).unwrap_or_default().into();
         Ok(Self {
             bound: bound.collect::<Result<_, _>>()?,
@@ -89,6 +90,24 @@ impl Sockets {
 
     fn find(&self, key: &str) -> Option<&BoundListener> {
         self.bound.iter().find(|bound| bound.declared.key == key)
+    }
+
+    /// Returns `None`, with a warning, for an optional listener whose port is taken.
+    fn open(&self, declared: Listener, config: &Config, workers: usize) -> Result<Option<BoundListener>, ServerError> {
+        let Listener { key, name, is_optional, .. } = declared;
+        if !is_optional {
+            return self.keep_or_bind(declared, config, workers).map(Some);
+        }
+        // The node's other listeners may not be bound yet, but they have priority.
+        let holder = match config.listeners().iter().find(|other| declared.clashes_with(other)) {
+            Some(other) => format!("`{}` uses port {}", other.key, other.address.port),
+            None => match self.keep_or_bind(declared, config, workers) {
+                Err(ServerError::Bind(BindError::Taken { holder, .. })) => holder,
+                bound => return bound.map(Some),
+            },
+        };
+        warn!("{name} is off because its default port is taken: {holder}; set `{key}` to a free port");
+        Ok(None)
     }
 
     fn keep_or_bind(&self, declared: Listener, config: &Config, workers: usize) -> Result<BoundListener, ServerError> {
