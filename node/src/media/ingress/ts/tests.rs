@@ -47,7 +47,7 @@ impl Rig {
     }
 }
 
-#[actix_rt::test]
+#[actix::test]
 async fn payload_size_loses_no_frame() {
     let mut demuxer = TsDemuxer::new();
     demuxer.push(H264_AAC);
@@ -63,7 +63,7 @@ async fn payload_size_loses_no_frame() {
     }
 }
 
-#[actix_rt::test]
+#[actix::test]
 async fn changed_tables_claim_again() {
     let mut rig = Rig::new("");
     rig.feed_in(1_316, &[H264_AAC, H264_AAC, HEVC_OPUS].concat()).await.unwrap();
@@ -72,7 +72,7 @@ async fn changed_tables_claim_again() {
     assert_eq!(rig.feed_in(1_316, &flapping).await, Err(TsIngressError::TooManyTrackChanges));
 }
 
-#[actix_rt::test]
+#[actix::test]
 async fn silent_track_is_added_later() {
     let mut demuxer = TsDemuxer::new();
     demuxer.push(H264_AAC);
@@ -95,7 +95,7 @@ async fn silent_track_is_added_later() {
     assert_eq!(rig.claims, ["Opus", "MPEG-4 Audio, Opus"]);
 }
 
-#[actix_rt::test]
+#[actix::test]
 async fn missing_program_is_reported() {
     let error = Rig::new("mpegtsProgram: 4").feed(H264_AAC).await.unwrap_err();
     assert_eq!(error.to_string(), "`mpegtsProgram` is 4, but the stream has the programs [1]");
