@@ -13,6 +13,8 @@ pub struct ElementaryStream {
     samples: Option<SampleClock>,
     /// Created if the container provides no DTS.
     estimated: Option<DtsEstimator>,
+    /// Whether a PES packet has had a DTS.
+    has_pes_dts: bool,
 }
 
 /// A unit, with the new codec parameters if it changes them.
@@ -30,7 +32,13 @@ impl ElementaryStream {
     /// Creates a stream with the codec that the container declares.
     pub fn new(codec: Codec) -> Self {
         let (clock_rate, samples) = rates(&codec);
-        Self { inspector: Inspector::new(codec), clock_rate, samples: samples.map(SampleClock::new), estimated: None }
+        Self {
+            inspector: Inspector::new(codec),
+            clock_rate,
+            samples: samples.map(SampleClock::new),
+            estimated: None,
+            has_pes_dts: false,
+        }
     }
 
     /// The codec with the parameters last seen.
@@ -47,6 +55,23 @@ impl ElementaryStream {
     /// The clock rate of the units' timestamps.
     pub const fn clock_rate(&self) -> ClockRate {
         self.clock_rate
+    }
+
+    /// Processes a video frame from a PES packet, where a missing DTS equals the PTS. A reordered stream that never has
+    /// a DTS gets an estimate instead: GStreamer writes such streams when its input lacks decoding times.
+    pub fn take_pes(
+        &mut self,
+        track: TrackId,
+        payload: Payload,
+        (pts, dts): (i64, Option<i64>),
+    ) -> Option<ElementaryUnit> {
+        self.has_pes_dts |= dts.is_some();
+        let dts = dts.or(self.has_pes_dts.then_some(pts));
+        let mut taken = self.take(track, payload, (pts, dts), ClockRate::VIDEO)?;
+        if dts.is_none() && !self.estimated.as_ref().is_some_and(DtsEstimator::is_reordered) {
+            taken.unit.dts = taken.unit.pts;
+        }
+        Some(taken)
     }
 
     /// Processes an access unit whose timestamps are in ticks of `rate`, and estimates a missing DTS. Returns `None`

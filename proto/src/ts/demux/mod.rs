@@ -124,6 +124,11 @@ impl TsDemuxer {
         }
     }
 
+    /// The bytes of incomplete PES packets.
+    pub fn pending_bytes(&self) -> usize {
+        self.program.slots.iter().map(|slot| slot.pes.len()).sum()
+    }
+
     /// Whether the program map has been read.
     pub const fn has_program(&self) -> bool {
         self.program.map.is_some()

@@ -88,8 +88,7 @@ impl StreamParser {
             (Self::Video(stream), Some((pts, dts))) => {
                 let nals = nal::split_annex_b(body).take(UNIT_FRAMES_MAX);
                 let before = stream.track().is_some();
-                let times = (pts, Some(dts.unwrap_or(pts)));
-                match stream.take(track, Payload::from_frames(nals), times, ClockRate::VIDEO) {
+                match stream.take_pes(track, Payload::from_frames(nals), (pts, dts)) {
                     Some(taken) => out(ParserOutput::Unit(taken)),
                     // Frames before the first parameter sets do not count as lost.
                     None => return u32::from(before),

@@ -152,6 +152,29 @@ fn video_frames(count: i64) -> Vec<Unit> {
     (0..count).map(|n| unit(0, n * 3_600, nal(n == 0, 700))).collect()
 }
 
+/// Muxes frames with these PTS and DTS, in frames, and returns the demuxed ones in ticks.
+fn reordered(times: &[(i64, i64)]) -> Vec<(i64, i64)> {
+    let frame = |(pts, dts): &(i64, i64)| Unit { dts: dts * 3_600, ..unit(0, pts * 3_600, nal(*pts == 0, 9)) };
+    let units: Vec<Unit> = times.iter().map(frame).collect();
+    let (_, found) = demux(&written(&Tracks::new(vec![video()]).unwrap(), &units), 188);
+    found.iter().map(|found| (found.taken.unit.pts - 900_000, found.taken.unit.dts - 900_000)).collect()
+}
+
+#[test]
+fn pes_dts_is_kept() {
+    // The depth of reordering changes in a way that no estimate could follow.
+    let times = [(0, -4), (8, -3), (4, -2), (2, -1), (1, 1), (3, 2), (6, 3), (5, 5), (7, 6), (9, 9)];
+    assert_eq!(reordered(&times), times.map(|(pts, dts)| (pts * 3_600, dts * 3_600)));
+}
+
+#[test]
+fn missing_dts_is_estimated() {
+    let order = [0, 3, 1, 2, 6, 4, 5, 9, 7, 8];
+    let found = reordered(&order.map(|pts| (pts, pts)));
+    assert_eq!(found.iter().map(|(pts, _)| pts / 3_600).collect::<Vec<_>>(), order);
+    assert!(found[2..].is_sorted_by_key(|(_, dts)| *dts) && found.iter().all(|(pts, dts)| dts <= pts), "{found:?}");
+}
+
 #[test]
 fn garbage_around_packets_is_skipped() {
     let tracks = Tracks::new(vec![video()]).unwrap();
