@@ -34,6 +34,11 @@ impl PlaylistTemplate {
         filled
     }
 
+    /// Returns the URIs in the playlist.
+    pub fn uris(&self) -> impl Iterator<Item = &str> {
+        self.places.iter().filter_map(|end| self.text.get(..*end as usize)?.rsplit(['\n', '"']).next())
+    }
+
     /// Adds whole lines of another playlist.
     pub(super) fn copy(&mut self, other: &Self, lines: Range<usize>) {
         let places = other.places.iter().map(|place| *place as usize).filter(|place| lines.contains(place));

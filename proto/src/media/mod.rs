@@ -1,5 +1,6 @@
 //! The media model: codecs, tracks, units and marks. These are the only media types that the fabric uses.
 
+mod capture_clock;
 mod codec;
 pub mod marks;
 pub(crate) mod pause;
@@ -7,6 +8,7 @@ mod payload;
 mod track;
 mod unit;
 
+pub use capture_clock::CaptureClock;
 pub use codec::{
     AacConfig, Ac3Config, AudioLayout, Av1Config, Codec, FlacConfig, G711Law, H264Config, H265Config, Kind, LpcmConfig,
     MpegAudioConfig, OpaqueConfig, OpusConfig, Vp8Config, Vp9Config,

@@ -1,7 +1,7 @@
 //! The unit of media that a path carries.
 
 use super::{Payload, TrackId};
-use crate::time::WallClock;
+use crate::time::{ClockRate, WallClock};
 
 /// One access unit: a whole video frame as NAL units or OBUs, or one audio frame; for opaque tracks one RTP payload.
 ///
@@ -24,4 +24,14 @@ pub struct Unit {
     pub marker: bool,
     /// The encoded media.
     pub payload: Payload,
+}
+
+impl Unit {
+    /// The publisher's wall clock at timestamp zero, if the unit has a capture time from 1970 to 9999. `rate` is that of
+    /// its track.
+    pub fn capture_origin(&self, rate: ClockRate) -> Option<WallClock> {
+        const YEAR_10000_MICROS: i64 = 253_402_300_800_000_000;
+        let captured = Some(self.captured?.unix_micros()).filter(|micros| (0..YEAR_10000_MICROS).contains(micros))?;
+        Some(WallClock::from_unix_micros(captured.saturating_sub(rate.to_micros(self.pts))))
+    }
 }

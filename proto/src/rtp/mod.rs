@@ -9,12 +9,14 @@ pub mod align;
 pub mod clock;
 pub mod extension;
 pub mod header;
+pub mod mikey;
 pub mod pack;
 mod payload_type;
 pub mod receiver;
 pub mod reorder;
 pub mod rtcp;
 pub mod rtx;
+pub mod split;
 pub mod stats;
 pub mod unpack;
 

@@ -14,6 +14,7 @@ mod message;
 mod reader;
 mod status;
 mod transport;
+pub mod tunnel;
 mod uri;
 
 pub use message::{Headers, Method, Request, Response, Version};

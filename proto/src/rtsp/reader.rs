@@ -180,7 +180,7 @@ pub fn write_interleaved_header(channel: u8, bytes: usize) -> Option<[u8; FRAME_
 }
 
 /// Returns the index after the blank line that ends a head. Advances `scanned` to where the search must resume.
-fn head_end(bytes: &[u8], scanned: &mut usize) -> Option<usize> {
+pub(super) fn head_end(bytes: &[u8], scanned: &mut usize) -> Option<usize> {
     while let Some(found) = bytes[*scanned..].iter().position(|byte| *byte == b'\n') {
         let line_end = *scanned + found;
         *scanned = line_end;
@@ -231,7 +231,7 @@ fn parse_version(text: &str) -> Option<Version> {
     name.eq_ignore_ascii_case("RTSP").then_some(version)
 }
 
-fn parse_fields<'a>(lines: impl Iterator<Item = &'a str>) -> Result<Headers, ReadError> {
+pub(super) fn parse_fields<'a>(lines: impl Iterator<Item = &'a str>) -> Result<Headers, ReadError> {
     let mut headers = Headers::new();
     for line in lines {
         if line.starts_with([' ', '\t']) && headers.fold(line.trim()) {

@@ -12,7 +12,7 @@ mod write;
 
 pub(crate) use names::label_named;
 pub use parse::{SdpError, parse};
-pub use write::{WriteDelivery, WriteParams, is_described, payload_type, write};
+pub use write::{WriteDelivery, WriteParams, is_described, payload_type, write, write_secure};
 
 use crate::media::{Kind, Track};
 
@@ -70,6 +70,10 @@ pub struct MediaDescription {
     pub port: u16,
     /// The address in the section's `c=`, or else the session's, without TTL.
     pub address: Option<String>,
+    /// Whether the profile is `RTP/SAVP` or `RTP/SAVPF`.
+    pub is_secure: bool,
+    /// The MIKEY message of the section's `a=key-mgmt`, or else the session's, in Base64 (RFC 4567 section 3.1).
+    pub mikey: Option<String>,
 }
 
 /// The media direction (RFC 8866 section 6.7), from the viewpoint of the client that reads the description.

@@ -30,12 +30,21 @@ pub fn parse(sdp: &[u8]) -> Result<SessionDescription, SdpError> {
     let parsed = sdp_types::Session::parse(repaired.as_bytes()).map_err(|error| SdpError::Syntax(error.to_string()))?;
     let address = parsed.connection.as_ref().map(|connection| connection.connection_address.as_str());
     let session_direction = direction(&parsed.attributes).unwrap_or_default();
-    let media = parsed.medias.iter().map(|media| section(media, address, session_direction)).collect();
+    let media = parsed
+        .medias
+        .iter()
+        .map(|media| section(media, address, session_direction, mikey(&parsed.attributes)))
+        .collect();
     let title = if parsed.session_name == "-" { String::new() } else { parsed.session_name };
     Ok(SessionDescription { title, control: value(&parsed.attributes, "control").map(str::to_owned), media })
 }
 
-fn section(media: &Media, session_address: Option<&str>, session_direction: Direction) -> MediaDescription {
+fn section(
+    media: &Media,
+    session_address: Option<&str>,
+    session_direction: Direction,
+    session_mikey: Option<&str>,
+) -> MediaDescription {
     let format = choose(media);
     let (track, au_headers) = format.track();
     let address = media.connections.first().map(|connection| connection.connection_address.as_str());
@@ -48,7 +57,13 @@ fn section(media: &Media, session_address: Option<&str>, session_direction: Dire
         direction: direction(&media.attributes).unwrap_or(session_direction),
         port: media.port,
         address: address.or(session_address).map(str::to_owned),
+        is_secure: media.proto.contains("SAVP"),
+        mikey: mikey(&media.attributes).or(session_mikey).map(str::to_owned),
     }
+}
+
+fn mikey(attributes: &[Attribute]) -> Option<&str> {
+    value(attributes, "key-mgmt")?.strip_prefix("mikey ")
 }
 
 /// Selects the section's primary format: the first that is not auxiliary.

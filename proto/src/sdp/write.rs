@@ -39,6 +39,11 @@ pub enum WriteDelivery<'a> {
 /// Writes a stream's description. Tracks get the controls `trackID=0`, `trackID=1` and so on, and AAC uses
 /// [`AuHeaderLengths::default`] packing.
 pub fn write(params: &WriteParams<'_>) -> String {
+    write_secure(params, |_| None)
+}
+
+/// Like [`write()`], but offers SRTP for each track for which `mikey` returns a message in Base64.
+pub fn write_secure(params: &WriteParams<'_>, mut mikey: impl FnMut(TrackId) -> Option<String>) -> String {
     let (address, ttl, ports) = match params.delivery {
         WriteDelivery::Unicast(address) => (address, None, &[][..]),
         WriteDelivery::Multicast { address, ttl, ports } => (address, Some(ttl), ports),
@@ -55,7 +60,7 @@ pub fn write(params: &WriteParams<'_>) -> String {
         .tracks
         .iter()
         .filter(|(_, track)| is_described(&track.codec))
-        .map(|(id, track)| media(id, track, ports.get(usize::from(id.0)).copied().unwrap_or(0)))
+        .map(|(id, track)| media(id, track, ports.get(usize::from(id.0)).copied().unwrap_or(0), mikey(id)))
         .collect();
     let mut out = Vec::new();
     // Writing to a `Vec` cannot fail.
@@ -83,16 +88,20 @@ pub fn payload_type(id: TrackId, track: &Track) -> u8 {
     }
 }
 
-fn media(id: TrackId, track: &Track, port: u16) -> Media {
+fn media(id: TrackId, track: &Track, port: u16, mikey: Option<String>) -> Media {
     let payload_type = payload_type(id, track);
     let word = names::media_word(track.kind(), track.codec.label());
-    let mut media = Media::new(MediaType::Video, port, TransportProto::RtpAvp, payload_type);
+    let profile = if mikey.is_some() { TransportProto::RtpSavp } else { TransportProto::RtpAvp };
+    let mut media = Media::new(MediaType::Video, port, profile, payload_type);
     word.clone_into(&mut media.media);
     if let Some(rtpmap) = rtpmap(track) {
         media.add_attribute_with_value("rtpmap", format!("{payload_type} {rtpmap}"));
     }
     if let Some(fmtp) = fmtp(track) {
         media.add_attribute_with_value("fmtp", format!("{payload_type} {fmtp}"));
+    }
+    if let Some(mikey) = mikey {
+        media.add_attribute_with_value("key-mgmt", format!("mikey {mikey}"));
     }
     media.add_attribute_with_value("control", format!("trackID={}", id.0));
     media

@@ -13,6 +13,7 @@ use super::super::auth::Challenge;
 use super::super::uri::without_user_info;
 use super::super::{Method, Request, RequestUri, Response, StatusCode, Transport, UserInfo};
 use super::checks::SDP_TYPE;
+use crate::rtp::mikey::key_management_header;
 use urls::SessionUrls;
 
 /// The client side of one session, with one request in flight at a time. Send the request that a builder method
@@ -122,6 +123,12 @@ impl ClientMachine {
     /// Builds a SETUP request for the track at this URL.
     pub fn setup_at(&mut self, url: &str, transport: &Transport) -> Request {
         self.send(Request::new(Method::Setup, url).with("Transport", transport.to_string()))
+    }
+
+    /// Like [`Self::setup_at`], with the client's SRTP key as a MIKEY message in Base64.
+    pub fn setup_with_key(&mut self, url: &str, transport: &Transport, mikey: &str) -> Request {
+        let request = Request::new(Method::Setup, url).with("Transport", transport.to_string());
+        self.send(request.with("KeyMgmt", key_management_header(url, mikey)))
     }
 
     /// Builds a PLAY request.

@@ -43,6 +43,11 @@ impl ServerMachine {
         }
     }
 
+    /// Allows only interleaved transport from now on, because the connection is a tunnel.
+    pub const fn restrict_to_interleaved(&mut self) {
+        (self.capabilities.udp, self.capabilities.multicast) = (None, false);
+    }
+
     /// The current session state.
     pub const fn state(&self) -> State {
         self.state

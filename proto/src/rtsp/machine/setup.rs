@@ -27,7 +27,7 @@ pub struct SetUpTrack {
     /// The negotiated transport.
     pub transport: Transport,
     /// The URI of the SETUP request, for `RTP-Info`.
-    pub(super) uri: String,
+    pub uri: String,
 }
 
 /// Returns the first supported offer, with channels or server ports filled in.
