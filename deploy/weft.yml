@@ -244,9 +244,9 @@ multicastIPRange: 224.1.0.0/16
 multicastRTPPort: 8002
 # RTCP over multicast; the port after RTP's.
 multicastRTCPPort: 8003
-# SRTP over UDP; an even port. (not yet)
+# SRTP over UDP; an even port.
 srtpAddress: :8004
-# SRTCP over UDP; the port after SRTP's. (not yet)
+# SRTCP over UDP; the port after SRTP's.
 srtcpAddress: :8005
 # SRTP over multicast; an even port. (not yet)
 multicastSRTPPort: 8006
@@ -310,7 +310,7 @@ hlsSegmentDuration: 1s
 hlsPartDuration: 200ms
 # Maximum segment size.
 hlsSegmentMaxSize: 50M
-# Keep segments here instead of in memory. (not yet)
+# Also write each running muxer's playlists and segments to this folder.
 hlsDirectory: ''
 # Stop the muxer this long after the last request.
 hlsMuxerCloseAfter: 60s
@@ -419,7 +419,7 @@ pathDefaults:
   ###############################################
   # Source
 
-  # Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`).
+  # Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`) or listens on (`udp+mpegts`, `udp+rtp`).
   source: publisher
   # SHA-256 of the source's certificate; without it the certificate must be trusted.
   sourceFingerprint: ''
@@ -433,7 +433,7 @@ pathDefaults:
   maxReaders: 0
   # Passphrase for SRT readers; 10 to 79 characters. (not yet)
   srtReadPassphrase: ''
-  # Keep the source's absolute timestamps. (not yet)
+  # Date HLS segments and recordings by the publisher's clock instead of the node's.
   useAbsoluteTimestamp: no
   # A new publisher replaces the current one.
   overridePublisher: yes
@@ -497,7 +497,7 @@ pathDefaults:
   ###############################################
   # RTSP
 
-  # Demultiplex MPEG-TS carried in RTSP. (not yet)
+  # Split an RTSP publisher's or source's single MPEG-TS track into its tracks.
   rtspDemuxMpegts: no
   # Transport for pulling RTSP; `automatic` tries `tcp`, then `udp`, then `multicast`.
   rtspTransport: automatic
@@ -527,10 +527,20 @@ pathDefaults:
   whepTrackGatherTimeout: 2s
 
   ###############################################
+  # RTP sources
+
+  # The SDP of a plain RTP source.
+  rtpSDP: ''
+
+  ###############################################
+  # MPEG-TS
+
+  # The number of the program to take from an MPEG-TS publisher or source; 0 is the first.
+  mpegtsProgram: 0
+
+  ###############################################
   # Particular sources
 
-  # The SDP of a plain RTP source. (not yet)
-  rtpSDP: ''
   # How to pull MoQ. (not yet)
   moqTransport: quic
   # Where readers are sent when `source` is `redirect`: `/path` or a URL.

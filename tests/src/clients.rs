@@ -36,6 +36,14 @@ pub enum Transport {
     Udp,
     /// Inside an RTSPS connection.
     Tls,
+    /// RTSP tunnelled in HTTP.
+    Http,
+    /// RTSP tunnelled in HTTPS.
+    Https,
+    /// RTSPS with SRTP over UDP. Requires GStreamer.
+    SrtpUdp,
+    /// RTSPS with interleaved SRTP. Requires GStreamer.
+    SrtpTcp,
     /// RTSP with multicast media.
     Multicast,
     /// RTMP.
@@ -152,10 +160,10 @@ impl Client {
 impl Transport {
     fn url(self, server: &dyn Urls, path: &str) -> String {
         match self {
-            Self::Tls => server.rtsps(path),
+            Self::Tls | Self::Https | Self::SrtpUdp | Self::SrtpTcp => server.rtsps(path),
             Self::Rtmp => server.rtmp(path),
             Self::Rtmps => server.rtmps(path),
-            Self::Tcp | Self::Udp | Self::Multicast => server.rtsp(path),
+            Self::Tcp | Self::Udp | Self::Multicast | Self::Http => server.rtsp(path),
         }
     }
 
@@ -169,6 +177,9 @@ impl Transport {
         match self {
             Self::Tcp | Self::Tls => "tcp",
             Self::Udp => "udp",
+            Self::Http => "http",
+            Self::Https => "https",
+            Self::SrtpUdp | Self::SrtpTcp => panic!("ffmpeg has no MIKEY"),
             Self::Multicast => "udp_multicast",
             Self::Rtmp | Self::Rtmps => panic!("RTMP has one transport"),
         }
@@ -177,8 +188,9 @@ impl Transport {
     /// The transport's option in GStreamer.
     fn protocols(self) -> &'static str {
         match self {
-            Self::Tcp | Self::Tls => "protocols=tcp",
-            Self::Udp => "protocols=udp",
+            Self::Tcp | Self::Tls | Self::SrtpTcp => "protocols=tcp",
+            Self::Udp | Self::SrtpUdp => "protocols=udp",
+            Self::Http | Self::Https => "protocols=tcp+http",
             Self::Multicast => "protocols=udp-mcast",
             Self::Rtmp | Self::Rtmps => panic!("RTMP has one transport"),
         }
@@ -278,10 +290,11 @@ fn gst_publish(url: &str, way: Transport, media: Media) -> Command {
     };
     let file: PathBuf = media.matroska();
     let protocols = way.protocols();
+    let profile = if matches!(way, Transport::SrtpUdp | Transport::SrtpTcp) { "savp" } else { "avp" };
     gst_launch(&format!(
         "filesrc location={} ! matroskademux name=d \
          d.video_0 ! queue {} ! clocksync ! s.sink_0 d.audio_0 ! queue {} ! clocksync ! s.sink_1 \
-         rtspclientsink name=s location={url} {protocols} tls-validation-flags=0 \
+         rtspclientsink name=s location={url} {protocols} profiles={profile} tls-validation-flags=0 \
          sink_0::payloader={} sink_1::payloader={}",
         file.display(),
         video.0,
@@ -311,6 +324,8 @@ fn gst_capture(url: &str, way: Transport, media: Media, folder: &Path) -> Comman
         Audio::Ac3 => "rtpac3depay ! ac3parse",
         Audio::Flac => panic!("RTP has no format for FLAC"),
     };
+    let url =
+        if matches!(way, Transport::Http | Transport::Https) { url.replacen("://", "h://", 1) } else { url.to_owned() };
     // Disable clock estimation in the jitter buffer to keep the RTP timestamps. Pads are matched by the depayloaders'
     // caps, because with caps filters, two pads that appear at once each get partly linked.
     gst_launch(&format!(
@@ -373,7 +388,8 @@ pub fn publish_surround(server: &impl Urls, path: &str) -> Process {
     Process::start(format!("GStreamer publishing {path}"), launch)
 }
 
-fn gst_launch(pipeline: &str) -> Command {
+/// The command that runs a GStreamer pipeline.
+pub fn gst_launch(pipeline: &str) -> Command {
     let mut command = Command::new(tools::gst_launch());
     command.arg("-q").args(pipeline.split_ascii_whitespace().map(OsStr::new));
     command

@@ -53,3 +53,4 @@ pub mod tools;
 pub mod turn;
 pub mod urls;
 pub mod wait;
+pub mod ways_out;

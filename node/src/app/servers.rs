@@ -10,6 +10,8 @@ pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<crate::protocols::rtmp::RtmpServer>(),
     Protocol::of::<crate::protocols::hls::HlsServer>(),
     Protocol::of::<crate::protocols::webrtc::WebrtcServer>(),
+    Protocol::of::<crate::protocols::socket_source::MpegtsSource>(),
+    Protocol::of::<crate::protocols::socket_source::RtpSource>(),
 ];
 
 /// Registers the protocols' configuration keys. Must be called before a configuration is loaded.

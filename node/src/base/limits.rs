@@ -54,6 +54,12 @@ pub const READ_AHEAD_BYTES_MAX: usize = 4 << 10;
 /// How long an RTSP session over UDP lives without a request or a receiver report (RFC 2326 section 12.37).
 pub const RTSP_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// POST connections of one HTTP tunnel. Some clients open a new one for each request, before the last has closed.
+pub const RTSP_TUNNEL_POSTS_MAX: usize = 4;
+
+/// Reads from POST connections that wait for their tunnel's session. Further input stays in the socket.
+pub const RTSP_TUNNEL_READS_MAX: usize = 8;
+
 /// Units buffered while a publisher's tracks are being aligned. 3.5 s of 60 fps video with audio is 400 units.
 pub const ALIGN_UNITS_MAX: usize = 512;
 
@@ -62,6 +68,9 @@ pub const TRACK_GATE_BYTES_MAX: usize = 4 << 20;
 
 /// MPEG-TS media buffered while its path is being claimed: 5 s at 50 Mbit/s. More ends the publisher.
 pub const TS_QUEUE_BYTES_MAX: usize = 32 << 20;
+
+/// Packets of an RTP source buffered while its path is being claimed. Further ones are dropped.
+pub const RTP_SOURCE_EARLY_BYTES_MAX: usize = 4 << 20;
 
 /// Bytes of incomplete messages and units per publisher: one keyframe at 2 Mbit/s. Any excess comes from the shared
 /// budget.

@@ -145,7 +145,7 @@ fn paths(layers: &Layers) -> Paths {
 
 fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> PathConfig {
     let view = KeySet::of(&keys::PATH, &[own, &layers.path_defaults]);
-    let has_own_record = own.keys().any(|key| key.starts_with("record"));
+    let has_own_record = own.keys().any(|key| key.starts_with("record") || *key == "useAbsoluteTimestamp");
     let source = match view.text("source") {
         source if source == "publisher" => PathSource::Publisher,
         source if source == "redirect" => PathSource::Redirect,
@@ -172,6 +172,7 @@ fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> Pa
         standby_return: view.bool("standbyReturn"),
         log_keep: view.duration("logKeep"),
         record: if has_own_record { Arc::new(RecordConfig::of(&view)) } else { default_record.clone() },
+        uses_capture_time: view.bool("useAbsoluteTimestamp"),
         hooks: PathHooks::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.path_keys).chain(keys::INGEST)),
     }

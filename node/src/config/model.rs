@@ -251,6 +251,8 @@ pub struct PathConfig {
     pub log_keep: Duration,
     /// The `record…` keys. Paths that set none share one value.
     pub record: Arc<RecordConfig>,
+    /// `useAbsoluteTimestamp`: media is dated by the publisher's clock.
+    pub uses_capture_time: bool,
     /// The `runOn…` keys.
     pub hooks: PathHooks,
     /// The filler, if `alwaysAvailable` is on.

@@ -33,6 +33,8 @@ pub struct RecordConfig {
     min_free: Option<MinFree>,
     /// `recordWhenFull: deleteOldest`.
     pub deletes_oldest: bool,
+    /// `useAbsoluteTimestamp`: segments are named by the publisher's clock, so their names do not tell their age.
+    pub uses_capture_time: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +74,7 @@ impl RecordConfig {
             deletes_through_links: keys.bool("recordDeleteThroughLinks"),
             min_free,
             deletes_oldest: keys.text("recordWhenFull") == "deleteOldest",
+            uses_capture_time: keys.bool("useAbsoluteTimestamp"),
         }
     }
 

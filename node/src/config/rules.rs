@@ -152,22 +152,7 @@ fn catch_alls(layers: &mut Layers) {
 }
 
 /// The source schemes that MediaMTX supports and this version does not.
-const UNSERVED_SCHEMES: &[&str] = &[
-    "rtsp+http",
-    "rtsps+http",
-    "rtsp+ws",
-    "rtsps+ws",
-    "udp",
-    "udp+mpegts",
-    "unix+mpegts",
-    "udp+rtp",
-    "unix+rtp",
-    "srt",
-    "moq",
-    "moqs",
-    "moqt",
-    "moqts",
-];
+const UNSERVED_SCHEMES: &[&str] = &["srt", "moq", "moqs", "moqt", "moqts"];
 
 fn sources(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
@@ -194,6 +179,13 @@ fn sources(layers: &mut Layers, config: &Config) {
         match problem {
             Some(message) => layers.problems.push(Problem::new(&setting, message)),
             None if is_pulled => {}
+            None if kind == "rpiCamera" => {
+                let message = format!(
+                    "path `{name}`: Weft has no built-in camera driver, so the path stays empty; run `rpicam-vid` with \
+                     `runOnInit` instead, as in docs/sources.md, section \"Raspberry Pi cameras\""
+                );
+                layers.warnings.push(Problem::new(&setting, message));
+            }
             None => {
                 let message = format!("path `{name}`: this version does not pull `{kind}` sources yet; it stays empty");
                 layers.warnings.push(Problem::new(&setting, message));

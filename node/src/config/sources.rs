@@ -67,7 +67,11 @@ pub(super) fn mistake(config: &SourceConfig) -> Option<String> {
     if source_url::has_query_in_authority(&url) {
         return Some("`$MTX_QUERY` in `source` would let readers choose the host: put it after `?`".to_owned());
     }
-    let (_, rest) = url.split_once("://")?;
+    let (scheme, rest) = url.split_once("://")?;
+    // A source that listens has a file or an optional address instead of a host. It reports mistakes when it starts.
+    if matches!(scheme.split('+').next(), Some("udp" | "unix")) {
+        return None;
+    }
     let end = rest.find(['/', '?', '#']);
     let parsed = Url::parse(&url);
     if let Some(end) = end {

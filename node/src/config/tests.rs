@@ -234,13 +234,13 @@ fn ineffective_keys_cause_warnings() {
     let text = "
 srtAddress: :9000
 rtmp: yes
-srtpAddress: :8004
+multicastSRTPPort: 8006
 protocols: [tcp]
 rtspDisable: yes
 cluster: {node: a, bootstrap: {expect: 3, peers: [\"a:8700\"]}}
 paths:
-  a: {useAbsoluteTimestamp: yes}
-  b: {useAbsoluteTimestamp: yes, source: 'srt://host:12', publishUser: joe, publishPass: x}
+  a: {moqTransport: webtransport}
+  b: {moqTransport: webtransport, source: 'srt://host:12', publishUser: joe, publishPass: x}
 ";
     let case = case(text).env(&[("MTX_LOGLEVLE", "x")]);
     assert_eq!(
@@ -249,14 +249,14 @@ paths:
             "weft.yml:2:1: `srtAddress` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:5:1: `protocols` is deprecated; write `rtspTransports`",
             "weft.yml:6:1: `rtspDisable` is deprecated; write `rtsp` with the opposite value",
-            "weft.yml:9:7: `useAbsoluteTimestamp` is accepted, but this version does not support it yet: it has no \
+            "weft.yml:9:7: `moqTransport` is accepted, but this version does not support it yet: it has no \
              effect (set 2 times)",
-            "weft.yml:10:34: path `b`: this version does not pull `srt` sources yet; it stays empty",
-            "weft.yml:10:59: `publishUser` is deprecated; write `authInternalUsers`",
-            "weft.yml:10:77: `publishPass` is deprecated; write `authInternalUsers`",
+            "weft.yml:10:35: path `b`: this version does not pull `srt` sources yet; it stays empty",
+            "weft.yml:10:60: `publishUser` is deprecated; write `authInternalUsers`",
+            "weft.yml:10:78: `publishPass` is deprecated; write `authInternalUsers`",
             "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
              you mean `logLevel`?",
-            "RTSP: not supported yet, set to the defaults: srtpAddress",
+            "RTSP: not supported yet, set to the defaults: multicastSRTPPort",
         ]
     );
     let config = case.load().config;
@@ -451,4 +451,14 @@ fn transports(keys: &KeySet) -> Vec<&'static str> {
 /// Registers the protocols, because unit tests have no `main` to do it.
 pub(super) fn register_protocols() {
     crate::app::register_protocols();
+}
+
+#[test]
+fn unusable_sources_only_warn() {
+    let warnings =
+        case("paths: {a: {source: rpiCamera}, b: {source: 'udp+rtp://:5004'}, c: {source: 'udp://'}}\n").warnings();
+    assert!(
+        warnings[0].contains("`rpicam-vid`") && warnings[1].contains("needs its description in `rtpSDP`"),
+        "{warnings:?}"
+    );
 }

@@ -4,3 +4,4 @@ pub mod egress;
 pub mod filler;
 pub mod ingress;
 pub mod inspect;
+pub mod srtp;

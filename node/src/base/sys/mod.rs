@@ -1,6 +1,7 @@
 //! Platform-specific code. Nothing outside this module uses `std::os`, `libc` or `/proc`.
 
 pub mod fs;
+pub mod local_socket;
 pub mod log_socket;
 pub mod machine;
 pub mod ports;

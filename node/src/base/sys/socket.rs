@@ -46,6 +46,11 @@ pub const fn multicast_bind_address(group: IpAddr) -> IpAddr {
     group
 }
 
+/// Makes an IPv4 socket receive a group only on the interface where it joined, and not where other sockets did.
+pub fn receive_own_groups_only(socket: &impl AsRawFd) -> io::Result<()> {
+    set(socket, (libc::IPPROTO_IP, libc::IP_MULTICAST_ALL), 0)
+}
+
 /// Whether a send failed because its segments exceed the path's MTU.
 pub fn exceeds_mtu(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::EMSGSIZE)

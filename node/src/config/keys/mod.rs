@@ -180,7 +180,8 @@ fn server_groups() -> impl Iterator<Item = KeyGroup> {
         group("Profiling", servers::PPROF),
         group("Playback", servers::PLAYBACK),
     ];
-    let protocols = sections().map(|section| group(section.title, section.keys));
+    let protocols =
+        sections().filter(|section| !section.keys.is_empty()).map(|section| group(section.title, section.keys));
     http.into_iter().chain(protocols).chain([
         group("SRT", servers::SRT),
         group("MoQ", servers::MOQ),

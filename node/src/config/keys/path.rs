@@ -8,7 +8,7 @@ pub(super) static SOURCE: &[Key] = &[
         "source",
         Text,
         "publisher",
-        "Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`).",
+        "Where the stream comes from: `publisher`, `redirect`, or a URL that a node pulls (`rtsp`, `rtmp`, HLS over `http`) or listens on (`udp+mpegts`, `udp+rtp`).",
     )
     .shared()
     .served(),
@@ -39,7 +39,7 @@ pub(super) static SOURCE: &[Key] = &[
     .served(),
     key("maxReaders", Int(0, i64::MAX), "0", "Maximum number of readers; 0 is no limit.").shared().served(),
     key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared(),
-    key("useAbsoluteTimestamp", Bool, "no", "Keep the source's absolute timestamps.").shared(),
+    key("useAbsoluteTimestamp", Bool, "no", "Date HLS segments and recordings by the publisher's clock instead of the node's.").shared().since("0.2.0"),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
     key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.").shared(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),
@@ -175,7 +175,6 @@ pub static INGEST: &[Key] = &[key(
 .since("0.2.0")];
 
 pub(super) static PARTICULAR: &[Key] = &[
-    key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared(),
     key("moqTransport", Choice(&["quic", "webtransport"]), "quic", "How to pull MoQ.").shared(),
     key("sourceRedirect", Text, "", "Where readers are sent when `source` is `redirect`: `/path` or a URL.")
         .shared()

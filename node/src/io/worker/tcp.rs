@@ -99,14 +99,31 @@ pub struct WriteQueue {
     flushing: bool,
     /// Bytes of replies queued since the queue was last empty.
     answers: usize,
+    framing: Option<Framing>,
 }
+
+/// Appends a message to a queue in the form that a tunnel needs.
+pub type Framing = fn(Bytes, &mut VecDeque<Bytes>);
 
 impl WriteQueue {
     /// Adds bytes at the end.
     pub fn push(&mut self, bytes: Bytes) {
-        if !bytes.is_empty() {
-            self.queue.push_back(bytes);
+        match self.framing {
+            _ if bytes.is_empty() => {}
+            Some(framing) => framing(bytes, &mut self.queue),
+            None => self.queue.push_back(bytes),
         }
+    }
+
+    /// Passes all further messages through `framing`.
+    pub fn set_framing(&mut self, framing: Framing) {
+        self.framing = Some(framing);
+    }
+
+    /// Appends a tunnel's own reply, which needs no framing.
+    pub fn push_unframed_reply(&mut self, bytes: Bytes) {
+        self.answers += bytes.len();
+        self.queue.extend(Some(bytes).filter(|bytes| !bytes.is_empty()));
     }
 
     /// Appends a reply to a request.

@@ -3,3 +3,4 @@
 pub mod rtp;
 pub mod track_gate;
 pub mod ts;
+pub mod ts_over_rtp;

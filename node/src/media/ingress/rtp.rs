@@ -9,9 +9,13 @@ use weft_cluster::stream::Replaced;
 use weft_proto::bitstream::DtsEstimator;
 use weft_proto::media::{Track, TrackId, Unit};
 use weft_proto::rtp::{PacketOutcome, PayloadFormat, ReceivedUnit, TrackAligner, TrackReceiver, rtcp};
+use weft_proto::sdp::{AuHeaderLengths, MediaDescription};
 use weft_proto::time::{Now, WallClock};
 
 use crate::base::limits::ALIGN_UNITS_MAX;
+
+/// How long to wait for reordered UDP packets.
+pub const REORDER_WAIT: Duration = Duration::from_millis(100);
 
 /// A track to receive.
 #[derive(Clone, Debug)]
@@ -22,6 +26,14 @@ pub struct TrackSpec {
     pub payload_type: u8,
     /// Packetization parameters, for codecs that have them.
     pub format: PayloadFormat,
+}
+
+impl From<&MediaDescription> for TrackSpec {
+    fn from(media: &MediaDescription) -> Self {
+        let AuHeaderLengths { size, index, index_delta } = media.au_headers;
+        let format = PayloadFormat { size_length: size, index_length: index, index_delta_length: index_delta };
+        Self { track: media.track.clone(), payload_type: media.payload_type, format }
+    }
 }
 
 /// A publisher's tracks.

@@ -181,6 +181,11 @@ impl TsIngress {
         self.last_media
     }
 
+    /// The bytes buffered for incomplete units.
+    pub fn partial_unit_bytes(&self) -> usize {
+        self.demuxer.pending_bytes()
+    }
+
     /// The bytes of the units that are not published yet.
     pub const fn buffered_bytes(&self) -> usize {
         self.queued_bytes + self.gate.held_bytes()

@@ -52,7 +52,9 @@ static KEYS: &[Key] = &[
         .for_new_streams()
         .served(),
     key("hlsSegmentMaxSize", Size, "50M", "Maximum segment size.").shared().for_new_streams().served(),
-    key("hlsDirectory", Text, "", "Keep segments here instead of in memory."),
+    key("hlsDirectory", Text, "", "Also write each running muxer's playlists and segments to this folder.")
+        .for_new_streams()
+        .since("0.2.0"),
     key("hlsMuxerCloseAfter", Duration(0, CENTURY), "60s", "Stop the muxer this long after the last request.")
         .shared()
         .served(),
@@ -82,6 +84,7 @@ impl Settings {
                 window: WindowLimits { listed: segment_count(keys) },
                 segment_bytes_max: usize::try_from(keys.size("hlsSegmentMaxSize")).unwrap_or(usize::MAX),
                 close_after: (!keys.bool("hlsAlwaysRemux")).then(|| keys.duration("hlsMuxerCloseAfter")),
+                directory: Some(keys.path("hlsDirectory")).filter(|folder| !folder.as_os_str().is_empty()),
             },
         }
     }

@@ -60,7 +60,8 @@ impl ProtocolServer for HlsServer {
     }
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
-        let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone())));
+        let (fabric, muxers) =
+            (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.config.clone())));
         fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone(), fabric.clone())));
         let (sessions, signer) = (Arc::new(Sessions::new(fabric.clock())), TokenSigner::new(&token_key::random()));
         Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, signer })

@@ -1,7 +1,7 @@
 //! API listings of connections and sessions. Field names and order follow MediaMTX: current names, then legacy ones.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -21,6 +21,10 @@ pub(super) struct Details {
     pub(super) has_session: AtomicBool,
     /// `UDP`, `UDP-multicast` or `TCP`.
     pub(super) transport: Mutex<Option<&'static str>>,
+    /// The media is SRTP.
+    pub(super) is_secure: AtomicBool,
+    /// `http` or `websocket`.
+    pub(super) tunnel: OnceLock<&'static str>,
 }
 
 pub(super) fn collections(table: &Arc<SessionTable<Details>>) -> Vec<Collection> {
@@ -70,7 +74,7 @@ fn connection(record: &SessionRecord<Details>) -> Value {
         "created": rfc3339(record.created),
         "remoteAddr": record.peer,
         "session": has_session(record).then_some(record.id),
-        "tunnel": "none",
+        "tunnel": record.details.tunnel.get().unwrap_or(&"none"),
         "inboundBytes": counters.inbound_bytes,
         "outboundBytes": counters.outbound_bytes,
         "bytesReceived": counters.inbound_bytes,
@@ -105,7 +109,7 @@ fn session(record: &SessionRecord<Details>) -> Value {
         "user": status.user,
         "userAgent": status.user_agent,
         "transport": transport,
-        "profile": transport.map(|_| "AVP"),
+        "profile": transport.map(|_| if record.details.is_secure.load(Ordering::Relaxed) { "SAVP" } else { "AVP" }),
         "conns": record.parent.as_slice(),
         "inboundBytes": counters.inbound_bytes,
         "inboundRTPPackets": counters.inbound_packets,
@@ -139,7 +143,10 @@ mod tests {
 
     #[test]
     fn json_shapes_match_mediamtx() {
-        let record = sample_record(&PLAIN, Details { has_session: true.into(), transport: Some("TCP").into() });
+        let record = sample_record(
+            &PLAIN,
+            Details { has_session: true.into(), transport: Some("TCP").into(), ..Details::default() },
+        );
         let expected = concat!(
             r#"{"id":"00000000-0000-0000-0000-000000000009","created":"1970-01-01T00:00:00Z","#,
             r#""remoteAddr":"192.0.2.1:5000","state":"publish","path":"cam","query":"a=b","user":"joe","userAgent":"VLC","#,

@@ -33,8 +33,8 @@ static KEYS: &[Key] = &[
     key("multicastIPRange", MulticastRange, "224.1.0.0/16", "Addresses for multicast.").served(),
     key("multicastRTPPort", Port, "8002", "RTP over multicast; an even port.").served(),
     key("multicastRTCPPort", Port, "8003", "RTCP over multicast; the port after RTP's.").served(),
-    key("srtpAddress", Address, ":8004", "SRTP over UDP; an even port."),
-    key("srtcpAddress", Address, ":8005", "SRTCP over UDP; the port after SRTP's."),
+    key("srtpAddress", Address, ":8004", "SRTP over UDP; an even port.").since("0.2.0"),
+    key("srtcpAddress", Address, ":8005", "SRTCP over UDP; the port after SRTP's.").since("0.2.0"),
     key("multicastSRTPPort", Port, "8006", "SRTP over multicast; an even port."),
     key("multicastSRTCPPort", Port, "8007", "SRTCP over multicast; the port after SRTP's."),
     key("rtspServerKey", Text, "server.key", "File with the private key, for RTSPS.").served(),
@@ -84,11 +84,15 @@ impl Settings {
 fn declare(keys: &KeySet) -> Declaration {
     let encryption = keys.encryption("rtspEncryption");
     let has_udp = offers(keys, "udp") || offers(keys, "multicast");
+    let has_srtp = encryption != Encryption::No && keys.lists("rtspTransports", "udp");
+    let secure = |key, name| Some(Listener::udp(keys, key, name).filter(|_| has_srtp)?.optional_by_default(keys));
     let listeners = [
         Listener::tcp(keys, "rtspAddress", "RTSP").filter(|_| encryption != Encryption::Strict),
         Listener::tls(keys, "rtspsAddress", "RTSPS").filter(|_| encryption != Encryption::No),
         Listener::udp(keys, "rtpAddress", "RTP").filter(|_| has_udp),
         Listener::udp(keys, "rtcpAddress", "RTCP").filter(|_| has_udp),
+        secure("srtpAddress", "SRTP"),
+        secure("srtcpAddress", "SRTCP"),
     ];
     Declaration {
         listeners: listeners.into_iter().flatten().collect(),
@@ -98,7 +102,7 @@ fn declare(keys: &KeySet) -> Declaration {
     }
 }
 
-/// Whether a UDP transport is offered. This requires plain RTSP, because SRTP is not supported yet.
+/// Whether a UDP transport is offered without encryption.
 fn offers(keys: &KeySet, transport: &str) -> bool {
     keys.encryption("rtspEncryption") != Encryption::Strict && keys.lists("rtspTransports", transport)
 }

@@ -2,10 +2,12 @@
 //!
 //! `server` holds the state shared by all sessions. `session` runs one connection, and `request` handles its requests.
 //! `record` implements publishing and `play` reading. `api` lists sessions. `source` is the client that pulls cameras.
+//! `tunnel` carries a session over HTTP or WebSocket, `keying` exchanges its SRTP keys, and `srtp` holds them.
 
 mod api;
 mod auth;
 mod config;
+mod keying;
 mod multicast;
 mod play;
 mod publish;
@@ -14,8 +16,12 @@ mod request;
 mod server;
 mod session;
 mod source;
+mod srtp;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transport_tests;
+mod tunnel;
 mod udp;
 
 pub use server::RtspServer;

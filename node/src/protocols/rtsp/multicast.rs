@@ -148,7 +148,7 @@ fn sender(
     let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.born_wall());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
     let media_transport = MediaTransport::Udp { sockets: udp, targets, pending: Default::default() };
-    Some(Player::new(Reading::new(subscription, &local.worker), reader, media_transport))
+    Some(Player::new(Reading::new(subscription, &local.worker), reader, media_transport, std::rc::Rc::default()))
 }
 
 /// The delay between a join and the next sender reports, which gives the member time to open its sockets.

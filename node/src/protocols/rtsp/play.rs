@@ -1,5 +1,6 @@
 //! The reading side of a session: sends the fabric's deliveries as RTP packets.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -9,16 +10,19 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, Bytes};
 use weft_cluster::stream::Delivery;
 use weft_proto::media::TrackId;
+use weft_proto::rtp::mikey::TAG_BYTES;
 use weft_proto::rtp::rtcp;
 use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::rtsp::write_interleaved_header;
 use weft_proto::time::Now;
 
 use super::server::UdpPair;
+use super::srtp::SrtpTracks;
 use crate::io::worker::tcp::WriteQueue;
 use crate::io::worker::udp::{UdpPort, gso_runs};
 use crate::media::egress::rtp::FRAME_BYTES;
 use crate::media::egress::rtp_reader::{ReaderPackets, ReaderTrack, RtpReader};
+use crate::media::srtp::counter::SrtpSender;
 use crate::serve::session::reading::Reading;
 use crate::serve::session::registry::SessionCounters;
 
@@ -59,14 +63,21 @@ pub(super) struct Player {
     pub(super) reading: Reading,
     reader: RtpReader,
     media_transport: MediaTransport,
+    /// The session's keys, which outlast a pause.
+    srtp: Rc<RefCell<SrtpTracks>>,
     /// The first batch, read before the PLAY response, and the time when the next is due.
     first: Option<(Vec<Delivery>, Option<Now>)>,
     started: bool,
 }
 
 impl Player {
-    pub(super) const fn new(reading: Reading, reader: RtpReader, media_transport: MediaTransport) -> Self {
-        Self { reading, reader, media_transport, first: None, started: false }
+    pub(super) const fn new(
+        reading: Reading,
+        reader: RtpReader,
+        media_transport: MediaTransport,
+        srtp: Rc<RefCell<SrtpTracks>>,
+    ) -> Self {
+        Self { reading, reader, media_transport, srtp, first: None, started: false }
     }
 
     /// Reads the first batch and returns each track's RTP timestamp at its start, or at path time `now_micros` if it is
@@ -123,16 +134,23 @@ impl Player {
     ) -> usize {
         let (ReaderPackets::Shared(packed) | ReaderPackets::Own(_, packed)) = rewritten;
         SessionCounters::add(&counters.outbound_packets, usize::from(packed.count()));
-        match (&mut self.media_transport, rewritten) {
-            (MediaTransport::Interleaved, ReaderPackets::Shared(packed)) => write_queue.push(packed.framed().clone()),
-            (MediaTransport::Interleaved, ReaderPackets::Own(bytes, _)) => write_queue.push(bytes.clone()),
-            (MediaTransport::Udp { sockets, targets, pending }, _) => {
+        let framed = if let ReaderPackets::Own(bytes, _) = rewritten { bytes } else { packed.framed() };
+        let is_interleaved = self.is_interleaved();
+        let protected =
+            self.srtp.borrow_mut().sender(id.0.into()).map(|sender| protect(sender, framed, is_interleaved));
+        let tag_bytes = if protected.is_some() { TAG_BYTES } else { 0 };
+        match (&mut self.media_transport, protected) {
+            (_, Some(None)) => return 0,
+            (MediaTransport::Interleaved, protected) => {
+                write_queue.push(protected.flatten().unwrap_or_else(|| framed.clone()));
+            }
+            (MediaTransport::Udp { sockets, targets, pending }, protected) => {
                 let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return 0 };
-                let plain = match rewritten {
+                let plain = protected.flatten().unwrap_or_else(|| match rewritten {
                     ReaderPackets::Shared(packed) => packed.plain().clone(),
                     ReaderPackets::Own(framed, _) => strip_interleaved_headers(framed),
-                };
-                for (range, segment) in gso_runs(packed.packets().map(<[u8]>::len)) {
+                });
+                for (range, segment) in gso_runs(packed.packets().map(|packet| packet.len() + tag_bytes)) {
                     let bytes = plain.slice(range);
                     let send = UdpSend { rtcp: false, to: target.rtp, bytes, segment };
                     send_or_queue(sockets, pending, send);
@@ -149,6 +167,7 @@ impl Player {
             let mut packet = Vec::with_capacity(64);
             rtcp::write_sender_report(&mut packet, &info, &[], CNAME);
             SessionCounters::add(&counters.outbound_rtcp, 1);
+            let Some(packet) = self.srtp.borrow_mut().protect_rtcp(id.0.into(), packet) else { continue };
             send_rtcp(&mut self.media_transport, id, track.channel + 1, packet, write_queue);
         }
     }
@@ -158,6 +177,7 @@ impl Player {
         for (id, track) in self.reader.tracks() {
             let mut packet = Vec::new();
             rtcp::write_bye(&mut packet, track.rtp_stream.ssrc);
+            let Some(packet) = self.srtp.borrow_mut().protect_rtcp(id.0.into(), packet) else { continue };
             send_rtcp(&mut self.media_transport, id, track.channel + 1, packet, write_queue);
         }
     }
@@ -225,16 +245,33 @@ fn send_or_queue(sockets: &UdpPair, pending: &mut VecDeque<UdpSend>, mut send: U
     }
 }
 
+/// Yields the channel and the packet of each interleaved frame.
+fn frames(mut framed: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+    core::iter::from_fn(move || {
+        let (&[_, channel, high, low], rest) = framed.split_first_chunk::<FRAME_BYTES>()?;
+        let packet;
+        (packet, framed) = rest.split_at_checked(u16::from_be_bytes([high, low]).into())?;
+        Some((channel, packet))
+    })
+}
+
 /// Strips the interleaved headers and concatenates the packets.
 fn strip_interleaved_headers(framed: &[u8]) -> Bytes {
     let mut plain = Vec::with_capacity(framed.len());
-    let mut rest = framed;
-    while let Some((frame, after)) = rest.split_first_chunk::<FRAME_BYTES>() {
-        let (packet, after) = after.split_at(usize::from(u16::from_be_bytes([frame[2], frame[3]])).min(after.len()));
-        plain.extend_from_slice(packet);
-        rest = after;
-    }
+    frames(framed).for_each(|(_, packet)| plain.extend_from_slice(packet));
     plain.into()
+}
+
+/// Converts interleaved RTP packets to SRTP, with or without their interleaved headers.
+fn protect(sender: &mut SrtpSender, framed: &[u8], is_interleaved: bool) -> Option<Bytes> {
+    let mut out = Vec::with_capacity(framed.len() + frames(framed).count() * TAG_BYTES);
+    for (channel, packet) in frames(framed) {
+        if is_interleaved {
+            out.extend(write_interleaved_header(channel, packet.len() + TAG_BYTES)?);
+        }
+        sender.protect_rtp(packet, &mut out)?;
+    }
+    Some(out.into())
 }
 
 #[cfg(test)]

@@ -9,9 +9,10 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use tracing::info;
 use weft_cluster::stream::Stream;
-use weft_cluster::{ReaderHandle, Subscription};
+use weft_cluster::{Publication, ReaderHandle, Subscription};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
+use weft_proto::rtp::mikey::TAG_BYTES;
 use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
 use weft_proto::rtsp::{Delivery, Ports, Request, StatusCode, Transport};
 use weft_proto::sdp::{self, WriteDelivery, WriteParams, payload_type};
@@ -43,6 +44,7 @@ impl Session {
         if let Some(agent) = request.headers.get("User-Agent") {
             self.record.set_user_agent(agent);
         }
+        self.offered_key = request.headers.get("KeyMgmt").map(str::to_owned);
         let (action, method) = (self.machine.request(&request), request.method);
         match action {
             Action::Respond(response) => {
@@ -96,7 +98,11 @@ impl Session {
         if !matches!(outcome, Outcome::Refused { .. }) {
             self.connection.establish();
         }
-        let response = self.machine.answer(pending, outcome);
+        let is_set_up = matches!(outcome, Outcome::SetUp { .. });
+        let mut response = self.machine.answer(pending, outcome);
+        if let Some(header) = is_set_up.then(|| self.own_key_header()).flatten() {
+            response.headers.push("KeyMgmt", header);
+        }
         self.send(&response);
         let state = self.machine.state();
         self.record.details.has_session.store(state != State::Init, Ordering::Relaxed);
@@ -147,6 +153,7 @@ impl Session {
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
+        let (srtp, clock) = (self.offers_srtp().then(|| self.srtp.clone()), self.connection.services.fabric.clock());
         let work = async move {
             let (permit, tracks) = match readable.await {
                 Err(refusal) if is_missing_stream(&refusal) => return fallback.ok_or(refusal),
@@ -155,7 +162,10 @@ impl Session {
             if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
                 return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
             }
-            let sdp = sdp::write(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery });
+            let sdp =
+                sdp::write_secure(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery }, |track| {
+                    srtp.as_ref()?.borrow_mut().offer(track.0.into(), clock.wall()).ok()
+                });
             Ok(Outcome::Described { sdp })
         };
         self.reply_later(pending, Role::Reader, path, work, |_, outcome| outcome);
@@ -219,7 +229,17 @@ impl Session {
     }
 
     fn set_up(&mut self, track: usize, transport: Transport, record: bool) -> Outcome {
-        if let Err(refused) = self.open_routes(track, &transport, record) {
+        let peer_key = match self.peer_key(track, &transport, record) {
+            Ok(key) => key,
+            Err(why) => {
+                self.record.log_refusal("client", &self.record.status().path, format_args!("SETUP failed: {why}"));
+                return Outcome::refused(StatusCode::BAD_REQUEST);
+            }
+        };
+        if let Err(refused) = self
+            .open_routes(track, &transport, record)
+            .and_then(|()| self.apply_profile(track, &transport, peer_key.as_ref()))
+        {
             return refused;
         }
         *self.record.details.transport.lock() = Some(match (transport.interleaved, transport.delivery) {
@@ -255,18 +275,31 @@ impl Session {
         else {
             return self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST));
         };
+        let (counters, ordered, now) = (self.record.counters.clone(), !self.uses_udp(), self.connection.now());
+        let config = self.connection.services.config.load();
+        let keys = config.path(&path).map(|(_, settings)| &settings.protocol_keys);
+        if let Some(recording) =
+            keys.and_then(|keys| Publisher::demuxing(&path, keys, (&self.media, &sections), ordered, counters, now))
+        {
+            self.activity = Activity::Recording(Box::new(recording));
+            return self.reply(pending, Outcome::Accepted);
+        }
         let (fabric, info) = (self.connection.services.fabric.clone(), self.record.info());
         let (name, codecs, standby) = (path.to_string(), labels(&tracks), standby_rank(&self.record.status().query));
         let work = async move { Ok(fabric.publish_as(path, info, tracks, standby?).await?) };
         self.reply_later(pending, Role::Publisher, name, work, move |session, publication| {
-            let (path, peer, protocol) = (publication.path(), session.record.peer, session.record.kind.protocol);
-            let who = if publication.is_active() { "publisher" } else { "standby" };
-            info!(%path, session = %session.record.id, %peer, protocol, tracks = %codecs, transport = session.transport(), "{who} joined");
+            session.log_publisher(&publication, &codecs);
             let (counters, now) = (session.record.counters.clone(), session.connection.now());
-            let recording = Publisher::new(publication, &session.media, &sections, !session.uses_udp(), counters, now);
+            let recording = Publisher::new(publication, &session.media, &sections, ordered, counters, now);
             session.activity = Activity::Recording(Box::new(recording));
             Outcome::Accepted
         });
+    }
+
+    pub(super) fn log_publisher(&self, publication: &Publication, codecs: &str) {
+        let (path, peer, protocol) = (publication.path(), self.record.peer, self.record.kind.protocol);
+        let who = if publication.is_active() { "publisher" } else { "standby" };
+        info!(%path, session = %self.record.id, %peer, protocol, tracks = %codecs, transport = self.transport(), "{who} joined");
     }
 
     fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
@@ -283,12 +316,16 @@ impl Session {
         let Some(media_transport) = self.media_transport(tracks.len(), self.uses_udp()) else {
             return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
         };
-        let egress = server.egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max);
+        let is_secure = self.record.details.is_secure.load(Ordering::Relaxed);
+        let (egresses, tag_bytes) =
+            if is_secure { (&server.secure_egresses, TAG_BYTES) } else { (&server.egresses, 0) };
+        let egress = egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max - tag_bytes);
         let reader_tracks = self.reader_tracks(&tracks, &egress);
         let reader = RtpReader::new(egress, tracks, reader_tracks, subscription.stream().born_wall());
         let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
         let path_micros = self.path_micros(subscription.stream());
-        let mut player = Player::new(Reading::new(subscription, &self.local.worker), reader, media_transport);
+        let mut player =
+            Player::new(Reading::new(subscription, &self.local.worker), reader, media_transport, self.srtp.clone());
         let rtp_info = player.begin(path_micros);
         self.activity = Activity::Playing(Box::new(player));
         self.report_soon();
@@ -342,7 +379,7 @@ impl Session {
             let at = |port| SocketAddr::new(self.record.peer.ip(), port);
             Some(UdpTarget { rtp: at(ports.rtp), rtcp: at(ports.rtcp) })
         };
-        let sockets = self.local.udp.clone()?;
+        let sockets = self.local.sockets(self.connection.accepted.is_encrypted)?.clone();
         Some(MediaTransport::Udp { sockets, targets: (0..tracks).map(target).collect(), pending: Default::default() })
     }
 

@@ -12,6 +12,7 @@ use super::api::{self, Details};
 use super::config::{SECTION, Settings};
 use super::multicast::MulticastGroups;
 use super::session::Session;
+use super::tunnel::HttpTunnels;
 use super::udp::{PortKind, RtspRouters};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
@@ -31,6 +32,10 @@ pub struct RtspServer {
     pub(super) sessions: Arc<SessionTable<Details>>,
     /// Packets shared by readers.
     pub(super) egresses: RtpEgresses,
+    /// The same for SRTP readers, whose packets leave space for the tag.
+    pub(super) secure_egresses: RtpEgresses,
+    /// The HTTP tunnels that accept a POST.
+    pub(super) tunnels: HttpTunnels,
     /// Maps UDP senders to sessions.
     pub(super) routers: RtspRouters,
     /// Multicast groups in use.
@@ -43,6 +48,8 @@ pub(super) struct LocalServer {
     pub(super) worker: Rc<Worker>,
     /// The worker's UDP sockets, unless UDP is disabled.
     pub(super) udp: Option<Rc<UdpPair>>,
+    /// The same for SRTP.
+    pub(super) secure_udp: Option<Rc<UdpPair>>,
 }
 
 /// A worker's UDP sockets.
@@ -67,6 +74,8 @@ impl ProtocolServer for RtspServer {
             settings: ArcSwap::from_pointee(settings),
             sessions: Arc::default(),
             egresses: RtpEgresses::new(WARM_BYTES),
+            secure_egresses: RtpEgresses::new(WARM_BYTES),
+            tunnels: HttpTunnels::default(),
             routers: RtspRouters::default(),
             groups: MulticastGroups::default(),
         })
@@ -77,14 +86,16 @@ impl ProtocolServer for RtspServer {
     }
 
     fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
-        let [rtp, rtcp] = [("rtpAddress", PortKind::Rtp), ("rtcpAddress", PortKind::Rtcp)].map(|(key, port)| {
-            let server = self.clone();
-            listeners.receive(key, UdpPort::new, async move |socket| {
-                socket.receive(|sender, _, bytes| server.routers.route(port, sender, bytes)).await;
-            })
+        let [udp, secure_udp] = [["rtpAddress", "rtcpAddress"], ["srtpAddress", "srtcpAddress"]].map(|[rtp, rtcp]| {
+            let [rtp, rtcp] = [(rtp, PortKind::Rtp), (rtcp, PortKind::Rtcp)].map(|(key, port)| {
+                let server = self.clone();
+                listeners.receive(key, UdpPort::new, async move |socket| {
+                    socket.receive(|sender, _, bytes| server.routers.route(port, sender, bytes)).await;
+                })
+            });
+            rtp.zip(rtcp).map(|(rtp, rtcp)| Rc::new(UdpPair { rtp, rtcp }))
         });
-        let udp = rtp.zip(rtcp).map(|(rtp, rtcp)| Rc::new(UdpPair { rtp, rtcp }));
-        let local = Rc::new(LocalServer { server: self.clone(), worker, udp });
+        let local = Rc::new(LocalServer { server: self.clone(), worker, udp, secure_udp });
         for key in ["rtspAddress", "rtspsAddress"] {
             let local = local.clone();
             listeners.accept_sessions(key, &self.services, move |accepted| Session::new(local.clone(), accepted));
@@ -107,17 +118,22 @@ impl ProtocolClient for RtspServer {
 }
 
 impl LocalServer {
+    /// The UDP sockets for the media of a plain or an encrypted connection.
+    pub(super) const fn sockets(&self, secure: bool) -> Option<&Rc<UdpPair>> {
+        if secure { self.secure_udp.as_ref() } else { self.udp.as_ref() }
+    }
+
     /// Returns the transports that a session may offer.
     pub(super) fn capabilities(&self, secure: bool) -> ServerCapabilities {
         let settings = self.server.settings.load();
         let port = |port: &UdpPort| port.local_addr().map_or(0, |address| address.port());
-        let ports = self.udp.as_ref().map(|udp| Ports { rtp: port(&udp.rtp), rtcp: port(&udp.rtcp) });
+        let ports = self.sockets(secure).map(|udp| Ports { rtp: port(&udp.rtp), rtcp: port(&udp.rtcp) });
         ServerCapabilities {
-            // With TLS, media must stay on the connection, because SRTP is not supported yet.
-            udp: ports.filter(|_| settings.udp && !secure),
+            udp: ports.filter(|_| settings.udp),
             tcp: settings.tcp,
+            // Each reader has its own SRTP key, which a group could not share.
             multicast: settings.multicast && !secure,
-            encrypted: false,
+            encrypted: secure,
             session_timeout: crate::base::limits::RTSP_SESSION_TIMEOUT,
         }
     }

@@ -22,12 +22,15 @@ use super::multicast::MulticastGroup;
 use super::play::{CNAME, Player};
 use super::publish::Publisher;
 use super::server::LocalServer;
+use super::srtp::SrtpTracks;
+use super::tunnel::Tunnel;
 use super::udp::{PortKind, TrackPort};
 use crate::base::limits::RTSP_SESSION_TIMEOUT;
 use crate::io::worker::udp::{Datagram, UdpInbox};
+use crate::serve::pull::labels;
 use crate::serve::session::SessionEnd;
 use crate::serve::session::attending::Attending;
-use crate::serve::session::permit::Role;
+use crate::serve::session::permit::{Refusal, Role, standby_rank};
 use crate::serve::session::reading::Reading;
 use crate::serve::session::registry::{Registration, SessionCounters, SessionRecord};
 use crate::serve::session::stream_loop::{Accepted, Connection, StreamSession};
@@ -44,7 +47,12 @@ pub(super) struct Session {
     pub(super) connection: Connection<Self>,
     pub(super) record: Registration<Details>,
     pub(super) local: Rc<LocalServer>,
-    reader: MessageReader,
+    pub(super) reader: MessageReader,
+    pub(super) tunnel: Tunnel,
+    /// Shared with the player.
+    pub(super) srtp: Rc<RefCell<SrtpTracks>>,
+    /// The `KeyMgmt` header of the SETUP that is being handled.
+    pub(super) offered_key: Option<String>,
     pub(super) machine: ServerMachine,
     /// The nonce for Digest challenges.
     pub(super) nonce: String,
@@ -90,6 +98,9 @@ impl Session {
             connection,
             record,
             reader: MessageReader::new(),
+            tunnel: Tunnel::Undecided { scanned: 0 },
+            srtp: Rc::default(),
+            offered_key: None,
             machine: ServerMachine::new(secret(), local.capabilities(accepted.is_encrypted)),
             local,
             nonce: secret(),
@@ -105,12 +116,63 @@ impl Session {
     }
 
     fn on_interleaved(&mut self, channel: u8, data: bytes::Bytes, now: Now) {
-        let Some((track, is_rtcp)) = self.machine.track_of_channel(channel) else { return };
+        if let Some((track, is_rtcp)) = self.machine.track_of_channel(channel) {
+            self.on_packet(track, is_rtcp, data, now);
+        }
+    }
+
+    fn on_packet(&mut self, track: usize, is_rtcp: bool, bytes: bytes::Bytes, now: Now) {
+        let Some(bytes) = self.srtp.borrow_mut().unprotect(track, is_rtcp, bytes) else {
+            let counters = &self.record.counters;
+            return SessionCounters::add(
+                if is_rtcp { &counters.inbound_rtcp_in_error } else { &counters.inbound_in_error },
+                1,
+            );
+        };
         match &mut self.activity {
-            Activity::Recording(recording) => recording.packet(track, is_rtcp, data, now),
-            Activity::Playing(_) if is_rtcp => self.on_receiver_report(&data),
+            Activity::Recording(recording) => recording.packet(track, is_rtcp, bytes, now),
+            Activity::Playing(_) if is_rtcp => self.on_receiver_report(&bytes),
             _ => {}
         }
+    }
+
+    /// Handles one buffered RTSP message; false if there is no complete one.
+    pub(super) fn on_rtsp_message(&mut self, now: Now) -> Result<bool, SessionEnd> {
+        match self.reader.next() {
+            Ok(None) => return Ok(false),
+            Ok(Some(RtspMessage::Interleaved { channel, data })) => self.on_interleaved(channel, data, now),
+            Ok(Some(RtspMessage::Request(request))) => {
+                self.alive_at = now;
+                self.on_request(request)?;
+            }
+            Ok(Some(RtspMessage::Response(_))) => {}
+            Err(error) => {
+                self.send(&Response::new(error.status()));
+                return Err(SessionEnd::Protocol(error.to_string()));
+            }
+        }
+        Ok(true)
+    }
+
+    /// Claims the path if a publisher's MPEG-TS has revealed or changed its tracks.
+    fn claim_if_wanted(&mut self) {
+        let Activity::Recording(recording) = &mut self.activity else { return };
+        // The loop flushes again when the running request is done.
+        if self.connection.is_waiting() {
+            return;
+        }
+        let Some((path, tracks)) = recording.take_claim() else { return };
+        let (fabric, info) = (self.connection.services.fabric.clone(), self.record.info());
+        let (codecs, standby) = (labels(&tracks), standby_rank(&self.record.status().query));
+        let work = async move { Ok::<_, Refusal>(fabric.publish_as(path, info, tracks, standby?).await?) };
+        self.connection.defer(work, move |session, claimed| {
+            let publication = claimed.map_err(|refusal| SessionEnd::Failed(refusal.to_string()))?;
+            session.log_publisher(&publication, &codecs);
+            if let Activity::Recording(recording) = &mut session.activity {
+                recording.begin(publication);
+            }
+            Ok(())
+        });
     }
 
     fn on_receiver_report(&self, packet: &[u8]) {
@@ -144,16 +206,18 @@ impl Session {
     fn send_receiver_rtcp(&mut self, track: usize, packet: &[u8]) {
         let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == track);
         let Some(transport) = set_up.map(|set_up| &set_up.transport) else { return };
+        let Some(packet) = self.srtp.borrow_mut().protect_rtcp(track, packet.to_vec()) else { return };
         SessionCounters::add(&self.record.counters.outbound_rtcp, 1);
-        match (transport.interleaved, transport.client_port, &self.local.udp) {
+        match (transport.interleaved, transport.client_port, self.local.sockets(self.connection.accepted.is_encrypted))
+        {
             (Some(channels), ..) => {
                 if let Some(header) = write_interleaved_header(channels.rtcp, packet.len()) {
-                    self.connection.write_queue.push([&header[..], packet].concat().into());
+                    self.connection.write_queue.push([&header[..], &packet].concat().into());
                 }
             }
             (None, Some(ports), Some(udp)) => {
                 // Drop the report if the socket is full, because it would be stale later.
-                let _ = udp.rtcp.try_send(SocketAddr::new(self.record.peer.ip(), ports.rtcp), packet, None);
+                let _ = udp.rtcp.try_send(SocketAddr::new(self.record.peer.ip(), ports.rtcp), &packet, None);
             }
             _ => {}
         }
@@ -181,31 +245,23 @@ impl StreamSession for Session {
     }
 
     fn input(&mut self) -> &mut BytesMut {
-        self.reader.buffer()
+        self.tunnel.encoded_input().unwrap_or_else(|| self.reader.buffer())
     }
 
     fn on_message(&mut self) -> Result<bool, SessionEnd> {
         let now = self.connection.read_at();
-        match self.reader.next() {
-            Ok(None) => return Ok(false),
-            Ok(Some(RtspMessage::Interleaved { channel, data })) => self.on_interleaved(channel, data, now),
-            Ok(Some(RtspMessage::Request(request))) => {
-                self.alive_at = now;
-                self.on_request(request)?;
-            }
-            Ok(Some(RtspMessage::Response(_))) => {}
-            Err(error) => {
-                self.send(&Response::new(error.status()));
-                return Err(SessionEnd::Protocol(error.to_string()));
-            }
+        // Frames stay in the input until they are needed, because the loop bounds only that buffer.
+        if matches!(self.tunnel, Tunnel::WebSocket(..)) && self.on_rtsp_message(now)? {
+            return Ok(true);
         }
-        Ok(true)
+        Ok(self.unwrap_tunnel()? && self.on_rtsp_message(now)?)
     }
 
     fn flush(&mut self) -> Result<(), SessionEnd> {
         if let Activity::Recording(recording) = &mut self.activity {
             recording.flush(self.connection.now())?;
         }
+        self.claim_if_wanted();
         Ok(())
     }
 
@@ -214,7 +270,7 @@ impl StreamSession for Session {
     }
 
     fn publication(&mut self) -> Option<&mut Publication> {
-        if let Activity::Recording(recording) = &mut self.activity { Some(recording.publication()) } else { None }
+        if let Activity::Recording(recording) = &mut self.activity { recording.publication() } else { None }
     }
 
     fn reading(&mut self) -> Option<&mut Reading> {
@@ -241,6 +297,7 @@ impl StreamSession for Session {
             Activity::Recording(recording) => {
                 recording.handle_timeout(now)?;
                 recording.count();
+                self.claim_if_wanted();
             }
             Activity::Attending(attending) if let Some(end) = attending.ended() => return Err(end),
             Activity::Idle
@@ -258,6 +315,9 @@ impl StreamSession for Session {
     }
 
     fn check_idle(&mut self, now: Now) -> Result<(), SessionEnd> {
+        if let Tunnel::Post(post) = &self.tunnel {
+            return post.check_open();
+        }
         match &self.activity {
             Activity::Recording(recording) => self.connection.check_publisher(recording.last_media(), now),
             // A TCP reader counts as alive as long as it accepts data.
@@ -275,6 +335,10 @@ impl StreamSession for Session {
     }
 
     fn poll_receive_datagrams(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SessionEnd>> {
+        // The POST connection is the second input of an HTTP tunnel, which has no UDP.
+        if matches!(self.tunnel, Tunnel::Get(_)) {
+            return self.poll_posted(cx);
+        }
         // Packets that arrive before the RECORD response is sent wait in the inbox.
         if self.routes.is_empty() || self.connection.is_waiting() && matches!(self.activity, Activity::Idle) {
             return Poll::Pending;
@@ -289,13 +353,7 @@ impl StreamSession for Session {
         }
         for Datagram { tag: (track, port), bytes } in datagrams {
             SessionCounters::add(&self.record.counters.inbound_bytes, bytes.len());
-            match &mut self.activity {
-                Activity::Recording(recording) => {
-                    recording.packet(track, port == PortKind::Rtcp, bytes, now);
-                }
-                Activity::Playing(_) if port == PortKind::Rtcp => self.on_receiver_report(&bytes),
-                _ => {}
-            }
+            self.on_packet(track, port == PortKind::Rtcp, bytes, now);
         }
         Poll::Ready(self.flush())
     }

@@ -59,7 +59,8 @@ impl RtspTestClient {
 
 impl TestClient for RtspTestClient {
     async fn connect(node: &TestNode) -> Self {
-        let local = Rc::new(LocalServer { server: node.server(), worker: node.worker.clone(), udp: None });
+        let local =
+            Rc::new(LocalServer { server: node.server(), worker: node.worker.clone(), udp: None, secure_udp: None });
         let connection = node.connect(|accepted| Session::new(local, accepted));
         Self { connection, reader: MessageReader::new(), headers: String::new() }
     }

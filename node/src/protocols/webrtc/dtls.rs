@@ -23,7 +23,7 @@ use rtc::srtp::protection_profile::ProtectionProfile;
 use tracing::debug;
 use weft_proto::webrtc::description::Fingerprint;
 
-use super::srtp::{PacketIndex, SrtpEncryptor};
+use crate::media::srtp::gcm::{PacketIndex, SrtpEncryptor};
 
 /// In order of preference. All browsers support the first; the last is mandatory (RFC 8827 section 6.5).
 const PROFILES: [Offered; 3] =

@@ -30,7 +30,6 @@ mod send_queue;
 mod server;
 mod session;
 mod source;
-mod srtp;
 mod tcp;
 mod track_gatherer;
 mod transmit;

@@ -10,9 +10,9 @@ use weft_proto::rtp::{HEADER_BYTES, Header, rtx};
 use weft_proto::webrtc::negotiate::RtpParams;
 
 use super::dtls::DtlsTransport;
-use super::srtp::PacketIndex;
 use super::transmit::Transmitter;
 use crate::media::egress::rtp::{PackedUnit, RtpStream};
+use crate::media::srtp::gcm::PacketIndex;
 
 /// Units, or parts of units, kept for retransmission. Packets that have left the stream's history are never resent.
 const SENT_PARTS_MAX: usize = 256;

@@ -13,9 +13,9 @@ use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 
 use super::dtls::DtlsTransport;
 use super::mux::Mux;
-use super::srtp::PacketIndex;
 use super::tcp::IceTcpWrite;
 use crate::io::worker::udp::{UdpPort, gso_runs};
+use crate::media::srtp::gcm::PacketIndex;
 use crate::serve::session::registry::SessionCounters;
 
 /// Buffers a session's outgoing packets contiguously, so that those of equal size can be sent in one batch.

@@ -84,11 +84,16 @@ impl Cleaner {
             let Some(settings) = config.path(&path).map(|(_, path)| &path.record) else { return };
             let Some(after) = settings.delete_after.or(settings.ignored_delete_after) else { return };
             let Ok(template) = &settings.template else { return };
+            if settings.uses_capture_time && segment.date_by_last_write().is_err() {
+                return;
+            }
             // No time zone can make a much younger segment expire.
             if self.age(&segment, now, uptime) + Duration::from_micros(ZONE_ERROR_MICROS_MAX as u64) < after {
                 return;
             }
-            zone::correct(template, &mut segment);
+            if !settings.uses_capture_time {
+                zone::correct(template, &mut segment);
+            }
             if self.age(&segment, now, uptime) < after || self.open_files.lock().contains(&segment.file) {
                 return;
             }

@@ -14,7 +14,7 @@ use weft_cluster::path::{Identity, SessionInfo};
 use weft_cluster::stream::{Entry, Join, Start, Times, WorkerWaker};
 use weft_cluster::{Fabric, Subscription};
 use weft_proto::id::PathName;
-use weft_proto::media::{Kind, Tracks};
+use weft_proto::media::{CaptureClock, Kind, Tracks};
 use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter};
 use weft_proto::time::WallClock;
 
@@ -39,6 +39,7 @@ pub(super) struct Recorder {
     updates: watch::Receiver<Arc<RecordConfig>>,
     config: Arc<RecordConfig>,
     dates: DateQueue<Arc<Entry>>,
+    capture_clock: CaptureClock,
     segmenter: RecordingSegmenter,
     events: Vec<RecordingEvent>,
     /// `None` while the blocking pool has it.
@@ -66,6 +67,7 @@ impl Recorder {
             generation,
             updates,
             dates: DateQueue::default(),
+            capture_clock: CaptureClock::default(),
             segmenter: segmenter(&config),
             config,
             events: Vec::new(),
@@ -150,19 +152,25 @@ impl Recorder {
     async fn push_dated(&mut self, subscription: &Subscription) {
         let Some((entries, zero)) = self.dates.take(subscription.stream().clock_skew_micros()) else { return };
         for entry in entries {
+            self.capture_clock.observe(&entry.unit, &entry.tracks);
             // New settings wait for a keyframe, so that no frame is lost.
             if entry.group_start && self.updates.has_changed().unwrap_or(false) {
                 self.end_run().await;
                 self.config = self.updates.borrow_and_update().clone();
                 (self.segmenter, self.left_out) = (segmenter(&self.config), None);
             }
-            self.push(&entry, zero);
+            self.push(&entry, self.origin(zero));
         }
         // Browsers send keyframes only on request.
-        let needs_keyframe = self.segmenter.needs_keyframe(zero);
+        let needs_keyframe = self.segmenter.needs_keyframe(self.origin(zero));
         if !std::mem::replace(&mut self.has_requested_keyframe, needs_keyframe) && needs_keyframe {
             subscription.want_keyframe();
         }
+    }
+
+    /// The wall clock at timestamp zero: the publisher's if it is wanted and known, or else the node's.
+    fn origin(&self, by_node: WallClock) -> WallClock {
+        self.capture_clock.origin().filter(|_| self.config.uses_capture_time).unwrap_or(by_node)
     }
 
     fn push(&mut self, entry: &Entry, zero: WallClock) {

@@ -26,6 +26,15 @@ pub(super) struct FoundSegment {
     pub(super) is_linked: bool,
 }
 
+impl FoundSegment {
+    /// Replaces the start with the time of the last write, for segments that are named by a publisher's clock.
+    pub(super) fn date_by_last_write(&mut self) -> io::Result<()> {
+        let written = fs::metadata(&self.file)?.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        self.start = WallClock::from_unix_micros(i64::try_from(written.as_micros()).unwrap_or(i64::MAX));
+        Ok(())
+    }
+}
+
 /// A folder that remains to be searched.
 struct PendingFolder {
     /// Empty, or with a trailing slash.

@@ -151,7 +151,9 @@ impl SpaceGuard {
                 && let (Ok(template), Ok(metadata)) = (&settings.template, fs::metadata(&segment.file))
                 && sys::fs::device(&metadata) == device
             {
-                zone::correct(template, &mut segment);
+                if !settings.uses_capture_time || segment.date_by_last_write().is_err() {
+                    zone::correct(template, &mut segment);
+                }
                 candidates.push((segment, path, metadata.len()));
             }
         });

@@ -13,13 +13,15 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use tokio_util::sync::CancellationToken;
+use tracing::info;
 use url::Url;
-use weft_cluster::path::{EndReason, Identity, SessionInfo};
-use weft_cluster::{Fabric, PublishError};
+use weft_cluster::path::{EndReason, Identity, PublisherEvent, SessionInfo};
+use weft_cluster::{Fabric, Publication, PublishError};
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 
 use crate::config::SourceConfig;
+use crate::media::ingress::ts::TsIngressError;
 pub use connection::connect;
 pub use registry::{SourceRegistry, SourceStatus, Unreachable};
 pub use retry::run_with_retries;
@@ -76,11 +78,33 @@ pub enum SourceEnd {
     Server(String),
 }
 
+impl From<TsIngressError> for SourceEnd {
+    fn from(error: TsIngressError) -> Self {
+        if error == TsIngressError::Replaced {
+            Self::Fabric(EndReason::Replaced)
+        } else {
+            Self::Server(error.to_string())
+        }
+    }
+}
+
 impl PullContext {
     /// The source as the fabric describes it.
     pub fn info(&self) -> SessionInfo {
         let identity = Identity { user: String::new(), address: None };
         SessionInfo { kind: self.config.kind.name, id: String::new(), identity }
+    }
+
+    /// Claims the path for these tracks.
+    pub async fn claim(&self, tracks: Tracks) -> Result<Publication, SourceEnd> {
+        let labels = labels(&tracks);
+        let claimed = self.fabric.publish_source(self.path.clone(), self.info(), tracks).await;
+        let publication = claimed.map_err(SourceEnd::Refused)?;
+        // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
+        if !self.record.is_failing() {
+            info!(path = %self.path, source = self.config.kind.name, tracks = labels, "source ready");
+        }
+        Ok(publication)
     }
 
     /// Runs a step, failing on the read timeout or when the source is stopped.
@@ -95,6 +119,16 @@ impl PullContext {
             done = tokio::time::timeout(self.read_timeout, step) => {
                 done.unwrap_or_else(|_| Err(SourceEnd::TimedOut(what).into()))
             }
+        }
+    }
+}
+
+/// Waits until the fabric ends a source's publication. Without one, it waits forever.
+pub async fn publication_end(publication: Option<&mut Publication>) -> SourceEnd {
+    let Some(publication) = publication else { return std::future::pending().await };
+    loop {
+        if let PublisherEvent::Ended(reason) = publication.event().await {
+            return SourceEnd::Fabric(reason);
         }
     }
 }

@@ -6,6 +6,7 @@ use weft_cluster::path::EndReason;
 use weft_cluster::stream::Replaced;
 
 use super::registry::StopReason;
+use crate::media::ingress::ts::TsIngressError;
 
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +44,12 @@ impl SessionEnd {
     /// Whether the server is ending a healthy session and should notify the client.
     pub const fn needs_goodbye(&self) -> bool {
         matches!(self, Self::Fabric(_) | Self::Stopped(_))
+    }
+}
+
+impl From<TsIngressError> for SessionEnd {
+    fn from(error: TsIngressError) -> Self {
+        if error == TsIngressError::Replaced { Replaced.into() } else { Self::Failed(error.to_string()) }
     }
 }
 

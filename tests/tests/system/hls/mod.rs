@@ -4,6 +4,7 @@ mod browser;
 mod cluster_playlists;
 mod codecs;
 mod conformance;
+mod directory;
 mod request_limits;
 mod third_party_players;
 mod timestamps;

@@ -5,5 +5,6 @@ mod hls_failover;
 mod hls_low_latency;
 mod hls_pull;
 mod pull;
+mod socket_sources;
 mod source_failover;
 mod whep_pull;

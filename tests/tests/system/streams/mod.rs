@@ -8,4 +8,5 @@ mod publisher_change;
 mod reader_start;
 mod rtmp_refusals;
 mod rtmp_timestamps;
+mod rtsp_transports;
 mod strict_reader;

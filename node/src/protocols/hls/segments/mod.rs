@@ -8,6 +8,7 @@
 //! segments. Segments lost in transit are fetched too (`peers`, `fetch`, `responder`).
 
 mod browser;
+mod directory;
 mod fetch;
 mod muxer;
 mod peers;
@@ -15,6 +16,7 @@ mod responder;
 mod task;
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,6 +36,7 @@ pub use muxer::{Muxer, MuxerResponse};
 pub use responder::WindowResponder;
 
 use self::peers::{PeerClient, PeerWindow};
+use crate::config::Config;
 use crate::io::worker::Worker;
 
 /// Muxer settings.
@@ -47,6 +50,8 @@ pub struct MuxerConfig {
     pub segment_bytes_max: usize,
     /// `hlsMuxerCloseAfter`, or `None` if muxers always run (`hlsAlwaysRemux`).
     pub close_after: Option<Duration>,
+    /// `hlsDirectory`, if set.
+    pub directory: Option<PathBuf>,
 }
 
 /// An error opening a muxer.
@@ -64,6 +69,8 @@ pub enum OpenError {
 #[derive(Debug)]
 pub struct Muxers {
     config: ArcSwap<MuxerConfig>,
+    /// The node's configuration, for the keys of paths.
+    paths: Arc<ArcSwap<Config>>,
     running: Mutex<HashMap<PathName, Arc<Muxer>>>,
     /// Muxers whose publisher has left, with the time they ended.
     rests: Mutex<HashMap<PathName, (Arc<Muxer>, Instant)>>,
@@ -78,8 +85,8 @@ const PLAYER_POLL_MAX: Duration = Duration::from_secs(5);
 
 impl Muxers {
     /// Creates an empty set.
-    pub fn new(config: MuxerConfig) -> Self {
-        Self { config: ArcSwap::from_pointee(config), running: Mutex::default(), rests: Mutex::default() }
+    pub fn new(config: MuxerConfig, paths: Arc<ArcSwap<Config>>) -> Self {
+        Self { config: ArcSwap::from_pointee(config), paths, running: Mutex::default(), rests: Mutex::default() }
     }
 
     /// The running muxer of a path.
@@ -102,6 +109,11 @@ impl Muxers {
     /// Sets the configuration for muxers started from now on.
     pub fn set_config(&self, config: MuxerConfig) {
         self.config.store(Arc::new(config));
+    }
+
+    /// Whether a path has `useAbsoluteTimestamp`.
+    fn uses_capture_time(&self, path: &PathName) -> bool {
+        self.paths.load().path(path).is_some_and(|(_, path)| path.uses_capture_time)
     }
 
     /// Whether muxers run even without requests.
@@ -153,6 +165,9 @@ impl Muxers {
             muxer
         };
         log_start(path, config.variant, &tracks);
+        if let Some(root) = config.directory.clone() {
+            actix_rt::spawn(directory::mirror(self.clone(), muxer.clone(), root, config.window.listed));
+        }
         actix_rt::spawn(task::run(self.clone(), config, muxer.clone(), subscription, worker.clone(), fabric.clock()));
         Ok(muxer)
     }

@@ -9,8 +9,11 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 use weft_cluster::path::EndReason;
+use weft_cluster::stream::Entry;
 use weft_cluster::{Clock, Subscription};
 use weft_proto::hls::{Segmenter, SegmenterInput};
+use weft_proto::media::Marks;
+use weft_proto::media::marks::Zero;
 
 use super::{Muxer, MuxerConfig, Muxers};
 use crate::io::worker::{ReaderWaker, Worker};
@@ -36,7 +39,7 @@ pub(super) async fn run(
     let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
     let begun = clock.now();
     let (why, rests) = loop {
-        feed(&muxer, &mut subscription, &mut segmenter).await;
+        feed(&muxer, &mut subscription, &mut segmenter, muxers.uses_capture_time(muxer.path())).await;
         if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
             muxer.settle();
         }
@@ -83,7 +86,7 @@ fn once<F: Future<Output = ()> + 'static>(
 }
 
 /// Drains the log in batches, yielding to the worker's other sessions in between.
-async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Segmenter) {
+async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Segmenter, uses_capture_time: bool) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
     loop {
         let state = subscription.read(&mut batch);
@@ -102,7 +105,7 @@ async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Se
                 epoch: entry.position.epoch,
                 unit: &entry.unit,
                 dts_micros: entry.dts_micros,
-                marks: entry.marks,
+                marks: if uses_capture_time { dated_by_publisher(entry) } else { entry.marks },
                 tracks: &entry.tracks,
             };
             segmenter.set_publication(entry.publication);
@@ -114,4 +117,14 @@ async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Se
         }
         tokio::task::yield_now().await;
     }
+}
+
+/// Returns an entry's marks with the segment's date from the unit's capture time, which is the same on every node.
+fn dated_by_publisher(entry: &Entry) -> Option<Marks> {
+    let mut marks = entry.marks?;
+    let origin = entry.tracks.get(entry.unit.track).and_then(|track| entry.unit.capture_origin(track.clock_rate));
+    if let (Some(segment), Some(origin)) = (&mut marks.segment, origin) {
+        segment.zero = Zero::new(origin);
+    }
+    Some(marks)
 }

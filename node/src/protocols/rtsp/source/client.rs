@@ -1,26 +1,26 @@
 //! Weft's RTSP client. Drives the state machine over TCP or TLS, and receives interleaved or UDP media.
 
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::debug;
 use url::Url;
+use weft_proto::rtp::mikey::MasterKey;
 use weft_proto::rtsp::machine::{ClientEvent, ClientMachine};
 use weft_proto::rtsp::{Channels, MessageReader, Method, Request, Response, RtspMessage, StatusCode};
-use weft_proto::sdp::SessionDescription;
+use weft_proto::sdp::{MediaDescription, SessionDescription};
 
+use super::super::srtp::SrtpTracks;
 use super::config::Settings;
 use super::ingest::{self, InboundPacket, SessionTracks};
+use super::link::ServerLink;
 use super::play::PlaySession;
 use super::udp::UdpReceiver;
 use super::{AttemptError, AttemptResult, RtpTransport, setup};
-use crate::base::limits::PUBLISHER_CHUNK_BYTES;
-use crate::io::worker::tcp::{MaybeTlsStream, WriteQueue};
 use crate::serve::pull::http::AGENT;
-use crate::serve::pull::{PullContext, SourceEnd, connect, login};
+use crate::serve::pull::{PullContext, SourceEnd, login};
 
 /// The number of packets buffered during setup. Further packets are dropped.
 const EARLY_MAX: usize = 1024;
@@ -36,22 +36,24 @@ pub(super) const NO_CONNECTION: &str = "no connection";
 
 /// Pulls the source until it ends.
 pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransport) -> AttemptResult {
-    let encrypted = url.scheme() == "rtsps";
-    let port = if encrypted { 322 } else { 554 };
-    let socket = pull.step(NO_CONNECTION, connect(pull, url, port, encrypted)).await?;
-    let mut client = Client::new(url, socket);
+    let link = pull.step(NO_CONNECTION, ServerLink::open(pull, url)).await?;
+    let mut client = Client::new(url, link);
     client.query_options(pull).await?;
     let describe = client.machine.describe();
     let answer = pull.step("no answer to DESCRIBE", client.ask(describe)).await?;
     let session = described(&answer.body)?;
     client.machine.described(session.control.as_deref());
+    let is_encrypted = url.scheme() == "rtsps";
+    client.uses_srtp = is_encrypted && offers_srtp(&session);
+    // Without SRTP, media over UDP would leave the protection of TLS.
+    let rtp_transport = if is_encrypted && !client.uses_srtp { RtpTransport::Connection } else { rtp_transport };
     let mut datagrams =
         (rtp_transport != RtpTransport::Connection).then(|| UdpReceiver::new(Settings::of(pull).any_port));
     let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await;
     let sections = sections.map_err(AttemptError::in_setup)?;
     client.play(pull).await.map_err(AttemptError::in_setup)?;
     if let Some(datagrams) = &datagrams {
-        datagrams.punch_holes().await;
+        datagrams.punch_holes(&mut client.srtp).await;
     }
     let tracks = SessionTracks { media: &session.media, sections: &sections, ordered: datagrams.is_none() };
     Err(ingest::receive(pull, tracks, &mut PlaySession::new(client, datagrams)).await)
@@ -66,11 +68,20 @@ pub(super) fn described(sdp: &[u8]) -> Result<SessionDescription, SourceEnd> {
     Ok(session)
 }
 
+/// Whether all tracks are described as SRTP, with a key that this client can use.
+fn offers_srtp(session: &SessionDescription) -> bool {
+    let has_key =
+        |media: &MediaDescription| media.mikey.as_deref().is_some_and(|key| MasterKey::from_base64(key).is_ok());
+    session.sent().into_iter().map(|section| &session.media[section]).all(|media| media.is_secure && has_key(media))
+}
+
 /// One connection with its session.
 pub(super) struct Client {
     pub(super) machine: ClientMachine,
-    pub(super) socket: MaybeTlsStream,
-    pub(super) write_queue: WriteQueue,
+    pub(super) link: ServerLink,
+    /// Whether the tracks are set up with SRTP.
+    pub(super) uses_srtp: bool,
+    pub(super) srtp: SrtpTracks,
     /// The section of each pair of channels.
     pub(super) channels: Vec<(Channels, usize)>,
     pub(super) early: VecDeque<InboundPacket>,
@@ -81,12 +92,13 @@ pub(super) struct Client {
 }
 
 impl Client {
-    fn new(url: &Url, socket: MaybeTlsStream) -> Self {
+    fn new(url: &Url, link: ServerLink) -> Self {
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         Self {
             machine: ClientMachine::new(url.as_str(), nonce).with_agent(AGENT),
-            socket,
-            write_queue: WriteQueue::default(),
+            link,
+            uses_srtp: false,
+            srtp: SrtpTracks::default(),
             channels: Vec::new(),
             early: VecDeque::new(),
             keeps_alive_by_parameter: false,
@@ -140,7 +152,7 @@ impl Client {
     pub(super) fn send(&mut self, request: &Request) {
         let mut bytes = Vec::new();
         request.write(&mut bytes);
-        self.write_queue.push(bytes.into());
+        self.link.send(bytes);
     }
 
     /// Sends a request, authenticating if challenged. Any unsuccessful status is an error.
@@ -175,14 +187,7 @@ impl Client {
 
     /// Writes queued data until some input has been read.
     pub(super) async fn exchange(&mut self) -> Result<(), SourceEnd> {
-        let (write_queue, socket, reader) = (&mut self.write_queue, &mut self.socket, &mut self.reader);
-        let read = poll_fn(|cx| {
-            if let std::task::Poll::Ready(Err(error)) = write_queue.poll_drain(socket.writer(), cx) {
-                return std::task::Poll::Ready(Err(error));
-            }
-            socket.poll_read(cx, reader.buffer(), PUBLISHER_CHUNK_BYTES)
-        });
-        if read.await? == 0 { Err(SourceEnd::Closed) } else { Ok(()) }
+        self.link.exchange(self.reader.buffer()).await
     }
 
     /// Responds to a server request. Servers may disconnect if ignored (RFC 2326 section 10).
@@ -202,7 +207,7 @@ impl Client {
         }
         let mut bytes = Vec::new();
         response.write(&mut bytes);
-        self.write_queue.push(bytes.into());
+        self.link.send(bytes);
     }
 
     pub(super) fn inbound(&self, channel: u8, bytes: Bytes) -> Option<InboundPacket> {

@@ -7,11 +7,17 @@ use crate::config::section::{SourceKind, Violation};
 use crate::config::value::parse_duration;
 use crate::serve::pull::PullContext;
 
-pub(in crate::protocols::rtsp) const KIND: SourceKind =
-    SourceKind { name: "rtspSource", schemes: &["rtsp", "rtsps"], has_cuts: false, check };
+pub(in crate::protocols::rtsp) const KIND: SourceKind = SourceKind {
+    name: "rtspSource",
+    schemes: &["rtsp", "rtsps", "rtsp+http", "rtsps+http", "rtsp+ws", "rtsps+ws"],
+    has_cuts: false,
+    check,
+};
 
 pub(in crate::protocols::rtsp) static KEYS: &[Key] = &[
-    key("rtspDemuxMpegts", Bool, "no", "Demultiplex MPEG-TS carried in RTSP.").shared(),
+    key("rtspDemuxMpegts", Bool, "no", "Split an RTSP publisher's or source's single MPEG-TS track into its tracks.")
+        .shared()
+        .since("0.2.0"),
     key(
         "rtspTransport",
         Choice(&["automatic", "udp", "multicast", "tcp"]),

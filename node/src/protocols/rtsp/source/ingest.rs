@@ -6,8 +6,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tracing::info;
-use weft_cluster::path::PublisherEvent;
 use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 
@@ -15,7 +13,7 @@ use super::super::play::CNAME;
 use super::super::publish::{Publisher, announced};
 use super::super::session::REPORT_INTERVAL;
 use super::AttemptError;
-use crate::serve::pull::{PullContext, SourceEnd};
+use crate::serve::pull::{PullContext, SourceEnd, publication_end};
 use crate::serve::session::registry::SessionCounters;
 
 /// A packet of a media section.
@@ -55,21 +53,17 @@ pub(super) async fn receive(
     feed: &mut impl PacketSource,
 ) -> AttemptError {
     let SessionTracks { media, sections, ordered } = tracks;
-    let Some(published) = announced(media, sections) else {
-        return SourceEnd::Server("the server's SDP has too many tracks".into()).into();
+    let (clock, counters) = (pull.fabric.clock(), Arc::new(SessionCounters::default()));
+    let keys = &pull.config.protocol_keys;
+    let demuxing = Publisher::demuxing(&pull.path, keys, (media, sections), ordered, counters.clone(), clock.now());
+    let mut recording = match (demuxing, announced(media, sections)) {
+        (Some(demuxing), _) => demuxing,
+        (None, None) => return SourceEnd::Server("the server's SDP has too many tracks".into()).into(),
+        (None, Some(tracks)) => match pull.claim(tracks).await {
+            Ok(publication) => Publisher::new(publication, media, sections, ordered, counters.clone(), clock.now()),
+            Err(end) => return end.into(),
+        },
     };
-    let labels = crate::serve::pull::labels(&published);
-    let publication = match pull.fabric.publish_source(pull.path.clone(), pull.info(), published).await {
-        Ok(publication) => publication,
-        Err(error) => return SourceEnd::Refused(error).into(),
-    };
-    // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
-    if !pull.record.is_failing() {
-        info!(path = %pull.path, source = pull.config.kind.name, tracks = labels, "source ready");
-    }
-    let clock = pull.fabric.clock();
-    let counters = Arc::new(SessionCounters::default());
-    let mut recording = Publisher::new(publication, media, sections, ordered, counters.clone(), clock.now());
     let end = run(pull, &mut recording, feed).await;
     if !matches!(end, SourceEnd::Broken(_) | SourceEnd::Closed) {
         let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, feed.teardown()).await;
@@ -88,6 +82,12 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     let mut timer_at = Now::from_micros(0);
     loop {
+        if let Some((_, tracks)) = recording.take_claim() {
+            match pull.claim(tracks).await {
+                Ok(publication) => recording.begin(publication),
+                Err(end) => return end,
+            }
+        }
         let due = [tick_at, report_at].into_iter().chain(recording.next_timeout()).min().unwrap_or(tick_at);
         if due != timer_at {
             timer.as_mut().reset(tokio::time::Instant::now() + due.since(clock.now()));
@@ -96,11 +96,7 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
         tokio::select! {
             biased;
             () = pull.stop.cancelled() => return SourceEnd::Stopped,
-            event = recording.publication().event() => {
-                if let PublisherEvent::Ended(reason) = event {
-                    return SourceEnd::Fabric(reason);
-                }
-            }
+            end = publication_end(recording.publication()) => return end,
             got = feed.receive(&mut inbound) => {
                 if let Err(end) = got {
                     return end;
@@ -109,15 +105,15 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
                 for InboundPacket { section, is_rtcp, bytes } in inbound.drain(..) {
                     recording.packet(section, is_rtcp, bytes, now);
                 }
-                if recording.flush(now).is_err() {
-                    return SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced);
+                if let Err(error) = recording.flush(now) {
+                    return error.into();
                 }
             }
             () = &mut timer => {
                 let now = clock.now();
                 timer_at = Now::from_micros(0);
-                if recording.handle_timeout(now).is_err() {
-                    return SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced);
+                if let Err(error) = recording.handle_timeout(now) {
+                    return error.into();
                 }
                 if now >= report_at {
                     feed.report(recording.reports(now, CNAME));

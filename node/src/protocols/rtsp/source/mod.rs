@@ -1,6 +1,7 @@
 //! RTSP and RTSPS sources: cameras that this node reads from.
 //!
-//! [`client`] is Weft's own client, for TCP, TLS, UDP and multicast. [`retina_session`] uses the crate `retina`, which tolerates
+//! [`client`] is Weft's own client, for TCP, TLS, UDP, multicast, SRTP and the tunnels of [`link`].
+//! [`retina_session`] uses the crate `retina`, which tolerates
 //! other camera bugs but supports only plain TCP. `rtspClient` selects one; by default retina is tried after a protocol error,
 //! and the source remembers what worked. Both pass packets to [`ingest`], which treats them like a publisher's.
 
@@ -8,6 +9,7 @@ mod client;
 pub(super) mod config;
 mod error;
 mod ingest;
+mod link;
 mod multicast;
 mod play;
 mod retina_session;
@@ -22,6 +24,7 @@ use url::Url;
 use crate::serve::pull::{PullContext, SourceEnd};
 use config::{RtspClient, RtspSourceTransport, Settings};
 use error::AttemptError;
+use link::TunnelKind;
 
 /// The transport for RTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +67,8 @@ const REDIRECTS_MAX: usize = 5;
 
 /// Pulls the source and returns the reason it ended.
 pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
-    let mut url = pull.url.clone();
+    // A tunnel also applies to the targets of redirects.
+    let (_, mut url) = TunnelKind::split(&pull.url);
     for _ in 0..=REDIRECTS_MAX {
         let parsed = match Url::parse(&url) {
             Ok(parsed) => parsed,
@@ -92,19 +96,19 @@ fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
 }
 
 /// The backends that the configuration allows, in the order in which they are tried.
-fn backends(settings: &Settings, url: &Url) -> Vec<ClientBackend> {
+fn backends(pull: &PullContext, url: &Url) -> Vec<ClientBackend> {
     use RtpTransport::{Connection, Datagrams, Group};
-    let is_encrypted = url.scheme() == "rtsps";
+    let (settings, is_encrypted, is_tunnel) =
+        (Settings::of(pull), url.scheme() == "rtsps", TunnelKind::of(pull).is_some());
     let transports: &[RtpTransport] = match settings.transport {
-        // Media over UDP would leave TLS: SRTP is not offered yet.
-        _ if is_encrypted => &[Connection],
+        _ if is_tunnel => &[Connection],
         RtspSourceTransport::Automatic => &[Connection, Datagrams, Group],
         RtspSourceTransport::Tcp => &[Connection],
         RtspSourceTransport::Udp => &[Datagrams],
         RtspSourceTransport::Multicast => &[Group],
     };
     let own = transports.iter().copied().map(ClientBackend::Own);
-    let retina = (!is_encrypted && settings.suits_retina()).then_some(ClientBackend::Retina);
+    let retina = (!is_encrypted && !is_tunnel && settings.suits_retina()).then_some(ClientBackend::Retina);
     match settings.client {
         RtspClient::Auto => own.chain(retina).collect(),
         RtspClient::Weft => own.collect(),
@@ -114,7 +118,7 @@ fn backends(settings: &Settings, url: &Url) -> Vec<ClientBackend> {
 
 /// Pulls with the backend that last worked, or else tries each in turn.
 async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
-    let backends = backends(&Settings::of(pull), url);
+    let backends = backends(pull, url);
     let known =
         BACKENDS.get(usize::from(pull.record.backend()).wrapping_sub(1)).filter(|backend| backends.contains(backend));
     if let Some(backend) = known {
@@ -142,7 +146,8 @@ async fn any_backend(pull: &PullContext, url: &Url) -> AttemptError {
         }
     }
     first.unwrap_or_else(|| {
-        SourceEnd::Server("`rtspClient: retina` does not support rtsps://: use `auto` or `weft`".into()).into()
+        SourceEnd::Server("`rtspClient: retina` does not support rtsps:// or tunnels: use `auto` or `weft`".into())
+            .into()
     })
 }
 
@@ -153,7 +158,7 @@ async fn pull_with(pull: &PullContext, url: &Url, backend: ClientBackend) -> Att
     };
     let number = BACKENDS.iter().position(|known| *known == backend).map_or(0, |index| index as u8 + 1);
     if failed.has_played && pull.record.backend() != number {
-        if backends(&Settings::of(pull), url).first() != Some(&backend) {
+        if backends(pull, url).first() != Some(&backend) {
             info!(path = %pull.path, "the source is tried {backend} first from now on");
         }
         pull.record.remember(number);

@@ -1,7 +1,5 @@
 //! The playing state of Weft's client: receives packets, and sends keep-alives and reports.
 
-use std::future::poll_fn;
-
 use bytes::Bytes;
 use tokio::time::Instant;
 use weft_proto::rtsp::machine::ClientEvent;
@@ -56,6 +54,10 @@ impl PacketSource for PlaySession {
     async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd> {
         loop {
             self.take(inbound)?;
+            inbound.retain_mut(|InboundPacket { section, is_rtcp, bytes }| {
+                let plain = self.client.srtp.unprotect(*section, *is_rtcp, core::mem::take(bytes));
+                plain.map(|plain| *bytes = plain).is_some()
+            });
             if !inbound.is_empty() {
                 return Ok(());
             }
@@ -77,13 +79,13 @@ impl PacketSource for PlaySession {
 
     fn report(&mut self, reports: Vec<(usize, Bytes)>) {
         for (section, packet) in reports {
+            let Some(packet) = self.client.srtp.protect_rtcp(section, packet.into()) else { continue };
             if let Some(datagrams) = &self.datagrams {
                 datagrams.report(section, &packet);
             } else if let Some((channels, _)) = self.client.channels.iter().find(|(_, its)| *its == section)
                 && let Some(header) = write_interleaved_header(channels.rtcp, packet.len())
             {
-                self.client.write_queue.push(Bytes::copy_from_slice(&header));
-                self.client.write_queue.push(packet);
+                self.client.link.send([&header[..], &packet].concat());
             }
         }
     }
@@ -91,8 +93,7 @@ impl PacketSource for PlaySession {
     async fn teardown(&mut self) {
         let teardown = self.client.machine.teardown();
         self.client.send(&teardown);
-        let (write_queue, socket) = (&mut self.client.write_queue, &mut self.client.socket);
         // If the write fails, the server still sees the connection close.
-        let _ = poll_fn(|cx| write_queue.poll_drain(socket.writer(), cx)).await;
+        let _ = self.client.link.flush().await;
     }
 }

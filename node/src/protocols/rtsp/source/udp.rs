@@ -10,6 +10,7 @@ use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
 use weft_proto::rtsp::Ports;
 
+use super::super::srtp::SrtpTracks;
 use super::ingest::InboundPacket;
 use super::multicast::{self, MulticastTarget};
 use crate::serve::pull::SourceEnd;
@@ -109,12 +110,18 @@ impl UdpReceiver {
     }
 
     /// Opens NAT bindings to the server.
-    pub(super) async fn punch_holes(&self) {
-        for TrackSockets { rtp, rtcp, from, .. } in &self.pairs {
+    pub(super) async fn punch_holes(&self, srtp: &mut SrtpTracks) {
+        for TrackSockets { section, rtp, rtcp, from, .. } in &self.pairs {
             if let Some(SenderFilter { addresses: [address, _], ports: Some(ports) }) = from {
+                let mut packet = Vec::new();
+                match srtp.sender(*section) {
+                    Some(sender) => _ = sender.protect_rtp(&EMPTY_PACKET, &mut packet),
+                    None => packet.extend(EMPTY_PACKET),
+                }
+                let report = srtp.protect_rtcp(*section, EMPTY_REPORT.into()).unwrap_or_default();
                 // Hole punching is best effort.
-                let _ = rtp.send_to(&EMPTY_PACKET, (*address, ports.rtp)).await;
-                let _ = rtcp.send_to(&EMPTY_REPORT, (*address, ports.rtcp)).await;
+                let _ = rtp.send_to(&packet, (*address, ports.rtp)).await;
+                let _ = rtcp.send_to(&report, (*address, ports.rtcp)).await;
             }
         }
     }

@@ -125,3 +125,17 @@ async fn unreachable_reserve_deletes_nothing() {
     assert!(matches!(disk.write(&mut disk.writer(), &disk.events()), Err(WriteError::Full { .. })));
     assert_eq!(disk.starts(), [1_700_000_000_000_000]);
 }
+
+#[actix::test]
+async fn publisher_dates_do_not_decide_retention() {
+    let disk = Disk::named(LOCAL_TIME, "paths: {cam: {recordDeleteAfter: 2h, useAbsoluteTimestamp: yes}}");
+    disk.record_in_zone(0);
+    let now = SystemTime::now();
+    let files = [48 * HOUR, 900_000 * HOUR].map(|micros| disk.name_at(micros));
+    files.iter().for_each(|file| fs::write(file, "x").unwrap());
+    for (hours, is_kept) in [(1, true), (3, false)] {
+        let age = Duration::from_secs(hours * 3_600);
+        Cleaner::new(disk.node.services.config.clone(), disk.open_files.clone(), now).clean(now + age, age);
+        assert_eq!(files.each_ref().map(|file| Path::new(file).exists()), [is_kept; 2], "{hours}");
+    }
+}

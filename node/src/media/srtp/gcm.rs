@@ -22,27 +22,28 @@ const LABEL_SALT: u8 = 2;
 
 /// A packet's index within its SSRC: `2^16 * ROC + SEQ` (RFC 3711 section 3.3.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PacketIndex(u64);
+pub struct PacketIndex(u64);
 
 impl PacketIndex {
     /// The index of an SSRC's first packet. It is always in the lower half of the sequence space: a receiver that loses
     /// the first packets must not miss a rollover, or it can never decrypt (RFC 3711 section 3.3.1).
-    pub(super) const fn first(sequence: u16) -> Self {
+    pub const fn first(sequence: u16) -> Self {
         Self((sequence & 0x7fff) as u64)
     }
 
     /// The index `count` packets later.
-    pub(super) const fn after(self, count: u16) -> Self {
+    #[must_use]
+    pub const fn after(self, count: u16) -> Self {
         Self(self.0 + count as u64)
     }
 
     /// The distance to a later index.
-    pub(super) const fn count_to(self, later: Self) -> u64 {
+    pub const fn count_to(self, later: Self) -> u64 {
         later.0.saturating_sub(self.0)
     }
 
     /// The sequence number in the RTP header.
-    pub(super) const fn sequence(self) -> u16 {
+    pub const fn sequence(self) -> u16 {
         self.0 as u16
     }
 
@@ -53,14 +54,15 @@ impl PacketIndex {
 }
 
 /// Encrypts the RTP packets of all SSRCs in a session.
-pub(super) struct SrtpEncryptor {
+#[derive(Debug)]
+pub struct SrtpEncryptor {
     key: LessSafeKey,
     salt: [u8; SALT_BYTES],
 }
 
 impl SrtpEncryptor {
     /// Derives the keys from a 16- or 32-byte master key and a 12-byte salt from DTLS. Fails for other lengths.
-    pub(super) fn new(master_key: &[u8], master_salt: &[u8]) -> Result<Self, Unspecified> {
+    pub fn new(master_key: &[u8], master_salt: &[u8]) -> Result<Self, Unspecified> {
         let (mut key, mut salt) = ([0; 32], [0; SALT_BYTES]);
         let key = key.get_mut(..master_key.len()).ok_or(Unspecified)?;
         derive(master_key, master_salt, LABEL_ENCRYPTION, key)?;
@@ -78,7 +80,7 @@ impl SrtpEncryptor {
     ///
     /// `index` must be the packet's own. An SSRC may reuse an index only for identical bytes: otherwise the nonce reuse
     /// lets an observer decrypt and forge packets.
-    pub(super) fn protect(&self, index: PacketIndex, buffer: &mut Vec<u8>, start: usize) -> Option<()> {
+    pub fn protect(&self, index: PacketIndex, buffer: &mut Vec<u8>, start: usize) -> Option<()> {
         let packet = buffer.get_mut(start..)?;
         let (head, payload) = packet.split_at_mut(payload_start(packet)?);
         let nonce = self.nonce(head.get(8..12)?.try_into().ok()?, index)?;
@@ -101,15 +103,19 @@ impl SrtpEncryptor {
 
 /// Derives a session key (RFC 3711 section 4.3.1, with a key derivation rate of zero) from the AES-CTR key stream
 /// (section 4.3.3; RFC 6188 section 3 for 256 bits). A 12-byte salt is zero-padded to 14 bytes (RFC 7714 section 11).
-fn derive(master_key: &[u8], master_salt: &[u8], label: u8, out: &mut [u8]) -> Result<(), Unspecified> {
+pub(super) fn derive(master_key: &[u8], master_salt: &[u8], label: u8, out: &mut [u8]) -> Result<(), Unspecified> {
     let mut counter = [0; 16];
     counter[..14].get_mut(..master_salt.len()).ok_or(Unspecified)?.copy_from_slice(master_salt);
     counter[7] ^= label;
-    let algorithm = if master_key.len() == cipher::AES_128_KEY_LEN { &AES_128 } else { &AES_256 };
-    let key = EncryptingKey::ctr(UnboundCipherKey::new(algorithm, master_key)?)?;
     out.fill(0);
-    key.less_safe_encrypt(out, EncryptionContext::Iv128((&counter).into()))?;
+    counter_mode(master_key)?.less_safe_encrypt(out, EncryptionContext::Iv128((&counter).into()))?;
     Ok(())
+}
+
+/// Creates an AES-CTR cipher from a 16- or 32-byte key.
+pub(super) fn counter_mode(key: &[u8]) -> Result<EncryptingKey, Unspecified> {
+    let algorithm = if key.len() == cipher::AES_128_KEY_LEN { &AES_128 } else { &AES_256 };
+    EncryptingKey::ctr(UnboundCipherKey::new(algorithm, key)?)
 }
 
 #[cfg(test)]
