@@ -79,11 +79,6 @@ impl DtsEstimator {
         dts
     }
 
-    /// Whether the stream has declared or shown that it reorders frames.
-    pub const fn is_reordered(&self) -> bool {
-        self.depth.frames > 0
-    }
-
     /// Applies a changed SPS. Keeps the estimated depth if the new SPS does not declare one.
     fn follow(&mut self, codec: &Codec) {
         if let Some(sps) = sps_of(codec).filter(|sps| **sps != self.sps) {

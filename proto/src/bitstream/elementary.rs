@@ -13,9 +13,20 @@ pub struct ElementaryStream {
     samples: Option<SampleClock>,
     /// Created if the container provides no DTS.
     estimated: Option<DtsEstimator>,
-    /// Whether a PES packet has had a DTS.
-    has_pes_dts: bool,
+    pes_dts: PesDts,
 }
+
+/// Where the DTS of a stream's PES packets comes from.
+#[derive(Clone, Copy, Debug)]
+enum PesDts {
+    /// There has been neither a DTS nor reordering. Holds the last PTS.
+    Unknown(Option<i64>),
+    Given,
+    Estimated,
+}
+
+/// A PTS that steps back by a second or more is a restart, not reordering.
+const REORDER_TICKS_MAX: i64 = 90_000;
 
 /// A unit, with the new codec parameters if it changes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +48,7 @@ impl ElementaryStream {
             clock_rate,
             samples: samples.map(SampleClock::new),
             estimated: None,
-            has_pes_dts: false,
+            pes_dts: PesDts::Unknown(None),
         }
     }
 
@@ -57,18 +68,24 @@ impl ElementaryStream {
         self.clock_rate
     }
 
-    /// Processes a video frame from a PES packet, where a missing DTS equals the PTS. A reordered stream that never has
-    /// a DTS gets an estimate instead: GStreamer writes such streams when its input lacks decoding times.
+    /// Processes a video frame from a PES packet, where a missing DTS equals the PTS. If a stream never has a DTS but
+    /// its PTS steps back, it gets estimates from then on: GStreamer writes such streams when its input lacks a DTS.
     pub fn take_pes(
         &mut self,
         track: TrackId,
         payload: Payload,
         (pts, dts): (i64, Option<i64>),
     ) -> Option<ElementaryUnit> {
-        self.has_pes_dts |= dts.is_some();
-        let dts = dts.or(self.has_pes_dts.then_some(pts));
-        let mut taken = self.take(track, payload, (pts, dts), ClockRate::VIDEO)?;
-        if dts.is_none() && !self.estimated.as_ref().is_some_and(DtsEstimator::is_reordered) {
+        let steps_back = |last: i64| (1..REORDER_TICKS_MAX).contains(&last.saturating_sub(pts));
+        self.pes_dts = match self.pes_dts {
+            _ if dts.is_some() => PesDts::Given,
+            PesDts::Unknown(Some(last)) if steps_back(last) => PesDts::Estimated,
+            PesDts::Unknown(_) => PesDts::Unknown(Some(pts)),
+            known => known,
+        };
+        let is_given = matches!(self.pes_dts, PesDts::Given);
+        let mut taken = self.take(track, payload, (pts, is_given.then(|| dts.unwrap_or(pts))), ClockRate::VIDEO)?;
+        if matches!(self.pes_dts, PesDts::Unknown(_)) {
             taken.unit.dts = taken.unit.pts;
         }
         Some(taken)

@@ -84,6 +84,8 @@ pub(super) struct RtpInput {
     /// The packets that wait for the claim, and their size.
     early: (Vec<(Bytes, Now)>, usize),
     ingress: Option<RtpIngress>,
+    /// The latest RTCP packets, for a track whose first report precedes its first packet.
+    reports: Vec<Bytes>,
     /// When the source started, or the last packet of a described track arrived.
     last_media: Now,
     has_media: bool,
@@ -110,6 +112,7 @@ impl RtpInput {
             splitter: is_stream.then(PacketSplitter::default),
             early: (Vec::new(), 0),
             ingress: None,
+            reports: Vec::new(),
             last_media: pull.fabric.clock().now(),
             has_media: false,
         })
@@ -125,10 +128,25 @@ impl RtpInput {
             return;
         }
         match (&mut self.ingress, track) {
-            (Some(ingress), Some(track)) => _ = ingress.rtp(TrackId(track as u8), packet, now),
-            // Each track picks its own reports by their SSRC.
+            (Some(ingress), Some(track)) => {
+                let track = TrackId(track as u8);
+                let is_first = !has_source(ingress, track);
+                ingress.rtp(track, packet, now);
+                if is_first && has_source(ingress, track) {
+                    self.reports.iter().for_each(|report| _ = ingress.rtcp(track, report, now));
+                }
+            }
             (Some(ingress), None) => {
-                (0..self.specs.len()).for_each(|track| _ = ingress.rtcp(TrackId(track as u8), &packet, now));
+                // Each track picks its own reports by their SSRC. One without an SSRC would take any.
+                for track in (0..self.specs.len() as u8).map(TrackId) {
+                    if has_source(ingress, track) {
+                        ingress.rtcp(track, &packet, now);
+                    }
+                }
+                if self.reports.len() == self.specs.len() {
+                    self.reports.remove(0);
+                }
+                self.reports.push(packet);
             }
             (None, _) if self.early.1 < RTP_SOURCE_EARLY_BYTES_MAX => {
                 self.early.1 += packet.len() + size_of::<(Bytes, Now)>();
@@ -137,6 +155,10 @@ impl RtpInput {
             (None, _) => {}
         }
     }
+}
+
+fn has_source(ingress: &RtpIngress, track: TrackId) -> bool {
+    ingress.receiver(track).is_some_and(|receiver| receiver.ssrc().is_some())
 }
 
 impl SocketInput for RtpInput {
@@ -158,9 +180,7 @@ impl SocketInput for RtpInput {
 
     fn begin(&mut self, publication: Publication, now: Now) {
         self.ingress = Some(RtpIngress::new(publication, &self.specs, (REORDER_WAIT, REORDER_PACKETS_MAX), now));
-        // Reports go last, because a track only accepts those of an SSRC that it has seen.
-        let (mut early, _) = core::mem::take(&mut self.early);
-        early.sort_by_key(|(packet, _)| is_rtcp(packet));
+        let (early, _) = core::mem::take(&mut self.early);
         early.into_iter().for_each(|(packet, arrived)| self.packet(packet, arrived));
     }
 

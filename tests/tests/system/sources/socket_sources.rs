@@ -81,9 +81,11 @@ fn check_mpegts(media: Media) {
         ),
     ];
     let paths = ["cut", "large", "in_rtp", "gst", "unix"].map(|path| (path, 0));
-    ways_out::assert_readable(&node, media, &paths);
+    std::thread::scope(|scope| {
+        scope.spawn(|| ways_out::assert_unaltered(&node, media, &paths[..1], &[(Ffmpeg9, Some(Transport::Rtmp))]));
+        ways_out::assert_readable(&node, media, &paths);
+    });
     assert_eq!(node.path("cut").unwrap()["source"]["type"], "mpegtsSource");
-    ways_out::assert_unaltered(&node, media, &paths[..1], &[(Ffmpeg9, Some(Transport::Rtmp))]);
 }
 
 #[test]
