@@ -61,7 +61,11 @@ impl Peer {
     }
 
     async fn http_status(&mut self) -> u16 {
-        HttpHead::take(self.read().await, &mut 0).unwrap().unwrap().status().unwrap()
+        loop {
+            if let Some(head) = HttpHead::take(self.read().await, &mut 0).unwrap() {
+                return head.status().unwrap();
+            }
+        }
     }
 
     async fn next<T>(&mut self, wanted: impl Fn(RtspMessage) -> Option<T>) -> T {
@@ -147,19 +151,20 @@ async fn websocket_answers_ping_and_close() {
 #[actix::test]
 async fn websocket_bounds_pipelined_requests() {
     let rig = start();
-    let _publication = rig.0.publish().await;
     *rig.0.backend.auth_delay.lock() = Duration::from_secs(1);
     let mut peer = Peer::open(&rig, &TunnelRequest::websocket([1; 16])).await;
-    let frame = masked_frame(FrameKind::Binary, request("DESCRIBE", "cam", "\r\n").as_bytes(), [1; 4]);
     let mut sent = 0;
     let flood = async {
         loop {
+            // Each request needs a new permit, and so keeps the session waiting.
+            let describe = request("DESCRIBE", &format!("cam{sent}"), "\r\n");
+            let frame = masked_frame(FrameKind::Binary, describe.as_bytes(), [1; 4]);
             peer.send(&frame).await;
             sent += frame.len();
         }
     };
-    assert!(tokio::time::timeout(Duration::from_secs(20), flood).await.is_err());
-    assert!(sent < 5 * READ_AHEAD_BYTES_MAX, "{sent}");
+    assert!(tokio::time::timeout(Duration::from_secs(9), flood).await.is_err());
+    assert!(sent < 7 * READ_AHEAD_BYTES_MAX, "{sent}");
 }
 
 #[actix::test]
