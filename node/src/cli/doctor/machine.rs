@@ -19,7 +19,7 @@ pub(super) fn running_node(config: &Config, folder: &Path) -> Option<u32> {
 }
 
 pub(super) fn ports(config: &Config, node: Option<u32>) -> Vec<Diagnosis> {
-    let check = |(Listener { key, .. }, address, protocol): (Listener, SocketAddr, IpProtocol)| {
+    let check = |(Listener { key, is_optional, .. }, address, protocol): (Listener, SocketAddr, IpProtocol)| {
         let message = match (ports::taken_by_another(address, protocol), ports::port_owner(address, protocol)) {
             (_, Some(holder)) if Some(holder.pid) == node => return None,
             (Some(taken), Some(_)) => format!("{taken}: stop it, or change `{key}`"),
@@ -29,7 +29,7 @@ pub(super) fn ports(config: &Config, node: Option<u32>) -> Vec<Diagnosis> {
             }
             (None, _) => return None,
         };
-        Some((CheckStatus::Error, message))
+        Some((if is_optional { CheckStatus::Warning } else { CheckStatus::Error }, message))
     };
     let good = node.map_or_else(|| "all are free".into(), |pid| format!("only the running node (pid {pid}) uses them"));
     or_ok(sockets(config).filter_map(check).collect(), good)
