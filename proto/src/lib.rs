@@ -6,7 +6,7 @@
 //! [`limits`].
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
-//! [`sdp`]; [`rtsp`], [`rtmp`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`]; [`wire`], [`query`] and
+//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`]; [`wire`], [`query`] and
 //! [`credentials`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 
@@ -26,6 +26,7 @@ pub mod rtmp;
 pub mod rtp;
 pub mod rtsp;
 pub mod sdp;
+pub mod srt;
 pub mod time;
 pub mod ts;
 pub mod webrtc;

@@ -62,6 +62,12 @@ pub const MP4_SAMPLES_MAX: usize = 100_000;
 /// Maximum media bytes per fragment. Many servers use one fragment per segment; this allows 10 s at 25 Mbit/s.
 pub const MP4_FRAGMENT_BYTES_MAX: usize = 32 << 20;
 
+/// Maximum packets that an SRT connection holds in each direction: 8 s at 20 Mbit/s, 24 MB at most.
+pub const SRT_WINDOW_PACKETS_MAX: usize = 16 << 10;
+
+/// Maximum length of an SRT stream id in bytes, as in libsrt.
+pub const SRT_STREAM_ID_BYTES_MAX: usize = 512;
+
 /// Maximum chunk streams per RTMP connection. Encoders use fewer than ten, and each costs 200 bytes.
 pub const RTMP_CHUNK_STREAMS_MAX: usize = 64;
 

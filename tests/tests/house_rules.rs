@@ -228,7 +228,7 @@ fn proto_modules_use_only_lower_layers() {
         "sdp",
         "opaque",
         "ts mp4",
-        "rtsp rtmp hls recording webrtc",
+        "rtsp rtmp hls recording srt webrtc",
         "wire",
     ];
     assert_layers("proto/src", &layers);
