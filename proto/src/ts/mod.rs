@@ -10,12 +10,14 @@ mod access;
 mod demux;
 mod latm;
 mod packet;
+mod renumber;
 mod tables;
 mod writer;
 
 pub use demux::{DemuxedUnit, PackedAudioDemuxer, TsDemuxer};
 pub use packet::PACKET_BYTES;
-pub use writer::{TsMuxer, carries, segment};
+pub use renumber::TsRenumberer;
+pub use writer::{TsContinuity, TsMuxer, carries, segment};
 
 #[cfg(test)]
 mod tests;

@@ -36,7 +36,7 @@ impl AdaptationField {
 pub(super) struct PidWriter {
     pub(super) pid: u16,
     /// The next packet's continuity counter.
-    counter: u8,
+    pub(super) counter: u8,
 }
 
 impl PidWriter {

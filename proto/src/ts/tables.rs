@@ -10,6 +10,9 @@ pub(super) const FIRST_PID: u16 = 0x100;
 
 const PROGRAM: u16 = 1;
 
+/// The offset of the version in an encoded section.
+const VERSION_AT: usize = 6;
+
 /// A track's entry in the PMT.
 #[derive(Clone, Debug)]
 pub(super) struct PmtStream {
@@ -49,6 +52,31 @@ impl PsiTables {
         }
         let pmt = section(2, PROGRAM, &body);
         Self { association: PidWriter::new(0), map: PidWriter::new(PMT_PID), pat, pmt }
+    }
+
+    /// The continuity counters of the PAT and the PMT, and the PMT's version.
+    pub(super) fn state(&self) -> [u8; 3] {
+        [self.association.counter, self.map.counter, self.pmt[VERSION_AT] >> 1 & 0x1f]
+    }
+
+    pub(super) fn set_state(&mut self, state: [u8; 3]) {
+        let has_new_version = state[2] != self.state()[2];
+        [self.association.counter, self.map.counter, _] = state;
+        if has_new_version {
+            self.pmt[VERSION_AT] = 0xc1 | state[2] << 1;
+            self.pmt.truncate(self.pmt.len() - 4);
+            let checksum = crc32(&self.pmt[1..]);
+            self.pmt.extend_from_slice(&checksum.to_be_bytes());
+        }
+    }
+
+    /// Continues the counters of `old`, with the next version if the program differs.
+    pub(super) fn continue_from(&mut self, old: &Self) {
+        let [association, map, version] = old.state();
+        self.set_state([association, map, version]);
+        if self.pmt != old.pmt {
+            self.set_state([association, map, (version + 1) & 0x1f]);
+        }
     }
 
     /// Writes both tables. `discontinuity` signals that their continuity counters may jump.

@@ -201,3 +201,23 @@ proptest! {
         prop_assert_eq!(found.of(0x100).len() + found.of(0x101).len(), sent);
     }
 }
+
+#[test]
+fn changed_program_gets_the_next_version() {
+    let map_of = |muxer: &mut TsMuxer| {
+        let mut out = Vec::new();
+        muxer.tables(&mut out);
+        let mut found = DemuxResult::default();
+        found.read(&out);
+        let section = found.of(0x1000)[0];
+        assert_eq!(crc32(&section[1..]), 0);
+        (out[PACKET_BYTES + 3] & 0xf, section[6] >> 1 & 0x1f)
+    };
+    let mut muxers = [2, 2, 1].map(|channels| TsMuxer::new(&tracks(Codec::Opus(OpusConfig { channels }))).unwrap());
+    assert_eq!(map_of(&mut muxers[0]), (0, 0));
+    for (index, expected) in [(1, (1, 0)), (2, (2, 1))] {
+        let old = muxers[index - 1].clone();
+        muxers[index].continue_from(&old);
+        assert_eq!(map_of(&mut muxers[index]), expected);
+    }
+}

@@ -31,6 +31,23 @@ pub struct TsMuxer {
     scratch: Vec<u8>,
 }
 
+/// The state that decides the bytes of a track's next unit and of the tables. With it, another muxer of the same
+/// program writes that unit identically.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TsContinuity {
+    tables: [u8; 3],
+    track: u8,
+}
+
+impl TsContinuity {
+    /// The state from which writing the tables leads to this one, if each fits into one packet.
+    #[must_use]
+    pub const fn before_tables(self) -> Self {
+        let [association, map, version] = self.tables;
+        Self { tables: [(association + 15) & 0xf, (map + 15) & 0xf, version], ..self }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct MuxerStream {
     id: TrackId,
@@ -71,6 +88,26 @@ impl TsMuxer {
     /// Writes a unit, unless its track is not in the program.
     pub fn unit(&mut self, unit: &Unit, out: &mut Vec<u8>) {
         self.put(unit, false, out);
+    }
+
+    /// The state before the next unit of `track`; `None` if the track is not in the program.
+    pub fn continuity(&self, track: TrackId) -> Option<TsContinuity> {
+        let stream = self.streams.iter().find(|stream| stream.id == track)?;
+        Some(TsContinuity { tables: self.tables.state(), track: stream.packets.counter })
+    }
+
+    /// Restores a result of [`Self::continuity`].
+    pub fn set_continuity(&mut self, track: TrackId, continuity: TsContinuity) {
+        self.tables.set_state(continuity.tables);
+        if let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == track) {
+            stream.packets.counter = continuity.track;
+        }
+    }
+
+    /// Continues the output of a muxer with other tracks or parameters.
+    pub fn continue_from(&mut self, old: &Self) {
+        self.tables.continue_from(&old.tables);
+        self.streams.iter_mut().zip(&old.streams).for_each(|(new, old)| new.packets = old.packets);
     }
 
     /// Writes a unit. With `to_wrap`, it uses enough packets for the track's next counter to be 0.
