@@ -356,10 +356,12 @@ webrtcTrackGatherTimeout: 2s
 ###############################################
 # SRT
 
-# The SRT server. (not yet)
+# The SRT server.
 srt: yes
-# SRT over UDP. (not yet)
+# SRT over UDP. If the default port is taken, the node runs without it.
 srtAddress: :8890
+# Ports that each serve one path, for devices that send no stream id. `action` is `publish` (default) or `read`.
+srtPathPorts: []
 
 ###############################################
 # MoQ
@@ -434,11 +436,10 @@ pathDefaults:
   # Passphrase for SRT readers; 10 to 79 characters. (not yet)
   srtReadPassphrase: ''
   # Date HLS segments and recordings by the publisher's clock instead of the node's.
+  # Keep the source's absolute timestamps. (not yet)
   useAbsoluteTimestamp: no
   # A new publisher replaces the current one.
   overridePublisher: yes
-  # Passphrase for SRT publishers; 10 to 79 characters. (not yet)
-  srtPublishPassphrase: ''
   # The path can be read even without a publisher.
   alwaysAvailable: no
   # Tracks of the built-in image and silence that play while the path has no publisher.
@@ -531,6 +532,16 @@ pathDefaults:
 
   # The SDP of a plain RTP source.
   rtpSDP: ''
+  # SRT
+
+  # Passphrase for SRT publishers; 10 to 79 characters.
+  srtPublishPassphrase: ''
+  # Passphrase for SRT readers; 10 to 79 characters.
+  srtReadPassphrase: ''
+  # Minimum time for repairing loss. A peer may ask for more.
+  srtLatency: 120ms
+  # How long an SRT peer may be silent; 0 uses `readTimeout`.
+  srtIdleTimeout: 0s
 
   ###############################################
   # MPEG-TS

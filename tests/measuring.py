@@ -20,7 +20,7 @@ def start_node(stack, command, keys, **options):
     """Starts a node that serves only RTSP over TCP, and returns it with its address."""
     folder, rtsp = Path(stack.enter_context(tempfile.TemporaryDirectory())), free_address()
     (folder / "weft.yml").write_text(
-        "dataDir: data\nlogLevel: error\napi: no\nrtmp: no\nhls: no\nwebrtc: no\nrtspTransports: [tcp]\n"
+        "dataDir: data\nlogLevel: error\napi: no\nrtmp: no\nhls: no\nwebrtc: no\nsrt: no\nrtspTransports: [tcp]\n"
         f"rtspAddress: {rtsp}\n{keys}"
     )
     node = start(stack, [*command, "weft.yml"], cwd=folder, **options)

@@ -198,6 +198,12 @@ impl Transport {
 }
 
 impl Capture {
+    /// Starts a client whose command records into the given folder.
+    pub(crate) fn start(client: Client, name: String, command: impl FnOnce(&Path) -> Command) -> Self {
+        let folder = TempDir::new().expect("make a temporary folder");
+        Self { process: Process::start(name, command(folder.path())), client, folder }
+    }
+
     /// Returns the packets recorded so far.
     pub fn recording(&self) -> Recording {
         match self.client {
@@ -252,7 +258,7 @@ pub fn packets(file: &Path, kind: Kind) -> Vec<Packet> {
 ///
 /// ffmpeg guesses DTS values and alters any PTS that contradicts them, so it is given harmless DTS values. The payload
 /// files use synthetic timestamps, because their muxer counts frames and rejects closely spaced ones.
-fn record(ffmpeg: &mut Command, folder: &Path) {
+pub(crate) fn record(ffmpeg: &mut Command, folder: &Path) {
     for kind in ["v", "a"] {
         record_track(ffmpeg, folder, kind);
     }

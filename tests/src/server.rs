@@ -15,7 +15,7 @@ use crate::process::Process;
 use crate::sys::Signal;
 use crate::{http, ports, tools, wait};
 
-/// A running node with RTSP(S), RTMP(S), HLS, WebRTC and the API on free ports. Killed on drop.
+/// A running node with RTSP(S), RTMP(S), HLS, WebRTC, SRT and the API on free ports. Killed on drop.
 #[derive(Debug)]
 pub struct Server {
     /// The process.
@@ -47,6 +47,8 @@ pub struct Ports {
     pub rtmp: u16,
     /// RTMPS.
     pub rtmps: u16,
+    /// SRT.
+    pub srt: u16,
     /// The API.
     pub api: u16,
 }
@@ -68,13 +70,14 @@ impl Ports {
             ice: ports::udp(),
             rtmp: ports::tcp(),
             rtmps: ports::tcp(),
+            srt: ports::udp(),
             api: ports::tcp(),
         }
     }
 
     /// The configuration of a node on these ports, with `more` lines of YAML.
     pub fn configuration(&self, more: &str) -> String {
-        let Self { rtsp, rtsps, rtp, srtp, multicast, rtmp, rtmps, hls, webrtc, ice, api } = self;
+        let Self { rtsp, rtsps, rtp, srtp, multicast, rtmp, rtmps, hls, webrtc, ice, srt, api } = self;
         format!(
             "logLevel: debug\napi: yes\napiAddress: 127.0.0.1:{api}\n\
              rtspEncryption: optional\nrtspServerKey: server.key\nrtspServerCert: server.crt\n\
@@ -87,7 +90,7 @@ impl Ports {
              hlsAddress: 127.0.0.1:{hls}\nhlsServerKey: server.key\nhlsServerCert: server.crt\n\
              webrtcAddress: 127.0.0.1:{webrtc}\nwebrtcLocalUDPAddress: 127.0.0.1:{ice}\n\
              webrtcIPsFromInterfaces: no\nwebrtcAdditionalHosts: [127.0.0.1]\n\
-             srt: no\nmoq: no\n{more}\npaths:\n  all_others:\n",
+             srtAddress: 127.0.0.1:{srt}\nmoq: no\n{more}\npaths:\n  all_others:\n",
             rtp + 1,
             srtp + 1,
             multicast + 1

@@ -78,6 +78,11 @@ pub fn turnserver() -> PathBuf {
     named("WEFT_TURNSERVER", "turnserver", "apt-get install coturn")
 }
 
+/// libsrt's relay between SRT, UDP and files.
+pub fn srt_live_transmit() -> PathBuf {
+    named("WEFT_SRT_LIVE_TRANSMIT", "srt-live-transmit", "apt-get install srt-tools")
+}
+
 /// GStreamer's command line.
 pub fn gst_launch() -> PathBuf {
     named("WEFT_GST_LAUNCH", "gst-launch-1.0", "apt-get install gstreamer1.0-tools")

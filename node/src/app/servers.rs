@@ -10,6 +10,7 @@ pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<crate::protocols::rtmp::RtmpServer>(),
     Protocol::of::<crate::protocols::hls::HlsServer>(),
     Protocol::of::<crate::protocols::webrtc::WebrtcServer>(),
+    Protocol::of::<crate::protocols::srt::SrtServer>(),
     Protocol::of::<crate::protocols::socket_source::MpegtsSource>(),
     Protocol::of::<crate::protocols::socket_source::RtpSource>(),
 ];

@@ -227,6 +227,13 @@ pub const HTTP_BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Concurrent requests on one HTTP/2 connection.
 pub const HTTP2_STREAMS_MAX: u32 = 64;
 
+/// Bytes that all SRT publishers hold for their latency or until their tracks are known: 400 streams of 10 Mbit/s with
+/// one second each. Beyond that, publishers that hold more than [`SRT_BUFFERED_BYTES_FREE`] are disconnected.
+pub const SRT_BUFFERED_BYTES_MAX: usize = 512 << 20;
+
+/// Bytes that an SRT publisher may always hold: 200 ms at 10 Mbit/s.
+pub const SRT_BUFFERED_BYTES_FREE: usize = 256 << 10;
+
 /// WebRTC sessions of this node.
 pub const WEBRTC_SESSIONS_MAX: usize = 20_000;
 

@@ -69,11 +69,31 @@ fn field(name: &str, value: &Json) -> Json {
 /// Redacts the password in `rtsp://user:pass@host`; `None` if there is no password.
 fn without_password(text: &str) -> Option<String> {
     let (scheme, rest) = text.split_once("://")?;
+    if scheme == "srt" {
+        return without_secret_options(text);
+    }
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
     let (credentials, host) = authority.rsplit_once('@')?;
     let (user, password) = credentials.split_once(':')?;
     (!password.is_empty()).then(|| format!("{scheme}://{user}:{REDACTED}@{host}{path}"))
+}
+
+/// Redacts the options of an `srt://` URL that hold secrets: the passphrase, and a stream id with more than a path.
+fn without_secret_options(url: &str) -> Option<String> {
+    let is_plain = |id: &str| {
+        ["read:", "publish:"]
+            .iter()
+            .any(|action| id.strip_prefix(action).is_some_and(|path| !path.contains([':', '%'])))
+    };
+    let redact = |pair: &str| match pair.split_once('=') {
+        Some((name @ ("passphrase" | "streamid"), value)) if name == "passphrase" || !is_plain(value) => {
+            format!("{name}={REDACTED}")
+        }
+        _ => pair.to_owned(),
+    };
+    let (base, query) = url.split_once('?')?;
+    Some(format!("{base}?{}", query.split('&').map(redact).collect::<Vec<_>>().join("&"))).filter(|shown| shown != url)
 }
 
 /// Restores the secrets in a value that a client wrote back with placeholders, using the old value.
@@ -253,5 +273,14 @@ mod tests {
         assert_eq!(with_secrets(&Kind::Text, &hidden, Some(&url)), Some(url.clone()));
         assert_eq!(with_secrets(&Kind::Text, &json!("rtsp://me:<redacted>@elsewhere"), Some(&url)), None);
         assert_eq!(shown(&Kind::Text, &json!("rtsp://cam/one")), "rtsp://cam/one");
+    }
+
+    #[test]
+    fn secret_url_options_are_redacted() {
+        let url = json!("srt://h:1?streamid=read:a:joe:pw&latency=200&passphrase=0123456789");
+        let hidden = shown(&Kind::Text, &url);
+        assert_eq!(hidden, "srt://h:1?streamid=<redacted>&latency=200&passphrase=<redacted>");
+        assert_eq!(with_secrets(&Kind::Text, &hidden, Some(&url)), Some(url));
+        assert_eq!(shown(&Kind::Text, &json!("srt://h:1?streamid=read:a")), "srt://h:1?streamid=read:a");
     }
 }

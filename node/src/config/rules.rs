@@ -25,6 +25,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     auth::check(layers, config);
     catch_alls(layers);
     sources(layers, config);
+    passphrases(layers, config);
     super::filler::check(layers, config);
     super::record::check(layers, config);
     super::redirect::check(layers, config);
@@ -142,6 +143,18 @@ fn trusted_proxies(layers: &mut Layers, config: &Config) {
     }
 }
 
+/// A passphrase of the wrong length locks all clients out. It is only a warning, because 0.1.0 accepted any.
+fn passphrases(layers: &mut Layers, config: &Config) {
+    for (name, path) in config.paths.iter() {
+        for key in ["srtPublishPassphrase", "srtReadPassphrase"] {
+            if path.protocol_keys.is_set(key) && !(10..=79).contains(&path.protocol_keys.text(key).len()) {
+                let message = format!("path `{name}`: clients cannot use `{key}` unless it has 10 to 79 characters");
+                report(layers, Some(name), Violation::warning(&[key], message));
+            }
+        }
+    }
+}
+
 fn catch_alls(layers: &mut Layers) {
     let mut names = layers.paths.iter().filter(|(name, _)| is_catch_all(name));
     if let (Some((first, _)), Some((second, layer))) = (names.next(), names.next()) {
@@ -152,7 +165,7 @@ fn catch_alls(layers: &mut Layers) {
 }
 
 /// The source schemes that MediaMTX supports and this version does not.
-const UNSERVED_SCHEMES: &[&str] = &["srt", "moq", "moqs", "moqt", "moqts"];
+const UNSERVED_SCHEMES: &[&str] = &["moq", "moqs", "moqt", "moqts"];
 
 fn sources(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {

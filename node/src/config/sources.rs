@@ -68,8 +68,9 @@ pub(super) fn mistake(config: &SourceConfig) -> Option<String> {
         return Some("`$MTX_QUERY` in `source` would let readers choose the host: put it after `?`".to_owned());
     }
     let (scheme, rest) = url.split_once("://")?;
-    // A source that listens has a file or an optional address instead of a host. It reports mistakes when it starts.
-    if matches!(scheme.split('+').next(), Some("udp" | "unix")) {
+    // A source that listens has a file or an optional address instead of a host, and an SRT stream id may contain
+    // `#`. These sources report mistakes when they start.
+    if matches!(scheme.split('+').next(), Some("udp" | "unix" | "srt")) {
         return None;
     }
     let end = rest.find(['/', '?', '#']);

@@ -232,7 +232,7 @@ fn errors_do_not_reveal_secrets() {
 #[test]
 fn ineffective_keys_cause_warnings() {
     let text = "
-srtAddress: :9000
+moqQUICAddress: :9000
 rtmp: yes
 multicastSRTPPort: 8006
 protocols: [tcp]
@@ -240,18 +240,18 @@ rtspDisable: yes
 cluster: {node: a, bootstrap: {expect: 3, peers: [\"a:8700\"]}}
 paths:
   a: {moqTransport: webtransport}
-  b: {moqTransport: webtransport, source: 'srt://host:12', publishUser: joe, publishPass: x}
+  b: {moqTransport: webtransport, source: 'moq://host:12', publishUser: joe, publishPass: x}
 ";
     let case = case(text).env(&[("MTX_LOGLEVLE", "x")]);
     assert_eq!(
         case.warnings(),
         [
-            "weft.yml:2:1: `srtAddress` is accepted, but this version does not support it yet: it has no effect",
+            "weft.yml:2:1: `moqQUICAddress` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:5:1: `protocols` is deprecated; write `rtspTransports`",
             "weft.yml:6:1: `rtspDisable` is deprecated; write `rtsp` with the opposite value",
             "weft.yml:9:7: `moqTransport` is accepted, but this version does not support it yet: it has no \
              effect (set 2 times)",
-            "weft.yml:10:35: path `b`: this version does not pull `srt` sources yet; it stays empty",
+            "weft.yml:10:35: path `b`: this version does not pull `moq` sources yet; it stays empty",
             "weft.yml:10:60: `publishUser` is deprecated; write `authInternalUsers`",
             "weft.yml:10:78: `publishPass` is deprecated; write `authInternalUsers`",
             "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
@@ -461,4 +461,25 @@ fn unusable_sources_only_warn() {
         warnings[0].contains("`rpicam-vid`") && warnings[1].contains("needs its description in `rtpSDP`"),
         "{warnings:?}"
     );
+}
+
+#[test]
+fn path_ports_are_checked() {
+    for (entries, message) in [
+        ("{path: a}", "needs an `address`"),
+        ("{address: ':9001'}", "needs a valid `path`"),
+        ("{address: ':9001', path: a, action: both}", "needs an `action`"),
+        ("{address: ':9001', path: a}, {address: ':9001', path: b}", "lists port 9001 twice"),
+        ("{address: ':8000', path: a}", "both use UDP port 8000"),
+    ] {
+        let errors = case(&format!("srtPathPorts: [{entries}]\n")).errors();
+        assert!(errors.contains(message), "{errors}");
+    }
+}
+
+#[test]
+fn settings_from_before_srt_still_load() {
+    let text = "webrtcLocalUDPAddress: :8890\npaths:\n  a: {srtReadPassphrase: short}\n  b: {source: 'srt://:9000'}\n";
+    let warning = "weft.yml:3:7: path `a`: clients cannot use `srtReadPassphrase` unless it has 10 to 79 characters";
+    assert_eq!(case(text).warnings(), [warning]);
 }

@@ -4,4 +4,5 @@ pub mod hls;
 pub mod rtmp;
 pub mod rtsp;
 pub mod socket_source;
+pub mod srt;
 pub mod webrtc;

@@ -1,6 +1,6 @@
 //! MediaMTX's names and labels for sessions, connections and muxers. Dashboards depend on them, so they never change.
 
-use self::FigureValue::{Counter, Gauge};
+use self::FigureValue::{Counter, CounterField, Gauge, GaugeField};
 use crate::serve::session::registry::SessionCounters;
 
 /// The series of one kind of item.
@@ -24,6 +24,9 @@ pub(super) struct Figure {
 pub(super) enum FigureValue {
     Counter(fn(&SessionCounters<u64>) -> u64),
     Gauge(fn(&SessionCounters<u64>) -> f64),
+    /// The field of the item in the API that is named like the suffix.
+    CounterField,
+    GaugeField,
 }
 
 pub(super) const GROUPS: &[SeriesGroup] = &[
@@ -36,8 +39,8 @@ pub(super) const GROUPS: &[SeriesGroup] = &[
     group("rtmp_conns", SESSION, &[BYTES, &[DISCARDED]]),
     group("rtmps_conns", SESSION, &[BYTES, &[DISCARDED]]),
     group("webrtc_sessions", SESSION, &[BYTES, PACKETS, &[DISCARDED]]),
+    group("srt_conns", SESSION, &[LINK, &[DISCARDED]]),
     // Weft lacks these features. The series match an idle MediaMTX, so that sums over all protocols have a result.
-    group("srt_conns", SESSION, &[SRT]),
     group("moq_sessions", SESSION, &[&[figure("inbound_bytes outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
     group("forward_dests", &[], &[&[figure("outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
 ];
@@ -74,17 +77,17 @@ const PACKET_ERRORS: &[Figure] = &[
     Figure { suffixes: "outbound_rtp_packets_discarded", ..DISCARDED },
 ];
 
-const SRT: &[Figure] = &[
+const LINK: &[Figure] = &[
     figure(
         "bytes_received bytes_received_belated bytes_received_drop bytes_received_loss bytes_received_retrans \
          bytes_received_undecrypt bytes_received_unique bytes_retrans bytes_send_drop bytes_sent bytes_sent_unique \
-         outbound_frames_discarded packets_received packets_received_ack packets_received_belated \
+         packets_received packets_received_ack packets_received_belated \
          packets_received_drop packets_received_km packets_received_loss packets_received_nak \
          packets_received_retrans packets_received_undecrypt packets_received_unique packets_retrans \
          packets_send_drop packets_send_loss packets_sent packets_sent_ack packets_sent_km packets_sent_nak \
          packets_sent_unique us_snd_duration",
-        NOT_SERVED,
-        Counter(|_| 0),
+        "The connection's total of the same name in the API.",
+        CounterField,
     ),
     figure(
         "bytes_avail_receive_buf bytes_avail_send_buf bytes_mss bytes_receive_buf bytes_send_buf \
@@ -92,8 +95,8 @@ const SRT: &[Figure] = &[
          ms_rtt ms_send_buf ms_send_tsb_pd_delay packets_flight_size packets_flow_window packets_receive_buf \
          packets_received_avg_belated_time packets_received_loss_rate packets_reorder_tolerance packets_send_buf \
          packets_send_loss_rate us_packets_send_period",
-        NOT_SERVED,
-        Gauge(|_| 0.0),
+        "The connection's current figure of the same name in the API.",
+        GaugeField,
     ),
 ];
 

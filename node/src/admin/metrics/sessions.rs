@@ -1,5 +1,7 @@
 //! The series of sessions, connections and muxers, from the lists that their servers offer to the API.
 
+use std::collections::HashMap;
+
 use super::filter::{ItemFilter, ScrapeFilter};
 use super::groups::{Figure, FigureValue, GROUPS, NOT_SERVED, SeriesGroup};
 use super::page::{LabelSet, MetricsPage};
@@ -25,7 +27,7 @@ pub(super) async fn write(
             count.value(rows.len());
             continue;
         }
-        let items: Vec<_> = rows.into_iter().map(|row| (labels(group, &row), counters(&row))).collect();
+        let items: Vec<_> = rows.iter().map(|row| (labels(group, row), ItemFigures::of(group, row))).collect();
         count.each_or_zero(&items, |_| 1).await;
         for figures in group.figures {
             write_figures(page, group.name, figures, &items).await;
@@ -33,18 +35,44 @@ pub(super) async fn write(
     }
 }
 
-async fn write_figures(
-    page: &mut MetricsPage,
-    group: &str,
-    figures: &[Figure],
-    items: &[(LabelSet, SessionCounters<u64>)],
-) {
+/// The values of one item.
+struct ItemFigures {
+    counters: SessionCounters<u64>,
+    /// The numbers in its API item by lowercase name, if its group has series of them.
+    fields: HashMap<String, f64>,
+}
+
+impl ItemFigures {
+    fn of(group: &SeriesGroup, row: &CollectionRow) -> Self {
+        let mut figures = group.figures.iter().copied().flatten();
+        let item = figures.any(|figure| matches!(figure.value, FigureValue::CounterField)).then(&row.render);
+        let fields = item.iter().filter_map(|item| item.as_object()).flatten();
+        let fields = fields.filter_map(|(name, value)| Some((name.to_ascii_lowercase(), value.as_f64()?))).collect();
+        Self { counters: counters(row), fields }
+    }
+
+    fn field(&self, suffix: &str) -> f64 {
+        // MediaMTX spells this one differently in the API.
+        let name = if suffix == "bytes_mss" { "bytemss".to_owned() } else { suffix.replace('_', "") };
+        self.fields.get(&name).copied().unwrap_or_default()
+    }
+}
+
+async fn write_figures(page: &mut MetricsPage, group: &str, figures: &[Figure], items: &[(LabelSet, ItemFigures)]) {
     for Figure { suffixes, help, value } in figures {
         for suffix in suffixes.split(' ') {
             let name = [group, suffix].join("_");
             match value {
-                FigureValue::Counter(value) => page.counter(&name, help).each_or_zero(items, value).await,
-                FigureValue::Gauge(value) => page.gauge(&name, help).each_or_zero(items, value).await,
+                FigureValue::Counter(value) => {
+                    page.counter(&name, help).each_or_zero(items, |item| value(&item.counters)).await;
+                }
+                FigureValue::Gauge(value) => {
+                    page.gauge(&name, help).each_or_zero(items, |item| value(&item.counters)).await;
+                }
+                FigureValue::CounterField => {
+                    page.counter(&name, help).each_or_zero(items, |item| item.field(suffix) as u64).await;
+                }
+                FigureValue::GaugeField => page.gauge(&name, help).each_or_zero(items, |item| item.field(suffix)).await,
             }
         }
     }

@@ -183,7 +183,6 @@ fn server_groups() -> impl Iterator<Item = KeyGroup> {
     let protocols =
         sections().filter(|section| !section.keys.is_empty()).map(|section| group(section.title, section.keys));
     http.into_iter().chain(protocols).chain([
-        group("SRT", servers::SRT),
         group("MoQ", servers::MOQ),
         group("ACME", super::acme::KEYS),
     ])

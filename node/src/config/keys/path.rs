@@ -1,6 +1,6 @@
 //! Keys of a path.
 
-use super::Kind::{Bool, Choice, Duration, Int, Records, Secret, Size, Text, Texts};
+use super::Kind::{Bool, Choice, Duration, Int, Records, Size, Text, Texts};
 use super::{CENTURY, DAY, Key, key};
 
 pub(super) static SOURCE: &[Key] = &[
@@ -38,10 +38,8 @@ pub(super) static SOURCE: &[Key] = &[
     .shared()
     .served(),
     key("maxReaders", Int(0, i64::MAX), "0", "Maximum number of readers; 0 is no limit.").shared().served(),
-    key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared(),
     key("useAbsoluteTimestamp", Bool, "no", "Date HLS segments and recordings by the publisher's clock instead of the node's.").shared().since("0.2.0"),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
-    key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.").shared(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),
     key(
         "alwaysAvailableTracks",

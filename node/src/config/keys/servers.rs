@@ -45,9 +45,6 @@ pub(super) static PPROF: &[Key] = &http_server!(identity, "pprof", ":9999", "no"
 pub(super) static PLAYBACK: &[Key] =
     &http_server!(Key::served, "playback", ":9996", "no", "Serves recordings.", ORIGINS);
 
-pub(super) static SRT: &[Key] =
-    &[key("srt", Bool, "yes", "The SRT server."), key("srtAddress", Address, ":8890", "SRT over UDP.")];
-
 pub(super) static MOQ: &[Key] = &[
     key("moq", Bool, "yes", "The Media over QUIC server."),
     key("moqHTTP2Address", Address, ":8892", "Web pages, over TCP."),

@@ -5,3 +5,4 @@ pub mod rtp;
 pub mod rtp_reader;
 #[cfg(test)]
 pub mod tests;
+pub mod ts;

@@ -7,6 +7,7 @@ use weft_cluster::stream::{Delivery, Join, Start, Times};
 use weft_proto::media::Payload;
 
 use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
+use super::ts::{TsEgresses, TsReader};
 use crate::serve::session::testing::{TestNode, cam, frame, session_info};
 
 /// Publishes frames of the given sizes and returns a reader's deliveries.
@@ -49,4 +50,30 @@ async fn repacked_unit_keeps_sequence_numbers() {
     let before = pack_all();
     assert!(first.upgrade().is_none(), "unused packets are freed");
     assert_eq!(pack_all(), before);
+}
+
+fn mux_all<'a>(reader: &mut TsReader, deliveries: impl IntoIterator<Item = &'a Delivery>) -> Vec<bytes::Bytes> {
+    deliveries.into_iter().map(|delivery| reader.packets(delivery).unwrap()).collect()
+}
+
+#[actix::test]
+async fn late_ts_reader_rejoins_the_shared_packets() {
+    let ((subscription, all), egresses) = (delivered(&[10_000; 60]).await, TsEgresses::default());
+    let [mut first, mut late] = [(); 2].map(|()| egresses.reader(subscription.stream()));
+    let (shared, again) = (mux_all(&mut first, &all), mux_all(&mut late, &all));
+    assert_eq!(shared, again);
+    assert_ne!(shared[0].as_ptr(), again[0].as_ptr(), "old packets are freed");
+    assert_eq!(shared[59].as_ptr(), again[59].as_ptr());
+}
+
+#[actix::test]
+async fn ts_reader_that_skips_has_tables_and_no_counter_jump() {
+    let ((subscription, all), egresses) = (delivered(&[1_000; 20]).await, TsEgresses::default());
+    let [mut first, mut skipping] = [(); 2].map(|()| egresses.reader(subscription.stream()));
+    mux_all(&mut first, &all);
+    let bytes = mux_all(&mut skipping, all.iter().skip(1).step_by(2)).concat();
+    assert_eq!(bytes[..3], [0x47, 0x40, 0], "starts with the PAT");
+    let video = bytes.chunks(188).filter(|packet| [packet[1] & 0x1f, packet[2]] == [1, 0]);
+    let counters: Vec<u8> = video.map(|packet| packet[3] & 0xf).collect();
+    assert!(counters.len() >= 60 && counters.windows(2).all(|pair| pair[1] == (pair[0] + 1) & 0xf), "{counters:?}");
 }

@@ -52,6 +52,11 @@ impl Listeners {
         self.sockets.is_empty()
     }
 
+    /// Whether a socket for `key` is left. A key with several addresses has one for each.
+    pub fn has(&self, key: &str) -> bool {
+        self.sockets.iter().any(|(declared, _)| declared.key == key)
+    }
+
     /// The server's certificate, if it has an encrypted listener.
     pub const fn tls(&self) -> Option<&TlsAcceptor> {
         self.tls.as_ref()

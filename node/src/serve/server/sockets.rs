@@ -63,7 +63,12 @@ impl Sockets {
 
     /// The bound address of the listener for `key`, if it is open.
     pub fn local_addr(&self, key: &str) -> Option<SocketAddr> {
-        self.find(key)?.local_addr()
+        self.local_addrs(key).next()
+    }
+
+    /// The bound addresses of a key that may declare several listeners.
+    pub fn local_addrs(&self, key: &str) -> impl Iterator<Item = SocketAddr> {
+        self.bound.iter().filter(move |bound| bound.declared.key == key).filter_map(BoundListener::local_addr)
     }
 
     /// The proxies trusted to report the client's address.
@@ -88,8 +93,10 @@ impl Sockets {
         Listeners::new(sockets.collect(), tls, self.trusted_proxies.clone(), self.write_timeout, generation)
     }
 
-    fn find(&self, key: &str) -> Option<&BoundListener> {
-        self.bound.iter().find(|bound| bound.declared.key == key)
+    /// The listener that `next` continues: the one with its key, and with its port if the key has several.
+    fn find(&self, next: &Listener) -> Option<&BoundListener> {
+        let same_key = self.bound.iter().filter(|bound| bound.declared.key == next.key);
+        same_key.min_by_key(|bound| bound.declared.address.port != next.address.port)
     }
 
     /// Returns `None`, with a warning, for an optional listener whose port is taken.
@@ -122,7 +129,7 @@ impl Sockets {
                 bind::tcp(what, at, workers, holders)?.into_iter().map(Socket::from).collect()
             })
         };
-        let sockets = match self.find(declared.key) {
+        let sockets = match self.find(&declared) {
             Some(old) if old.declared.address == *address => old.sockets.clone(),
             old => {
                 let resolved = resolve(what, address)?;

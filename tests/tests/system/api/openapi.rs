@@ -71,7 +71,7 @@ fn idle_and_unsupported_routes_match_mediamtx() {
         ("GET /v3/paths/forward/list", 400),
         ("GET /v3/paths/forward/list?path=other", 404),
         ("GET /v3/paths/forward/get?path=idle&id=00000000-0000-4000-8000-000000000000", 404),
-        ("GET /v3/srtconns/list", 404),
+        ("GET /v3/moqsessions/list", 404),
         ("GET /v3/paths/list?page=1&page=2", 400),
     ] {
         let answer = send(&server, route, "", &Value::Null);

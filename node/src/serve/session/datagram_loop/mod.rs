@@ -27,6 +27,7 @@ use super::deferred::Deferred;
 use super::reading::Reading;
 use super::registry::SessionRecord;
 use super::{Services, SessionEnd};
+use crate::hooks::ActiveHook;
 use crate::io::worker::udp::{Datagram, UdpInbox};
 
 /// The protocol-specific part of a session. Returning an error ends it.
@@ -88,13 +89,21 @@ pub struct Flow<S: DatagramSession> {
     deferred: Deferred<S>,
     /// When the socket became blocked.
     blocked_since: Option<Now>,
+    connect_hook: Option<Box<ActiveHook>>,
 }
 
 impl<S: DatagramSession> Flow<S> {
     /// The caller routes the client's datagrams to `inbox`.
     pub fn new(services: Arc<Services>, record: Arc<SessionRecord>, inbox: Arc<UdpInbox<S::Tag>>) -> Self {
         record.attach_hooks(&services.hooks);
-        Self { services, record, inbox, deferred: Deferred::idle(), blocked_since: None }
+        Self { services, record, inbox, deferred: Deferred::idle(), blocked_since: None, connect_hook: None }
+    }
+
+    /// Runs `runOnConnect` now and `runOnDisconnect` at the end, for a protocol whose sessions are connections.
+    #[must_use]
+    pub fn with_connect_hook(mut self) -> Self {
+        self.connect_hook = self.record.connect_hook(&self.services.hooks);
+        self
     }
 
     /// Runs `work` concurrently with the session, then passes its result to `finish`. `work` must have its own
