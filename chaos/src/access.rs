@@ -18,7 +18,7 @@ pub struct AccessArgs {
     /// Read NAME:PASSWORD from a file [env: WEFT_CHAOS_USER_FILE]
     #[arg(long, value_name = "FILE", group = "login")]
     user_file: Option<PathBuf>,
-    /// A token: sent as Bearer over HTTP, and as ?jwt= over RTSP and RTMP [env: WEFT_CHAOS_TOKEN]
+    /// A token: sent as Bearer over HTTP, as ?jwt= over RTSP and RTMP, and as the password over SRT [env: WEFT_CHAOS_TOKEN]
     #[arg(long, group = "login", allow_hyphen_values = true)]
     token: Option<String>,
     /// Read the token from a file [env: WEFT_CHAOS_TOKEN_FILE]

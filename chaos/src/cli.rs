@@ -32,8 +32,8 @@ pub enum Command {
 /// Arguments of `weft-chaos load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadArgs {
-    /// URL to publish to: RTSP, RTMP, or whip://HOST:8889/PATH for WebRTC. With several publishers, the paths are
-    /// numbered PATH-0, PATH-1, ...
+    /// URL to publish to: RTSP, RTMP, srt://HOST:8890/PATH, or whip://HOST:8889/PATH for WebRTC. With several
+    /// publishers, the paths are numbered PATH-0, PATH-1, ...
     #[arg(long, value_name = "URL", default_value = "rtsp://127.0.0.1:8554/load")]
     pub publish: Url,
     /// Number of publishers; use 0 to read an existing stream.

@@ -15,6 +15,7 @@ pub mod reader;
 pub mod rtmp;
 pub mod rtp;
 pub mod rtsp;
+pub mod srt;
 pub mod stamp;
 pub mod stream;
 pub mod trust;

@@ -12,7 +12,7 @@ use super::h264::Unit;
 use super::hls::{self, HlsViewer};
 use super::stream::Stream;
 use super::trust::Trust;
-use super::{aac, rtmp, rtsp, webrtc};
+use super::{aac, rtmp, rtsp, srt, webrtc};
 
 /// The transport that carries the media.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, clap::ValueEnum, serde::Serialize)]
@@ -125,6 +125,8 @@ pub enum MediaTransport {
     },
     /// SRTP, SRTCP and ICE checks, multiplexed on one UDP socket.
     Srtp(Box<webrtc::WhepReader>),
+    /// MPEG-TS over SRT.
+    Srt(Box<srt::SrtReader>),
     /// RTMP messages in the control connection.
     Messages {
         /// The connection's chunk parser.
@@ -162,6 +164,7 @@ pub fn publish(url: &Url, transport: Transport, offer: StreamParams<'_>) -> Resu
         Scheme::Rtsp => Ok(Box::new(rtsp::record(&url.plain(), transport, offer)?)),
         Scheme::Http => Err(ProbeError::Url { url: url.to_string(), reason: "cannot publish to an HLS URL" }),
         Scheme::Rtmp => Ok(Box::new(rtmp::record(url, offer)?)),
+        Scheme::Srt => Ok(Box::new(srt::record(url, offer)?)),
         Scheme::Webrtc => Ok(Box::new(webrtc::record(url, offer)?)),
     }
 }
@@ -173,6 +176,7 @@ pub fn read(url: &Url, transport: Transport, rtcp: RtcpMode) -> Result<ReaderSes
         Scheme::Rtsp => rtsp::play(&url.plain(), transport),
         Scheme::Http => hls::watch(url),
         Scheme::Rtmp => rtmp::play(url),
+        Scheme::Srt => srt::play(url),
         Scheme::Webrtc => webrtc::play(url, rtcp),
     }
 }
@@ -188,10 +192,12 @@ pub enum Scheme {
     Http,
     /// WebRTC with WHEP or WHIP (RFC 9725) signalling over HTTP.
     Webrtc,
+    /// SRT in live mode, as a caller.
+    Srt,
 }
 
 impl Scheme {
-    const ALL: [Self; 4] = [Self::Rtsp, Self::Rtmp, Self::Http, Self::Webrtc];
+    const ALL: [Self; 5] = [Self::Rtsp, Self::Rtmp, Self::Http, Self::Webrtc, Self::Srt];
 
     /// Returns the scheme's URL prefix.
     const fn prefix(self) -> &'static str {
@@ -200,6 +206,7 @@ impl Scheme {
             Self::Rtmp => "rtmp://",
             Self::Http => "http://",
             Self::Webrtc => "whep://",
+            Self::Srt => "srt://",
         }
     }
 
@@ -210,6 +217,7 @@ impl Scheme {
             _ if is_encrypted => 443,
             Self::Rtsp => 554,
             Self::Rtmp => 1935,
+            Self::Srt => 8890,
             Self::Http | Self::Webrtc => 80,
         }
     }
@@ -307,7 +315,7 @@ impl FromStr for Url {
             Scheme::ALL.into_iter().map(|scheme| (scheme.prefix(), scheme, None)).chain(explicit).chain(whip);
         let found = known.find_map(|(prefix, scheme, transport)| Some((scheme, transport, url.strip_prefix(prefix)?)));
         let (scheme, transport, rest) = found.ok_or_else(|| {
-            wrong("the URL must start with rtsp(s)://, rtmp(s)://, whip(s)://, whep(s):// or http(s)://")
+            wrong("the URL must start with rtsp(s)://, rtmp(s)://, srt://, whip(s)://, whep(s):// or http(s)://")
         })?;
         let (authority, path) = rest.split_once('/').ok_or_else(|| wrong("a path is missing"))?;
         let (user, host) = match authority.rsplit_once('@') {
@@ -319,7 +327,7 @@ impl FromStr for Url {
         let path = match scheme {
             Scheme::Http => path.strip_suffix("/index.m3u8").unwrap_or(path),
             Scheme::Webrtc => path.strip_suffix("/whep").or(path.strip_suffix("/whip")).unwrap_or(path),
-            Scheme::Rtsp | Scheme::Rtmp => path,
+            Scheme::Rtsp | Scheme::Rtmp | Scheme::Srt => path,
         };
         if host.is_empty() || path.is_empty() {
             return Err(wrong("host or path is missing"));

@@ -14,7 +14,10 @@ const LEGEND: &str = "Figures are median / worst over the runs, or median / p99 
 /// Renders one row per experiment, followed by a list of the runs that were skipped or had an unexpected result.
 pub(crate) fn markdown(experiments: &[Vec<Journal>]) -> String {
     let protocols = Protocol::ALL.map(Protocol::title).join(" | ");
-    let mut text = format!("| Experiment | As expected | {protocols} | Against its aims |\n{}|\n", "|---".repeat(8));
+    let mut text = format!(
+        "| Experiment | As expected | {protocols} | Against its aims |\n{}|\n",
+        "|---".repeat(3 + Protocol::ALL.len())
+    );
     let (skipped, run): (Vec<_>, Vec<_>) = experiments.iter().partition(|runs| runs[0].status == RunStatus::Skipped);
     for runs in &run {
         let good = runs.iter().filter(|run| run.is_as_expected()).count();

@@ -188,10 +188,11 @@ pub(crate) enum Protocol {
     Rtmp,
     Hls,
     Webrtc,
+    Srt,
 }
 
 impl Protocol {
-    pub(crate) const ALL: [Self; 5] = [Self::Rtsp, Self::RtspUdp, Self::Rtmp, Self::Hls, Self::Webrtc];
+    pub(crate) const ALL: [Self; 6] = [Self::Rtsp, Self::RtspUdp, Self::Rtmp, Self::Hls, Self::Webrtc, Self::Srt];
 
     pub(crate) const fn title(self) -> &'static str {
         match self {
@@ -200,6 +201,7 @@ impl Protocol {
             Self::Rtmp => "RTMP",
             Self::Hls => "HLS",
             Self::Webrtc => "WebRTC",
+            Self::Srt => "SRT",
         }
     }
 }

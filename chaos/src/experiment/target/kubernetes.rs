@@ -86,7 +86,7 @@ impl Pods {
                 }
             };
         node.namespace = Some(self.namespace.clone());
-        node.urls.retain(|protocol, _| !matches!(protocol, Protocol::RtspUdp | Protocol::Webrtc));
+        node.urls.retain(|protocol, _| !matches!(protocol, Protocol::RtspUdp | Protocol::Webrtc | Protocol::Srt));
         let pod =
             Pod { name, uid: pod["metadata"]["uid"].clone(), node: Arc::new(node), forwarder, ports: ports.clone() };
         if let Some(before) = self.pods.lock().insert(pod.node.name.clone(), pod) {

@@ -19,7 +19,8 @@ use crate::experiment::schema::{Action, ClusterSpec, Experiment};
 use crate::sys::process::{self, Signal};
 
 /// Configuration keys of a node's listeners, in port order. The first two ports of a block are reserved for the mesh.
-const LISTENERS: [&str; 9] = ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP"];
+const LISTENERS: [&str; 10] =
+    ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP", "srt"];
 
 pub(crate) struct LocalCluster {
     /// The binary used for the next node start.

@@ -87,6 +87,11 @@ impl Viewer {
     /// Returns how often the node was killed. A WebRTC reader has no connection that closes; a browser would notice
     /// through its ICE checks, while this reader watches the count.
     fn kills(&self, run: &Run) -> u32 {
-        run.seen.lock().nodes.get(&self.node).filter(|_| self.protocol == Protocol::Webrtc).map_or(0, |node| node.kills)
+        run.seen
+            .lock()
+            .nodes
+            .get(&self.node)
+            .filter(|_| matches!(self.protocol, Protocol::Webrtc | Protocol::Srt))
+            .map_or(0, |node| node.kills)
     }
 }

@@ -94,6 +94,9 @@ impl Connection {
             MediaTransport::Srtp(reading) => {
                 added = added.and_then(|()| epoll.add(reading.socket(), token | LANE_VIDEO));
             }
+            MediaTransport::Srt(reader) => {
+                added = added.and_then(|()| epoll.add(reader.socket(), token | LANE_VIDEO));
+            }
             MediaTransport::Datagrams { video, audio } => {
                 added = added.and_then(|()| epoll.add(&video.0, token | LANE_VIDEO));
                 if let Some((audio, _)) = audio {
@@ -118,6 +121,11 @@ impl Connection {
                         return 0;
                     }
                 }
+            }
+            (_, MediaTransport::Srt(reader)) => {
+                let bytes = reader.receive(&mut scratch.whole);
+                self.stats.ended |= bytes.is_none();
+                return bytes.unwrap_or(0);
             }
             (LANE_VIDEO, MediaTransport::Datagrams { video, .. }) => {
                 datagrams(&video.0, scratch, &mut self.stats, |stats, packet, now| {
@@ -180,10 +188,14 @@ impl Connection {
         parsed.is_ok()
     }
 
-    /// Runs pending WebRTC loss recovery. Returns true, which is rare, if it must run again soon even without input.
+    /// Runs pending WebRTC loss recovery and SRT's timers. Returns true if it must run again soon even without input.
     pub(super) fn catch_up(&mut self, now_ns: u64, meter: &mut EndpointMeter) -> bool {
         match &mut self.media {
             MediaTransport::Srtp(reading) if !self.stats.ended => reading.catch_up(now_ns, &mut self.stats, meter),
+            MediaTransport::Srt(reader) if !self.stats.ended => {
+                self.stats.ended = !reader.advance(&mut self.stats, meter);
+                !self.stats.ended
+            }
             _ => false,
         }
     }

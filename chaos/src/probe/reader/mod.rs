@@ -204,16 +204,18 @@ fn run(shared: &ReaderThreadState, epoll: &Epoll, late_ns: u64, endpoints: usize
             let got = connection.read(token, &mut scratch, meter);
             bytes += got;
             meter.bytes += if measuring { got } else { 0 };
-            ended += u64::from(!was_ended && connection.stats.ended);
             if connection.catch_up(now_ns(), meter) {
                 behind.insert(index);
             }
+            ended += u64::from(!was_ended && connection.stats.ended);
         }
         let now = now_ns();
         behind.retain(|index| {
             let connection: &mut Connection = &mut connections[*index];
-            let meter = &mut meters[usize::from(connection.stats.endpoint)];
-            connection.catch_up(now, meter)
+            let (meter, was_ended) = (&mut meters[usize::from(connection.stats.endpoint)], connection.stats.ended);
+            let is_behind = connection.catch_up(now, meter);
+            ended += u64::from(!was_ended && connection.stats.ended);
+            is_behind
         });
         if now > maintained_ns + MAINTAIN_NS {
             maintained_ns = now;

@@ -242,16 +242,14 @@ impl ReaderStats {
                     rest = after.get(length..).unwrap_or_default();
                 }
             }
-            (kind::AUDIO, [first, 1, ..]) if first >> 4 == 10 => {
-                self.note_audio(now_ns, meter);
-                self.audio_message(message.timestamp, now_ns);
-            }
+            (kind::AUDIO, [first, 1, ..]) if first >> 4 == 10 => self.audio_frame(message.timestamp, now_ns, meter),
             _ => {}
         }
     }
 
-    /// Records an RTMP audio frame. There are no sequence numbers, so loss is inferred from millisecond timestamps.
-    fn audio_message(&mut self, millis: u32, now_ns: u64) {
+    /// Records an audio frame of RTMP or MPEG-TS. It has no sequence number, so timestamps must reveal loss.
+    pub fn audio_frame(&mut self, millis: u32, now_ns: u64, meter: &EndpointMeter) {
+        self.note_audio(now_ns, meter);
         let samples = (u64::from(millis) * u64::from(aac::RATE) / 1_000) as u32;
         self.audio_frames += 1;
         let hole = self.next_audio.map_or(0, |next| samples.wrapping_sub(next));
