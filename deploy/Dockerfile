@@ -25,8 +25,8 @@ USER 10554:10554
 WORKDIR /var/lib/weft
 VOLUME /var/lib/weft
 
-# TCP: RTSP, RTSPS, RTMP, RTMPS, HLS, WebRTC, playback, API, metrics, cluster. UDP: RTP, RTCP, WebRTC, cluster, relays.
-EXPOSE 8554/tcp 8322/tcp 1935/tcp 1936/tcp 8888/tcp 8889/tcp 9996/tcp 9997/tcp 9998/tcp 8700/tcp 8000/udp 8001/udp 8004/udp 8005/udp 8189/udp 8700/udp 8701/udp
+# TCP: RTSP, RTSPS, RTMP, RTMPS, HLS, WebRTC, playback, API, metrics, cluster. UDP: (S)RTP, (S)RTCP, WebRTC, SRT, cluster, relays.
+EXPOSE 8554/tcp 8322/tcp 1935/tcp 1936/tcp 8888/tcp 8889/tcp 9996/tcp 9997/tcp 9998/tcp 8700/tcp 8000/udp 8001/udp 8004/udp 8005/udp 8189/udp 8890/udp 8700/udp 8701/udp
 
 # Checks liveness only, regardless of the state of the cluster.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5s CMD ["weft", "health"]

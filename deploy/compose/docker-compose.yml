@@ -41,6 +41,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:8888:8888" # HLS
       - "${WEFT_BIND:-127.0.0.1}:8889:8889" # WebRTC
       - "${WEFT_BIND:-127.0.0.1}:8189:8189/udp" # WebRTC media
+      - "${WEFT_BIND:-127.0.0.1}:8890:8890/udp" # SRT
       - "${WEFT_BIND:-127.0.0.1}:9997:9997" # API
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-a:/var/lib/weft"]
 
@@ -54,6 +55,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:9888:8888"
       - "${WEFT_BIND:-127.0.0.1}:9889:8889"
       - "${WEFT_BIND:-127.0.0.1}:9189:9189/udp"
+      - "${WEFT_BIND:-127.0.0.1}:9890:8890/udp"
       - "${WEFT_BIND:-127.0.0.1}:10997:9997"
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-b:/var/lib/weft"]
 
@@ -67,6 +69,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:10888:8888"
       - "${WEFT_BIND:-127.0.0.1}:10889:8889"
       - "${WEFT_BIND:-127.0.0.1}:10189:10189/udp"
+      - "${WEFT_BIND:-127.0.0.1}:10890:8890/udp"
       - "${WEFT_BIND:-127.0.0.1}:11997:9997"
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-c:/var/lib/weft"]
 
@@ -82,6 +85,7 @@ services:
       - "${WEFT_BIND:-127.0.0.1}:11888:8888"
       - "${WEFT_BIND:-127.0.0.1}:11889:8889"
       - "${WEFT_BIND:-127.0.0.1}:11189:11189/udp"
+      - "${WEFT_BIND:-127.0.0.1}:11890:8890/udp"
       - "${WEFT_BIND:-127.0.0.1}:12997:9997"
     volumes: ["./weft.yml:/etc/weft/weft.yml:ro", "state-d:/var/lib/weft"]
 

@@ -22,7 +22,7 @@ run "three_machines" {
     error_message = "Two nodes share a zone."
   }
   assert {
-    condition = toset([8554, 8000, 8001, 1935, 8888, 8889, 8189]) == toset([
+    condition = toset([8554, 8000, 8001, 1935, 8888, 8889, 8189, 8890]) == toset([
       for rule in aws_security_group.node.ingress : rule.from_port if contains(rule.cidr_blocks, "0.0.0.0/0")
     ])
     error_message = "Clients must reach the media ports and no others."

@@ -43,6 +43,7 @@ locals {
     hls          = { protocol = "tcp", port = 8888, from = var.client_networks }
     webrtc       = { protocol = "tcp", port = 8889, from = var.client_networks }
     webrtc-media = { protocol = "udp", port = 8189, from = var.client_networks }
+    srt          = { protocol = "udp", port = 8890, from = var.client_networks }
     metrics      = { protocol = "tcp", port = 9998, from = [local.network] }
     lifeline     = { protocol = "tcp", port = 8700, from = local.members }
     control      = { protocol = "udp", port = 8700, from = local.members }

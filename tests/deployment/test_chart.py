@@ -69,6 +69,7 @@ def test_api_and_chaos_closed_by_default() -> None:
         8888,
         8889,
         8189,
+        8890,
         9998,
         8700,
         8701,

@@ -51,6 +51,8 @@ service:
   annotations: {}
   # Sends clients to pods that are not ready. Set it while the quorum is lost, so that readers can still connect.
   publishNotReadyAddresses: false
+  # Adds SRT to a LoadBalancer; other types always have it. Some clouds refuse a balancer with both TCP and UDP.
+  mixedProtocols: false
 
 # Each list holds NetworkPolicy peers. An empty list admits nobody.
 networkPolicy:

@@ -20,6 +20,7 @@ spec:
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
         - {port: 8189, protocol: UDP}
+        - {port: 8890, protocol: UDP}
     {{- end }}
     {{- with .Values.networkPolicy.metricsFrom }}
     - from: {{- toYaml . | nindent 8 }}

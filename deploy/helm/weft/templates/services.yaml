@@ -18,6 +18,9 @@ spec:
     {{- range $port, $number := include "weft.clientPorts" . | fromYaml }}
     - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
     {{- end }}
+    {{- if or (ne .Values.service.type "LoadBalancer") .Values.service.mixedProtocols }}
+    - {name: srt, protocol: UDP, port: 8890, targetPort: srt}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -93,6 +93,7 @@ spec:
             - {name: {{ $port }}, containerPort: {{ $number }}{{ if $.Values.hostPorts }}, hostPort: {{ $number }}{{ end }}}
             {{- end }}
             - {name: webrtc-media, protocol: UDP, containerPort: 8189{{ if .Values.hostPorts }}, hostPort: 8189{{ end }}}
+            - {name: srt, protocol: UDP, containerPort: 8890{{ if .Values.hostPorts }}, hostPort: 8890{{ end }}}
             - {name: api, containerPort: 9997}
             - {name: metrics, containerPort: 9998}
             - {name: lifeline, containerPort: 8700}
