@@ -15,6 +15,7 @@ mod metrics;
 mod operations;
 mod recording;
 mod sources;
+mod srt;
 mod streams;
 mod tls;
 mod traces;

@@ -29,9 +29,10 @@ fn start_clients(ports: Ports, folder: &Path, metrics: SocketAddr) -> Process {
         url("rtmps", ports.rtmps),
         url("http", ports.hls) + "/index.m3u8",
         url("whep", ports.webrtc),
+        url("srt", ports.srt),
     ];
     let mut command = Command::new(tools::chaos());
-    command.args("load -q --bitrate 50k --fps 10 --gop 500ms --duration 5m --ca server.crt --readers 6".split(' '));
+    command.args("load -q --bitrate 50k --fps 10 --gop 500ms --duration 5m --ca server.crt --readers 7".split(' '));
     command.args(["--publish", &readers[0]]).args(readers.iter().flat_map(|url| ["--read", url])).current_dir(folder);
     let clients = Process::start("weft-chaos", command);
     for group in ["rtsp_sessions", "rtsps_sessions", "rtmp_conns", "rtmps_conns", "hls_muxers", "webrtc_sessions"] {
@@ -39,7 +40,7 @@ fn start_clients(ports: Ports, folder: &Path, metrics: SocketAddr) -> Process {
     }
     wait::until("all readers", 60, || {
         let page = scrape(metrics, "");
-        (page.matches("\npaths_readers{").count() >= 6 && !page.contains("\"idle\"")).then_some(())
+        (page.matches("\npaths_readers{").count() >= 7 && !page.contains("\"idle\"")).then_some(())
     });
     clients
 }
@@ -60,9 +61,9 @@ fn shapes(metrics: SocketAddr) -> BTreeSet<String> {
 fn shapes_of_mediamtx(program: &OsStr) -> String {
     let (folder, ports, (metrics, keys)) = (tempfile::tempdir().unwrap(), Ports::free(), free_address());
     certificate(folder.path());
-    let others = ["srt", "moqHTTP2", "moqHTTP3", "moqQUIC"]
-        .map(|key| format!("{key}Address: 127.0.0.1:{}\n", ports::tcp_and_udp()));
-    let configuration = ports.configuration(&keys).replace("srt: no\nmoq: no\n", &others.concat()) + "  unused:\n";
+    let others =
+        ["moqHTTP2", "moqHTTP3", "moqQUIC"].map(|key| format!("{key}Address: 127.0.0.1:{}\n", ports::tcp_and_udp()));
+    let configuration = ports.configuration(&keys).replace("moq: no\n", &others.concat()) + "  unused:\n";
     fs::write(folder.path().join("mediamtx.yml"), configuration).unwrap();
     let mut command = Command::new(program);
     command.current_dir(folder.path());

@@ -178,6 +178,21 @@ built-in page.
 | ffmpeg 9 TCP | VP8 | OPUS | aiortc, WHEP |
 
 Latency and failover times are in the [benchmarks](BENCHMARKS.md#loss-and-failover-in-browsers).
+
+## SRT
+
+These tests are in `srt/codecs.rs` and compare frames and timestamps, except with WebRTC. *All three* are ffmpeg, GStreamer and
+`srt-live-transmit` over SRT.
+
+| Published by | Video | Audio | Read by |
+|---|---|---|---|
+| ffmpeg SRT | H264, frames out of order | AAC | all three; ffmpeg UDP, GStreamer TCP, ffmpeg 9 RTMP and HLS |
+| GStreamer SRT | H265 | OPUS | ffmpeg UDP, GStreamer TCP, ffmpeg 9 RTMP and HLS |
+| `srt-live-transmit` | H264 | OPUS | ffmpeg UDP, GStreamer TCP, ffmpeg 9 RTMP and HLS; aiortc, WHEP |
+| ffmpeg SRT | H265, frames out of order | KLV | ffmpeg SRT, directly and after a pull over RTSP |
+| ffmpeg TCP | H265 | OPUS | all three |
+| ffmpeg RTMP | H264, frames out of order | AAC | all three |
+| ffmpeg 9, WHIP | H264 | OPUS | ffmpeg SRT |
 ";
 
 fn pair(client: Client, transport: Transport) -> String {
