@@ -23,9 +23,9 @@ use crate::clock::Clock;
 use crate::membership::OwnershipEvents;
 use crate::ownership::OwnershipClient;
 use crate::path::{
-    Assignment, Assignments, CancelTake, Directory, EndReason, Identity, Policy, PublishError, PublishRequest,
-    PublisherObserver, PublisherOrigin, ReaderRole, Reconfigured, RegistryHandle, SessionInfo, SubscribeError,
-    TakeSource,
+    Assignment, Assignments, CancelTake, CompleteTake, Directory, EndReason, Identity, Policy, PublishError,
+    PublishRequest, PublisherObserver, PublisherOrigin, ReaderRole, Reconfigured, RegistryHandle, SessionInfo,
+    SubscribeError, TakeSource,
 };
 use crate::publication::Publication;
 use crate::relay::Relays;
@@ -302,6 +302,11 @@ impl Fabric {
             self.inner.registry.notify(TakeSource { path: path.clone() });
         }
         has_source
+    }
+
+    /// Completes [`Self::take_source`] without waiting for media.
+    pub fn complete_take(&self, path: &PathName) {
+        self.inner.registry.notify(CompleteTake { path: path.clone() });
     }
 
     /// Cancels [`Self::take_source`], unless the source has already delivered media.

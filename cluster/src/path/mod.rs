@@ -30,7 +30,7 @@ pub(crate) use assignments::Assignments;
 pub(crate) use claim_tracker::ClaimTracker;
 pub(crate) use directory::{Directory, RelayControl};
 pub(crate) use failover::{Promoted, TakenOver};
-pub(crate) use pulling::{CancelTake, SourceAssigned, SourceDemand, SourceUnassigned, TakeSource};
+pub(crate) use pulling::{CancelTake, CompleteTake, SourceAssigned, SourceDemand, SourceUnassigned, TakeSource};
 pub(crate) use registry::{PublishRequest, PublisherOrigin, Reconfigured, RelayRequest, SubscribeRequest};
 pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};

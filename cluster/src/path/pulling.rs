@@ -34,6 +34,13 @@ pub(crate) struct TakeSource {
     pub(crate) path: PathName,
 }
 
+/// Completes a [`TakeSource`] without waiting for media.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct CompleteTake {
+    pub(crate) path: PathName,
+}
+
 /// Cancels a [`TakeSource`] whose source has not delivered media.
 #[derive(Message)]
 #[rtype(result = "()")]
@@ -176,6 +183,17 @@ impl Handler<TakeSource> for Registry {
                 this.directory.assignments.unassign(&path);
             }
         });
+    }
+}
+
+impl Handler<CompleteTake> for Registry {
+    type Result = ();
+
+    fn handle(&mut self, CompleteTake { path }: CompleteTake, ctx: &mut Self::Context) {
+        if self.taking_over.remove(&path).is_some() {
+            let claim = self.directory.ownership.claim_source(&path, true).into_actor(self);
+            ctx.spawn(claim.map(move |claimed, this, ctx| this.taken(&path, claimed, ctx)));
+        }
     }
 }
 

@@ -128,7 +128,7 @@ async fn inject(world: &mut World, fault: SimFault) {
         SimFault::Stop => stop(world, n),
         SimFault::StopLeader => leader(world).into_iter().for_each(|leader| stop(world, leader)),
         SimFault::Isolate | SimFault::Split | SimFault::OneWay | SimFault::Bridge | SimFault::CutLink => {
-            part(world, fault, n)
+            part(world, fault, n);
         }
         SimFault::Conditions => conditions(world),
         SimFault::Heal => world.net.heal(),

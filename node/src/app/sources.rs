@@ -1,6 +1,7 @@
 //! Runs the sources and fillers assigned to this node, as one task each on the workers.
 
 use std::collections::BTreeMap;
+use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -177,7 +178,13 @@ impl SourceTasks {
                     // Some cameras allow only one connection at a time.
                     let _ = tokio::time::timeout(PREDECESSOR_TIMEOUT, before).await;
                 }
-                run_with_retries(pull.await, async |pull: &PullContext| client.pull(pull).await).await;
+                let attempt = async |pull: &PullContext| {
+                    if let Some(address) = client.local_address(&pull.url) {
+                        pull.record.listens(UdpSocket::bind((address, 0)).is_ok());
+                    }
+                    client.pull(pull).await
+                };
+                run_with_retries(pull.await, attempt).await;
                 // The receiver may have been dropped.
                 let _ = done.send(());
             });

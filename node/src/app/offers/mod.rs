@@ -168,6 +168,10 @@ impl SourceOffers {
             return Err("its configuration does not let it pull the source".to_owned());
         }
         while self.owner(&path) != Some(self.cluster.id()) {
+            if self.sources.listens_here(&path) {
+                // Its sender may not start until somebody listens.
+                self.fabric.complete_take(&path);
+            }
             let failure = self.sources.failure(&path).filter(|failure| failure.since >= begun);
             let error = failure.map(|failure| failure.reason);
             if let Some(error) = error.or_else(|| (Instant::now() >= deadline).then(|| "timed out".to_owned())) {

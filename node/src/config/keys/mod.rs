@@ -182,10 +182,7 @@ fn server_groups() -> impl Iterator<Item = KeyGroup> {
     ];
     let protocols =
         sections().filter(|section| !section.keys.is_empty()).map(|section| group(section.title, section.keys));
-    http.into_iter().chain(protocols).chain([
-        group("MoQ", servers::MOQ),
-        group("ACME", super::acme::KEYS),
-    ])
+    http.into_iter().chain(protocols).chain([group("MoQ", servers::MOQ), group("ACME", super::acme::KEYS)])
 }
 
 const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {

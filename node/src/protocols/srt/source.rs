@@ -212,6 +212,8 @@ impl SrtSource<'_> {
     fn advance(&mut self, cx: &mut Context<'_>, is_tick: bool, now: Now) -> Result<Option<Now>, SourceEnd> {
         if let SourcePhase::Calling(caller, server, deadline) = &mut self.phase {
             if *deadline <= now {
+                // The failure then counts as one of connecting, which another node may be able to do.
+                self.pull.record.connecting();
                 return Err(SourceEnd::TimedOut("no response to the SRT handshake"));
             }
             if let Some(handshake) = caller.poll_transmit(now) {

@@ -53,6 +53,8 @@ pub struct SourceStatus {
     backend: AtomicU8,
     /// When the connection that is being opened was started.
     connecting: Mutex<Option<Instant>>,
+    /// For a source that listens on a certain address, whether this node has it.
+    has_address: Mutex<Option<bool>>,
     is_unreachable: AtomicBool,
     has_worked: AtomicBool,
     /// Held during an attempt, and while attempts are paused.
@@ -72,6 +74,11 @@ impl SourceRegistry {
         let record = Arc::new(SourceStatus::new(url));
         records.insert(path.clone(), record.clone());
         record
+    }
+
+    /// Whether a path's source listens on an address of this node.
+    pub fn listens_here(&self, path: &PathName) -> bool {
+        self.0.lock().get(path).is_some_and(|status| *status.has_address.lock() == Some(true))
     }
 
     /// Returns a path's source if its server cannot be reached.
@@ -100,6 +107,7 @@ impl SourceStatus {
             logged,
             backend: AtomicU8::new(0),
             connecting: Mutex::default(),
+            has_address: Mutex::default(),
             is_unreachable: AtomicBool::new(false),
             has_worked: AtomicBool::new(false),
             turn: tokio::sync::Mutex::default(),
@@ -111,7 +119,7 @@ impl SourceStatus {
         let reason = without_secrets(&end.to_string(), &self.url);
         // An attempt that times out while it connects is cancelled, and leaves its start time behind.
         let is_unreachable = self.connecting.lock().take().is_some() || matches!(end, SourceEnd::Connect { .. });
-        self.is_unreachable.store(is_unreachable, Ordering::Relaxed);
+        self.is_unreachable.store(is_unreachable || *self.has_address.lock() == Some(false), Ordering::Relaxed);
         let mut failure = self.failure.lock();
         let since = failure.as_ref().map_or_else(SystemTime::now, |before| before.since);
         *failure = Some(SourceFailure { reason: without_errno(&reason), since });
@@ -122,11 +130,17 @@ impl SourceStatus {
     pub fn clear_failure(&self) {
         *self.failure.lock() = None;
         *self.connecting.lock() = None;
+        *self.has_address.lock() = None;
     }
 
     /// Records that a connection to the server is being opened.
-    pub(super) fn connecting(&self) {
+    pub fn connecting(&self) {
         *self.connecting.lock() = Some(Instant::now());
+    }
+
+    /// Records that the source listens on a certain address, and whether this node has it.
+    pub fn listens(&self, has_address: bool) {
+        *self.has_address.lock() = Some(has_address);
     }
 
     /// Records that the server has accepted a connection.

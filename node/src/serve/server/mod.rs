@@ -74,7 +74,6 @@ pub trait ProtocolClient: Send + Sync {
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd>;
 
     /// The local address that a source listens on, if its URL names one. Only a node with that address can pull it.
-    #[expect(dead_code, reason = "placement does not consult it yet")]
     fn local_address(&self, _url: &str) -> Option<IpAddr> {
         None
     }

@@ -18,16 +18,26 @@ fn camera_goes_to_node_that_reaches_it() {
     namespace::alone(|| {
         let _limit = Deadline::seconds(120);
         let network = Network::of(3);
+        let number_of_b = 1;
         // They listen on the loopback interface of c's machine.
         let cameras = network.machine(2).inside(Cameras::start);
         let names: Vec<String> = (0..6).map(|number| format!("cam{number}")).collect();
         let setup = |(number, name): (usize, &str)| {
             let setup = Setup::new(name).on(network.machine(number)).with_path("dead", "source: 'rtsp://127.0.0.1:9/'");
             let setup = setup.with_path("far", &format!("source: '{}', sourceNodes: [a, b]", cameras.url("far")));
+            let own = |scheme: &str, end: &str| {
+                format!("source: '{scheme}://{}:{end}'", network.machine(number_of_b).address())
+            };
+            let setup = setup.with_path("ts", &own("udp", "5000")).with_path("srt", &own("srt", "5001?mode=listener"));
             names.iter().fold(setup, |setup, path| setup.with_path(path, &format!("source: '{}'", cameras.url(path))))
         };
         let cluster = Cluster::with(&["a", "b", "c"].into_iter().enumerate().map(setup).collect::<Vec<_>>());
         cluster.wait("all cameras to be pulled", |_| names.iter().all(|name| cameras.readers(name) == 1));
+
+        // These listen on b's address, and nobody sends to them yet.
+        cluster.wait("the listeners to be on b", |cluster| {
+            ["ts", "srt"].iter().all(|path| cluster.owner_of(path) == Some(1))
+        });
 
         cluster.wait("two failed offers", |cluster| why(cluster, "dead").matches("tried: cannot connect").count() == 2);
         cluster.wait("one failed offer", |cluster| why(cluster, "far").contains("may only run on a, b. Node "));
