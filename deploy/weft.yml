@@ -45,7 +45,7 @@ runOnDisconnect: ''
 ###############################################
 # Weft
 
-# Run standalone, in a cluster, or as a witness that only votes; `cluster` if there is a `cluster` section.
+# Run standalone, in a cluster, as a witness that only votes, or as an edge; `cluster` with that section.
 mode: standalone
 # Where the node keeps its state.
 dataDir: weft-data
@@ -433,10 +433,7 @@ pathDefaults:
   sourceOnDemandCloseAfter: 10s
   # Maximum number of readers; 0 is no limit.
   maxReaders: 0
-  # Passphrase for SRT readers; 10 to 79 characters. (not yet)
-  srtReadPassphrase: ''
   # Date HLS segments and recordings by the publisher's clock instead of the node's.
-  # Keep the source's absolute timestamps. (not yet)
   useAbsoluteTimestamp: no
   # A new publisher replaces the current one.
   overridePublisher: yes
@@ -456,6 +453,10 @@ pathDefaults:
 
   # Keep the path's settings and recordings, but end its stream and refuse its clients.
   disabled: no
+  # Only nodes of this `cluster.zone` pull the source, or run the path's command or filler.
+  sourceZone: ''
+  # Only nodes with these names do. An edge gets a source only through this key or `sourceZone`.
+  sourceNodes: []
   # Pull the source only while the node is part of a quorum, so that two nodes never pull it at once.
   sourceExclusive: no
   # How long readers wait for the publisher to come back.
@@ -528,10 +529,6 @@ pathDefaults:
   whepTrackGatherTimeout: 2s
 
   ###############################################
-  # RTP sources
-
-  # The SDP of a plain RTP source.
-  rtpSDP: ''
   # SRT
 
   # Passphrase for SRT publishers; 10 to 79 characters.
@@ -542,6 +539,12 @@ pathDefaults:
   srtLatency: 120ms
   # How long an SRT peer may be silent; 0 uses `readTimeout`.
   srtIdleTimeout: 0s
+
+  ###############################################
+  # RTP sources
+
+  # The SDP of a plain RTP source.
+  rtpSDP: ''
 
   ###############################################
   # MPEG-TS
