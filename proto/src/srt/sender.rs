@@ -27,6 +27,9 @@ const RESEND_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// Added to the round trip before an unacknowledged last packet is sent again. It covers the receiver's ACK timer.
 const PROBE_MARGIN: Duration = Duration::from_millis(30);
 
+/// libsrt does not repeat a request this early in a connection, which is when a reader receives the cached group.
+const EARLY_PERIOD: Duration = Duration::from_millis(300);
+
 /// Packets are kept for at least this long, as in libsrt.
 const KEEP_MIN: Duration = Duration::from_secs(1);
 
@@ -54,6 +57,10 @@ pub(super) struct SrtSender {
     next_burst_at: Now,
     /// When to repeat the last packet, whose loss no later packet would reveal.
     probe_at: Option<Now>,
+    /// The end of [`EARLY_PERIOD`].
+    early_until: Now,
+    /// When to repeat the early packets that are still unacknowledged. Only set on a link that has lost some.
+    repeat_early_at: Option<Now>,
     variance: Duration,
     refresh: KeyRefresh,
     stats: SrtStats,
@@ -95,6 +102,8 @@ impl SrtSender {
             burst_left: 0,
             next_burst_at: Now::default(),
             probe_at: None,
+            early_until: agreement.peer_clock.1.after(EARLY_PERIOD),
+            repeat_early_at: None,
             variance: round_trip / 2,
             refresh: KeyRefresh { slot: key_slot, lifetime: REFRESH_PACKETS, since: 0, pending: None },
             stats: SrtStats { latency, round_trip, ..SrtStats::default() },
@@ -143,6 +152,9 @@ impl SrtSender {
     pub(super) fn handle_nak(&mut self, body: &[u8], now: Now) {
         self.stats.naks += 1;
         let (SrtStats { round_trip, latency, .. }, end) = (self.stats, self.end());
+        if self.repeat_early_at.is_none() {
+            self.schedule_early_repeat(now);
+        }
         // An honest list names no packet twice, which bounds the work for any list.
         let mut budget = self.flight.len();
         for lost in self.numbering.losses(body, self.first) {
@@ -171,6 +183,25 @@ impl SrtSender {
                 }
             }
         }
+    }
+
+    /// Waits for the acknowledgement of a retransmission sent now, unless another one would then come too late.
+    fn schedule_early_repeat(&mut self, now: Now) {
+        let at = now.after(self.stats.round_trip + PROBE_MARGIN);
+        let oldest = self.flight.front().map(|packet| packet.first_sent).filter(|sent| *sent < self.early_until);
+        self.repeat_early_at = oldest.filter(|sent| at < sent.after(self.stats.latency)).map(|_| at);
+    }
+
+    /// Acknowledgements stop at the first missing packet, so any packet after it may be missing too.
+    fn repeat_early_packets(&mut self, now: Now) {
+        let early = self.flight.iter_mut().take_while(|packet| packet.first_sent < self.early_until);
+        for (index, packet) in (self.first..).zip(early) {
+            if !packet.is_requested && now.since(packet.last_sent) >= self.stats.round_trip {
+                packet.is_requested = true;
+                self.requested.push_back(index);
+            }
+        }
+        self.schedule_early_repeat(now);
     }
 
     pub(super) fn handle_key_response(&mut self, body: &[u8]) {
@@ -248,6 +279,9 @@ impl SrtSender {
         if self.probe_at.take_if(|at| *at <= now).is_some() && !self.flight.is_empty() {
             self.requested.push_back(self.end() - 1);
         }
+        if self.repeat_early_at.is_some_and(|at| at <= now) {
+            self.repeat_early_packets(now);
+        }
         if !self.has_sendable() {
             return None;
         }
@@ -281,7 +315,7 @@ impl SrtSender {
         let burst = self.has_sendable().then_some(self.next_burst_at);
         let probe = self.probe_at.filter(|_| !self.flight.is_empty());
         let key = self.refresh.pending.as_ref().map(|(_, at)| *at);
-        [burst, probe, key, self.drop_at()].into_iter().flatten().min()
+        [burst, probe, self.repeat_early_at, key, self.drop_at()].into_iter().flatten().min()
     }
 
     pub(super) fn stats(&self) -> SrtStats {

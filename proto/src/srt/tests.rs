@@ -199,3 +199,23 @@ fn stale_nak_requests_no_drop() {
     let types: Vec<u8> = transmit(&mut link.ends[0], later).iter().map(|packet| packet[1]).collect();
     assert_eq!(types, [6], "only the ACKACK");
 }
+
+#[test]
+fn early_loss_is_repaired_without_a_second_request() {
+    let mut link = SimulatedLink::new(400, "");
+    let ([sender, receiver], start) = (&mut link.ends, link.now);
+    sender.send(&vec![0; 1_316 * 5].into());
+    let packets = transmit(sender, start);
+    for arrived in [0, 2, 4] {
+        receiver.handle_datagram(&packets[arrived], start.after(millis(50)));
+    }
+    for datagram in transmit(receiver, start.after(millis(50))) {
+        sender.handle_datagram(&datagram, start.after(millis(100)));
+    }
+    // The retransmissions are lost, and the receiver stays silent.
+    transmit(sender, start.after(millis(100)));
+    for datagram in transmit(sender, start.after(millis(230))) {
+        receiver.handle_datagram(&datagram, start.after(millis(280)));
+    }
+    assert_eq!(receiver.stats().unique.packets, 5);
+}
