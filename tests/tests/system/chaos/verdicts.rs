@@ -17,7 +17,7 @@ fn short_suite_passes_and_resumes() {
 
     assert!(first["status"] == "completed" && first["deviated"] == false);
     assert_eq!(first["steady_states"]["after"]["steady_state_met"], true);
-    assert_eq!(first["weft"]["protocols"].as_object().map(|all| all.len()), Some(5));
+    assert_eq!(first["weft"]["protocols"].as_object().map(|all| all.len()), Some(6));
     let killed = &first["run"][0]["activity"]["provider"]["arguments"]["nodes"][0];
     let owners = first["weft"]["timeline"]["roles"][1]["intervals"].as_array().expect("the owners of the stream");
     assert!(owners.windows(2).any(|pair| pair[0]["label"] == *killed && pair[1]["label"] != *killed), "{owners:?}");
