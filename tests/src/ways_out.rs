@@ -17,6 +17,11 @@ pub fn is_exhaustive() -> bool {
     std::env::var_os("WEFT_ALL_WAYS").is_some()
 }
 
+/// Waits for the sender reports of an RTP stream, because the first ones may shift a track's timestamps.
+pub fn wait_synchronized(node: &Server, path: &str) {
+    node.wait_log(&["tracks synchronized by RTCP sender reports", &format!("path={path} ")]);
+}
+
 /// Compares paths with the configured readers. In an exhaustive run, a second node also reads Opus streams by WHEP.
 pub fn assert_readable(node: &Server, media: Media, paths: &[(&str, i64)]) {
     let whep =
@@ -29,16 +34,16 @@ pub fn assert_readable(node: &Server, media: Media, paths: &[(&str, i64)]) {
                 assert_unaltered(&second, media, paths, &[(Ffmpeg9, Some(Transport::Tcp))]);
             });
         }
-        assert_unaltered(node, media, paths, &configured(media));
+        assert_unaltered(node, media, paths, &configured());
     });
 }
 
-/// The default reader, or in an exhaustive run one for each protocol and client that can carry `media`.
-fn configured(media: Media) -> Vec<WayOut> {
+/// The default reader, or in an exhaustive run one for each protocol.
+fn configured() -> Vec<WayOut> {
     let mut ways = vec![(Ffmpeg, Some(Transport::Tcp))];
     if is_exhaustive() {
+        // GStreamer's RTMP client refuses a URL whose path has only one segment.
         ways.extend([(GStreamer, Some(Transport::Udp)), (Ffmpeg9, Some(Transport::Rtmp)), (Ffmpeg9, None)]);
-        ways.extend((media.audio == Audio::Aac).then_some((GStreamer, Some(Transport::Rtmp))));
     }
     ways
 }

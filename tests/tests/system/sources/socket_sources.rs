@@ -126,6 +126,9 @@ fn check_rtp(media: Media, [video, audio]: [&str; 2]) {
             .is_ok()
         {}
     });
+    for path in ["udp", "unix"] {
+        ways_out::wait_synchronized(&node, path);
+    }
     // Each of ffmpeg's outputs has its own clock for sender reports.
     ways_out::assert_readable(&node, media, &[("udp", 500_000), ("unix", 500_000)]);
     assert_eq!(node.path("udp").unwrap()["source"]["type"], "rtpSource");

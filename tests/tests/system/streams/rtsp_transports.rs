@@ -45,7 +45,7 @@ fn gstreamer_publishes_srtp() {
         node.wait_ready(path);
         let expected = format!("{path} SAVP {}", path.to_uppercase());
         assert!(listed(&node, "rtspssessions", &["path", "profile", "transport"]).contains(&expected));
-        node.wait_log(&["tracks synchronized by RTCP sender reports", &format!("path={path}")]);
+        ways_out::wait_synchronized(&node, path);
         ways_out::assert_readable(&node, media, &[(path, 20_000)]);
     }
 }
@@ -66,6 +66,9 @@ fn check_pulled(media: Media) {
     ];
     let paths = sources.each_ref().map(|(path, keys)| format!("  {path}: {{{keys}}}\n")).concat();
     let node = Server::with_paths(&format!("pathDefaults: {{sourceFingerprint: '{}'}}", origin.fingerprint()), &paths);
+    for (path, _) in &sources {
+        ways_out::wait_synchronized(&node, path);
+    }
     ways_out::assert_readable(&node, media, &sources.map(|(path, _)| (path, 0)));
     assert_eq!(listed(&origin, "rtspconns", &["tunnel"]), ["http", "websocket"]);
     assert_eq!(listed(&origin, "rtspsconns", &["tunnel"]), ["http", "none", "websocket"]);
