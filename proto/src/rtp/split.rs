@@ -1,30 +1,38 @@
 //! Finds the packets in RTP that was written to a stream socket without framing.
 //!
 //! A read returns whole writes, but possibly several. A packet therefore ends with the read, or where a header
-//! continues a known stream: the same SSRC and the next sequence number, or a sender report from that SSRC.
+//! continues a known stream: the same SSRC and the next sequence number, or a sender report from that SSRC. At the
+//! start, a sender report also introduces a new stream.
 
 use super::header::{HEADER_BYTES, Header, is_rtcp};
 use crate::limits::TRACKS_MAX;
 
+/// The start of a sender report without report blocks.
+const BARE_REPORT: [u8; 4] = [0x80, 200, 0, 6];
+
+/// For this many packets, [`BARE_REPORT`] is enough to start one. Over hours, media would contain it by chance.
+const OPENING_PACKETS: usize = 1_000;
+
 /// Splits reads into RTP and RTCP packets.
 #[derive(Clone, Debug, Default)]
 pub struct PacketSplitter {
-    /// The SSRC and the next sequence number of the most recent streams.
-    streams: Vec<(u32, u16)>,
+    /// The SSRC and, after its first media, the next sequence number of the most recent streams.
+    streams: Vec<(u32, Option<u16>)>,
+    packets: usize,
 }
 
 impl PacketSplitter {
     /// Removes the first packet from `read`, or returns `None` if it is empty.
     pub fn next<'a>(&mut self, read: &mut &'a [u8]) -> Option<&'a [u8]> {
         if let Some(fixed) = read.first_chunk() {
+            self.packets = self.packets.saturating_add(1);
             if !is_rtcp(fixed) {
                 let header = Header::read(fixed);
-                let known = self.streams.iter().position(|(ssrc, _)| *ssrc == header.ssrc);
-                if let Some(at) = known.or((self.streams.len() == TRACKS_MAX).then_some(0)) {
-                    self.streams.remove(at);
+                self.remember(header.ssrc, Some(header.sequence.wrapping_add(1)));
+            } else if let Some(reporter) = sender_of_report(fixed) {
+                if !self.knows(reporter) {
+                    self.remember(reporter, None);
                 }
-                self.streams.push((header.ssrc, header.sequence.wrapping_add(1)));
-            } else if sender_of_report(fixed).is_some() {
                 return read.split_off(..report_length(read));
             }
         }
@@ -33,12 +41,27 @@ impl PacketSplitter {
         read.split_off(..end).filter(|packet| !packet.is_empty())
     }
 
+    fn remember(&mut self, ssrc: u32, next_sequence: Option<u16>) {
+        let known = self.streams.iter().position(|(known, _)| *known == ssrc);
+        if let Some(at) = known.or((self.streams.len() == TRACKS_MAX).then_some(0)) {
+            self.streams.remove(at);
+        }
+        self.streams.push((ssrc, next_sequence));
+    }
+
+    fn knows(&self, ssrc: u32) -> bool {
+        self.streams.iter().any(|(known, _)| *known == ssrc)
+    }
+
     fn continues(&self, fixed: &[u8; HEADER_BYTES]) -> bool {
-        fixed[0] >> 6 == 2
-            && match (sender_of_report(fixed), Header::read(fixed)) {
-                (Some(reporter), _) => self.streams.iter().any(|(ssrc, _)| *ssrc == reporter),
-                (None, header) => self.streams.contains(&(header.ssrc, header.sequence)),
-            }
+        if fixed[0] >> 6 != 2 {
+            return false;
+        }
+        if let Some(reporter) = sender_of_report(fixed) {
+            return self.knows(reporter) || self.packets < OPENING_PACKETS && fixed.starts_with(&BARE_REPORT);
+        }
+        let Header { ssrc, sequence, .. } = Header::read(fixed);
+        self.streams.contains(&(ssrc, Some(sequence))) || self.streams.contains(&(ssrc, None))
     }
 }
 
@@ -60,17 +83,30 @@ fn report_length(read: &[u8]) -> usize {
 mod tests {
     use super::*;
 
-    #[test]
-    fn joined_writes_are_split() {
-        let rtp = |sequence, payload: &[u8]| {
-            let mut fixed = [0; HEADER_BYTES];
-            Header { marker: false, payload_type: 96, sequence, timestamp: 0, ssrc: 7 }.write(&mut fixed);
-            [&fixed, payload].concat()
-        };
-        let report = [&[0x80, 200, 0, 6, 0, 0, 0, 7][..], &[1; 20]].concat();
-        let packets = [report.clone(), rtp(65_535, &rtp(9, b"lookalike")), rtp(0, &[0x80; 50]), report, rtp(1, b"")];
+    fn rtp(ssrc: u32, sequence: u16, payload: &[u8]) -> Vec<u8> {
+        let mut fixed = [0; HEADER_BYTES];
+        Header { marker: false, payload_type: 96, sequence, timestamp: 0, ssrc }.write(&mut fixed);
+        [&fixed, payload].concat()
+    }
+
+    fn report(ssrc: u32) -> Vec<u8> {
+        [&BARE_REPORT[..], &ssrc.to_be_bytes(), &[1; 20]].concat()
+    }
+
+    fn assert_split(packets: &[Vec<u8>]) {
         let (joined, mut splitter) = (packets.concat(), PacketSplitter::default());
         let mut read = &joined[..];
         assert_eq!(core::iter::from_fn(|| splitter.next(&mut read)).collect::<Vec<_>>(), packets);
+    }
+
+    #[test]
+    fn joined_writes_are_split() {
+        let lookalike = rtp(7, 65_535, &rtp(7, 9, b"lookalike"));
+        assert_split(&[report(7), lookalike, rtp(7, 0, &[0x80; 50]), report(7), rtp(7, 1, b"")]);
+    }
+
+    #[test]
+    fn second_stream_starts_within_a_read() {
+        assert_split(&[report(7), rtp(7, 1, b"video"), report(8), rtp(7, 2, b"video"), rtp(8, 500, b"audio")]);
     }
 }
