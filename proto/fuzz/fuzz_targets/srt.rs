@@ -53,7 +53,10 @@ fn connect(sending: &LinkOptions, receiving: &LinkOptions) -> (Caller, [SrtConne
     (caller, [sender, receiver])
 }
 
-fuzz_target!(|input: (bool, &str, Vec<(Vec<u8>, u8, u8)>)| {
+/// A datagram, the time before it, and flags that choose its receiver and the payload sent next.
+type Step = (Vec<u8>, u8, u8);
+
+fuzz_target!(|input: (bool, &str, Vec<Step>)| {
     let (is_encrypted, text, steps) = input;
     let _ = (SrtStreamId::parse(text), SrtUrlOptions::parse(&format!("srt://{text}")));
     let passphrase = if is_encrypted { "0123456789" } else { "" }.to_owned();
