@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::checker::Coverage;
 use super::world::{Options, Report, run};
-use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_GUESTS, NO_INCARNATION_CHECK};
+use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_INCARNATION_CHECK};
 
 /// The default number of seeds.
 const SEEDS: u64 = 1000;
@@ -155,12 +155,6 @@ fn detects_missing_fencing() {
 fn detects_missing_incarnation_check() {
     let violations = first_violations(Options::default(), || NO_INCARNATION_CHECK.set(true));
     assert!(violations.iter().any(|what| what.contains("another process is up")), "{violations:#?}");
-}
-
-#[test]
-fn detects_missing_guest_connections() {
-    let violations = first_violations(Options::default(), || NO_GUESTS.set(true));
-    assert!(violations.iter().any(|what| what.contains("learns of the new member")), "{violations:#?}");
 }
 
 #[test]

@@ -8,6 +8,7 @@ use weft_proto::wire::raft::{AppendRequest, SnapshotPart, TransferRequest, Vote,
 
 use super::net::SimTransport;
 use super::world::{Options, World, run_scenario};
+use crate::failpoints::NO_GUESTS;
 use crate::mesh::Transport;
 use crate::ownership::{Entry, NodeId};
 
@@ -120,4 +121,12 @@ fn catches_up_after_all_peers_replaced() {
         }
         time_to_catch_up(world, new).await;
     });
+}
+
+/// While a known peer is left, it forwards the leader's calls, so only this scenario depends on guests.
+#[test]
+#[should_panic(expected = "it catches up")]
+fn detects_missing_guest_connections() {
+    NO_GUESTS.set(true);
+    catches_up_after_all_peers_replaced();
 }
