@@ -4,16 +4,26 @@ use std::sync::Arc;
 
 use weft_cluster::Subscription;
 use weft_cluster::stream::{Delivery, Join, Start, Times};
-use weft_proto::media::Payload;
+use weft_proto::media::{Payload, Tracks};
 
 use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
 use super::ts::{TsEgresses, TsReader};
-use crate::serve::session::testing::{TestNode, cam, frame, session_info};
+use crate::serve::session::testing::{SDP, TestNode, cam, frame, session_info, tracks};
 
 /// Publishes frames of the given sizes and returns a reader's deliveries.
 pub async fn delivered(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
+    delivered_on(tracks(), sizes).await
+}
+
+/// Like [`delivered`], with MPEG audio, because MPEG-TS cannot carry G.711.
+async fn delivered_for_ts(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
+    let track = weft_proto::sdp::parse(SDP.replace("AVP 0", "AVP 14").as_bytes()).unwrap().media.remove(0).track;
+    delivered_on(Tracks::new(vec![track]).unwrap(), sizes).await
+}
+
+async fn delivered_on(tracks: Tracks, sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
     let node = TestNode::start("");
-    let mut publication = node.publish().await;
+    let mut publication = node.services.fabric.publish_source(cam(), session_info(), tracks).await.unwrap();
     for (number, size) in (0..).zip(sizes) {
         let mut unit = frame(number);
         unit.payload = Payload::single(vec![number; *size].into());
@@ -58,7 +68,7 @@ fn mux_all<'a>(reader: &mut TsReader, deliveries: impl IntoIterator<Item = &'a D
 
 #[actix::test]
 async fn late_ts_reader_rejoins_the_shared_packets() {
-    let ((subscription, all), egresses) = (delivered(&[10_000; 60]).await, TsEgresses::default());
+    let ((subscription, all), egresses) = (delivered_for_ts(&[10_000; 60]).await, TsEgresses::default());
     let [mut first, mut late] = [(); 2].map(|()| egresses.reader(subscription.stream()));
     let (shared, again) = (mux_all(&mut first, &all), mux_all(&mut late, &all));
     assert_eq!(shared, again);
@@ -68,12 +78,12 @@ async fn late_ts_reader_rejoins_the_shared_packets() {
 
 #[actix::test]
 async fn ts_reader_that_skips_has_tables_and_no_counter_jump() {
-    let ((subscription, all), egresses) = (delivered(&[1_000; 20]).await, TsEgresses::default());
+    let ((subscription, all), egresses) = (delivered_for_ts(&[1_000; 20]).await, TsEgresses::default());
     let [mut first, mut skipping] = [(); 2].map(|()| egresses.reader(subscription.stream()));
     mux_all(&mut first, &all);
     let bytes = mux_all(&mut skipping, all.iter().skip(1).step_by(2)).concat();
     assert_eq!(bytes[..3], [0x47, 0x40, 0], "starts with the PAT");
-    let video = bytes.chunks(188).filter(|packet| [packet[1] & 0x1f, packet[2]] == [1, 0]);
-    let counters: Vec<u8> = video.map(|packet| packet[3] & 0xf).collect();
+    let audio = bytes.chunks(188).filter(|packet| [packet[1] & 0x1f, packet[2]] == [1, 0]);
+    let counters: Vec<u8> = audio.map(|packet| packet[3] & 0xf).collect();
     assert!(counters.len() >= 60 && counters.windows(2).all(|pair| pair[1] == (pair[0] + 1) & 0xf), "{counters:?}");
 }
