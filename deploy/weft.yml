@@ -453,7 +453,7 @@ pathDefaults:
 
   # Keep the path's settings and recordings, but end its stream and refuse its clients.
   disabled: no
-  # Only nodes of this `cluster.zone` pull the source, or run the path's command or filler.
+  # Only nodes of this `cluster.zone` pull the source, or run the path's `runOnInit`, `runOnDemand` or filler.
   sourceZone: ''
   # Only nodes with these names do. An edge gets a source only through this key or `sourceZone`.
   sourceNodes: []

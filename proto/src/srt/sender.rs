@@ -43,7 +43,7 @@ pub(super) struct SrtSender {
     numbering: Numbering,
     queued: VecDeque<Bytes>,
     /// Sent and not acknowledged, starting at the index `first`.
-    flight: VecDeque<SentPacket>,
+    flight: VecDeque<FlightPacket>,
     first: i64,
     /// Indexes to retransmit.
     requested: VecDeque<i64>,
@@ -66,7 +66,7 @@ pub(super) struct SrtSender {
     stats: SrtStats,
 }
 
-struct SentPacket {
+struct FlightPacket {
     payload: Bytes,
     timestamp: u32,
     first_sent: Now,
@@ -302,7 +302,7 @@ impl SrtSender {
         self.probe_at = Some(now.after(self.stats.round_trip + self.variance * 4 + PROBE_MARGIN));
         let (first_sent, last_sent, key_slot) = (now, now, self.refresh.slot as u8);
         let packet =
-            SentPacket { payload, timestamp, first_sent, last_sent, resends: 0, is_requested: false, key_slot };
+            FlightPacket { payload, timestamp, first_sent, last_sent, resends: 0, is_requested: false, key_slot };
         self.flight.push_back(packet);
         Some(self.flight.len() - 1)
     }

@@ -67,7 +67,7 @@ pub(super) static WEFT: &[Key] = &[
         "sourceZone",
         Text,
         "",
-        "Only nodes of this `cluster.zone` pull the source, or run the path's command or filler.",
+        "Only nodes of this `cluster.zone` pull the source, or run the path's `runOnInit`, `runOnDemand` or filler.",
     )
     .shared()
     .since("0.2.0"),
