@@ -1,4 +1,4 @@
-//! What core nodes accept from an edge, which may have been stolen. Performs no I/O.
+//! The requests that core nodes accept from an edge, which may have been stolen. Performs no I/O.
 //!
 //! Everything that is not listed here is refused. An edge may speak for itself and for its own paths, and nothing else.
 

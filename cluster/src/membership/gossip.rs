@@ -29,7 +29,7 @@ pub(super) struct Gossip {
     peers: BTreeMap<NodeId, GossipPeer>,
 }
 
-/// What is known about one incarnation of a linked peer.
+/// The state of one incarnation of a linked peer.
 #[derive(Debug, Default)]
 struct GossipPeer {
     incarnation: u64,

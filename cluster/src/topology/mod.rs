@@ -1,4 +1,4 @@
-//! Who can reach whom. Performs no I/O.
+//! Reachability between nodes. Performs no I/O.
 //!
 //! Every node reports its working links (`membership/gossip.rs`), as in link-state routing. A link counts only if both
 //! ends report it, so neither a dead node's last report nor a lying edge can invent one. Calls, relays, deadlines and the
@@ -74,7 +74,7 @@ impl LinkMap {
         self.reports.values()
     }
 
-    /// What one end reports about its link with the other.
+    /// The report of `from` about its link with `to`.
     pub fn link(&self, from: NodeId, to: NodeId) -> Option<&ReportedLink> {
         let links = &self.reports.get(&from)?.links;
         links.get(links.binary_search_by_key(&to, |link| link.node).ok()?)

@@ -2,7 +2,7 @@
 
 use crate::credentials::ClientCredentials;
 
-/// What a caller asks for.
+/// A parsed stream id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SrtStreamId {
     /// The caller publishes; otherwise it reads.

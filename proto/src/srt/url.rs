@@ -28,7 +28,7 @@ pub struct SrtUrlOptions {
     pub latency: Option<Duration>,
 }
 
-/// What an unusable URL must look like. The message quotes no part of it.
+/// An invalid URL. The message states the expected form, and quotes no part of the URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid SRT URL: {0}")]
 pub struct SrtUrlError(&'static str);

@@ -1,7 +1,7 @@
 //! Merges this node's data with that of its peers into cluster-wide responses.
 //!
 //! Peers have 200 ms plus a few round trips to respond.
-//! Those that miss the deadline are reported as missing.
+//! Peers that miss the deadline are reported as missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

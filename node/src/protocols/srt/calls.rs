@@ -58,7 +58,7 @@ pub(super) struct CallRoute {
     pub(super) inbox: Arc<UdpInbox<SrtArrival>>,
 }
 
-/// What to do with a conclusion.
+/// The result of looking up a conclusion handshake.
 pub(super) enum CallLookup {
     New(CallRoute),
     /// Its session has been notified.
