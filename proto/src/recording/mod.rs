@@ -3,6 +3,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `template` | Formats and parses file names according to `recordPath` |
+//! | `windows_names` | Escapes names that Windows cannot store |
 //! | `dates` | Dates units by their arrival |
 //! | `segmenter` | Cuts units into segments and parts |
 //! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
@@ -18,6 +19,7 @@ mod span;
 mod template;
 #[cfg(test)]
 mod tests;
+mod windows_names;
 
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use dates::{Arrival, DateQueue};
@@ -25,6 +27,7 @@ pub use segment::RecordingFormat;
 pub use segmenter::{RecordingEvent, RecordingOptions, RecordingSegmenter};
 pub use span::{SegmentSummary, Span, first_span, spans};
 pub use template::{FileTemplate, NamedSegment, SearchRoot, TemplateError};
+pub use windows_names::windows_name;
 
 /// The longest lag between tracks that loses no frame. The stream log treats a longer one as a timestamp jump.
 const TRACK_LAG_MICROS_MAX: i64 = 10_000_000;

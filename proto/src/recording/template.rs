@@ -4,7 +4,9 @@
 //! one with the surrounding text, and the template has no `..` after its first variable.
 
 use core::fmt::Write as _;
+use std::borrow::Cow;
 
+use super::windows_names::{path_of_windows_name, windows_name, windows_template};
 use crate::id::PathName;
 use crate::time::{CivilTime, WallClock, zone_minutes};
 
@@ -12,6 +14,8 @@ use crate::time::{CivilTime, WallClock, zone_minutes};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileTemplate {
     tokens: Vec<NameToken>,
+    /// Paths are spelled by [`windows_name`].
+    is_windows: bool,
 }
 
 /// The reason why a template is invalid.
@@ -75,12 +79,22 @@ struct Captures<'a> {
 impl FileTemplate {
     /// Reads a template, and appends a dot and `extension`.
     pub fn new(text: &str, extension: &str) -> Result<Self, TemplateError> {
+        Self::read(text, extension, false)
+    }
+
+    /// Like [`Self::new`], for Windows. Both slashes separate folders, and names come out with forward ones.
+    pub fn for_windows(text: &str, extension: &str) -> Result<Self, TemplateError> {
+        Self::read(&windows_template(text), extension, true)
+    }
+
+    fn read(text: &str, extension: &str, is_windows: bool) -> Result<Self, TemplateError> {
         if text.len() > TEMPLATE_BYTES_MAX {
             return Err(TemplateError::TooLong);
         }
         // Normalize, because names are compared as text with those that a directory walk produces.
         let text = format!("{text}.{extension}");
-        let parts = text.split('/').enumerate().filter(|(index, part)| *index == 0 || !matches!(*part, "" | "."));
+        let kept = if is_windows && text.starts_with("//") { 2 } else { 1 };
+        let parts = text.split('/').enumerate().filter(|(index, part)| *index < kept || !matches!(*part, "" | "."));
         let tokens = tokens(&parts.map(|(_, part)| part).collect::<Vec<_>>().join("/"));
         let has =
             |letter| tokens.iter().any(|token| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == letter));
@@ -91,7 +105,7 @@ impl FileTemplate {
         } else if tokens.iter().skip(1).any(|token| matches!(token, NameToken::Text(text) if text.contains("/../"))) {
             Err(TemplateError::LeavesRoot)
         } else {
-            Ok(Self { tokens })
+            Ok(Self { tokens, is_windows })
         }
     }
 
@@ -106,7 +120,7 @@ impl FileTemplate {
             // Writing to a string does not fail.
             let _ = match token {
                 NameToken::Text(text) => name.write_str(text),
-                NameToken::Path => name.write_str(path.as_str()),
+                NameToken::Path => name.write_str(&self.spell(path)),
                 NameToken::Zone if minutes == 0 => name.write_str("Z"),
                 NameToken::Zone => write!(name, "{sign}{:02}{:02}", minutes / 60, minutes % 60),
                 NameToken::Number(at) => write!(name, "{:0digits$}", numbers[*at], digits = NUMBERS[*at].1),
@@ -123,7 +137,8 @@ impl FileTemplate {
         path: Option<&PathName>,
         offset_at: impl Fn(WallClock) -> i64,
     ) -> Option<NamedSegment> {
-        let found = capture(&self.tokens, name, Captures { path: path.map(PathName::as_str), ..Captures::default() })?;
+        let path = path.map(|path| self.spell(path));
+        let found = capture(&self.tokens, name, Captures { path: path.as_deref(), ..Captures::default() })?;
         let [year, month, day, hour, minute, second, micros, unix] = found.numbers;
         let micros = micros.unwrap_or(0);
         let start = match unix {
@@ -136,12 +151,14 @@ impl FileTemplate {
                 less(found.zone_minutes.map_or_else(|| offset_at(less(offset_at(shown))), |minutes| minutes * 60))
             }
         };
-        Some(NamedSegment { path: PathName::new(found.path?).ok()?, start })
+        let path = if self.is_windows { path_of_windows_name(found.path?) } else { PathName::new(found.path?).ok() };
+        Some(NamedSegment { path: path?, start })
     }
 
     /// Returns the search root for one path, or for all paths.
     pub fn root(&self, path: Option<&PathName>) -> SearchRoot {
-        let known = |token| known_text(token, path);
+        let spelled = path.map(|path| self.spell(path));
+        let known = |token| known_text(token, spelled.as_deref());
         let mut folder: String = self.tokens.iter().map_while(known).collect();
         folder.truncate(folder.rfind('/').map_or(0, |slash| slash + 1));
         let slashes: usize = self.tokens.iter().filter_map(known).map(|text| text.matches('/').count()).sum();
@@ -159,12 +176,16 @@ impl FileTemplate {
         let is_fraction = |token: &NameToken| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == 'f');
         if self.tokens.iter().any(is_fraction) { 1 } else { 1_000_000 }
     }
+
+    fn spell<'a>(&self, path: &'a PathName) -> Cow<'a, str> {
+        if self.is_windows { windows_name(path) } else { path.as_str().into() }
+    }
 }
 
-fn known_text<'a>(token: &'a NameToken, path: Option<&'a PathName>) -> Option<&'a str> {
+fn known_text<'a>(token: &'a NameToken, path: Option<&'a str>) -> Option<&'a str> {
     match token {
         NameToken::Text(text) => Some(text),
-        NameToken::Path => path.map(PathName::as_str),
+        NameToken::Path => path,
         NameToken::Zone | NameToken::Number(_) => None,
     }
 }
