@@ -49,6 +49,8 @@ runOnDisconnect: ''
 mode: standalone
 # Where the node keeps its state.
 dataDir: weft-data
+# How long a cluster node that runs as a service drains before it stops; 0s stops it at once.
+serviceDrainTimeout: 10s
 # Worker threads; 0 is one for each core.
 workers: 0
 # Total memory for all stream logs and their HLS segments.

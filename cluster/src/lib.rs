@@ -19,7 +19,8 @@
 //! | 2 | `liveness`, `mesh`, `path`, `placement` |
 //! | 1 | `identity`, `ownership`, `stream`, `topology` |
 //! | 0 | `clock`, `congestion`, `failpoints`, `limits`, `metrics`, `sys`, `trace` |
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
+#![cfg_attr(not(windows), forbid(unsafe_code))]
 
 mod clock;
 mod congestion;
@@ -43,7 +44,9 @@ mod simulation;
 mod storage;
 pub mod stream;
 mod subscription;
-mod sys;
+// Shared with `weft-node`, and not a stable interface.
+#[doc(hidden)]
+pub mod sys;
 pub mod topology;
 pub mod trace;
 

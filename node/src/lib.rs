@@ -22,6 +22,6 @@ mod serve;
 
 pub use app::{greet, serve};
 pub use base::exit::Exit;
-pub use base::sys::reaper;
+pub use base::sys::run_main;
 pub use cli::{complain, run};
 pub use io::telemetry::{heap, logs, panics};

@@ -3,15 +3,16 @@
 use std::process::ExitCode;
 
 use weft_node::heap::{self, CountingAllocator};
-use weft_node::{Exit, logs, panics, reaper};
+use weft_node::{Exit, logs, panics};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator<mimalloc::MiMalloc> = CountingAllocator(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
-    if reaper::run_if_requested() {
-        return ExitCode::SUCCESS;
-    }
+    weft_node::run_main(weft)
+}
+
+fn weft() -> ExitCode {
     // For tests of rolling upgrades. The name does not begin with `WEFT_`, because those are keys of the configuration.
     #[cfg(debug_assertions)]
     if std::env::var_os("TEST_WEFT_NEXT_LEVEL").is_some() {

@@ -264,6 +264,12 @@ fn os_specific_code_is_in_sys() {
         "os::unix",
         "os::fd",
         "os::linux",
+        "os::windows",
+        "signal::windows",
+        "windows_sys",
+        "windows_service",
+        "cfg(windows",
+        "cfg!(windows",
         "signal::unix",
         "libc::",
         "\"/proc",
@@ -326,7 +332,9 @@ fn type_names_are_unique_per_crate() {
         _ => "Connection Player Shared State",
     };
     for name in CRATES {
-        let files = production(&format!("{name}/src"));
+        let mut files = production(&format!("{name}/src"));
+        // The Windows code mirrors the types of the Linux code.
+        files.retain(|file| !module_path(file).contains(&"windows".to_owned()));
         let all: Vec<&str> =
             files.iter().flat_map(|file| &file.code).filter_map(|(_, line)| defined_type(line)).collect();
         assert_nowhere(&files, |_, line| {

@@ -12,6 +12,7 @@ mod framing;
 mod links;
 mod parent;
 mod peer;
+mod port;
 mod receiver;
 mod reorder;
 mod request;
@@ -58,8 +59,8 @@ use crate::subscription::ReaderHandle;
 use crate::topology::Topology;
 
 pub use self::links::{LinkDirection, RelayLink};
+pub use self::port::RelaySocket;
 pub use self::request::RequestHandler;
-pub use self::shard::RelaySocket;
 pub use self::upstream::RELAY_KIND;
 
 /// Configuration for [`Relays::new`].
@@ -166,9 +167,9 @@ impl Relays {
         }))
     }
 
-    /// Binds one socket per shard, all to the same address. With port 0, the OS picks one.
+    /// Binds the relay port and returns one handle per shard. With port 0, the OS picks the port.
     pub fn bind(address: SocketAddr, shards: usize) -> io::Result<Vec<RelaySocket>> {
-        shard::bind(address, shards)
+        RelaySocket::bind(address, shards, crate::sys::SPREADS_PEERS)
     }
 
     /// Starts a shard on the current thread, which must run a `LocalSet`. The shard lives as long as the set runs.

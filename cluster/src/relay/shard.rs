@@ -22,6 +22,7 @@ use super::connect::{self, DIALED_BACK_PROTOCOL, Dialer};
 use super::links::Children;
 use super::parent::RedirectedChildren;
 use super::peer::ParentConnection;
+use super::port::RelaySocket;
 use super::request::PendingRequest;
 use super::sender::RelaySender;
 use super::upstream::{ShardMigration, Upstream, UpstreamEnd};
@@ -40,28 +41,6 @@ use crate::stream::{StreamKey, WorkerWaker};
 
 /// ALPN names (RFC 7301) of the supported relay protocol versions, in order of preference.
 const RELAY_PROTOCOLS: &[&str] = &["weft-relay/1"];
-
-/// The bound socket of one shard. All shards share a port, and the OS spreads connections across them.
-#[derive(Debug)]
-pub struct RelaySocket(UdpSocket);
-
-#[cfg(test)]
-impl RelaySocket {
-    pub(super) fn address(&self) -> SocketAddr {
-        self.0.local_addr().unwrap()
-    }
-}
-
-/// Binds one socket per shard to the same address. With port 0, the OS picks one port for all of them.
-pub(super) fn bind(mut address: SocketAddr, shards: usize) -> io::Result<Vec<RelaySocket>> {
-    let mut sockets = Vec::with_capacity(shards);
-    for _ in 0..shards {
-        let socket = bind_udp(address, shards > 1)?;
-        address.set_port(socket.local_addr()?.port());
-        sockets.push(RelaySocket(socket));
-    }
-    Ok(sockets)
-}
 
 /// The relay state of one worker.
 pub(super) struct Shard {
@@ -111,14 +90,13 @@ pub(super) enum Job {
 impl Shard {
     /// Starts a shard on the current thread, which must run a `LocalSet`.
     pub(super) fn open(relays: Relays, socket: RelaySocket) -> io::Result<Rc<Self>> {
-        let RelaySocket(socket) = socket;
-        let mut any = socket.local_addr()?;
+        let mut any = socket.address();
         any.set_port(0);
         let (identity, faults) = (&relays.0.identity, relays.0.faults.clone());
         let server = server_config(identity)?;
         let config = client_config(identity)?;
         // Children send little: control messages and acknowledgements.
-        let server = endpoint(socket, Some(server), faults, None)?;
+        let server = socket.endpoint(|socket| endpoint(socket, Some(server), faults, None))?;
         let (number, mut queue) = relays.open_shard();
         let shard = Rc::new(Self {
             waker: WorkerWaker::new(),
@@ -138,7 +116,7 @@ impl Shard {
             asking: Semaphore::new(RELAY_QUESTIONS_MAX),
         });
         spawn_local(shard.clone().pump());
-        spawn_local(shard.clone().listen());
+        spawn_local(shard.clone().listen(socket));
         spawn_local(shard.clone().follow());
         spawn_local(links::measure(shard.clone()));
         if number == 0 && shard.relays.0.mesh.is_some() {
@@ -261,8 +239,8 @@ impl Shard {
         }
     }
 
-    async fn listen(self: Rc<Self>) {
-        while let Some(incoming) = self.server.accept().await {
+    async fn listen(self: Rc<Self>, socket: RelaySocket) {
+        while let Some(incoming) = socket.accept(&self.server).await {
             if !incoming.remote_address_validated() && self.connections.get() >= RELAY_CONNECTIONS_MAX / 2 {
                 let _ = incoming.retry();
                 continue;

@@ -68,7 +68,7 @@ fn info() -> SessionInfo {
     SessionInfo { kind: "test", id: "x".into(), identity: Identity { user: String::new(), address: None } }
 }
 
-fn identity(authority: &Authority, node: NodeId, clock: Clock) -> TlsIdentity {
+pub(super) fn identity(authority: &Authority, node: NodeId, clock: Clock) -> TlsIdentity {
     let leaf = authority.issue(node, clock.wall()).unwrap();
     TlsIdentity::new(&leaf, authority.certificate().clone()).unwrap()
 }
@@ -126,7 +126,7 @@ fn node_with(
     (RelayNode { fabric }, relays)
 }
 
-fn authority() -> Authority {
+pub(super) fn authority() -> Authority {
     Authority::from_seed(&AuthoritySeed::draw()).unwrap()
 }
 

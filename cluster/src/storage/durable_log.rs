@@ -4,7 +4,7 @@
 //! no write is acknowledged until the whole log has been rewritten to a new file that replaces the old one. Both files
 //! contain every earlier acknowledged write. A standalone node keeps acknowledging, because no peer relies on it.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -146,8 +146,7 @@ impl DurableLog {
         let file = LogFile::open(&path)?;
         let faults = self.health.faults.clone();
         faults.around(|| file.fill(self.image()?))?;
-        fs::rename(&path, &self.path)?;
-        self.path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())?;
+        crate::sys::replace_file(&path, &self.path)?;
         Ok(file)
     }
 }

@@ -248,8 +248,8 @@ fn write_durably(folder: &Path, file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut out = sys::private_file_options().write(true).create(true).truncate(true).open(&fresh)?;
     out.write_all(bytes)?;
     out.sync_all()?;
-    fs::rename(&fresh, &target)?;
-    sys::sync_folder(folder)
+    drop(out);
+    sys::replace_file(&fresh, &target)
 }
 
 #[cfg(test)]

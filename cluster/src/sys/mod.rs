@@ -1,56 +1,18 @@
-//! This crate's OS-specific code: file modes, directory syncing and socket options.
+//! This crate's OS-specific code: file permissions, durability and socket options. `linux` and `windows` have the same
+//! items.
 //!
 //! `cpu_time.rs` in this directory is not part of the library; the `claims` benchmark includes it.
 
-use std::fs::{DirBuilder, File, OpenOptions};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::Path;
-use std::time::Duration;
+#[cfg(windows)]
+#[allow(unsafe_code, reason = "the standard library has no access control lists")]
+pub mod acl;
+#[cfg(unix)]
+mod linux;
+#[cfg(windows)]
+#[allow(unsafe_code, reason = "the standard library cannot report free space")]
+mod windows;
 
-use socket2::{Socket, TcpKeepalive};
-
-/// Creates a directory and its parents, accessible only to the owner and the group.
-pub(crate) fn create_private_folder(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o750).create(folder)
-}
-
-/// Returns options that create a file accessible only to its owner.
-pub(crate) fn private_file_options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.mode(0o600);
-    options
-}
-
-/// Makes the renames in a folder durable.
-pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
-}
-
-/// Returns the available and the total bytes of the file system that holds `path`.
-pub(crate) fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
-    let stat = rustix::fs::statvfs(path)?;
-    Ok((stat.f_bavail.saturating_mul(stat.f_frsize), stat.f_blocks.saturating_mul(stat.f_frsize)))
-}
-
-/// Allocates disk blocks for the first `length` bytes of a file. Not every file system supports this.
-pub(crate) fn allocate(file: &File, length: u64) -> io::Result<()> {
-    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, length)?)
-}
-
-/// Lets several sockets bind one port; the kernel spreads the peers over them (`SO_REUSEPORT`).
-pub(crate) fn reuse_port(socket: &Socket) -> io::Result<()> {
-    socket.set_reuse_port(true)
-}
-
-/// Lets a listener bind a port that has connections in `TIME_WAIT` (`SO_REUSEADDR`, which means something else on
-/// Windows).
-pub(crate) fn reuse_address(socket: &Socket) -> io::Result<()> {
-    socket.set_reuse_address(true)
-}
-
-/// Makes a TCP connection fail if the peer misses `probes` keepalive probes, or acknowledges no data for as long.
-pub(crate) fn set_keepalive(socket: &Socket, interval: Duration, probes: u32) -> io::Result<()> {
-    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(interval).with_interval(interval).with_retries(probes))?;
-    socket.set_tcp_user_timeout(Some(interval * probes))
-}
+#[cfg(unix)]
+pub use self::linux::*;
+#[cfg(windows)]
+pub use self::windows::*;

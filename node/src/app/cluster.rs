@@ -19,6 +19,7 @@ use weft_cluster::{Clock, Fabric, NodeState, Storage};
 
 use super::StartError;
 use crate::base::sys::machine;
+use crate::base::sys::ports::{self, IpProtocol};
 use crate::config::{BootstrapConfig, ClusterTimings, Config, Mode};
 use crate::io::worker::WorkerPool;
 
@@ -118,8 +119,11 @@ pub(super) fn open_relays(
     address.set_port(port.ok_or_else(|| {
         StartError::Cluster("cluster.address: the port must be below 65535, because relays use the next one".into())
     })?);
-    let sockets = Relays::bind(address, pool.len())
-        .map_err(|error| StartError::Cluster(format!("cannot listen on UDP {address} for relays: {error}")))?;
+    let sockets = Relays::bind(address, pool.len()).map_err(|error| {
+        let is_taken = error.kind() == std::io::ErrorKind::AddrInUse;
+        let cause = if is_taken { ports::taken(address, IpProtocol::Udp) } else { error.to_string() };
+        StartError::Cluster(format!("cannot listen on UDP {address} for relays: {cause}"))
+    })?;
     let relay_config = RelayConfig {
         me: cluster.id(),
         identity: identity.clone(),

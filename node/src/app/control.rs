@@ -81,6 +81,11 @@ pub(super) fn bind(config: &Config, old: &Sockets) -> Result<Sockets, ServerErro
 }
 
 impl ApiServer {
+    /// The backend for requests about this node.
+    pub(super) fn node(&self) -> &api::NodeApi {
+        &self.answers.node
+    }
+
     /// Starts serving.
     pub(super) fn start(config: &Config, answers: ApiBackends, console: Arc<Console>, mut sockets: Sockets) -> Self {
         let admission = Arc::default();

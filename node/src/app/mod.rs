@@ -19,6 +19,7 @@ mod preflight;
 mod reload;
 mod reload_guard;
 mod servers;
+mod service_drain;
 mod sites;
 mod sources;
 mod start;
@@ -47,7 +48,7 @@ use crate::admin::metrics::MetricsServer;
 use crate::auth::AuthManager;
 use crate::base::exit::Exit;
 use crate::base::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
-use crate::base::sys::{machine, signal};
+use crate::base::sys::{machine, service, signal};
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::hooks::Hooks;
 use crate::io::telemetry::logs::LogLevels;
@@ -63,7 +64,7 @@ pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exi
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
         warn!("a TLS crypto provider is already installed");
     }
-    machine::raise_descriptor_limit();
+    machine::prepare_process();
     let system = actix_rt::System::new();
     system.block_on(async move {
         match Node::start(loaded, source, levels).await {
@@ -161,6 +162,9 @@ impl Node {
                     watch.set(self.files());
                 }
             }
+        }
+        if service::is_service() {
+            self.drain_before_stop().await;
         }
         self.stop().await
     }

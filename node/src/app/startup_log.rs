@@ -4,6 +4,7 @@ use std::path::absolute;
 
 use tracing::{info, warn};
 
+use crate::base::sys::machine;
 use crate::config::LoadedConfig;
 
 /// Logs these lines and the configuration's warnings, before anything can fail.
@@ -17,6 +18,9 @@ pub fn greet(loaded: &LoadedConfig) {
         None => {
             info!("weft {version}, without a configuration file: using defaults, flags and environment variables");
         }
+    }
+    if let Some(limitations) = machine::LIMITATIONS {
+        info!("{limitations}");
     }
     info!("{}", super::access::summary(&loaded.config));
     if loaded.file.is_some() && !loaded.layers.file_has_paths {

@@ -180,7 +180,7 @@ fn stamp(file: &Path) -> Option<FileFingerprint> {
         place,
         bytes: facts.len(),
         written: facts.modified().ok()?,
-        is_deleted: sys::fs::is_unlinked(&facts),
+        is_deleted: sys::fs::is_stale_mount(&facts),
     })
 }
 

@@ -9,6 +9,7 @@ use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parse
 use super::credentials::CredentialArgs;
 use super::inspect::InspectArgs;
 use super::paths::PathFilter;
+use super::service::ServiceCommand;
 use super::sessions::SessionFilter;
 use super::top::TopArgs;
 use super::trust::TrustArgs;
@@ -17,7 +18,7 @@ use crate::config::{LoadSource, Override, OverrideValue, suggestion};
 
 /// Clustered live-media server.
 #[derive(Debug, Parser)]
-#[command(name = "weft", version, after_help = AFTER_HELP, subcommand_negates_reqs = true)]
+#[command(name = "weft", bin_name = "weft", version, after_help = AFTER_HELP, subcommand_negates_reqs = true)]
 pub(super) struct Cli {
     #[command(subcommand)]
     pub(super) command: Option<CliCommand>,
@@ -64,6 +65,9 @@ pub(super) enum CliCommand {
     },
     /// Check this machine for problems that keep a node from starting or working well
     Doctor(ApiArgs),
+    /// Install and control Weft as a service of systemd or Windows
+    #[command(subcommand)]
+    Service(ServiceCommand),
     /// Print the completion script for a shell
     Completions {
         /// The shell
@@ -264,7 +268,7 @@ pub(super) struct ChangeArgs {
 pub(super) struct ServeArgs {
     /// Configuration file [default: the first that exists of weft.yml, mediamtx.yml, /etc/weft/weft.yml,
     /// /etc/mediamtx/mediamtx.yml, /usr/local/etc/weft.yml, /usr/local/etc/mediamtx.yml, /usr/etc/mediamtx.yml,
-    /// /weft.yml, /mediamtx.yml]
+    /// /weft.yml, /mediamtx.yml; on Windows, the first two names here, beside weft.exe, and in the service's folder]
     #[arg(long, value_name = "FILE", global = true)]
     pub(super) config: Option<PathBuf>,
     /// The configuration file as a positional argument, as in MediaMTX
@@ -326,7 +330,7 @@ pub(super) fn no_command(first: &OsStr) -> Option<String> {
     let word = first.to_str().filter(|word| !word.is_empty() && !word.starts_with('-'))?;
     let mut command = command();
     command.build();
-    if command.find_subcommand(word).is_some() || word.contains(['/', '.']) || Path::new(word).exists() {
+    if command.find_subcommand(word).is_some() || word.contains(['/', '\\', '.']) || Path::new(word).exists() {
         return None;
     }
     let commands: Vec<&str> = command.get_subcommands().map(Command::get_name).collect();

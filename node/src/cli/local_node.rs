@@ -8,7 +8,7 @@ use url::{Host, Url};
 
 use super::credentials::{bearer, only_line};
 use crate::app::API_ADDRESS_FILE;
-use crate::base::sys::fs::DATA_SEARCH;
+use crate::base::sys::fs::data_search;
 use crate::config::{Config, LoadSource};
 
 /// Returns a URL's address if it is certainly local. Names are not resolved, because a later lookup might differ.
@@ -47,7 +47,7 @@ pub(super) fn folders(source: &LoadSource) -> Vec<PathBuf> {
         let beside_file = loaded.file.and_then(|file| Some(file.parent()?.join(&loaded.config.data_dir)));
         folders.extend([loaded.config.data_dir].into_iter().chain(beside_file));
     }
-    folders.extend(DATA_SEARCH.map(PathBuf::from));
+    folders.extend(data_search());
     folders
 }
 

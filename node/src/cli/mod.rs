@@ -17,6 +17,7 @@ mod list;
 mod local_node;
 mod paths;
 mod reach;
+mod service;
 mod sessions;
 mod table;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use std::io::Write;
 use clap::error::ErrorKind;
 
 use crate::base::exit::Exit;
+use crate::base::sys;
 use crate::config::{Config, ConfigErrors, LoadSource, LoadedConfig};
 use args::{CliCommand, ConfigCommand};
 use client::{ApiClient, ApiClientError};
@@ -55,6 +57,10 @@ where
         Err(error) => return usage(&error),
     };
     let api = |args| ApiClient::new(args, &source);
+    let run_node = |source: LoadSource| match Config::load(&source) {
+        Ok(loaded) => serve(loaded, source),
+        Err(errors) => refuse(&errors),
+    };
     match cli.command {
         Some(CliCommand::Config(ConfigCommand::Check { file })) => config::check(file, source),
         Some(CliCommand::Config(ConfigCommand::Import { file, change, ask })) => {
@@ -76,10 +82,8 @@ where
         Some(CliCommand::Completions { shell }) => generate::completions(shell),
         Some(CliCommand::Man { folder }) => generate::man_pages(&folder),
         Some(CliCommand::Health { ready, ask }) => health::run(&api(ask), ready),
-        None => match Config::load(&source) {
-            Ok(loaded) => serve(loaded, source),
-            Err(errors) => refuse(&errors),
-        },
+        Some(CliCommand::Service(command)) => service::run(command, source, run_node),
+        None => run_node(source),
     }
 }
 
@@ -109,7 +113,10 @@ fn say(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
 
-/// Writes to standard error, for messages that cannot be logged.
+/// Writes to standard error, or to the event log in its place, for messages that cannot be logged.
 pub fn complain(text: &str) {
+    if sys::service::logs_to_events() {
+        let _ = sys::event_log::report(tracing::Level::ERROR, text);
+    }
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }

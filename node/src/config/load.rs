@@ -12,7 +12,7 @@ use super::model::Config;
 use super::settings::FlatSettings;
 use super::shared::KeyValues;
 use super::{build, encoding, env, rules, tree};
-use crate::base::sys::fs::CONFIG_SEARCH;
+use crate::base::sys::fs::config_search;
 
 /// The sources of a configuration. A running node keeps them for reloading.
 #[derive(Clone, Debug, Default)]
@@ -76,8 +76,7 @@ impl LoadSource {
         let environment = std::env::vars_os()
             .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
             .collect();
-        let search = CONFIG_SEARCH.iter().map(PathBuf::from).collect();
-        Self { file: None, search, environment, ..Self::default() }
+        Self { file: None, search: config_search(), environment, ..Self::default() }
     }
 
     /// A source with only this file.

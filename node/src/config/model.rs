@@ -37,6 +37,8 @@ pub struct Config {
     pub read_timeout: Duration,
     /// `writeTimeout`: a peer that accepts no data for this long is disconnected.
     pub write_timeout: Duration,
+    /// `serviceDrainTimeout`: how long a service drains before it stops.
+    pub service_drain_timeout: Duration,
     /// `udpMaxPayloadSize`: largest UDP payload sent, in bytes.
     pub udp_max_payload_size: usize,
     /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` keeps the system default.

@@ -62,7 +62,7 @@ impl RecordConfig {
         };
         Self {
             enabled,
-            template: FileTemplate::new(&keys.text("recordPath"), format.extension()),
+            template: crate::base::sys::file_names::template(&keys.text("recordPath"), format.extension()),
             options: RecordingOptions {
                 format,
                 part_duration: keys.duration("recordPartDuration"),

@@ -38,7 +38,7 @@ impl HookAuthenticator {
         let lookup = tokio::task::spawn_blocking(move || {
             let _slot = slot;
             let ports: Vec<u16> = config.listeners().iter().map(|listener| listener.address.port).collect();
-            commands.iter().filter_map(|group| *group.lock()).any(|group| group.has_connection(peer, &ports))
+            commands.iter().filter_map(|group| group.lock().clone()).any(|group| group.has_connection(peer, &ports))
         });
         lookup.await.unwrap_or(false)
     }

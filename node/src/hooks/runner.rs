@@ -25,7 +25,7 @@ use weft_proto::id::PathName;
 use super::command_line::arguments;
 use super::subject::HookSubject;
 use crate::base::limits::{COMMANDS_WAITING_MAX, CONNECTION_COMMANDS_MAX, PATH_COMMANDS_MAX, READER_COMMANDS_MAX};
-use crate::base::sys::process::{ProcessGroup, ProcessGroupId};
+use crate::base::sys::process::{INTERRUPT, ProcessGroup, ProcessGroupId};
 use crate::config::Config;
 use crate::config::hooks::{HookConfig, HookKind};
 
@@ -198,7 +198,11 @@ impl CommandTask {
                 };
                 *current.lock() = None;
                 if !group.stop(STOP_GRACE).await {
-                    self.runner.warn(&self.subject, self.key, "killed: it did not exit after SIGINT");
+                    self.runner.warn(
+                        &self.subject,
+                        self.key,
+                        format_args!("killed: it did not exit after {INTERRUPT}"),
+                    );
                 }
                 if is_stopped {
                     return self.log("stopped");

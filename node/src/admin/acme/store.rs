@@ -57,6 +57,5 @@ fn replace(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let mut file = sys::fs::private_file().create(true).truncate(true).open(&new)?;
     file.write_all(bytes)?;
     file.sync_all()?;
-    fs::rename(new, folder.join(name))?;
-    sys::fs::sync_folder(folder)
+    sys::fs::replace_file(&new, &folder.join(name))
 }

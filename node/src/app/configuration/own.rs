@@ -54,8 +54,7 @@ impl LocalEditStore {
             out.write_all(serde_json::to_string_pretty(edits)?.as_bytes())?;
             out.sync_all()
         })?;
-        std::fs::rename(new, file)?;
-        sys::fs::sync_folder(&self.folder)
+        sys::fs::replace_file(&new, &file)
     }
 }
 

@@ -1,14 +1,21 @@
-//! Platform-specific code. Nothing outside this module uses `std::os`, `libc` or `/proc`.
+//! Platform-specific code. Nothing outside this module uses `std::os`, `libc`, `windows_sys` or `/proc`.
+//!
+//! `linux` and `windows` have the same modules with the same items. The files beside them hold what both share.
 
-pub mod fs;
-pub mod local_socket;
-pub mod log_socket;
-pub mod machine;
+pub mod file_names;
+#[cfg(unix)]
+mod linux;
 pub mod ports;
-pub mod process;
-pub mod reaper;
-pub mod resources;
-pub mod signal;
-pub mod socket;
-pub mod time_zone;
-pub mod usage;
+mod readings;
+pub mod service;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(unix)]
+use self::linux as os;
+pub use self::os::{
+    event_log, firewall, fs, local_socket, log_socket, machine, process, resources, run_main, signal, socket,
+    time_zone, usage,
+};
+#[cfg(windows)]
+use self::windows as os;

@@ -1,17 +1,16 @@
 //! Finds the process that holds a port, for a more helpful error than "address in use".
 //!
-//! Linux only. It looks up the port's sockets in `/proc/net/*`, then the process with a descriptor for that inode. Only
-//! root can inspect other users' processes; otherwise the result is `None`. It scans every process, so use it for error
-//! messages and not on hot paths.
+//! It scans the system's socket tables and processes, so use it for error messages and not on hot paths.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
 
+pub use super::os::port_table::HOLDER_HINT;
+use super::os::port_table::{holder, holds, sockets};
 use crate::base::text::sanitize;
 
 /// A transport protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum IpProtocol {
     /// TCP; only listening sockets count.
     Tcp,
@@ -24,7 +23,7 @@ pub enum IpProtocol {
 pub struct PortOwner {
     /// Process id.
     pub pid: u32,
-    /// Its short name, as `ps` shows it.
+    /// Its short name, as `ps` shows it; on Windows, without `.exe`.
     pub name: String,
 }
 
@@ -36,15 +35,14 @@ impl fmt::Display for PortOwner {
 
 /// Finds the process that holds this address or an overlapping one.
 pub fn port_owner(address: SocketAddr, proto: IpProtocol) -> Option<PortOwner> {
-    find(&conflicting_inodes(address, proto))
+    find(&conflicting_sockets(address, proto))
 }
 
 /// Returns the message of [`taken`] if another process holds this address or an overlapping one. It only reads the
 /// kernel's tables, so it also detects a shared port.
 pub fn taken_by_another(address: SocketAddr, proto: IpProtocol) -> Option<String> {
-    let own = format!("/proc/{}", std::process::id());
-    let others: Vec<u64> =
-        conflicting_inodes(address, proto).into_iter().filter(|inode| !holds(&own, &[*inode])).collect();
+    let mut others = conflicting_sockets(address, proto);
+    others.retain(|socket| !holds(std::process::id(), &[*socket]));
     (!others.is_empty()).then(|| in_use_message(address, proto, find(&others)))
 }
 
@@ -55,39 +53,15 @@ pub fn overlap(a: IpAddr, b: IpAddr) -> bool {
     a == b || covers(a, b) || covers(b, a)
 }
 
-/// Whether these processes have made the TCP connection from `client` to one of this machine's `server_ports`.
-pub(super) fn is_connected_by(client: SocketAddr, server_ports: &[u16], pids: &[u32]) -> bool {
-    const ESTABLISHED: &str = "01";
-    let inode = |line: &str| {
-        let (ip, inode) = socket(line, client.port(), ESTABLISHED)?;
-        let remote_port = u16::from_str_radix(line.split_whitespace().nth(2)?.rsplit_once(':')?.1, 16).ok()?;
-        (ip.to_canonical() == client.ip().to_canonical() && server_ports.contains(&remote_port)).then_some(inode)
-    };
-    let read = || {
-        let tables =
-            ["/proc/net/tcp", "/proc/net/tcp6"].map(|table| std::fs::read_to_string(table).unwrap_or_default());
-        tables.iter().flat_map(|table| table.lines()).filter_map(inode).collect::<Vec<u64>>()
-    };
-    // The kernel may skip a line while other sockets come and go.
-    let inodes = std::iter::repeat_with(read).take(2).find(|inodes| !inodes.is_empty());
-    // Connections to different servers can share a local address, so all matches must belong to the processes.
-    let is_theirs = |inode: u64| pids.iter().any(|pid| holds(&format!("/proc/{pid}"), &[inode]));
-    inodes.is_some_and(|inodes| inodes.into_iter().all(is_theirs))
-}
-
-/// Returns the inodes of the sockets that prevent binding an address.
-fn conflicting_inodes(address: SocketAddr, proto: IpProtocol) -> Vec<u64> {
+/// Returns the ids of the sockets that prevent binding an address.
+fn conflicting_sockets(address: SocketAddr, proto: IpProtocol) -> Vec<u64> {
     let sockets = sockets(address.port(), proto).into_iter();
-    sockets.filter(|(ip, _)| overlap(*ip, address.ip())).map(|(_, inode)| inode).collect()
+    sockets.filter(|(ip, _)| overlap(*ip, address.ip())).map(|(_, id)| id).collect()
 }
 
-fn find(inodes: &[u64]) -> Option<PortOwner> {
-    if inodes.is_empty() {
-        return None;
-    }
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.find(|pid: &u32| holds(&format!("/proc/{pid}"), inodes)).map(|pid| PortOwner { pid, name: name(pid) })
+fn find(sockets: &[u64]) -> Option<PortOwner> {
+    // A process chooses its own name; keep terminals and logs safe from it.
+    holder(sockets).map(|(pid, name)| PortOwner { pid, name: sanitize(&name) })
 }
 
 /// Describes an address that could not be bound: `port 8554 (TCP) is already in use by ffmpeg (pid 123)`.
@@ -108,58 +82,6 @@ fn in_use_message(address: SocketAddr, proto: IpProtocol, holder: Option<PortOwn
         Some(holder) => format!("port {port} ({word}) is already in use by {holder}"),
         None => format!("port {port} ({word}) is already in use by another process"),
     }
-}
-
-/// Returns the address and inode of every socket on a port.
-fn sockets(port: u16, proto: IpProtocol) -> Vec<(IpAddr, u64)> {
-    // The kernel's names: 0A is LISTEN; 07 is CLOSE, which for UDP means bound and not connected.
-    let (tables, state) = match proto {
-        IpProtocol::Tcp => (["/proc/net/tcp", "/proc/net/tcp6"], "0A"),
-        IpProtocol::Udp => (["/proc/net/udp", "/proc/net/udp6"], "07"),
-    };
-    let texts = tables.iter().filter_map(|table| std::fs::read_to_string(table).ok());
-    texts
-        .flat_map(|text| text.lines().skip(1).filter_map(|line| socket(line, port, state)).collect::<Vec<_>>())
-        .collect()
-}
-
-/// Parses `sl local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode …`. Addresses are hexadecimal.
-fn socket(line: &str, port: u16, state: &str) -> Option<(IpAddr, u64)> {
-    let mut fields = line.split_whitespace();
-    let (ip, local_port) = fields.nth(1)?.rsplit_once(':')?;
-    let found = u16::from_str_radix(local_port, 16).ok()? == port && fields.nth(1)? == state;
-    let inode = fields.nth(5)?.parse().ok().filter(|inode| found && *inode != 0)?;
-    Some((address(ip)?, inode))
-}
-
-/// Parses an address written as 32-bit words in native byte order.
-fn address(hex: &str) -> Option<IpAddr> {
-    let word = |at: usize| Some(u32::from_str_radix(hex.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    match hex.len() {
-        8 => Some(IpAddr::from(word(0)?)),
-        32 => {
-            let words = [word(0)?, word(8)?, word(16)?, word(24)?];
-            Some(IpAddr::from(<[u8; 16]>::try_from(words.as_flattened()).ok()?))
-        }
-        _ => None,
-    }
-}
-
-fn holds(process: &str, inodes: &[u64]) -> bool {
-    let Ok(descriptors) = std::fs::read_dir(format!("{process}/fd")) else { return false };
-    descriptors.flatten().any(|descriptor| inode(&descriptor.path()).is_some_and(|inode| inodes.contains(&inode)))
-}
-
-/// The inode of `socket:[12345]`.
-fn inode(descriptor: &Path) -> Option<u64> {
-    let target = std::fs::read_link(descriptor).ok()?;
-    target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-}
-
-fn name(pid: u32) -> String {
-    let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    // A process chooses its own name; keep terminals and logs safe from it.
-    sanitize(name.trim_end())
 }
 
 #[cfg(test)]
@@ -197,17 +119,5 @@ mod tests {
     fn own_sockets_are_not_foreign() {
         let own = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         assert_eq!(taken_by_another(own.local_addr().unwrap(), IpProtocol::Tcp), None);
-    }
-
-    #[test]
-    fn parses_proc_net_line() {
-        let line = "   0: 0100007F:216A 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000 0 12345 1 0 100";
-        assert_eq!(socket(line, 0x216A, "0A"), Some(("127.0.0.1".parse().unwrap(), 12345)));
-        assert_eq!(socket(line, 0x216A, "07"), None);
-        assert_eq!(socket(line, 1, "0A"), None);
-        assert_eq!(socket("garbage", 1, "0A"), None);
-        assert_eq!(address("00000000000000000000000001000000"), Some("::1".parse().unwrap()));
-        assert_eq!(address("0000000000000000FFFF00000100007F"), Some("::ffff:127.0.0.1".parse().unwrap()));
-        assert_eq!(address("ä0000000"), None);
     }
 }

@@ -23,13 +23,14 @@ pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
     };
     let is_exposed =
         resources::is_world_readable(&folder) && files(&folder).iter().any(|file| resources::is_world_readable(file));
+    let exposure = format!("holds secrets that every user can read: {}", resources::RESTRICT_HINT);
     let troubles = [
         (volume.free_bytes < FREE_BYTES_MIN, "is on a disk that is almost full: free some space"),
         (volume.is_in_memory, "is in memory, and lost when the machine restarts: put it on a disk"),
         (volume.is_on_network, "is on a network file system, whose locks are unreliable: put it on a local disk"),
         (machine::is_ephemeral(existing), "is lost with this container: mount a volume"),
         (sync > SYNC_MAX, "is slow to sync, which delays each new publisher: use a faster disk"),
-        (is_exposed, "holds secrets that every user can read: run `chmod -R o-rwx` on it"),
+        (is_exposed, &exposure),
     ];
     let found = troubles
         .iter()

@@ -8,6 +8,7 @@ use super::{CheckStatus, Diagnosis, or_ok};
 use crate::base::limits::CONNECTIONS_MAX;
 use crate::base::sys::ports::{self, IpProtocol};
 use crate::base::sys::resources::{descriptor_limit, has_file_open_in, sysctl};
+use crate::base::sys::socket::PERMISSION_HINT;
 use crate::config::{Config, Listener};
 use crate::io::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
 use crate::serve::server::resolve;
@@ -23,9 +24,9 @@ pub(super) fn ports(config: &Config, node: Option<u32>) -> Vec<Diagnosis> {
         let message = match (ports::taken_by_another(address, protocol), ports::port_owner(address, protocol)) {
             (_, Some(holder)) if Some(holder.pid) == node => return None,
             (Some(taken), Some(_)) => format!("{taken}: stop it, or change `{key}`"),
-            (Some(taken), None) => format!("{taken}: run this as root to see which"),
+            (Some(taken), None) => format!("{taken}: {}", ports::HOLDER_HINT),
             (None, _) if UdpSocket::bind(address).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) => {
-                format!("this user may not bind port {}: grant CAP_NET_BIND_SERVICE, or change `{key}`", address.port())
+                format!("this user may not bind port {}: {PERMISSION_HINT}, or change `{key}`", address.port())
             }
             (None, _) => return None,
         };

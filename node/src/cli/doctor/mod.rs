@@ -5,6 +5,7 @@ mod addresses;
 mod certificates;
 mod cluster;
 mod data_folder;
+mod firewall;
 mod machine;
 
 use serde::Serialize;
@@ -15,6 +16,7 @@ use super::table::wrapped;
 use super::{local_node, refuse, say};
 use crate::app;
 use crate::base::exit::Exit;
+use crate::base::sys::resources::HAS_KERNEL_LIMITS;
 use crate::config::{Config, LoadSource};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -37,6 +39,8 @@ struct CheckResult {
     message: String,
 }
 
+const FIREWALL: &str = "firewall";
+
 /// Fails if any check finds an error.
 pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let loaded = match Config::load(source) {
@@ -58,12 +62,14 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let warnings = loaded.warnings.iter().map(|problem| (CheckStatus::Note, problem.to_string()));
     let file =
         loaded.file.as_ref().map_or_else(|| "no file: defaults".into(), |file| format!("{} is valid", file.display()));
+    let kernel_limits = |found: Vec<Diagnosis>| if HAS_KERNEL_LIMITS { found } else { Vec::new() };
     let subjects = [
         ("configuration", or_ok(errors.chain(warnings).collect(), file)),
         ("ports", machine::ports(config, node)),
-        ("open files", vec![machine::descriptors(node)]),
-        ("UDP buffers", machine::udp_buffers(config)),
-        ("backlog", vec![machine::backlog()]),
+        (FIREWALL, firewall::rules(config)),
+        ("open files", kernel_limits(vec![machine::descriptors(node)])),
+        ("UDP buffers", kernel_limits(machine::udp_buffers(config))),
+        ("backlog", kernel_limits(vec![machine::backlog()])),
         ("certificates", certificates::check(config, &folder)),
         ("data folder", data_folder::check(&folder)),
         ("browsers", addresses::for_browsers(config)),
@@ -89,7 +95,12 @@ impl CheckResult {
             CheckStatus::Warning => "WARN",
             CheckStatus::Error => "ERROR",
         };
-        wrapped(&format!("{status:<6}{:<15}", self.subject), &self.message)
+        let prefix = format!("{status:<6}{:<15}", self.subject);
+        // Commands must stay on one line, so that they can be copied.
+        if self.subject == FIREWALL {
+            return prefix.clone() + &self.message.replace('\n', &format!("\n{}", " ".repeat(prefix.len())));
+        }
+        wrapped(&prefix, &self.message)
     }
 }
 

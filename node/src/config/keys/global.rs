@@ -51,6 +51,14 @@ pub(super) static WEFT: &[Key] = &[
     .served()
     .at_restart(),
     key("dataDir", Text, "weft-data", "Where the node keeps its state.").served().at_restart(),
+    key(
+        "serviceDrainTimeout",
+        Duration(0, 60_000),
+        "10s",
+        "How long a cluster node that runs as a service drains before it stops; 0s stops it at once.",
+    )
+    .served()
+    .since("0.2.0"),
     key("workers", Int(0, 1024), "0", "Worker threads; 0 is one for each core.").served().at_restart(),
     key("logBudget", Budget, "25%", "Total memory for all stream logs and their HLS segments.").served().at_restart(),
     key("groupMaxBytes", Size, "32M", "A group of pictures that grows beyond this is cut.").served(),

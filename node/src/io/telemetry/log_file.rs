@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::base::sys::fs::is_same_file;
+use crate::base::sys::fs::is_named;
 use crate::config::LogRotation;
 
 pub(super) struct LogFile {
@@ -40,9 +40,8 @@ impl LogFile {
     }
 
     fn follow_changes(&mut self) -> io::Result<()> {
-        let own = self.file.metadata()?;
-        self.bytes = own.len();
-        if !fs::metadata(&self.path).is_ok_and(|there| is_same_file(&own, &there)) {
+        self.bytes = self.file.metadata()?.len();
+        if !is_named(&self.file, &self.path) {
             *self = Self::open(&self.path, self.rotation)?;
         }
         Ok(())

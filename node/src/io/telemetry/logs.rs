@@ -1,4 +1,5 @@
-//! Logging with `tracing`: text or JSON lines to standard output, a file, syslog and journald.
+//! Logging with `tracing`: text or JSON lines to standard output, a file, syslog, journald and the
+//! Windows event log.
 //!
 //! Each event is one line and includes the fields of its enclosing spans. Call [`init`] once, before logging anything.
 
@@ -19,6 +20,7 @@ use super::log_file::LogFile;
 use super::system_log::RemoteSyslog;
 use super::writer::{LogSink, LogWriter};
 use crate::base::sys::log_socket::{JOURNAL, LogSocket, SYSLOG};
+use crate::base::sys::{event_log, service};
 use crate::config::{LogConfig, LogLevel};
 
 /// An error setting up logging.
@@ -84,19 +86,24 @@ pub fn init(config: &LogConfig) -> Result<LogGuard, LogError> {
 
 fn sinks(config: &LogConfig) -> Result<Vec<LogSink>, LogError> {
     let mut sinks = Vec::new();
-    if config.stdout {
+    let is_redirected = config.stdout && service::logs_to_events();
+    if config.stdout && !is_redirected {
         sinks.push(LogSink::Stdout);
     }
     if let Some(path) = &config.file {
         let opened = LogFile::open(path, config.rotation);
         sinks.push(LogSink::File(opened.map_err(|source| LogError::File { path: path.clone(), source })?));
     }
+    if event_log::EXISTS && (is_redirected || config.journald || config.syslog.as_deref() == Some("")) {
+        sinks.push(LogSink::EventLog);
+    }
     match config.syslog.as_deref() {
+        Some("") if event_log::EXISTS => {}
         Some("") => sinks.push(LogSink::Syslog(LogSocket::new(SYSLOG).map_err(LogError::Socket)?)),
         Some(address) => sinks.push(LogSink::RemoteSyslog(RemoteSyslog::new(address))),
         None => {}
     }
-    if config.journald {
+    if config.journald && !event_log::EXISTS {
         sinks.push(LogSink::Journal(LogSocket::new(JOURNAL).map_err(LogError::Socket)?));
     }
     Ok(sinks)

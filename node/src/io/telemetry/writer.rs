@@ -10,6 +10,7 @@ use super::lines::{self, LogRecord};
 use super::log_file::LogFile;
 use super::repeats::RepeatFolder;
 use super::system_log::{RemoteSyslog, send_journal, send_syslog};
+use crate::base::sys::event_log;
 use crate::base::sys::log_socket::LogSocket;
 use crate::config::LogConfig;
 
@@ -20,6 +21,7 @@ pub(super) enum LogSink {
     Syslog(LogSocket),
     RemoteSyslog(RemoteSyslog),
     Journal(LogSocket),
+    EventLog,
     #[cfg(test)]
     Memory(Arc<parking_lot::Mutex<Vec<u8>>>),
 }
@@ -114,6 +116,7 @@ impl LogThread {
                 LogSink::Syslog(socket) => ("syslog", send_syslog(socket, identifier, record.level, &body())),
                 LogSink::RemoteSyslog(server) => ("syslog", server.send(identifier, &record, &body())),
                 LogSink::Journal(socket) => ("journald", send_journal(socket, identifier, &record)),
+                LogSink::EventLog => ("event log", event_log::report(record.level, &body())),
                 #[cfg(test)]
                 LogSink::Memory(memory) => ("memory", memory.lock().write_all(line.as_bytes())),
             };

@@ -14,7 +14,9 @@ use tracing::{debug, warn};
 
 use super::admission::{Admission, AdmissionGuard};
 use super::tcp::MaybeTlsStream;
+use super::turns::SocketTurns;
 use crate::base::limits::HANDSHAKE_TIMEOUT;
+use crate::base::sys::ports::IpProtocol;
 
 /// Pause after `accept` fails for lack of descriptors or memory. Retrying immediately would spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -30,8 +32,12 @@ where
     F: Future<Output = ()> + 'static,
 {
     let listener = TcpListener::from_std(listener)?;
+    let turns = SocketTurns::of(listener.local_addr()?, IpProtocol::Tcp);
     loop {
-        match listener.accept().await {
+        let turn = turns.take().await;
+        let accepted = listener.accept().await;
+        drop(turn);
+        match accepted {
             Ok((stream, peer)) => {
                 // Report IPv4 clients of a dual-stack socket by their plain IPv4 address.
                 let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::base::sys::ports::{self, IpProtocol};
-use crate::base::sys::socket::allow_reuse;
+use crate::base::sys::socket::{SPREADS_PEERS, allow_reuse, ignore_icmp_errors};
 
 /// The listen backlog; the kernel caps it at `somaxconn`.
 pub const BACKLOG: i32 = 4096;
@@ -43,7 +43,7 @@ pub enum PortSharing {
     SameProcess,
 }
 
-/// One TCP listener for each worker on the same address; the kernel spreads connections over them.
+/// One TCP listener for each worker on the same address.
 pub fn tcp(
     what: &'static str,
     address: SocketAddr,
@@ -53,6 +53,7 @@ pub fn tcp(
     let wrap = |error| refuse(what, address, IpProtocol::Tcp, error);
     let address = match holders {
         PortSharing::Exclusive => {
+            ensure_no_overlap(what, address, IpProtocol::Tcp)?;
             // `SO_REUSEPORT` would silently share the port with another server, so try an exclusive bind first.
             let probe = socket(address, Type::STREAM, Protocol::TCP, false).map_err(wrap)?;
             probe.bind(&address.into()).and_then(|()| probe.listen(1)).map_err(wrap)?;
@@ -60,18 +61,16 @@ pub fn tcp(
         }
         PortSharing::SameProcess => ensure_no_other_holder(what, address, IpProtocol::Tcp)?,
     };
-    (0..workers)
-        .map(|_| {
-            let socket = socket(address, Type::STREAM, Protocol::TCP, true)?;
-            socket.bind(&address.into())?;
-            socket.listen(BACKLOG)?;
-            Ok(socket.into())
-        })
-        .collect::<io::Result<_>>()
-        .map_err(wrap)
+    per_worker(workers, || {
+        let socket = socket(address, Type::STREAM, Protocol::TCP, true)?;
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+        Ok(socket)
+    })
+    .map_err(wrap)
 }
 
-/// One UDP socket for each worker on the same address; the kernel gives each peer to one of them.
+/// One UDP socket for each worker on the same address. Each peer's datagrams arrive at one of them.
 pub fn udp(
     what: &'static str,
     address: SocketAddr,
@@ -82,24 +81,43 @@ pub fn udp(
     let wrap = |error| refuse(what, address, IpProtocol::Udp, error);
     let address = match holders {
         PortSharing::Exclusive => {
+            ensure_no_overlap(what, address, IpProtocol::Udp)?;
             let probe = socket(address, Type::DGRAM, Protocol::UDP, false).map_err(wrap)?;
             probe.bind(&address.into()).map_err(wrap)?;
             local(&probe, address)
         }
         PortSharing::SameProcess => ensure_no_other_holder(what, address, IpProtocol::Udp)?,
     };
-    (0..workers)
-        .map(|_| {
-            let socket = socket(address, Type::DGRAM, Protocol::UDP, true)?;
-            // Absorbs bursts from several publishers or to several readers. The kernel caps the size.
-            socket.set_recv_buffer_size(read_buffer_bytes.unwrap_or(UDP_BUFFER_BYTES))?;
-            socket.set_send_buffer_size(UDP_BUFFER_BYTES)?;
-            socket.set_multicast_ttl_v4(MULTICAST_TTL)?;
-            socket.bind(&address.into())?;
-            Ok(socket.into())
-        })
-        .collect::<io::Result<_>>()
-        .map_err(wrap)
+    per_worker(workers, || {
+        let socket = socket(address, Type::DGRAM, Protocol::UDP, true)?;
+        // Absorbs bursts from several publishers or to several readers. The kernel caps the size.
+        socket.set_recv_buffer_size(read_buffer_bytes.unwrap_or(UDP_BUFFER_BYTES))?;
+        socket.set_send_buffer_size(UDP_BUFFER_BYTES)?;
+        // Windows may refuse IPv4 options on an IPv6 socket.
+        socket.set_multicast_ttl_v4(MULTICAST_TTL).or_else(|_| socket.set_multicast_hops_v6(MULTICAST_TTL))?;
+        ignore_icmp_errors(&socket)?;
+        socket.bind(&address.into())?;
+        Ok(socket)
+    })
+    .map_err(wrap)
+}
+
+/// Opens a socket for each worker if the kernel spreads peers over them. Otherwise the workers get handles to one
+/// socket, and use it in [turns](super::turns).
+fn per_worker<T: From<Socket>>(workers: usize, open: impl Fn() -> io::Result<Socket>) -> io::Result<Vec<T>> {
+    let mut sockets = vec![open()?];
+    for _ in 1..workers {
+        sockets.push(if SPREADS_PEERS { open()? } else { duplicate(&sockets[0])? });
+    }
+    Ok(sockets.into_iter().map(T::from).collect())
+}
+
+/// Returns another handle to a non-blocking socket.
+pub fn duplicate(socket: &Socket) -> io::Result<Socket> {
+    let copy = socket.try_clone()?;
+    // Windows keeps this flag per handle.
+    copy.set_nonblocking(true)?;
+    Ok(copy)
 }
 
 /// TTL of multicast packets, which keeps them within the site.
@@ -124,6 +142,11 @@ fn ensure_no_other_holder(what: &'static str, address: SocketAddr, proto: IpProt
         Some(holder) => Err(BindError::Taken { what, holder }),
         None => Ok(address),
     }
+}
+
+/// Windows lets a socket on all addresses and one on a single address share a port, and so split its clients.
+fn ensure_no_overlap(what: &'static str, address: SocketAddr, proto: IpProtocol) -> Result<(), BindError> {
+    if SPREADS_PEERS || address.port() == 0 { Ok(()) } else { ensure_no_other_holder(what, address, proto).map(drop) }
 }
 
 /// The bound address, including the port that the OS chose if 0 was requested.

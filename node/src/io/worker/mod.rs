@@ -8,6 +8,7 @@ mod pool;
 pub mod proxy_protocol;
 mod send_errors;
 pub mod tcp;
+mod turns;
 pub mod udp;
 mod waker;
 

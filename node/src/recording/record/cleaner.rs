@@ -18,6 +18,7 @@ use super::search::{self, FoundSegment};
 use super::writer::OpenFiles;
 use super::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::base::clock::from_unix_micros;
+use crate::base::sys::fs::is_in_use;
 use crate::config::Config;
 
 /// Rounds are half the shortest `recordDeleteAfter` apart, within these bounds.
@@ -111,6 +112,8 @@ impl Cleaner {
                 }
                 // Another node that shares the folder was faster.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
+                // A player has it open. The next round tries again.
+                Err(error) if is_in_use(&error) => debug!(%path, file, "expired segment is in use"),
                 Err(error) => {
                     METRICS.errors.inc();
                     first_failure.get_or_insert((file, error));

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tracing::debug;
 use weft_proto::id::PathName;
@@ -13,7 +13,7 @@ use weft_proto::recording::{FileTemplate, NamedSegment};
 use weft_proto::time::WallClock;
 
 use crate::base::limits::RECORDING_SEARCH_ENTRIES_MAX;
-use crate::base::sys::time_zone;
+use crate::base::sys::{file_names, time_zone};
 use crate::config::Config;
 
 /// A file whose name fits its path's template.
@@ -94,6 +94,10 @@ fn walk(
     mut visit: impl FnMut(PathName, FoundSegment),
 ) -> io::Result<()> {
     let root = template.root(only);
+    if file_names::check_case(Path::new(&template.root(None).folder), Path::new(&root.folder)).is_err() {
+        // The folder belongs to another path.
+        return Ok(());
+    }
     let mut folders = VecDeque::from([PendingFolder { name: root.folder, depth: 0, link_origins: Vec::new() }]);
     let mut entries_left = RECORDING_SEARCH_ENTRIES_MAX;
     while let Some(PendingFolder { name: folder, depth, link_origins }) = folders.pop_back() {

@@ -105,7 +105,7 @@ impl SpaceGuard {
     /// possible. Only paths with `deleteOldest` lose segments. If all of theirs are too few, deletes nothing and fails.
     fn delete_oldest(&self, config: &Config, folder: &Path, needed: u64, headroom: u64) -> Option<()> {
         let mut futile_at = EVICTION.lock();
-        let device = sys::fs::device(&fs::metadata(folder).ok()?);
+        let device = sys::fs::device(folder)?;
         // Another recorder may have made space meanwhile.
         let missing = needed.saturating_sub(sys::resources::volume(folder).ok()?.free_bytes);
         if missing == 0 {
@@ -149,7 +149,7 @@ impl SpaceGuard {
                 && (settings.deletes_through_links || !segment.is_linked)
                 && !self.open_files.lock().contains(&segment.file)
                 && let (Ok(template), Ok(metadata)) = (&settings.template, fs::metadata(&segment.file))
-                && sys::fs::device(&metadata) == device
+                && sys::fs::device(Path::new(&segment.file)) == Some(device)
             {
                 if !settings.uses_capture_time || segment.date_by_last_write().is_err() {
                     zone::correct(template, &mut segment);

@@ -19,7 +19,7 @@ use weft_proto::time::WallClock;
 
 use super::metrics::METRICS;
 use super::space::SpaceGuard;
-use crate::base::sys;
+use crate::base::sys::{self, file_names};
 use crate::config::Config;
 use crate::hooks::Hooks;
 
@@ -103,7 +103,7 @@ impl SegmentWriter {
             // The cleaner may remove a folder between its creation and the file's.
             let is_transient =
                 |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
-            match create(Path::new(&name)) {
+            match create(Path::new(&template.root(None).folder), Path::new(&name)) {
                 Ok(file) => break (name, file),
                 Err(error) if is_transient(&error) && attempt < NAME_ATTEMPTS => {}
                 Err(error) => return Err(WriteError::Io { file: name, error }),
@@ -124,7 +124,7 @@ impl SegmentWriter {
         open.append(bytes)?;
         if open.duration_micros.replace(duration_micros).is_none() {
             debug!(path = %self.path, file = open.name, "segment created");
-            self.hooks.segment_created(&self.path, &open.name);
+            self.hooks.segment_created(&self.path, &file_names::native(&open.name));
         }
         Ok(())
     }
@@ -148,7 +148,8 @@ impl SegmentWriter {
         METRICS.open_segments.dec();
         if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
             METRICS.segments.inc();
-            self.hooks.segment_completed(&self.path, &name, Duration::from_micros(micros.max(0).cast_unsigned()));
+            let duration = Duration::from_micros(micros.max(0).cast_unsigned());
+            self.hooks.segment_completed(&self.path, &file_names::native(&name), duration);
         }
     }
 }
@@ -169,7 +170,7 @@ impl OpenSegment {
     }
 
     fn is_deleted(&self) -> bool {
-        self.file.metadata().is_ok_and(|metadata| sys::fs::is_unlinked(&metadata))
+        sys::fs::is_deleted(&self.file)
     }
 
     /// Truncates the remains of a failed write, and fills in the duration.
@@ -186,14 +187,18 @@ impl OpenSegment {
     }
 }
 
-fn create(file: &Path) -> io::Result<File> {
-    file.parent().map_or(Ok(()), sys::fs::create_private_folders)?;
+fn create(root: &Path, file: &Path) -> io::Result<File> {
+    if let Some(folder) = file.parent() {
+        sys::fs::create_private_folders(folder)?;
+        file_names::check_case(root, folder)?;
+    }
     sys::fs::private_file().create_new(true).open(file)
 }
 
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free some space, or lower `recordDeleteAfter`",
+        ErrorKind::InvalidFilename => "rename the path, or change `recordPath`",
         ErrorKind::FileTooLarge => "lower `recordSegmentDuration`",
         _ => "set `recordPath` to a folder that this node's user can write",
     }

@@ -142,7 +142,7 @@ impl Sockets {
                 }
             }
         };
-        let copies = sockets.iter().map(Socket::try_clone).collect::<io::Result<_>>();
+        let copies = sockets.iter().map(bind::duplicate).collect::<io::Result<_>>();
         let copies = copies.map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
         Ok(BoundListener { declared, sockets, copies })
     }

@@ -21,7 +21,9 @@ use weft_cluster::mesh::faults::Faults;
 pub use self::router::{Datagram, UdpInbox, UdpRouter};
 use super::faults::UdpFaults;
 use super::send_errors::SendErrors;
+use super::turns::SocketTurns;
 use crate::base::sys;
+use crate::base::sys::ports::IpProtocol;
 
 /// Reads from the socket before the worker's other tasks get a turn.
 const READS_PER_TURN: usize = 64;
@@ -32,6 +34,7 @@ pub struct UdpPort {
     own: Rc<RawUdpSocket>,
     /// Faults that experiments inject into its packets.
     faulty: Option<Rc<UdpFaults>>,
+    turns: SocketTurns,
 }
 
 /// The socket itself.
@@ -120,7 +123,7 @@ impl UdpPort {
         sys::socket::allow_fragments(&socket, is_ipv6)?;
         let (socket, failures) = (UdpSocket::from_std(socket)?, SendErrors::of(local));
         let own = RawUdpSocket { socket, state, is_ipv6, is_wildcard, small_mtu: RefCell::default(), failures };
-        Ok(Self { own: Rc::new(own), faulty: None })
+        Ok(Self { own: Rc::new(own), faulty: None, turns: SocketTurns::of(local, IpProtocol::Udp) })
     }
 
     /// Like [`Self::new`], with fault injection.
@@ -168,6 +171,7 @@ impl UdpPort {
     /// Receives until the socket fails. Passes each datagram to `route`, with its sender and the local address that it
     /// was sent to.
     pub async fn receive(&self, mut route: impl FnMut(SocketAddr, Option<IpAddr>, &[u8])) {
+        let _turn = self.turns.take().await;
         let mut buffer = vec![0; RECEIVE_BYTES];
         loop {
             let delayed = async {

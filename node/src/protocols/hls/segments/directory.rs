@@ -15,6 +15,7 @@ use weft_proto::hls::{FileLookup, MediaFile, MediaPlaylist, Variant, media_playl
 
 use super::muxer::State;
 use super::{Muxer, Muxers};
+use crate::base::sys::{self, file_names};
 
 const INDEX: &str = "index.m3u8";
 const PLAYLIST_SUFFIX: &str = "_stream.m3u8";
@@ -30,6 +31,7 @@ struct Listing {
 
 /// A path's folder.
 struct Mirror {
+    root: PathBuf,
     folder: PathBuf,
     /// The round in which each media file was last listed.
     listed_in: HashMap<String, usize>,
@@ -44,8 +46,8 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
     if !Path::new(path.as_str()).components().all(|part| matches!(part, Component::Normal(_))) {
         return warn!(%path, "not written to `hlsDirectory`: the name would lead out of the folder");
     }
-    let mut mirror =
-        Mirror { folder: root.join(path.as_str()), listed_in: HashMap::new(), round: 0, rounds_kept: listed + 1 };
+    let folder = root.join(&*file_names::folder_of(path));
+    let mut mirror = Mirror { root, folder, listed_in: HashMap::new(), round: 0, rounds_kept: listed + 1 };
     let (mut written, mut is_failing) = (None, false);
     while !muxer.has_ended() {
         let newer = |state: &State| {
@@ -98,6 +100,7 @@ impl Mirror {
         self.listed_in.retain(|_, round| self.round - *round <= self.rounds_kept);
         self.listed_in.extend(listing.media.iter().map(|(name, _)| (name.clone(), self.round)));
         fs::create_dir_all(&self.folder)?;
+        file_names::check_case(&self.root, &self.folder)?;
         // Removing comes first, because it frees space. It also covers the files that a killed node left.
         self.remove(|name| MediaFile::parse(name).is_some() && !self.listed_in.contains_key(name))?;
         for (name, body) in listing.media.iter().filter(|(name, _)| !self.folder.join(name).exists()) {
@@ -108,6 +111,7 @@ impl Mirror {
 
     /// Removes the muxer's files, and the folder if nothing else is in it. Blocks.
     fn clear(&self) -> io::Result<()> {
+        file_names::check_case(&self.root, &self.folder)?;
         self.remove(|name| {
             matches!(name, INDEX | TEMPORARY) || name.ends_with(PLAYLIST_SUFFIX) || MediaFile::parse(name).is_some()
         })?;
@@ -124,7 +128,9 @@ impl Mirror {
     fn remove(&self, is_unwanted: impl Fn(&str) -> bool) -> io::Result<()> {
         for entry in fs::read_dir(&self.folder)?.map_while(Result::ok) {
             if entry.file_name().to_str().is_some_and(&is_unwanted) && entry.file_type()?.is_file() {
-                fs::remove_file(entry.path())?;
+                // A web server may still be sending it. The next round tries again.
+                fs::remove_file(entry.path())
+                    .or_else(|error| if sys::fs::is_in_use(&error) { Ok(()) } else { Err(error) })?;
             }
         }
         Ok(())

@@ -197,6 +197,7 @@ fn socket(address: IpAddr, port: u16) -> io::Result<UdpSocket> {
 pub(super) fn adopt(socket: std::net::UdpSocket) -> io::Result<UdpSocket> {
     // The system may grant a smaller buffer.
     let _ = socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
+    crate::base::sys::socket::ignore_icmp_errors(&socket)?;
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket)
 }

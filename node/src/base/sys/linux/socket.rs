@@ -7,6 +7,11 @@ use std::os::fd::AsRawFd;
 use libc::{c_int, socklen_t};
 use socket2::{Socket, Type};
 
+pub use weft_cluster::sys::SPREADS_PEERS;
+
+/// How to get permission to bind a port.
+pub const PERMISSION_HINT: &str = "grant CAP_NET_BIND_SERVICE";
+
 /// Sets an integer socket option.
 fn set(socket: &impl AsRawFd, (level, name): (c_int, c_int), value: c_int) -> io::Result<()> {
     // SAFETY: the descriptor is open for the call, and the option value is a `c_int` of the length that is passed.
@@ -39,6 +44,11 @@ pub fn allow_fragments(socket: &impl AsRawFd, is_ipv6: bool) -> io::Result<()> {
 pub fn allow_reuse(socket: &Socket, kind: Type, share: bool) -> io::Result<()> {
     socket.set_reuse_address(kind == Type::STREAM)?;
     socket.set_reuse_port(share)
+}
+
+/// Keeps ICMP errors from failing the reads of an unconnected socket, which Linux never does.
+pub const fn ignore_icmp_errors(_: &impl AsRawFd) -> io::Result<()> {
+    Ok(())
 }
 
 /// The address that a socket binds to receive a multicast group, and no other group on the same port.

@@ -7,18 +7,13 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// The file system that contains a directory.
-#[derive(Clone, Copy, Debug)]
-pub struct Volume {
-    /// Bytes that an unprivileged user can still write.
-    pub free_bytes: u64,
-    /// The size of the file system.
-    pub total_bytes: u64,
-    /// Whether it is a tmpfs, which is lost on reboot.
-    pub is_in_memory: bool,
-    /// Whether it is mounted over NFS or SMB.
-    pub is_on_network: bool,
-}
+pub use crate::base::sys::readings::Volume;
+
+/// Whether the kernel has limits on descriptors and socket buffers that an operator may have to raise.
+pub const HAS_KERNEL_LIMITS: bool = true;
+
+/// How to close a folder to other users.
+pub const RESTRICT_HINT: &str = "run `chmod -R o-rwx` on it";
 
 /// Reads a numeric sysctl such as `net.core.somaxconn`. Containers hide some of them.
 pub fn sysctl(name: &str) -> Option<u64> {

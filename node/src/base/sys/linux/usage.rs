@@ -2,22 +2,7 @@
 
 use std::fs;
 
-/// The standard process metrics that Prometheus clients report.
-#[derive(Clone, Copy, Debug)]
-pub struct ProcessUsage {
-    /// User and system time.
-    pub cpu_seconds: f64,
-    /// Resident set size.
-    pub resident_bytes: u64,
-    /// Virtual memory size.
-    pub virtual_bytes: u64,
-    /// Number of threads.
-    pub threads: u64,
-    /// Number of open descriptors, or `None` if no descriptor is free for counting them.
-    pub descriptors: Option<u64>,
-    /// The soft limit on open descriptors.
-    pub descriptors_max: Option<u64>,
-}
+pub use crate::base::sys::readings::ProcessUsage;
 
 impl ProcessUsage {
     /// Reads the current usage, or returns `None` without procfs.

@@ -28,8 +28,8 @@ struct Reaper {
     groups: BTreeSet<ProcessGroupId>,
 }
 
-/// Does the reaper's work if this process was started as one, and returns whether it was. `main` calls it first.
-pub fn run_if_requested() -> bool {
+/// Does the reaper's work if this process was started as one, and returns whether it was.
+pub(super) fn run_if_requested() -> bool {
     if std::env::args_os().next().is_none_or(|name| name != NAME) {
         return false;
     }
@@ -69,16 +69,16 @@ pub(super) fn start() -> io::Result<()> {
 }
 
 /// Registers a group to be terminated when the node dies.
-pub(super) fn watch(group: ProcessGroupId) {
+pub(super) fn watch(group: &ProcessGroupId) {
     let mut reaper = REAPER.lock();
-    reaper.groups.insert(group);
+    reaper.groups.insert(group.clone());
     reaper.send(group.0);
 }
 
 /// Unregisters a group that has exited, because the system may reuse its id.
-pub(super) fn forget(group: ProcessGroupId) {
+pub(super) fn forget(group: &ProcessGroupId) {
     let mut reaper = REAPER.lock();
-    reaper.groups.remove(&group);
+    reaper.groups.remove(group);
     reaper.send(-group.0);
 }
 

@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+/// What a node cannot do on this system, for the start of its log.
+pub const LIMITATIONS: Option<&str> = None;
+
 /// The host name.
 pub fn host_name() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").map_or_else(|_| "node".into(), |name| name.trim().to_owned())
@@ -30,7 +33,7 @@ pub fn is_ephemeral(folder: &Path) -> bool {
 }
 
 /// Raises the soft limit on open files to the hard limit. Each connection needs one, and the default 1,024 is too low.
-pub fn raise_descriptor_limit() {
+pub fn prepare_process() {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: both calls get a valid pointer to a `rlimit` that lives for the call.
     unsafe {

@@ -7,7 +7,13 @@ use std::time::Duration;
 
 use tokio::process::{Child, Command};
 
-use super::{ports, reaper};
+use super::{port_table, reaper};
+
+/// Whether a backslash in a command escapes the next character, as in a POSIX shell.
+pub const BACKSLASH_ESCAPES: bool = true;
+
+/// The request to exit that [`ProcessGroup::stop`] sends.
+pub const INTERRUPT: &str = "SIGINT";
 
 /// A child and its descendants. All are killed when this is dropped, or when the node dies.
 #[derive(Debug)]
@@ -17,7 +23,7 @@ pub struct ProcessGroup {
 }
 
 /// A process group id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessGroupId(pub(super) i32);
 
 /// Poll interval for descendants after the child has exited. The system only reports the exit of direct children.
@@ -29,13 +35,13 @@ impl ProcessGroup {
         reaper::start()?;
         let leader = command.process_group(0).spawn()?;
         let id = ProcessGroupId(leader.id().ok_or(io::ErrorKind::NotFound)?.cast_signed());
-        reaper::watch(id);
+        reaper::watch(&id);
         Ok(Self { leader, id })
     }
 
     /// The process group id.
-    pub const fn id(&self) -> ProcessGroupId {
-        self.id
+    pub fn id(&self) -> ProcessGroupId {
+        self.id.clone()
     }
 
     /// Waits until the child itself has exited. Cancel safe.
@@ -50,7 +56,7 @@ impl ProcessGroup {
         while self.id.signal(0)
             && let Some(member) = self.id.members().pop()
         {
-            while group_of(member) == Some(self.id) {
+            while self.id.contains(member) {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
@@ -75,36 +81,40 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         self.id.signal(libc::SIGKILL);
-        reaper::forget(self.id);
+        reaper::forget(&self.id);
     }
 }
 
 impl ProcessGroupId {
     /// Whether a member opened the TCP connection from `client` to one of `server_ports`; false if that is unknown.
     /// Blocks while it reads `/proc`.
-    pub fn has_connection(self, client: SocketAddr, server_ports: &[u16]) -> bool {
-        ports::is_connected_by(client, server_ports, &self.members())
+    pub fn has_connection(&self, client: SocketAddr, server_ports: &[u16]) -> bool {
+        port_table::is_connected_by(client, server_ports, &self.members())
     }
 
     /// Signals all members, and returns whether there are any.
-    pub(super) fn signal(self, signal: i32) -> bool {
+    pub(super) fn signal(&self, signal: i32) -> bool {
         // SAFETY: `kill` takes only numbers. 0 and 1 are excluded, because they would mean this group and all
         // processes.
         self.0 > 1 && unsafe { libc::kill(-self.0, signal) } == 0
     }
 
-    fn members(self) -> Vec<u32> {
+    fn contains(&self, pid: u32) -> bool {
+        group_of(pid) == Some(self.0)
+    }
+
+    fn members(&self) -> Vec<u32> {
         let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        pids.filter(|pid| group_of(*pid) == Some(self)).collect()
+        pids.filter(|pid| self.contains(*pid)).collect()
     }
 }
 
 /// The group of a process that has not exited, from `pid (name) state parent group …`.
-fn group_of(pid: u32) -> Option<ProcessGroupId> {
+fn group_of(pid: u32) -> Option<i32> {
     let stat = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
     let after_name = stat.rsplit(|byte| *byte == b')').next()?;
     let mut fields = str::from_utf8(after_name).ok()?.split_whitespace();
     fields.next().filter(|state| *state != "Z")?;
-    fields.nth(1)?.parse().ok().map(ProcessGroupId)
+    fields.nth(1)?.parse().ok()
 }

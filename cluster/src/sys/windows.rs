@@ -1,0 +1,87 @@
+//! The Windows implementation.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use socket2::{Socket, TcpKeepalive};
+use windows_sys::Win32::Foundation::{ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION};
+use windows_sys::Win32::Storage::FileSystem::GetDiskFreeSpaceExW;
+
+use super::acl::{self, check, wide};
+
+/// Whether several sockets can bind one port, with the kernel spreading the peers over them.
+pub const SPREADS_PEERS: bool = false;
+
+/// Creates a directory and its parents. Only this user, administrators and the system can access it and its files.
+///
+/// A directory that already has content, or is already closed to other users, keeps its permissions.
+pub(crate) fn create_private_folder(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    if fs::read_dir(folder)?.next().is_none() && acl::is_open_to_all(folder) {
+        let restricted = acl::current_user().and_then(|user| acl::restrict(folder, &user));
+        if let Err(error) = restricted {
+            tracing::warn!("cannot make the data folder {} private: {error}", folder.display());
+        }
+    }
+    Ok(())
+}
+
+/// Returns options that create a file with the permissions of its folder.
+pub fn private_file_options() -> OpenOptions {
+    OpenOptions::new()
+}
+
+/// Atomically replaces `target` with `fresh`, which must have been synced.
+///
+/// Virus scanners and backup programs briefly open files in a way that prevents this, so it retries.
+pub fn replace_file(fresh: &Path, target: &Path) -> io::Result<()> {
+    let is_in_use = |error: &io::Error| {
+        matches!(error.raw_os_error().map(i32::cast_unsigned), Some(ERROR_ACCESS_DENIED | ERROR_SHARING_VIOLATION))
+    };
+    let mut pauses = (0..RENAME_RETRIES).map(|attempt| Duration::from_millis(1 << attempt));
+    while let Err(error) = fs::rename(fresh, target) {
+        std::thread::sleep(pauses.next().filter(|_| is_in_use(&error)).ok_or(error)?);
+    }
+    // A folder cannot be synced. Flushing the file also flushes the NTFS journal, which records the rename.
+    match File::options().write(true).open(target) {
+        Err(error) if is_in_use(&error) => Ok(()),
+        file => file?.sync_all(),
+    }
+}
+
+/// The pauses double from 1 ms and add up to a second.
+const RENAME_RETRIES: u32 = 10;
+
+/// Returns the available and the total bytes of the file system that holds the folder `path`.
+pub fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
+    let (mut free, mut total) = (0, 0);
+    // The name of a network share must end with a backslash.
+    let path = wide(std::path::absolute(path)?.join(""));
+    // SAFETY: the path is terminated, and the other pointers are null or valid for the call.
+    check(unsafe { GetDiskFreeSpaceExW(path.as_ptr(), &raw mut free, &raw mut total, std::ptr::null_mut()) })?;
+    Ok((free, total))
+}
+
+/// Not supported: callers write zeros instead.
+pub(crate) fn allocate(_: &File, _: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Not supported; see [`SPREADS_PEERS`].
+pub(crate) fn reuse_port(_: &Socket) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Does nothing. `TIME_WAIT` does not block a listener here, and `SO_REUSEADDR` would take over a port that is in use.
+pub(crate) const fn reuse_address(_: &Socket) -> io::Result<()> {
+    Ok(())
+}
+
+/// Makes a TCP connection fail if the peer misses `probes` keepalive probes.
+pub(crate) fn set_keepalive(socket: &Socket, interval: Duration, probes: u32) -> io::Result<()> {
+    let keepalive = TcpKeepalive::new().with_time(interval).with_interval(interval);
+    // Before Windows 10 version 1703, the number of probes is always ten.
+    socket.set_tcp_keepalive(&keepalive.clone().with_retries(probes)).or_else(|_| socket.set_tcp_keepalive(&keepalive))
+}
