@@ -2,6 +2,7 @@
 #
 #     docker build -f deploy/Dockerfile -t weft .
 #
+# For both processors: docker buildx build --platform linux/amd64,linux/arm64 …
 # Both base images can be overridden: --build-arg BUILD=registry.example/rust:1.95-bookworm
 
 # Provides Rust and a C compiler.
@@ -9,11 +10,16 @@ ARG BUILD=rust:1.95-bookworm
 # Provides the C library of the same Debian release, without a shell or package manager.
 ARG BASE=gcr.io/distroless/cc-debian12
 
-FROM ${BUILD} AS build
+# The compiler always runs natively. Emulating it would take hours.
+FROM --platform=${BUILDPLATFORM:-linux} ${BUILD} AS build
+ARG BUILDARCH
+ARG TARGETARCH
 WORKDIR /src
 COPY . .
 # Keep symbols, so that backtraces show function names.
-RUN CARGO_PROFILE_RELEASE_STRIP=debuginfo cargo build --release --locked --bin weft
+ENV CARGO_PROFILE_RELEASE_STRIP=debuginfo
+RUN if [ "$TARGETARCH" = "$BUILDARCH" ]; then cargo build --release --locked --bin weft; \
+    else deploy/packaging/cross-compile "$TARGETARCH"; fi
 # A new volume inherits its mount point's owner, so create the folders for state and recordings here.
 RUN mkdir -p /state/weft/recordings
 
