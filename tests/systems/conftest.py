@@ -1,0 +1,48 @@
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import hosts
+from nodes import Processes
+from support import run
+
+
+@pytest.fixture(scope="session", autouse=True)
+def network() -> None:
+    """WebRTC clients ignore loopback, so the namespace gets a second address."""
+    for command in (
+        "link set lo up",
+        "link add lan type veth peer name switch",
+        "address add 10.87.0.1/24 dev lan",
+        "link set lan up",
+        "link set switch up",
+        "route add 224.0.0.0/4 dev lan",
+    ):
+        run("ip", *command.split())
+
+
+@pytest.fixture
+def processes(tmp_path: Path) -> Iterator[Processes]:
+    with Processes(tmp_path) as started:
+        yield started
+
+
+@pytest.fixture(scope="session")
+def linux() -> hosts.Host:
+    return hosts.linux()
+
+
+@pytest.fixture(scope="session")
+def glibc_2_17() -> hosts.Host:
+    return hosts.old_linux()
+
+
+@pytest.fixture(scope="session")
+def arm64() -> hosts.Host:
+    return hosts.arm()
+
+
+@pytest.fixture(scope="session")
+def windows() -> hosts.Wine:
+    return hosts.wine()

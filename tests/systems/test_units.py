@@ -1,0 +1,16 @@
+"""The unit tests of `proto`, which tests/platforms has built for each system."""
+
+import re
+
+from hosts import Host
+from support import ROOT, WORK, run
+
+
+def passed(host: Host, target: str) -> int:
+    [program] = WORK.glob(f"{target}.*")
+    output = run(*host.command(program=program), cwd=ROOT / "proto", timeout=1800)
+    return int(re.findall(r"test result: ok\. (\d+) passed; 0 failed", output)[0])
+
+
+def test_proto_passes_everywhere(windows: Host, arm64: Host) -> None:
+    assert passed(windows, "x86_64-pc-windows-gnu") == passed(arm64, "aarch64-unknown-linux-gnu") > 0
