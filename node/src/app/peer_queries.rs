@@ -1,4 +1,4 @@
-//! Queries between nodes, for the API, the console, hooks and certificates.
+//! Queries between nodes, for the API, the console, hooks, certificates and protocol servers.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use super::offers::{OfferRequest, SourceOffers};
 use crate::admin::acme::{AcmeQuery, AcmeState};
 use crate::admin::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
+use crate::serve::server::PeerResponder;
 
 /// Any query. Only the inner value is on the wire, so the inner names must be unique.
 #[derive(Deserialize)]
@@ -77,13 +78,14 @@ impl PeerNodes for MeshPeers {
 }
 
 /// Spawns a task on this thread that serves peers' queries. They are handled in sequence because none of them has
-/// to wait. The console's reports and offers of sources take longer, and get their own tasks.
+/// to wait. The console's reports, offers of sources and the servers' queries take longer, and get their own tasks.
 pub(super) fn answer(
     backends: &ApiBackends,
     console: Arc<Console>,
     acme: Rc<AcmeState>,
     hooks: Arc<Hooks>,
     offers: Arc<SourceOffers>,
+    servers: Vec<PeerResponder>,
     cluster: &Cluster,
 ) {
     let (source, auth) = (backends.node.clone(), backends.auth.clone());
@@ -114,8 +116,13 @@ pub(super) fn answer(
                 Some(PeerQuery::Acme(query)) => acme.answer(query),
                 Some(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
                 Some(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),
-                // A query from a newer node, or one that an edge may not make.
-                None => None,
+                None => {
+                    // Otherwise it is a query from a newer node, or one that an edge may not make.
+                    if let Some(answer) = servers.iter().find_map(|server| server(inquiry.from, &inquiry.question)) {
+                        actix_rt::spawn(answer.map(|answer| inquiry.answer(answer)));
+                    }
+                    continue;
+                }
             };
             if let Some(answer) = answer {
                 inquiry.answer(answer);

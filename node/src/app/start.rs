@@ -116,7 +116,8 @@ impl Node {
             recordings,
         };
         let console = super::console::start(&answers, &fabric);
-        peer_queries::answer(&answers, console.clone(), acme.state(), services.hooks.clone(), offers, &cluster);
+        let (hooks, responders) = (services.hooks.clone(), servers.iter().map(RunningServer::peer_responder).collect());
+        peer_queries::answer(&answers, console.clone(), acme.state(), hooks, offers, responders, &cluster);
         let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();
         actix_rt::spawn(configuration::import(configuration.clone()));

@@ -1,6 +1,6 @@
 //! Matches WHIP and WHEP requests to an ICE session (RFC 9725 section 4.3.1). Requests can be reordered, so one from
-//! before an ICE restart must not trigger another restart. [`super::request`] checks requests; the session reports
-//! restarts.
+//! before an ICE restart must not trigger another restart. [`super::session_request`] checks requests; the session
+//! reports restarts.
 
 use weft_proto::webrtc::description::IceCredentials;
 

@@ -4,6 +4,7 @@
 //! from its offer to its end: [`dtls`] and [`srtp`] secure its packets, [`candidate_pairs`] tracks where they go,
 //! [`play`] sends media with one [`outbound_track`] per track, and [`publish`] receives it. [`mux`] finds a datagram's
 //! session. [`ice_servers`] gathers candidates from STUN and TURN servers, and [`turn_relay`] carries media over TURN.
+//! [`session_request`] takes a `PATCH` or `DELETE` to the session's node.
 //! [`source`] is the client side: streams that this node pulls over WHEP.
 
 mod activity;
@@ -29,6 +30,7 @@ mod respond;
 mod send_queue;
 mod server;
 mod session;
+mod session_request;
 mod source;
 mod tcp;
 mod track_gatherer;

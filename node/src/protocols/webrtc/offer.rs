@@ -28,6 +28,7 @@ use super::request::RequestHead;
 use super::respond::HttpError;
 use super::server::LocalServer;
 use super::session::{InitialActivity, Session, SessionParts};
+use super::session_request::new_secret;
 use crate::media::egress::rtp_reader::{ReaderTrack, RtpReader};
 use crate::serve::session::datagram_loop::DatagramLoop;
 use crate::serve::session::permit::{Permit, Refusal, Role, standby_rank};
@@ -208,7 +209,8 @@ fn new_record(
 ) -> (SessionRecord<Details>, IceCredentials) {
     let local = new_credentials();
     let ice = IceSession::new(&local, offer.transport.credentials.clone());
-    let mut record = SessionRecord::new(&KIND, head.peer, Details::new(ice, local_server.server.ice_servers.permits()));
+    let details = Details::new(new_secret(&local_server.server), ice, local_server.server.ice_servers.permits());
+    let mut record = SessionRecord::new(&KIND, head.peer, details);
     record.id = head.id;
     record.set_user_agent(&head.user_agent);
     record.set_role(Some(role));

@@ -35,9 +35,9 @@ pub(super) struct Details {
 }
 
 impl Details {
-    pub(super) fn new(ice: IceSession, permits: TurnPermissions) -> Self {
+    pub(super) fn new(secret: Uuid, ice: IceSession, permits: TurnPermissions) -> Self {
         Self {
-            secret: Uuid::new_v4(),
+            secret,
             selected_pair: Mutex::default(),
             established: Arc::default(),
             ice: Mutex::new(ice),
@@ -75,7 +75,11 @@ mod tests {
 
     fn record(address: [u8; 4]) -> SessionRecord<Details> {
         let credentials = IceCredentials { ufrag: "name".into(), password: "word".into() };
-        let details = Details::new(IceSession::new(&credentials, credentials.clone()), IceServers::default().permits());
+        let details = Details::new(
+            Uuid::new_v4(),
+            IceSession::new(&credentials, credentials.clone()),
+            IceServers::default().permits(),
+        );
         SessionRecord::new(&KIND, (address, 5000).into(), details)
     }
 

@@ -2,40 +2,34 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH, LOCATION, ORIGIN, USER_AGENT};
 use axum::http::{Method, Request, StatusCode};
 use bytes::Buf as _;
-use tokio::sync::oneshot;
 use uuid::Uuid;
 use weft_cluster::Fabric;
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
-use weft_proto::webrtc::answer::Candidate;
-use weft_proto::webrtc::description::{self, DESCRIPTION_BYTES_MAX, IceCredentials};
-use weft_proto::webrtc::fragment::{self, FRAGMENT_BYTES_MAX};
+use weft_proto::webrtc::description::{self, DESCRIPTION_BYTES_MAX};
+use weft_proto::webrtc::fragment::FRAGMENT_BYTES_MAX;
 
 use super::TAKES_REORDERED;
-use super::ice_session::{IceUpdate, entity_tag};
 use super::offer::{self, OpenedSession};
 use super::page;
-use super::registry::{Details, KIND, fits};
+use super::registry::{KIND, fits};
 use super::respond::{
     HttpError, HttpResponse, LEFT_OUT, finish, link_alternate, link_ice_servers, located, nothing, ok, preflight,
 };
 use super::server::{LocalServer, WebrtcServer};
-use super::session::IceRestart;
+use super::session_request::{FRAGMENT, GONE, SessionAction, SessionUrl};
 use crate::auth::Credentials;
 use crate::auth::web::LoginPrompt;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::serve::http::{self, Body};
 use crate::serve::session::permit::{Permit, PermitRequest, Refusal, Role};
-use crate::serve::session::registry::{SessionRecord, StopReason};
 
 const SDP: &str = "application/sdp";
-const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
 
 /// The target of a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -122,7 +116,7 @@ impl Route {
             Some("whip") => Role::Publisher,
             _ => return Ok(Self::Bare),
         };
-        last.parse().map(|secret| Self::Session(secret, role)).map_err(|_| HttpError::NotFound("session not found"))
+        last.parse().map(|secret| Self::Session(secret, role)).map_err(|_| GONE)
     }
 }
 
@@ -173,10 +167,14 @@ impl RequestHead {
                     preflight(response.headers_mut());
                     Ok(response)
                 }
-                Method::PATCH => self.change(&local_server.server, secret, role, body).await,
-                Method::DELETE => end(&local_server.server, secret, role),
+                Method::PATCH => self.change(&local_server.server, SessionUrl::new(secret, role), body).await,
+                Method::DELETE => {
+                    SessionUrl::new(secret, role).perform(&local_server.server, SessionAction::Delete).await
+                }
                 // Without content, and no error (RFC 9725 section 4.1).
-                Method::GET | Method::HEAD => find(&local_server.server, secret, role).map(|_| nothing()),
+                Method::GET | Method::HEAD => {
+                    SessionUrl::new(secret, role).perform(&local_server.server, SessionAction::Get).await
+                }
                 _ => Err(HttpError::Method),
             },
             Route::Script(Role::Reader) if is_get => Ok(page::reader_script()),
@@ -290,41 +288,18 @@ impl RequestHead {
     }
 
     /// Handles a PATCH: trickled candidates or an ICE restart.
-    async fn change<B>(
-        &self,
-        server: &WebrtcServer,
-        secret: Uuid,
-        role: Role,
-        body: B,
-    ) -> Result<HttpResponse, HttpError>
+    async fn change<B>(&self, server: &WebrtcServer, session: SessionUrl, body: B) -> Result<HttpResponse, HttpError>
     where
         B: http_body::Body + Unpin,
     {
-        let record = find(server, secret, role)?;
+        if !session.may_exist(server) {
+            return Err(GONE);
+        }
         if !is_type(&self.content_type, FRAGMENT) {
             return Err(HttpError::Format(FRAGMENT));
         }
-        let received = read_body_with_timeout(body, FRAGMENT_BYTES_MAX).await?;
-        let received =
-            fragment::parse(&received).ok_or_else(|| HttpError::Bad("the SDP fragment is not valid UTF-8".into()))?;
-        let update = {
-            let mut ice = record.details.ice.lock();
-            ice.check(self.if_match.as_deref())?;
-            ice.handle_input(received.credentials)
-        };
-        if update != IceUpdate::Late {
-            record.details.permits.lock().add(received.addresses.iter());
-        }
-        let IceUpdate::Restart(remote) = update else { return Ok(nothing()) };
-        let (answer, answered) = oneshot::channel();
-        if record.details.restarts.get().is_none_or(|restarts| restarts.send(IceRestart { remote, answer }).is_err()) {
-            return Err(GONE);
-        }
-        let answered = tokio::time::timeout(REQUEST_TIMEOUT, answered).await;
-        let local = answered.map_err(|_| HttpError::RetryLater("the session is busy".into()))?.map_err(|_| GONE)?;
-        let mut response = ok(FRAGMENT, Body::from(restarted(&local, &server.candidates())));
-        response.headers_mut().extend(HeaderValue::from_str(&entity_tag(&local)).map(|tag| (ETAG, tag)));
-        Ok(response)
+        let fragment = read_body_with_timeout(body, FRAGMENT_BYTES_MAX).await?;
+        session.perform(server, SessionAction::patch(self.if_match.clone(), &fragment)).await
     }
 
     async fn permit(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<Permit, Refusal> {
@@ -342,30 +317,7 @@ impl RequestHead {
     }
 }
 
-const GONE: HttpError = HttpError::NotFound("session not found");
-
-fn find(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<Arc<SessionRecord<Details>>, HttpError> {
-    server.sessions.get(secret).filter(|record| record.role() == Some(role)).ok_or(GONE)
-}
-
-fn end(server: &WebrtcServer, secret: Uuid, role: Role) -> Result<HttpResponse, HttpError> {
-    find(server, secret, role)?.stop(StopReason::Deleted);
-    Ok(ok("text/plain; charset=utf-8", Body::default()))
-}
-
-/// The SDP fragment that answers an ICE restart (RFC 9725 section 4.3.3).
-fn restarted(local: &IceCredentials, candidates: &[Candidate]) -> String {
-    let mut text = format!(
-        "a=ice-lite\r\na=ice-options:trickle\r\na=ice-ufrag:{}\r\na=ice-pwd:{}\r\nm=audio 9 UDP/TLS/RTP/SAVPF 0\r\na=mid:0\r\n",
-        local.ufrag, local.password
-    );
-    for (place, candidate) in candidates.iter().enumerate() {
-        text += &format!("a=candidate:{}\r\n", candidate.to_attribute(place));
-    }
-    text + "a=end-of-candidates\r\n"
-}
-
-/// Timeout for reading a request body, and for the session to act on it.
+/// Timeout for reading a request body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the whole body, with a timeout.

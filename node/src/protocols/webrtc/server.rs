@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -10,6 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 
@@ -18,7 +19,7 @@ use super::dtls::DtlsCertificate;
 use super::ice_servers::{IceServers, stun, turn};
 use super::mux::Mux;
 use super::registry::Details;
-use super::{api, request, tcp};
+use super::{api, request, session_request, tcp};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::udp::UdpPort;
@@ -47,6 +48,8 @@ pub struct WebrtcServer {
     pub(super) ice_servers: IceServers,
     /// The packets of the streams that are read.
     pub(super) egresses: RtpEgresses,
+    /// The other nodes, to which requests for their sessions are passed on.
+    pub(super) cluster: OnceLock<Cluster>,
 }
 
 /// The server on one worker.
@@ -76,6 +79,7 @@ impl ProtocolServer for WebrtcServer {
             mux: Arc::default(),
             ice_servers: IceServers::default(),
             egresses: RtpEgresses::new(HISTORY_BYTES),
+            cluster: OnceLock::new(),
         };
         server.use_ice_servers();
         Ok(server)
@@ -110,12 +114,17 @@ impl ProtocolServer for WebrtcServer {
         vec![api::sessions(&self.sessions)]
     }
 
-    fn spawn_tasks(self: Arc<Self>, _: &Cluster, pool: &WorkerPool) {
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &WorkerPool) {
+        self.cluster.get_or_init(|| cluster.clone());
         actix_rt::spawn(self.clone().follow_addresses());
         // Avoid the first worker, which runs the STUN queries and the first sessions.
         if let Some(worker) = pool.handles().last() {
             worker.spawn_fn(move || drop(actix_rt::spawn(turn::serve(self))));
         }
+    }
+
+    fn answer_peer(self: Arc<Self>, _: NodeId, query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
+        session_request::answer_peer(self, query)
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

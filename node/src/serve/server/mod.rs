@@ -20,10 +20,11 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
 
 pub use self::listeners::{Generation, Listeners};
 pub use self::managed::{ChallengeResponse, ManagedCertificate};
-pub use self::running::{PreparedServer, Protocol, RunningServer};
+pub use self::running::{PeerResponder, PreparedServer, Protocol, RunningServer};
 pub use self::sockets::{Sockets, resolve};
 pub use self::threaded::{ThreadedHandler, ThreadedServer};
 pub use self::tls::check_certificate;
@@ -59,8 +60,13 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
     /// The collections that the server exposes in the API.
     fn collections(&self) -> Vec<Collection>;
 
-    /// Starts the tasks that last as long as the node. Called once, on the control thread.
+    /// Starts the tasks that last as long as the node. Called once, on the control thread, before it listens.
     fn spawn_tasks(self: Arc<Self>, _cluster: &Cluster, _pool: &WorkerPool) {}
+
+    /// Answers a query from this server on another node, which may be an edge. Returns `None` for any other query.
+    fn answer_peer(self: Arc<Self>, _from: NodeId, _query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
+        None
+    }
 
     /// The client for the sources that its section declares.
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
 
 use super::{Generation, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::config::Config;
@@ -19,6 +21,9 @@ pub struct Protocol {
 }
 
 type CreatedServer = Result<Arc<dyn AnyServer>, ServerError>;
+
+/// A server's [`ProtocolServer::answer_peer`].
+pub type PeerResponder = Box<dyn Fn(NodeId, &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>>>;
 
 /// A started server and its sockets.
 pub struct RunningServer {
@@ -67,8 +72,8 @@ impl Protocol {
         pool: &WorkerPool,
     ) -> Result<RunningServer, ServerError> {
         let server = (self.create)(services, &sockets)?;
-        let _generation = server.clone().listen(&mut sockets, pool);
         server.clone().spawn_tasks(cluster, pool);
+        let _generation = server.clone().listen(&mut sockets, pool);
         Ok(RunningServer { section: self.section, server, sockets, _generation })
     }
 }
@@ -92,6 +97,11 @@ impl RunningServer {
         self.server.collections()
     }
 
+    /// Answers the queries of this server on other nodes.
+    pub fn peer_responder(&self) -> PeerResponder {
+        self.server.clone().peer_responder()
+    }
+
     /// Returns the name of the source kind that this protocol pulls, and its client.
     pub fn client(&self) -> Option<(&'static str, Arc<dyn ProtocolClient>)> {
         Some((self.section.source.as_ref()?.name, self.server.clone().client()?))
@@ -104,6 +114,7 @@ trait AnyServer {
     fn listen(self: Arc<Self>, sockets: &mut Sockets, pool: &WorkerPool) -> Generation;
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, pool: &WorkerPool);
     fn collections(&self) -> Vec<Collection>;
+    fn peer_responder(self: Arc<Self>) -> PeerResponder;
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>>;
 }
 
@@ -126,6 +137,10 @@ impl<S: ProtocolServer> AnyServer for S {
 
     fn collections(&self) -> Vec<Collection> {
         ProtocolServer::collections(self)
+    }
+
+    fn peer_responder(self: Arc<Self>) -> PeerResponder {
+        Box::new(move |from, query| self.clone().answer_peer(from, query))
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

@@ -1,11 +1,19 @@
 //! Requests to a WHIP session identify their ICE session (RFC 9725 section 4.3.1), so late requests have no effect.
+//! Any node of a cluster accepts them.
 
+use std::net::SocketAddr;
+
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::http::{self, BinaryAnswer};
 use weft_tests::server::Server;
+use weft_tests::wait;
 
 const SDP: &str = "application/sdp";
 const FRAGMENT: &str = "application/trickle-ice-sdpfrag";
+
+/// These clients never complete the handshake, and a session must outlast all requests.
+const PATIENT: &str = "webrtcHandshakeTimeout: 60s\n";
 
 /// Returns the SDP lines with the ICE credentials for `name`.
 fn credentials(name: &str) -> String {
@@ -22,26 +30,49 @@ fn offer(name: &str) -> String {
     )
 }
 
-fn request(server: &Server, method: &str, path: &str, kind: &str, tag: Option<&str>, body: &str) -> BinaryAnswer {
+fn request(server: SocketAddr, method: &str, path: &str, kind: &str, tag: Option<&str>, body: &str) -> BinaryAnswer {
     let tag = tag.map_or_else(String::new, |tag| format!("If-Match: {tag}\r\n"));
     let head = format!("{tag}Content-Type: {kind}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    http::fetch(server.webrtc_address(), method, path, &head, 20).expect("a response")
+    http::fetch(server, method, path, &head, 20).expect("a response")
 }
 
 #[test]
 fn late_candidate_cannot_undo_ice_restart() {
     let _limit = Deadline::seconds(60);
-    // This client never completes the handshake, and the session must outlast all requests.
-    let server = Server::with("webrtcHandshakeTimeout: 60s\n");
-    let opened = request(&server, "POST", "/cam/whip", SDP, None, &offer("first"));
+    let server = Server::with(PATIENT);
+    restart_ice_and_delete(server.webrtc_address(), server.webrtc_address());
+}
+
+#[test]
+fn any_node_accepts_session_requests() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(PATIENT)));
+    let [a, b] = [0, 1].map(|at| cluster.nodes[at].webrtc_address());
+    restart_ice_and_delete(a, b);
+
+    let opened = request(a, "POST", "/cam/whip", SDP, None, &offer("first"));
+    let url = opened.header("location").expect("a URL");
+    let guessed = format!("{}{}", &url[..url.len() - 12], "0".repeat(12));
+    for wrong in [guessed, url.replace("whip", "whep")] {
+        assert_eq!(request(b, "DELETE", &wrong, "", None, "").status, 404, "{wrong}");
+    }
+    assert_eq!(request(b, "PATCH", url, SDP, None, "").status, 415);
+    assert_eq!(request(b, "GET", url, "", None, "").status, 204);
+    cluster.nodes[0].kill();
+    cluster.wait("the session to be gone with its node", |_| request(b, "GET", url, "", None, "").status == 404);
+}
+
+/// Opens a session at `owner`, and sends all further requests to `server`.
+fn restart_ice_and_delete(owner: SocketAddr, server: SocketAddr) {
+    let opened = request(owner, "POST", "/cam/whip", SDP, None, &offer("first"));
     assert_eq!(opened.status, 201, "{}", opened.text());
     let (url, first) = (opened.header("location").expect("a URL"), opened.header("etag").expect("a tag"));
     assert!(first.len() > 2 && first.starts_with('"') && first.ends_with('"'), "{first}");
     for method in ["GET", "HEAD"] {
-        let answer = request(&server, method, url, "", None, "");
+        let answer = request(server, method, url, "", None, "");
         assert_eq!((answer.status, answer.body.len()), (204, 0), "{method}");
     }
-    let patch = |tag, name| request(&server, "PATCH", url, FRAGMENT, tag, &credentials(name));
+    let patch = |tag, name| request(server, "PATCH", url, FRAGMENT, tag, &credentials(name));
     assert_eq!(patch(None, "first").status, 204, "clients without ETag support are served");
 
     let restarted = patch(Some("*"), "second");
@@ -53,6 +84,6 @@ fn late_candidate_cannot_undo_ice_restart() {
     }
     assert_eq!(patch(Some(second), "second").status, 204);
     assert_eq!(patch(None, "second").status, 428, "a client that has used ETags must send one");
-    assert_eq!(request(&server, "DELETE", url, "", Some(first), "").status, 200, "DELETE ignores the ETag");
-    assert_eq!(request(&server, "GET", url, "", None, "").status, 404);
+    assert_eq!(request(server, "DELETE", url, "", Some(first), "").status, 200, "DELETE ignores the ETag");
+    wait::until("the session to end", 30, || (request(server, "GET", url, "", None, "").status == 404).then_some(()));
 }
