@@ -21,6 +21,7 @@ use crate::admin::api::{
     RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
 use crate::config::PathSource;
+use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::session::registry::Collection;
 
@@ -61,6 +62,15 @@ impl NodeApi {
             since: Instant::now(),
             settled: AtomicBool::new(false),
         }
+    }
+
+    /// Makes the media ports report the same readiness as the API.
+    pub(super) fn report_readiness(self: &Arc<Self>, probes: &HealthProbes) {
+        let api = self.clone();
+        probes.check_with(move || {
+            let api = api.clone();
+            async move { !matches!(api.readiness().await, Readiness::NotReady(_)) }.boxed()
+        });
     }
 
     /// Returns a node's label.

@@ -15,6 +15,7 @@ use crate::auth::AuthManager;
 use crate::config::{Config, PathSource};
 use crate::hooks::Hooks;
 use crate::media::inspect::{self, StreamReport};
+use crate::serve::http::HealthProbes;
 use crate::serve::pull::{PullContext, SourceRegistry};
 use crate::serve::session::Services;
 
@@ -63,6 +64,7 @@ fn services(config: &Config) -> Arc<Services> {
         config: shared,
         admission: Arc::default(),
         faults: None,
+        probes: HealthProbes::default(),
     })
 }
 

@@ -29,6 +29,7 @@ use crate::io::telemetry::traces::Traces;
 use crate::io::worker::WorkerPool;
 use crate::recording::playback::{PlaybackHandler, PlaybackServer};
 use crate::recording::record::{Archive, Recorders};
+use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, Sockets};
 use crate::serve::session::Services;
@@ -100,6 +101,7 @@ impl Node {
         let collections = collections.chain(hooks::collections(&services.hooks)).collect();
         let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone());
         let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
+        api.report_readiness(&services.probes);
         acme.start(config, &cluster);
         let label = cluster::name(config);
         let (configuration, edit_requests) =
@@ -201,6 +203,7 @@ fn start_services(
         config: policy.config.clone(),
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),
+        probes: HealthProbes::default(),
     };
     (Arc::new(services), auth)
 }

@@ -47,6 +47,9 @@ pub(super) fn answer<B>(
     let head = RequestHead::new(&local_server.server, &request, peer, secure);
     drop(request);
     async move {
+        if let Some(probe) = http::HealthProbe::at(&head.path) {
+            return Box::pin(local_server.server.services.probes.answer(probe)).await;
+        }
         let mut response = match head.method {
             Method::GET | Method::HEAD => {
                 head.serve(&local_server).await.unwrap_or_else(|failure| head.refuse(failure))

@@ -82,6 +82,9 @@ pub(super) async fn answer<B>(
 where
     B: http_body::Body + Unpin,
 {
+    if let Some(probe) = http::HealthProbe::at(request.uri().path()) {
+        return local_server.server.services.probes.answer(probe).await;
+    }
     let head = RequestHead::new(&local_server.server, &request, peer, secure);
     let mut response = head.serve(&local_server, request.into_body()).await.unwrap_or_else(HttpResponse::from);
     head.login_prompt.apply(&mut response);

@@ -12,12 +12,14 @@ mod body;
 mod listener;
 pub mod page;
 mod plain_request;
+mod probes;
 mod proxy;
 pub mod redirect;
 mod write_timeout;
 
 pub use body::Body;
 pub use listener::{HttpHandler, HttpOptions, accept};
+pub use probes::{HealthProbe, HealthProbes};
 pub use proxy::ProxyTrust;
 
 /// Returns the port that the client used to reach this node.

@@ -31,6 +31,7 @@ use crate::auth::Authenticator;
 use crate::config::Config;
 use crate::hooks::Hooks;
 use crate::io::worker::admission::Admission;
+use crate::serve::http::HealthProbes;
 
 /// The node-wide services available to every protocol server and its sessions.
 pub struct Services {
@@ -46,4 +47,6 @@ pub struct Services {
     pub hooks: Arc<Hooks>,
     /// Faults that chaos experiments inject into client datagrams.
     pub faults: Option<Faults>,
+    /// Answers load balancers on the HTTP ports.
+    pub probes: HealthProbes,
 }

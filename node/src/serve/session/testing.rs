@@ -98,8 +98,15 @@ impl TestNode {
             clock,
         });
         let hooks = crate::hooks::Hooks::new(config.clone(), "a", actix_rt::Arbiter::current(), None);
-        let services =
-            Services { fabric, authenticator: backend.clone(), config, admission: Arc::default(), hooks, faults: None };
+        let services = Services {
+            fabric,
+            authenticator: backend.clone(),
+            config,
+            admission: Arc::default(),
+            hooks,
+            faults: None,
+            probes: crate::serve::http::HealthProbes::default(),
+        };
         Self { services: Arc::new(services), worker: Worker::start(0), backend }
     }
 

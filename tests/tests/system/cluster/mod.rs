@@ -4,6 +4,7 @@ mod disk_and_node_loss;
 mod edges;
 mod formation;
 mod high_latency;
+mod load_balancers;
 mod low_bandwidth;
 mod merged_api;
 mod partitions;
