@@ -180,7 +180,7 @@ impl ApiSource for NodeApi {
 
     fn readiness(&self) -> BoxFuture<'_, Readiness> {
         async {
-            if self.fabric.is_draining() {
+            if self.drain.has_begun() {
                 return Readiness::NotReady("draining".into());
             }
             match self.cluster.status().await {
@@ -234,7 +234,7 @@ impl ApiSource for NodeApi {
     }
 
     fn drain(&self, request: DrainCommand) -> ApiFuture<'_, DrainView> {
-        ready(Ok(self.drain.handle(request))).boxed()
+        ready(Ok(self.drain.handle(request, self.policy.config.load().drain_delay))).boxed()
     }
 }
 

@@ -1,11 +1,11 @@
-//! Drains this node. It gives up leadership, hands over the paths that can move, asks clients to leave, and
-//! disconnects the remaining ones at the deadline.
+//! Drains this node. It fails its readiness checks, and serves on until load balancers have noticed. Then it gives up
+//! leadership, hands over the paths that can move, asks clients to leave, and disconnects the rest at the deadline.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 use tracing::{info, warn};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::MemberState;
@@ -34,6 +34,8 @@ enum DrainTarget {
     /// No request so far.
     Nothing,
     Empty {
+        /// When the node starts to refuse clients.
+        from: Instant,
         /// When the remaining clients are disconnected.
         until: Option<Instant>,
         trace: Trace<'static>,
@@ -59,17 +61,28 @@ impl Drain {
         Self { shared, wanted: Arc::new(wanted) }
     }
 
-    /// Starts or ends a drain, or reports its progress. Starting it again replaces the deadline.
-    pub(super) fn handle(&self, request: DrainCommand) -> DrainView {
+    /// Whether a drain or a shutdown has begun, even if clients are still accepted.
+    pub(super) fn has_begun(&self) -> bool {
+        self.times().is_some() || self.shared.fabric.is_draining()
+    }
+
+    /// Starts or ends a drain, or reports its progress. Starting it again replaces the deadline, and never extends the
+    /// `delay` before clients are refused.
+    pub(super) fn handle(&self, request: DrainCommand, delay: Duration) -> DrainView {
         let (fabric, trace) = (&self.shared.fabric, Trace::Local(SpanKey::random()));
         match request {
             DrainCommand::Begin { deadline_seconds } => {
                 let within = deadline_seconds.map(Duration::from_secs_f64);
-                info!(deadline = ?within, again = fabric.is_draining(), "draining the node");
+                info!(deadline = ?within, again = self.has_begun(), "draining the node");
                 let _span = trace.root("drain");
-                fabric.drain();
-                let until = within.map(|within| Instant::now() + within);
-                self.wanted.send_replace(DrainTarget::Empty { until, trace });
+                let now = Instant::now();
+                // Clients need the rest of the time to leave.
+                let from = now + within.map_or(delay, |within| delay.min(within / 2));
+                let from = self.times().map_or(from, |(earlier, _)| from.min(earlier));
+                if from <= now {
+                    fabric.drain();
+                }
+                self.wanted.send_replace(DrainTarget::Empty { from, until: within.map(|within| now + within), trace });
             }
             DrainCommand::End => {
                 info!("node undrained: accepting publishers and readers");
@@ -82,22 +95,29 @@ impl Drain {
         self.view()
     }
 
+    /// When the current drain refuses clients, and its deadline.
+    fn times(&self) -> Option<(Instant, Option<Instant>)> {
+        match *self.wanted.borrow() {
+            DrainTarget::Empty { from, until, .. } => Some((from, until)),
+            DrainTarget::Nothing | DrainTarget::Full(_) => None,
+        }
+    }
+
     fn view(&self) -> DrainView {
         let DrainContext { fabric, cluster, .. } = &*self.shared;
         let Occupants { publishers, readers } = fabric.occupants();
-        let until = match *self.wanted.borrow() {
-            DrainTarget::Empty { until, .. } => until,
-            DrainTarget::Nothing | DrainTarget::Full(_) => None,
-        };
+        let (from, until) = self.times().unzip();
+        let seconds_to = |time: Instant| time.saturating_duration_since(Instant::now()).as_secs_f64();
         let state = cluster.state().read();
         let agreed = state.members().get(cluster.id()).is_some_and(|me| me.state == MemberState::Draining);
         DrainView {
             node: fabric.node().to_owned(),
-            draining: fabric.is_draining(),
+            draining: self.has_begun(),
             agreed,
             publishers,
             readers,
-            seconds_left: until.map(|until| until.saturating_duration_since(Instant::now()).as_secs_f64()),
+            seconds_left: until.flatten().map(seconds_to),
+            delay_seconds_left: from.filter(|_| !fabric.is_draining()).map(seconds_to),
         }
     }
 }
@@ -107,6 +127,7 @@ impl DrainContext {
         loop {
             let wanted = *requests.borrow_and_update();
             tokio::select! {
+                biased;
                 // A new request cancels the work for the current one.
                 next = requests.changed() => if next.is_err() {
                     return;
@@ -119,10 +140,16 @@ impl DrainContext {
     async fn follow(&self, wanted: DrainTarget) {
         match wanted {
             DrainTarget::Nothing => {}
-            DrainTarget::Empty { until, trace } => {
+            DrainTarget::Empty { from, until, trace } => {
+                sleep_until(from.into()).await;
+                self.fabric.drain();
                 tokio::join!(self.hand_over(trace), self.evict_at_deadline(until, trace));
             }
-            DrainTarget::Full(trace) => self.commit(false, trace).await,
+            DrainTarget::Full(trace) => {
+                // The delay may have ended while the request was being handled.
+                self.fabric.undrain();
+                self.commit(false, trace).await;
+            }
         }
         std::future::pending::<()>().await;
     }

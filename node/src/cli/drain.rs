@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long after the deadline a node may take to become empty.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Starts a drain. With `wait`, blocks until the node has no publishers or readers.
+/// Starts a drain. With `wait`, blocks until the node refuses clients and has no publishers or readers.
 pub(super) fn begin(client: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
     finish(named(client, node).and_then(|node| {
         let path = format!("/cluster/nodes/{node}/drain");
@@ -58,7 +58,7 @@ fn until_empty(client: &ApiClient, path: &str, deadline: Option<Duration>) -> Re
         if view["draining"] != true {
             return Err(format!("the drain of node {} was cancelled", text(&view["node"])));
         }
-        if view["publishers"] == 0 && view["readers"] == 0 {
+        if view["publishers"] == 0 && view["readers"] == 0 && view["delaySecondsLeft"].is_null() {
             return Ok(view);
         }
         if deadline.is_some_and(|deadline| begun.elapsed() > deadline + GRACE) {
@@ -77,6 +77,9 @@ fn sentence(view: &Value) -> String {
     let node = text(&view["node"]);
     match (view["draining"] == true, view["publishers"].as_u64(), view["readers"].as_u64()) {
         (false, ..) => format!("Node {node} accepts publishers and readers."),
+        _ if view["delaySecondsLeft"].is_number() => {
+            format!("Node {node} is not ready, and accepts clients until load balancers have noticed.")
+        }
         (true, Some(0), Some(0)) => format!("Node {node} is empty."),
         (true, publishers, readers) => {
             let [publishers, readers] = [publishers, readers].map(Option::unwrap_or_default);

@@ -42,6 +42,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         read_timeout: view.duration("readTimeout"),
         write_timeout: view.duration("writeTimeout"),
         service_drain_timeout: view.duration("serviceDrainTimeout"),
+        drain_delay: view.duration("drainDelay"),
         udp_max_payload_size: some_unless_zero(view.int("udpMaxPayloadSize")).unwrap_or_default(),
         udp_read_buffer_size: some_unless_zero(view.int("udpReadBufferSize")),
         api: HttpServerConfig::of(&view, "api", "API"),

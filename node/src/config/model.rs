@@ -39,6 +39,8 @@ pub struct Config {
     pub write_timeout: Duration,
     /// `serviceDrainTimeout`: how long a service drains before it stops.
     pub service_drain_timeout: Duration,
+    /// `drainDelay`: how long a draining node still accepts clients.
+    pub drain_delay: Duration,
     /// `udpMaxPayloadSize`: largest UDP payload sent, in bytes.
     pub udp_max_payload_size: usize,
     /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` keeps the system default.

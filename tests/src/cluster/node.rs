@@ -231,6 +231,8 @@ impl Node {
             Some(megabytes) => self.on_small_disk(megabytes),
         };
         command.envs(self.optional_ports.into_iter().flat_map(OptionalPorts::variables));
+        // No load balancer has to notice a drain.
+        command.env("WEFT_DRAINDELAY", "0s");
         command.envs(self.variables.iter().cloned());
         command.envs(self.is_upgraded.then_some(("TEST_WEFT_NEXT_LEVEL", "1")));
         command.arg("--config").arg("weft.yml").env("WEFT_DATADIR", self.data()).current_dir(&self.folder);

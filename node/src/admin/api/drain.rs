@@ -40,7 +40,7 @@ pub enum DrainCommand {
 pub struct DrainView {
     /// The node's label.
     pub node: String,
-    /// Whether the node refuses new clients.
+    /// Whether the node is being drained.
     pub draining: bool,
     /// Whether the drain is committed, after which the cluster assigns the node no work.
     pub agreed: bool,
@@ -50,6 +50,9 @@ pub struct DrainView {
     pub readers: usize,
     /// Time until the remaining clients are disconnected.
     pub seconds_left: Option<f64>,
+    /// Time until the node refuses new clients; null once it does.
+    #[serde(default)]
+    pub delay_seconds_left: Option<f64>,
 }
 
 /// A node that was looked up by id or label.

@@ -109,6 +109,7 @@ impl ApiSource for FakeNode {
             publishers: 1,
             readers: 2,
             seconds_left: Some(1.5),
+            delay_seconds_left: None,
         })
     }
 

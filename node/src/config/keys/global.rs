@@ -23,6 +23,13 @@ pub(super) static GENERAL: &[Key] = &[
     key("readTimeout", Duration(1, DAY), "10s", "Disconnect a peer that sends nothing for this long.").served(),
     key("writeTimeout", Duration(1, DAY), "10s", "Disconnect a peer that accepts no data for this long.").served(),
     key(
+        "drainDelay",
+        Duration(0, 600_000),
+        "5s",
+        "How long a draining node fails its readiness checks before it refuses clients; at most half the drain's deadline.",
+    )
+    .since("0.2.0"),
+    key(
         "writeQueueSize",
         PowerOfTwo,
         "512",

@@ -1,11 +1,12 @@
 //! What a load balancer without sticky sessions needs from the nodes behind it.
 
 use std::net::SocketAddr;
+use std::process::Command;
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::http;
+use weft_tests::{http, tools};
 
 fn status(address: SocketAddr, method: &str, url: &str) -> u16 {
     http::fetch(address, method, url, "", 20).expect("a response").status
@@ -29,4 +30,26 @@ fn media_ports_report_readiness() {
     cluster.nodes[2].kill();
     cluster.wait("a to lose the quorum", |cluster| probe(&cluster.nodes[0], "/~ready") == [503; 2]);
     assert_eq!(probe(&cluster.nodes[0], "/~health"), [200; 2]);
+}
+
+#[test]
+fn drain_fails_readiness_before_refusing_clients() {
+    let _limit = Deadline::seconds(120);
+    let cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_variable("WEFT_DRAINDELAY", "10m")));
+    let [a, b] = &cluster.nodes[..] else { unreachable!() };
+    let view = b.send("POST", "/cluster/nodes/a/drain", &json!({})).json();
+    assert!(view["draining"] == true && view["delaySecondsLeft"].as_f64() > Some(500.0), "{view}");
+    assert_eq!(a.ask_ready(), 503);
+    drop(cluster.publish(0, "cam"));
+
+    // A deadline shortens the delay, and the command waits for it even on an empty node.
+    let mut drain = Command::new(tools::weft());
+    tools::run(
+        drain
+            .args(["cluster", "drain", "--wait", "--deadline", "2s", "--api"])
+            .arg(format!("http://{}", a.api_address())),
+    );
+    assert!(cluster.try_publish(0, "late").is_err());
+    let again = b.send("POST", "/cluster/nodes/a/drain", &json!({})).json();
+    assert!(again["delaySecondsLeft"].is_null() && cluster.try_publish(0, "late").is_err(), "{again}");
 }

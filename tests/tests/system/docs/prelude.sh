@@ -8,6 +8,9 @@ alias weft='setpriv --pdeathsig KILL "$weft"'
 alias weft-chaos='setpriv --pdeathsig KILL "$chaos"'
 alias ffmpeg='setpriv --pdeathsig KILL "$ffmpeg" -v error'
 
+# No load balancer has to notice a drain.
+export WEFT_DRAINDELAY=0s
+
 # An HTTP error fails the test.
 alias curl='curl --fail --silent --show-error --noproxy "*" --output /dev/null'
 
