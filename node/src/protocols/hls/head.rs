@@ -20,6 +20,8 @@ pub(super) struct RequestHead {
     pub(super) method: Method,
     /// The client's address. Behind a trusted proxy, it differs from the socket's peer.
     pub(super) peer: SocketAddr,
+    /// The request came through a trusted proxy.
+    pub(super) is_proxied: bool,
     pub(super) secure: bool,
     /// The port that the client used to reach this node.
     pub(super) port: u16,
@@ -47,6 +49,7 @@ impl RequestHead {
             http::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
         Self {
             peer: trust.client(peer, request.version(), headers),
+            is_proxied: trust.trusts(peer.ip()),
             secure,
             port: http::port(request, secure),
             path: request.uri().path().into(),

@@ -170,9 +170,10 @@ impl RequestHead {
     }
 
     /// While this node drains, returns the same URI on another node, where the viewer's token is valid too. Media files
-    /// are not redirected, because the last playlist still refers to them.
+    /// are not redirected, because the last playlist still refers to them. Nor are the clients of a proxy, which may be
+    /// their only way to the nodes.
     fn elsewhere(&self, server: &HlsServer, target: &Route) -> Option<String> {
-        if !server.services.fabric.is_draining() || matches!(target, Route::File(..)) {
+        if !server.services.fabric.is_draining() || self.is_proxied || matches!(target, Route::File(..)) {
             return None;
         }
         let host = server.services.fabric.elsewhere()?;

@@ -257,7 +257,7 @@ impl StreamSession for Session {
     /// Sends a reconnect request if the client has advertised support for it.
     fn on_drain(&mut self, role: Role) {
         let (who, mut actions) = (role.as_str(), Vec::new());
-        let elsewhere = self.connection.services.fabric.elsewhere();
+        let elsewhere = self.connection.elsewhere();
         if self.machine.ask_to_reconnect(elsewhere.as_deref(), &mut actions) {
             let (path, protocol) = (self.record.status().path, self.record.kind.protocol);
             info!(path, session = %self.record.id, peer = %self.record.peer, protocol, "{who} asked to reconnect");

@@ -41,7 +41,7 @@ impl Session {
     /// Redirects the client to another node during a drain (RFC 2326 section 10.10). Clients that ignore REDIRECT stay
     /// until they are disconnected. Nothing is sent if no other node has a public host name configured.
     pub(super) fn redirect(&mut self, role: &str) {
-        let Some(host) = self.connection.services.fabric.elsewhere() else { return };
+        let Some(host) = self.connection.elsewhere() else { return };
         let port = self.connection.accepted.local_port;
         let scheme = if self.connection.accepted.is_encrypted { "rtsps" } else { "rtsp" };
         // IPv6 addresses are enclosed in brackets (RFC 3986 section 3.2.2).

@@ -52,6 +52,8 @@ enum Route {
 pub(super) struct RequestHead {
     method: Method,
     pub(super) peer: SocketAddr,
+    /// The request came through a trusted proxy.
+    is_proxied: bool,
     secure: bool,
     /// The port that the client used to reach this node.
     port: u16,
@@ -131,6 +133,7 @@ impl RequestHead {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
         Self {
             peer: trust.client(peer, request.version(), headers),
+            is_proxied: trust.trusts(peer.ip()),
             secure,
             port: http::port(request, secure),
             prefix: http::prefix(headers).to_owned(),
@@ -284,9 +287,9 @@ impl RequestHead {
         Ok(response)
     }
 
-    /// This request's URL on another node.
+    /// This request's URL on another node. The clients of a proxy get none, because it may be their only way to the nodes.
     fn elsewhere(&self, fabric: &Fabric) -> Option<String> {
-        let host = fabric.elsewhere()?;
+        let host = fabric.elsewhere().filter(|_| !self.is_proxied)?;
         Some(http::at_node(&host, self.secure, self.port, &self.path, &self.query))
     }
 

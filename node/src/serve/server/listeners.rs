@@ -142,12 +142,13 @@ struct SessionAcceptor<F> {
 
 impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
     async fn serve(self: Rc<Self>, mut stream: TcpStream, peer: SocketAddr, admitted: AdmissionGuard) {
+        let is_proxied = self.trusted_proxies.iter().any(|range| range.contains(peer.ip()));
         let peer = match proxy_protocol::client(&mut stream, peer, &self.trusted_proxies).await {
             Ok(client) => client,
             Err(error) => return debug!(%peer, "invalid PROXY protocol header: {error}"),
         };
         let Ok(local) = stream.local_addr() else { return };
-        let accepted = Accepted { peer, local_port: local.port(), is_encrypted: self.tls.is_some() };
+        let accepted = Accepted { peer, is_proxied, local_port: local.port(), is_encrypted: self.tls.is_some() };
         if let Some(tls) = &self.tls {
             // Boxed so that the futures of plain connections do not reserve space for a handshake.
             let handshake = async move { accept::handshake(tls, stream, peer).await.map(tokio::io::split) };

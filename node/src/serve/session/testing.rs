@@ -118,7 +118,7 @@ impl TestNode {
     pub(crate) fn connect<S: StreamSession>(&self, open: impl FnOnce(Accepted) -> S) -> TestConnection {
         let (stream, server_end) = tokio::io::duplex(PIPE_BYTES);
         let (reader, writer) = tokio::io::split(server_end);
-        let mut session = open(Accepted { peer: PEER, local_port: 554, is_encrypted: false });
+        let mut session = open(Accepted { peer: PEER, is_proxied: false, local_port: 554, is_encrypted: false });
         let (record, admitted) =
             (session.connection().record.clone(), self.services.admission.admit(PEER.ip()).unwrap());
         TestConnection {

@@ -2,11 +2,13 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::{http, tools};
+use weft_tests::publisher::claim;
+use weft_tests::{http, tools, wait};
 
 fn status(address: SocketAddr, method: &str, url: &str) -> u16 {
     http::fetch(address, method, url, "", 20).expect("a response").status
@@ -52,4 +54,32 @@ fn drain_fails_readiness_before_refusing_clients() {
     assert!(cluster.try_publish(0, "late").is_err());
     let again = b.send("POST", "/cluster/nodes/a/drain", &json!({})).json();
     assert!(again["delaySecondsLeft"].is_null() && cluster.try_publish(0, "late").is_err(), "{again}");
+}
+
+/// Starts an HLS session, and returns the URL of its media playlist.
+fn join(node: &Node) -> String {
+    wait::until("a playlist", 60, || {
+        let playlist = http::fetch(node.hls_address(), "GET", "/cam/index.m3u8?cookieCheck=1", "", 20).ok()?.text();
+        Some(format!("/cam/{}", playlist.lines().find(|line| line.contains("_stream.m3u8"))?))
+    })
+}
+
+#[test]
+fn drain_does_not_redirect_around_proxy() {
+    let _limit = Deadline::seconds(120);
+    let trusted = "hlsTrustedProxies: [127.0.0.1]\nwebrtcTrustedProxies: [127.0.0.1]\nrtspTrustedProxies: [127.0.0.1]";
+    let setup = |name| Setup::new(name).with_all_protocols().with(trusted).known_as(&format!("{name}.example"));
+    let cluster = Cluster::with(&["a", "b"].map(setup));
+    let (node, _publisher) = (&cluster.nodes[0], cluster.publish_numbered(1, "cam", 1));
+    let playlist = join(node);
+    let mut encoder = claim(node.rtsp_address(), "raw").expect("the claim is accepted");
+    assert_eq!(node.send("POST", "/cluster/nodes/a/drain", &json!({})).status, 200);
+
+    assert_eq!(status(node.hls_address(), "GET", &playlist), 200);
+    // The empty offer is rejected here instead of being sent elsewhere.
+    let offer = http::fetch(node.webrtc_address(), "POST", "/cam/whep", "Content-Type: application/sdp\r\n", 20);
+    assert_eq!(offer.expect("a response").status, 400);
+    cluster.wait("the drain to be committed", |cluster| cluster.sees(1, 0, "draining"));
+    let asked = encoder.asked(Instant::now() + Duration::from_millis(300)).expect("connected");
+    assert!(asked.is_none(), "an RTSP client was redirected");
 }

@@ -16,6 +16,8 @@ use crate::serve::session::{Services, SessionEnd};
 pub struct Accepted {
     /// The client's address, even behind a trusted proxy.
     pub peer: SocketAddr,
+    /// Whether it came through a trusted proxy.
+    pub is_proxied: bool,
     /// The port that the client connected to.
     pub local_port: u16,
     /// Whether the connection uses TLS.
@@ -60,6 +62,12 @@ impl<S: 'static> Connection<S> {
             is_throttled: false,
             is_established: false,
         }
+    }
+
+    /// The public host of another node to send the client to. The clients of a proxy get none, because it may be their
+    /// only way to the nodes.
+    pub fn elsewhere(&self) -> Option<String> {
+        self.services.fabric.elsewhere().filter(|_| !self.accepted.is_proxied)
     }
 
     /// Runs `work` concurrently with the connection, then passes its result to `finish`. No further message is handled
