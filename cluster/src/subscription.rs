@@ -65,6 +65,12 @@ impl ReaderHandle {
         self.slot.drain.load(Ordering::Relaxed) && self.slot.drain.swap(false, Ordering::AcqRel)
     }
 
+    /// Sets whether another node serves and counts the same viewer. If so, descriptions and samples leave it out; limits
+    /// and drains do not.
+    pub fn set_counted_elsewhere(&self, is_elsewhere: bool) {
+        self.slot.is_counted_elsewhere.store(is_elsewhere, Ordering::Relaxed);
+    }
+
     /// Counts bytes sent to this reader, as its protocol counts them.
     pub fn count_sent(&self, bytes: usize) {
         self.shared.stream.counters().outbound_bytes.fetch_add(bytes as u64, Ordering::Relaxed);

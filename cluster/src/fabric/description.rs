@@ -9,7 +9,7 @@ use weft_proto::time::WallClock;
 
 use super::Fabric;
 use crate::ownership::NodeId;
-use crate::path::{PathShared, PublisherSlot, ReaderRole, SessionInfo};
+use crate::path::{PathShared, PublisherSlot, SessionInfo};
 
 /// Identifies a publisher or reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct PathDescription {
     pub standbys: Vec<StandbyDescription>,
     /// Number of standby takeovers on this node.
     pub takeovers: u64,
-    /// The viewers on this node.
+    /// The viewers on this node, except those that another node counts.
     pub readers: Vec<SessionDescription>,
     /// The nodes that this node relays the path to.
     pub relays: Vec<NodeId>,
@@ -131,7 +131,7 @@ impl Fabric {
         let counters = stream.counters();
         let relays = shared.relay_subscribers();
         let readers = shared.readers.lock();
-        let viewers = readers.values().filter(|slot| slot.role == ReaderRole::Viewer);
+        let viewers = readers.values().filter(|slot| slot.is_counted());
         PathDescription {
             name: stream.path().clone(),
             conf_name: shared.policy().conf_name.clone(),

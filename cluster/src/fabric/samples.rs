@@ -63,10 +63,12 @@ fn sample(path: &PathShared, directory: &Directory) -> PathSample {
     let (mut readers, mut relays) = (Vec::new(), 0);
     for slot in path.readers.lock().values() {
         match slot.role {
-            ReaderRole::Viewer => match readers.iter_mut().find(|(kind, _)| *kind == slot.info.kind) {
-                Some((_, count)) => *count += 1,
-                None => readers.push((slot.info.kind, 1)),
-            },
+            ReaderRole::Viewer if slot.is_counted() => {
+                match readers.iter_mut().find(|(kind, _)| *kind == slot.info.kind) {
+                    Some((_, count)) => *count += 1,
+                    None => readers.push((slot.info.kind, 1)),
+                }
+            }
             ReaderRole::Relay => relays += 1,
             _ => {}
         }

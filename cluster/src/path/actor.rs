@@ -337,8 +337,8 @@ impl Handler<Subscribe> for PathActor {
         self.arrived();
         let Subscribe { id, info, role } = message;
         let (reply, answer) = oneshot::channel();
-        let (ended, skipped, drain) = Default::default();
-        let slot = Arc::new(ReaderSlot { id, info, role, ended, skipped, drain });
+        let (ended, skipped, drain, is_counted_elsewhere) = Default::default();
+        let slot = Arc::new(ReaderSlot { id, info, role, ended, skipped, drain, is_counted_elsewhere });
         self.joining.insert(id, PendingReader { slot, reply });
         let elsewhere = self.is_elsewhere();
         self.feed(Event::Subscribe { id, role, elsewhere }, ctx);

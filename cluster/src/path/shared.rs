@@ -132,6 +132,15 @@ pub(crate) struct ReaderSlot {
     pub(crate) skipped: AtomicU64,
     /// Set until the reader has been asked to reconnect to another node.
     pub(crate) drain: AtomicBool,
+    /// Another node serves and counts the same viewer.
+    pub(crate) is_counted_elsewhere: AtomicBool,
+}
+
+impl ReaderSlot {
+    /// Whether this node reports the reader as a viewer.
+    pub(crate) fn is_counted(&self) -> bool {
+        self.role == ReaderRole::Viewer && !self.is_counted_elsewhere.load(Ordering::Relaxed)
+    }
 }
 
 /// A path's stream, sessions and settings.

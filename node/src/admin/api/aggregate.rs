@@ -3,7 +3,7 @@
 //! Peers have 200 ms plus a few round trips to respond.
 //! Peers that miss the deadline are reported as missing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(super) enum RowLocation {
     There(NodeId, Option<Value>),
 }
 
-/// The rows that share a sort key, with their nodes' labels. A path can be on several nodes.
+/// The rows of one item, with their nodes' labels. See [`is_on_several_nodes`].
 pub(super) type MergedRow = (SortKey, Vec<(String, RowLocation)>);
 
 impl Aggregator {
@@ -130,9 +130,9 @@ impl Aggregator {
         let own = rows::get(&*self.source, kind.name, name, self.queries).await?;
         let mut fan_out = FanOut::begin(self.queries);
         let others = self.others.as_ref().filter(|_| !local);
-        // A session is on one node only.
+        // Most sessions are on one node only.
         let (own, others) = match (own, others) {
-            (Some(own), _) if kind != PATHS => return Ok((own, MissingNodes::new())),
+            (Some(own), _) if !is_on_several_nodes(kind) => return Ok((own, MissingNodes::new())),
             (own, Some(others)) => (own, others),
             (Some(own), None) => return Ok((own, MissingNodes::new())),
             (None, None) => return Err(ApiError::not_found(kind)),
@@ -202,31 +202,46 @@ pub(super) fn encode_request(request: &PeerRequest) -> Vec<u8> {
     serde_json::to_vec(request).unwrap_or_default()
 }
 
-/// Sorts the rows and groups those that describe the same path.
+/// Whether several nodes can list the same item: a path, or a session whose client may send each request to another node.
+fn is_on_several_nodes(kind: CollectionKind) -> bool {
+    kind == PATHS || kind.kick == Some(KickScope::AllNodes)
+}
+
+/// Sorts the rows and groups those that describe the same item, at the place of the first.
 fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -> Vec<MergedRow> {
     all.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
     let mut entries: Vec<MergedRow> = Vec::with_capacity(all.len());
+    let mut places = HashMap::new();
     for (sort_key, node, found) in all {
-        match entries.last_mut() {
-            Some((last, parts)) if kind == PATHS && *last == sort_key => parts.push((node, found)),
-            _ => entries.push((sort_key, vec![(node, found)])),
+        let place = is_on_several_nodes(kind).then(|| *places.entry(sort_key.1.clone()).or_insert(entries.len()));
+        match place.and_then(|place| entries.get_mut(place)) {
+            Some((_, parts)) => parts.push((node, found)),
+            None => entries.push((sort_key, vec![(node, found)])),
         }
     }
     entries
 }
 
 /// Merges several nodes' views of one item. For a path, this is the owner's view plus the readers, relays, standbys
-/// and sent bytes of all nodes.
+/// and sent bytes of all nodes. For a session, it is the oldest view with the sent bytes of all.
 fn merge_views(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
-    if kind != PATHS || parts.len() < 2 {
+    if !is_on_several_nodes(kind) || parts.len() < 2 {
         return parts.into_iter().next().map(|(_, value)| value);
     }
     let all = |key: &str| -> Vec<Value> {
         parts.iter().filter_map(|(_, value)| value[key].as_array()).flatten().cloned().collect()
     };
-    let (readers, relays, standbys) = (all("readers"), all("relays"), all("standbys"));
     let sum = |key: &str| parts.iter().filter_map(|(_, value)| value[key].as_u64()).sum::<u64>();
     let (sent, legacy_sent, omitted) = (sum("outboundBytes"), sum("bytesSent"), sum("readersOmitted"));
+    if kind != PATHS {
+        let (_, mut session) = parts.into_iter().min_by_key(|(_, value)| value["created"].to_string())?;
+        session["outboundBytes"] = sent.into();
+        return Some(session);
+    }
+    let (mut readers, relays, standbys) = (all("readers"), all("relays"), all("standbys"));
+    // Nodes take a moment to agree on which of them lists a reader that they share.
+    let mut listed = BTreeSet::new();
+    readers.retain(|reader| reader["id"].as_str().is_none_or(|id| listed.insert(id.to_owned())));
     let takeovers = sum("takeovers");
     let owner = parts.iter().position(|(node, value)| value["node"] == node.as_str());
     // Prefer a node where the path is active over one where it is only configured.

@@ -1,10 +1,12 @@
 //! HLS: playlists, segments and parts over HTTP, and the page that plays them.
 //!
 //! `server` holds the shared state, `request` handles one request, `session` tracks the viewers and `api` lists them.
+//! `duplicates` finds the viewers that another node counts.
 //! `segments` produces the content once for all viewers. `source` is the client that pulls from other servers.
 
 mod api;
 mod config;
+mod duplicates;
 mod head;
 mod page;
 mod request;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -12,12 +12,13 @@ use hyper::{Request, Response};
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
 
 use super::config::{SECTION, Settings};
 use super::segments::{Muxers, WindowResponder};
 use super::session::Sessions;
 use super::token::TokenSigner;
-use super::{api, request, token_key};
+use super::{api, duplicates, request, token_key};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::{Worker, WorkerPool};
@@ -42,6 +43,8 @@ pub struct HlsServer {
     /// The viewers.
     pub(super) sessions: Arc<Sessions>,
     pub(super) signer: TokenSigner,
+    /// This node's id.
+    pub(super) node: OnceLock<NodeId>,
 }
 
 /// The server on one worker.
@@ -64,7 +67,14 @@ impl ProtocolServer for HlsServer {
             (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.config.clone())));
         fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone(), fabric.clone())));
         let (sessions, signer) = (Arc::new(Sessions::new(fabric.clock())), TokenSigner::new(&token_key::random()));
-        Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, signer })
+        Ok(Self {
+            services,
+            settings: ArcSwap::from_pointee(settings),
+            muxers,
+            sessions,
+            signer,
+            node: OnceLock::new(),
+        })
     }
 
     /// Running muxers keep their old settings.
@@ -91,6 +101,8 @@ impl ProtocolServer for HlsServer {
     }
 
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &WorkerPool) {
+        self.node.get_or_init(|| cluster.id());
+        actix_rt::spawn(duplicates::mark(self.clone(), cluster.clone()));
         actix_rt::spawn(token_key::share(self.clone(), cluster.clone()));
         actix_rt::spawn(async move {
             loop {
@@ -98,6 +110,10 @@ impl ProtocolServer for HlsServer {
                 self.sessions.sweep();
             }
         });
+    }
+
+    fn answer_peer(self: Arc<Self>, from: NodeId, query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
+        Some(Box::pin(std::future::ready(duplicates::answer(&self, from, query)?)))
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {

@@ -31,6 +31,8 @@ pub(super) static KIND: SessionKind = SessionKind { name: "hlsSession", protocol
 pub(super) struct Details {
     /// Whether the session represents a CDN.
     pub(super) is_cdn: bool,
+    /// Whether it was opened for a token, so that another node may have it too.
+    pub(super) is_resumed: bool,
 }
 
 /// A viewer.
@@ -89,6 +91,11 @@ impl Session {
         now.since(Now::from_micros(self.seen_micros.load(Ordering::Relaxed))) > HLS_SESSION_IDLE
     }
 
+    /// Leaves the viewer out of its path's readers, or takes it back in.
+    pub(super) fn set_counted_elsewhere(&self, is_elsewhere: bool) {
+        self.attending.set_counted_elsewhere(is_elsewhere);
+    }
+
     /// Counts bytes sent.
     pub(super) fn count_sent(&self, bytes: usize) {
         SessionCounters::add(&self.record.counters.outbound_bytes, bytes);
@@ -134,6 +141,16 @@ impl Sessions {
     /// Returns the records of all listed viewers.
     pub(super) fn records(&self) -> Vec<Arc<SessionRecord<Details>>> {
         self.inner.lock().by_id.values().map(|session| session.record.clone()).collect()
+    }
+
+    /// Returns the sessions that another node may have too.
+    pub(super) fn resumed(&self) -> Vec<Arc<Session>> {
+        self.inner.lock().by_id.values().filter(|session| session.record.details.is_resumed).cloned().collect()
+    }
+
+    /// Looks up a viewer without counting that as a request.
+    pub(super) fn peek(&self, id: &Uuid) -> Option<Arc<Session>> {
+        self.inner.lock().by_id.get(id).cloned()
     }
 
     /// Kicks a session and revokes its token, even if it is not listed on this node. Returns whether it was listed.

@@ -43,7 +43,7 @@ impl RequestHead {
         let id = Uuid::new_v4();
         let permit = self.permit(server, path, Some(id)).await?;
         let token = self.new_token(server, id, &permit).await;
-        let session = self.attend(server, id, permit).await?;
+        let session = self.attend(server, id, permit, false).await?;
         Ok(Viewer::new(session, token, self.takes_cookie(), true))
     }
 
@@ -177,17 +177,23 @@ impl RequestHead {
         id: Uuid,
         permit: Permit,
     ) -> LocalBoxFuture<'a, Result<Arc<Session>, HttpError>> {
-        Box::pin(self.attend(server, id, permit))
+        Box::pin(self.attend(server, id, permit, !self.is_cdn(server)))
     }
 
     /// Registers the viewer as a reader of the path.
-    async fn attend(&self, server: &HlsServer, id: Uuid, mut permit: Permit) -> Result<Arc<Session>, HttpError> {
+    async fn attend(
+        &self,
+        server: &HlsServer,
+        id: Uuid,
+        mut permit: Permit,
+        is_resumed: bool,
+    ) -> Result<Arc<Session>, HttpError> {
         if !server.sessions.has_room(self.peer.ip()) {
             return Err(HttpError::RetryLater(
                 "too many HLS viewers on this node, in total or from one address".into(),
             ));
         }
-        let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server) });
+        let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server), is_resumed });
         record.id = id;
         record.set_user_agent(self.user_agent.as_deref().unwrap_or_default());
         permit.query = shown_query(&permit.query);

@@ -35,6 +35,11 @@ impl Attending {
         self.handle.stream()
     }
 
+    /// See [`ReaderHandle::set_counted_elsewhere`].
+    pub fn set_counted_elsewhere(&self, is_elsewhere: bool) {
+        self.handle.set_counted_elsewhere(is_elsewhere);
+    }
+
     /// Why the viewer was ended, if it was.
     pub fn ended(&self) -> Option<SessionEnd> {
         self.record.stopped().map(SessionEnd::Stopped).or_else(|| self.handle.ended().map(SessionEnd::Fabric))

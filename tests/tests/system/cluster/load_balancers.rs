@@ -8,7 +8,7 @@ use serde_json::json;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::publisher::claim;
-use weft_tests::{http, tools, wait};
+use weft_tests::{http, ports, tools, wait};
 
 fn status(address: SocketAddr, method: &str, url: &str) -> u16 {
     http::fetch(address, method, url, "", 20).expect("a response").status
@@ -82,4 +82,37 @@ fn drain_does_not_redirect_around_proxy() {
     cluster.wait("the drain to be committed", |cluster| cluster.sees(1, 0, "draining"));
     let asked = encoder.asked(Instant::now() + Duration::from_millis(300)).expect("connected");
     assert!(asked.is_none(), "an RTSP client was redirected");
+}
+
+#[test]
+fn hls_viewer_counts_once() {
+    let _limit = Deadline::seconds(120);
+    let metrics = [(); 3].map(|()| SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
+    let keys = |at: usize| format!("metrics: yes\nmetricsAddress: {}", metrics[at]);
+    let mut cluster =
+        Cluster::with(&[0, 1, 2].map(|at| Setup::new(["a", "b", "c"][at]).with_all_protocols().with(&keys(at))));
+    let _publisher = cluster.publish_numbered(2, "cam", 1);
+    let playlist = join(&cluster.nodes[0]);
+    // Requests the playlist from a node, and returns how many readers that node reports.
+    let readers = |cluster: &Cluster, at: usize| {
+        let is_served = status(cluster.nodes[at].hls_address(), "GET", &playlist) == 200;
+        let page = http::get(metrics[at], "/metrics?type=paths").ok().filter(|_| is_served)?.body;
+        page.lines().find(|line| line.starts_with("paths_readers"))?.rsplit(' ').next()?.parse::<u32>().ok()
+    };
+    cluster.wait("only a to count it", |cluster| [0, 1, 2].map(|at| readers(cluster, at)) == [1, 0, 0].map(Some));
+    let session = cluster.wait_for("a complete list", |cluster| {
+        let list = cluster.nodes[1].get("/v3/hlssessions/list").filter(|list| list["items"][0]["node"] == "a")?;
+        assert_eq!(list["itemCount"], 1, "{list}");
+        Some(list["items"][0].clone())
+    });
+    let url = format!("/v3/hlssessions/get/{}", session["id"].as_str().expect("an id"));
+    cluster.wait("the same session by its id", |cluster| cluster.nodes[2].ask(&url)["node"] == "a");
+    cluster.wait("one reader of the path", |cluster| {
+        cluster.nodes[2].ask("/v3/paths/get/cam")["readers"].as_array().is_some_and(|readers| readers.len() == 1)
+    });
+
+    cluster.nodes[0].kill();
+    cluster.wait("one of the others to count it", |cluster| {
+        [1, 2].map(|at| readers(cluster, at)).into_iter().sum::<Option<u32>>() == Some(1)
+    });
 }

@@ -106,9 +106,22 @@ impl ReportCache {
             paths.entry(name).or_insert_with_key(|name| bare(name, "idle"));
         }
         all.paths = paths.into_values().collect();
+        merge_sessions(&mut all.sessions);
         all.sessions.sort_by(|a, b| (&a.created, &a.id).cmp(&(&b.created, &b.id)));
         all
     }
+}
+
+/// Keeps the oldest entry of a session that several nodes serve, with the bytes that all of them sent.
+fn merge_sessions(sessions: &mut Vec<Arc<SessionSummary>>) {
+    sessions.sort_by(|a, b| (&a.id, &a.created).cmp(&(&b.id, &b.created)));
+    sessions.dedup_by(|later, first| {
+        let is_same = later.id == first.id;
+        if is_same {
+            Arc::make_mut(first).outbound_bytes = first.outbound_bytes.saturating_add(later.outbound_bytes);
+        }
+        is_same
+    });
 }
 
 /// Averages loss over about five reports. A low-bitrate stream has no loss in most seconds, so its link would flicker.

@@ -85,7 +85,7 @@ pub(super) struct PathSummary {
 }
 
 /// The fields common to sessions of all protocols.
-#[derive(Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct SessionSummary {
     /// Its list under `/v3`.

@@ -131,3 +131,15 @@ fn truncated_report_keeps_search_matches() {
     assert_eq!(report::fit(&mut items, &[String::new(), "d".into()], |item, search| item.starts_with(search)), 2);
     assert!(items[0].starts_with('d'));
 }
+
+#[test]
+fn session_on_two_nodes_is_listed_once() {
+    let report = |(node, created): (&str, &str)| {
+        let session = json!({"id": "1", "node": node, "created": created, "outboundBytes": 10});
+        (node.to_owned(), serde_json::from_value(json!({"sessions": [session]})).unwrap())
+    };
+    let mut cache = ReportCache::default();
+    cache.update([("a", "2"), ("b", "1")].map(report).into_iter(), &status("up", "a", 1), Duration::ZERO);
+    let sessions = cache.merge(&PathOwners::new(), Vec::new()).sessions;
+    assert_eq!(sessions.iter().map(|one| (&*one.node, one.outbound_bytes)).collect::<Vec<_>>(), [("b", 20)]);
+}

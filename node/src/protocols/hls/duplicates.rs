@@ -1,0 +1,75 @@
+//! Agrees with the other nodes on which of them counts a viewer.
+//!
+//! Behind a load balancer, one viewer has a session on several nodes. The node that admitted it counts it. If that node
+//! no longer has it, the one with the lowest id does. Only nodes that resumed a session from its token have to ask, so
+//! viewers that stay on one node cause no queries.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+
+use super::server::HlsServer;
+use super::session::Session;
+
+/// How soon a newly resumed session is checked. Until then it is counted here too.
+const NEW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often all resumed sessions are checked, because the node that counted one may have lost it.
+const ALL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Ids per query, which is limited to 64 KB.
+const IDS_MAX: usize = 1500;
+
+/// How long the other nodes have to respond. Without a response, the viewer is counted here.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum ViewersQuery {
+    /// The response lists the positions of the sessions that the responder counts in place of the sender.
+    HlsViewers(Vec<Uuid>),
+}
+
+/// Marks the sessions that another node counts, until the node stops.
+pub(super) async fn mark(server: Arc<HlsServer>, cluster: Cluster) {
+    let (mut checked, mut all_checked) = (HashSet::new(), Instant::now());
+    loop {
+        tokio::time::sleep(NEW_INTERVAL).await;
+        if all_checked.elapsed() >= ALL_INTERVAL {
+            (checked, all_checked) = (HashSet::new(), Instant::now());
+        }
+        let mut due = server.sessions.resumed();
+        due.retain(|session| checked.insert(session.record.id));
+        // A session leaves its path when it is dropped, which must not wait for the responses.
+        let ids: Vec<Uuid> = due.into_iter().map(|session| session.record.id).collect();
+        for ids in ids.chunks(IDS_MAX) {
+            check(&server, &cluster, ids).await;
+        }
+    }
+}
+
+async fn check(server: &HlsServer, cluster: &Cluster, ids: &[Uuid]) {
+    let query = serde_json::to_vec(&ViewersQuery::HlsViewers(ids.to_vec())).unwrap_or_default();
+    let responses = cluster.query_client().query_all(&query, QUERY_TIMEOUT).await;
+    let lists = responses.parts.iter().filter_map(|part| serde_json::from_slice::<Vec<u16>>(&part.answer).ok());
+    let elsewhere: HashSet<usize> = lists.flatten().map(usize::from).collect();
+    for (position, id) in ids.iter().enumerate() {
+        if let Some(session) = server.sessions.peek(id) {
+            session.set_counted_elsewhere(elsewhere.contains(&position));
+        }
+    }
+}
+
+/// Answers another node's query. Returns `None` if it is not about viewers.
+pub(super) fn answer(server: &HlsServer, from: NodeId, query: &[u8]) -> Option<Vec<u8>> {
+    let ViewersQuery::HlsViewers(ids) = serde_json::from_slice(query).ok()?;
+    let own = *server.node.get()?;
+    let has_precedence = |session: Arc<Session>| !session.record.details.is_resumed || own < from;
+    let counted = (0..ids.len()).filter(|at| server.sessions.peek(&ids[*at]).is_some_and(has_precedence));
+    serde_json::to_vec(&counted.collect::<Vec<_>>()).ok()
+}
