@@ -37,6 +37,16 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftNodeDown", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftNodeDown", job="weft"}', value: 1}]
+  - name: WeftSourceFailing
+    interval: 1m
+    input_series:
+      - {series: 'weft_source_failing{job="weft", instance="a", name="door"}', values: '1x18 stale'}
+      - {series: 'weft_source_failing{job="weft", instance="b", name="door"}', values: '_x19 1 1'}
+      - {series: 'weft_source_failing{job="weft-2", instance="good", name="door"}', values: '_x18 1 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, job, name) (ALERTS{alertname="WeftSourceFailing", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftSourceFailing", job="weft", name="door"}', value: 1}]
   - name: WeftFrequentElections
     interval: 1m
     input_series:

@@ -34,6 +34,15 @@ groups:
           summary: "Nodes of {{ $labels.job }} are down"
           description: "`weft cluster status` names them. Start or remove them."
 
+      # The window bridges the moments in which other nodes try the source.
+      - alert: WeftSourceFailing
+        expr: max by (job, name) (max_over_time(weft_source_failing[1m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of {{ $labels.name }} cannot be pulled"
+          description: "`weft paths --state failing` gives the reason."
+
       - alert: WeftFrequentElections
         expr: max by (job) (changes(weft_raft_term[15m])) > 5
         for: 1m

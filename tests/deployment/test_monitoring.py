@@ -115,6 +115,8 @@ def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
     wait_for_data("sum(up) == 3")
     urls = ["--publish=rtsp://a:8554/cam", "--read=rtsp://c:8554/cam"]
     servers.start("weft-chaos", "load", *urls, "--readers=2", "--bitrate=200k", "--duration=600s", "--quiet")
+    camera = json.dumps({"source": "rtsp://127.0.0.1:554/off"})
+    run(*nodes[0].inside("curl", "--fail", "http://127.0.0.1:9997/v3/config/paths/add/door", "--data", camera))
 
     dashboard, canary = dashboard_queries(), canary_queries("c", "4s")
     expressions = [*dashboard, *canary.values(), *(rule["expr"] for rule in RULES)]

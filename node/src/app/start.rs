@@ -94,7 +94,8 @@ impl Node {
         let (registry, clients) =
             (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
         let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
-        let measured = MetricSources::new(&services, &servers, &cluster, relays.clone(), &auth, policy.clone());
+        let measured =
+            MetricSources::new(&services, &servers, &cluster, relays.clone(), &auth, policy.clone(), registry.clone());
         let metrics = MetricsServer::start(config, ScrapeHandler::new(measured), metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);

@@ -27,6 +27,7 @@ use self::filter::ScrapeFilter;
 use self::page::MetricsPage;
 pub use self::request::ScrapeHandler;
 use crate::auth::AuthManager;
+use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, ThreadedServer};
 use crate::serve::session::Services;
 use crate::serve::session::registry::Collection;
@@ -48,6 +49,7 @@ pub struct MetricSources {
     relays: Option<Relays>,
     auth: Arc<AuthManager>,
     configured: Arc<dyn ConfiguredPaths>,
+    pulled: SourceRegistry,
     started: SystemTime,
 }
 
@@ -60,6 +62,7 @@ impl MetricSources {
         relays: Option<Relays>,
         auth: &Arc<AuthManager>,
         configured: Arc<dyn ConfiguredPaths>,
+        pulled: SourceRegistry,
     ) -> Self {
         Self {
             services: services.clone(),
@@ -68,6 +71,7 @@ impl MetricSources {
             relays,
             auth: auth.clone(),
             configured,
+            pulled,
             started: SystemTime::now(),
         }
     }

@@ -27,6 +27,9 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
     }
     if filter.wants_own() {
         write_totals(page, &live);
+        let failing = sources.pulled.failing();
+        page.gauge("weft_source_failing", "1 for each source that this node tries to pull and cannot.")
+            .by("name", failing.iter().map(|name| (name.as_str(), 1)));
     }
 }
 

@@ -92,6 +92,11 @@ impl SourceRegistry {
         Some(Unreachable { reason, has_worked: status.has_worked.load(Ordering::Relaxed), status })
     }
 
+    /// Returns the paths whose source is failing, sorted by name.
+    pub fn failing(&self) -> Vec<PathName> {
+        self.0.lock().iter().filter(|(_, status)| status.is_failing()).map(|(path, _)| path.clone()).collect()
+    }
+
     /// Returns the current failure of a path's source, if any.
     pub fn failure(&self, path: &PathName) -> Option<SourceFailure> {
         self.0.lock().get(path)?.failure.lock().clone()
@@ -232,8 +237,9 @@ mod tests {
             registry.failure(&path()),
             Some(SourceFailure { reason: "closed by the server".into(), since: first.since })
         );
+        assert_eq!(registry.failing(), [path()]);
         record.clear_failure();
-        assert_eq!(registry.failure(&path()), None);
+        assert_eq!((registry.failure(&path()), registry.failing()), (None, Vec::new()));
     }
 
     #[test]

@@ -4,16 +4,18 @@ use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::mock::MockServer;
+use weft_tests::numbered::NumberedPublisher;
 use weft_tests::process::Process;
 use weft_tests::publisher::{Publisher, claim_with};
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
-use weft_tests::{tools, wait};
+use weft_tests::{http, tools, wait};
 
 use super::{free_address, scrape, series, wait_positive};
 
@@ -54,6 +56,18 @@ fn hook_and_webhook_failures() {
     assert_eq!(counts(), [0; 8]);
     let _publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();
     wait::until(format_args!("{expected:?}"), 30, || (counts() == expected.map(|(_, count)| count)).then_some(()));
+}
+
+#[test]
+fn failing_source() {
+    let _limit = Deadline::seconds(120);
+    let (metrics, keys) = free_address();
+    let server = Server::with(&keys);
+    let (route, body) = ("/v3/config/paths/add/door", json!({"source": server.rtsp("camera")}).to_string());
+    assert_eq!(http::send("POST", server.api_address(), route, &body, Duration::from_secs(20)).unwrap().status, 200);
+    wait_positive(metrics, "weft_source_failing{name=\"door\"}");
+    let _camera = NumberedPublisher::start(server.rtsp_address(), "camera", 1).unwrap();
+    wait::until("the source to recover", 60, || (!scrape(metrics, "").contains("weft_source_failing{")).then_some(()));
 }
 
 #[test]
