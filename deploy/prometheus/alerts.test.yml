@@ -1,6 +1,24 @@
 # For `promtool test rules`. Each alert fires for the job `weft`, and not for the near miss or short incident of `weft-2`.
 rule_files: [alerts.yml]
 tests:
+  - name: WeftClusterDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="bad"}', values: '1x10 0x9'}
+      - {series: 'up{job="weft-2", instance="good"}', values: '1x20'}
+      - {series: 'up{job="weft-2", instance="bad"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftClusterDown", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftClusterDown", job="weft"}', value: 1}]
+  - name: WeftNoTargets
+    interval: 1m
+    input_series:
+      - {series: 'up{job="other", instance="good"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftNoTargets", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftNoTargets"}', value: 1}]
   - name: WeftUnreachable
     interval: 1m
     input_series:
@@ -37,6 +55,24 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftNodeDown", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftNodeDown", job="weft"}', value: 1}]
+  - name: WeftRestarting
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="weft", instance="bad"}', values: '1x5 2x4 3x4 4x4'}
+      - {series: 'process_start_time_seconds{job="weft-2", instance="good"}', values: '1x10 2x4 3x4'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftRestarting", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftRestarting", job="weft"}', value: 1}]
+  - name: WeftPanics
+    interval: 1m
+    input_series:
+      - {series: 'weft_panics_total{job="weft", instance="bad"}', values: '0x15 1x4'}
+      - {series: 'weft_panics_total{job="weft-2", instance="good"}', values: '0 1x19'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftPanics", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftPanics", job="weft"}', value: 1}]
   - name: WeftSourceFailing
     interval: 1m
     input_series:
@@ -200,3 +236,96 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftDataDiskFull", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftDataDiskFull", job="weft"}', value: 1}]
+
+  # All the alerts that fire in a cluster of the nodes a, b and c.
+  - name: one node dead
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
+      - {series: 'weft_node_info{job="weft", instance="a:9998", node="a"}', values: '1x20'}
+      - {series: 'weft_cluster_quorum{job="weft", instance="a:9998"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="suspect"}', values: '0x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="a:9998", peer="c"}', values: '0x20'}
+      - {series: 'up{job="weft", instance="b:9998"}', values: '1x20'}
+      - {series: 'weft_node_info{job="weft", instance="b:9998", node="b"}', values: '1x20'}
+      - {series: 'weft_cluster_quorum{job="weft", instance="b:9998"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="b:9998", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="b:9998", state="suspect"}', values: '0x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="b:9998", peer="c"}', values: '0x20'}
+      - {series: 'up{job="weft", instance="c:9998"}', values: '1x5 0x14'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
+          - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 1}
+  - name: two nodes dead
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
+      - {series: 'weft_node_info{job="weft", instance="a:9998", node="a"}', values: '1x20'}
+      - {series: 'weft_cluster_quorum{job="weft", instance="a:9998"}', values: '0x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="down"}', values: '0x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="suspect"}', values: '2x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="a:9998", peer="b"}', values: '0x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="a:9998", peer="c"}', values: '0x20'}
+      - {series: 'up{job="weft", instance="b:9998"}', values: '1x5 0x14'}
+      - {series: 'up{job="weft", instance="c:9998"}', values: '1x5 0x14'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="WeftNoQuorum", severity="critical"}', value: 1}
+          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
+          - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 2}
+  - name: all nodes dead
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="a:9998"}', values: '1x5 0x14'}
+      - {series: 'up{job="weft", instance="b:9998"}', values: '1x5 0x14'}
+      - {series: 'up{job="weft", instance="c:9998"}', values: '1x5 0x14'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="WeftClusterDown", severity="critical"}', value: 1}
+          - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 3}
+  - name: all pods deleted
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="a:9998"}', values: '1x5 stale'}
+      - {series: 'up{job="weft", instance="b:9998"}', values: '1x5 stale'}
+      - {series: 'up{job="weft", instance="c:9998"}', values: '1x5 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="WeftClusterDown", severity="critical"}', value: 1}
+          - {labels: '{alertname="WeftNoTargets", severity="warning"}', value: 1}
+  - name: one node dead and the others parted
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
+      - {series: 'weft_node_info{job="weft", instance="a:9998", node="a"}', values: '1x20'}
+      - {series: 'weft_cluster_quorum{job="weft", instance="a:9998"}', values: '0x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="suspect"}', values: '1x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="a:9998", peer="b"}', values: '0x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="a:9998", peer="c"}', values: '0x20'}
+      - {series: 'up{job="weft", instance="b:9998"}', values: '1x20'}
+      - {series: 'weft_node_info{job="weft", instance="b:9998", node="b"}', values: '1x20'}
+      - {series: 'weft_cluster_quorum{job="weft", instance="b:9998"}', values: '0x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="b:9998", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="b:9998", state="suspect"}', values: '1x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="b:9998", peer="a"}', values: '0x20'}
+      - {series: 'weft_mesh_connected{job="weft", instance="b:9998", peer="c"}', values: '0x20'}
+      - {series: 'up{job="weft", instance="c:9998"}', values: '1x5 0x14'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="WeftLinkDown", severity="warning"}', value: 2}
+          - {labels: '{alertname="WeftNoQuorum", severity="critical"}', value: 2}
+          - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
+          - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 1}

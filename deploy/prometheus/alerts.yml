@@ -2,6 +2,23 @@
 groups:
   - name: weft
     rules:
+      # Deleted pods leave the targets instead of failing, so this remembers the jobs of the last day.
+      - alert: WeftClusterDown
+        expr: count by (job) (last_over_time(up{job=~"weft.*"}[1d])) unless on (job) up{job=~"weft.*"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} can be scraped"
+          description: "All nodes are down, or Prometheus is cut off from them. If the cluster was removed, silence this for a day."
+
+      - alert: WeftNoTargets
+        expr: absent(up{job=~"weft.*"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus has no Weft nodes to scrape"
+          description: "No other alert can fire. The job's name must start with `weft`."
+
       - alert: WeftUnreachable
         expr: up{job=~"weft.*"} == 0
         for: 2m
@@ -27,12 +44,26 @@ groups:
           description: "Free some space. The node then recovers by itself."
 
       - alert: WeftNodeDown
-        expr: max by (job) (weft_cluster_nodes{state="down"}) > 0
+        expr: max by (job) (sum by (job, instance) (weft_cluster_nodes{state=~"down|suspect"})) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Nodes of {{ $labels.job }} are down"
           description: "`weft cluster status` names them. Start or remove them."
+
+      - alert: WeftRestarting
+        expr: changes(process_start_time_seconds{job=~"weft.*"}[30m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps restarting"
+          description: "Look at the end of its previous log, and at its memory limit."
+
+      - alert: WeftPanics
+        expr: increase(weft_panics_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A bug ended a session or a path on {{ $labels.instance }}"
+          description: "The node continues. Its log has the details; please report them."
 
       # The window bridges the moments in which other nodes try the source.
       - alert: WeftSourceFailing
@@ -67,8 +98,11 @@ groups:
           summary: "{{ $labels.instance }} is often declared down while it runs"
           description: "If weft_cluster_pauses_total grows too, it lacks processor time. Otherwise check its network."
 
+      # The peer is known to run if it can be scraped, or if the cluster misses no node.
       - alert: WeftLinkDown
-        expr: weft_mesh_connected == 0 unless on (job, instance) weft_cluster_nodes{state="down"} > 0
+        expr: >-
+          (weft_mesh_connected == 0 and on (job, peer) label_replace(weft_node_info, "peer", "$1", "node", "(.*)"))
+          or (weft_mesh_connected == 0 unless on (job, instance) weft_cluster_nodes{state=~"down|suspect"} > 0)
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -41,7 +41,8 @@ def canary_queries(canary: str, window: str) -> dict[str, str]:
 
 def selectors(expression: str) -> list[str]:
     """The series that an expression reads, with their matchers."""
-    bare = re.sub(r"\b(by|on) \(.*?\)|\[\w+\]|\b(bool|or|and|unless|sum|max|count)\b|\w+\(", " ", expression)
+    bare = re.sub(r', ".*?"', "", expression)
+    bare = re.sub(r"\b(by|on) \(.*?\)|\[\w+\]|\b(bool|or|and|unless|sum|max|count)\b|\w+\(", " ", bare)
     found = re.findall(r"[A-Za-z_]\w*(?:{.*?})?", bare)
     assert found, expression
     return found
@@ -73,7 +74,7 @@ def test_overlay_files_are_consistent() -> None:
 
 
 def test_every_alert_fires_when_it_should() -> None:
-    assert {test["name"] for test in load("prometheus/alerts.test.yml")["tests"]} == {rule["alert"] for rule in RULES}
+    assert {test["name"] for test in load("prometheus/alerts.test.yml")["tests"]} >= {rule["alert"] for rule in RULES}
     run("promtool", "test", "rules", DEPLOY / "prometheus/alerts.test.yml")
 
 

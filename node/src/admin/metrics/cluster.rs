@@ -29,8 +29,11 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources) {
 fn write_raft(page: &mut MetricsPage, status: &MemberStatus) {
     let raft = &status.raft_status;
     page.gauge("weft_raft_term", "The term; it grows with each election.").value(raft.term);
-    page.gauge("weft_raft_is_leader", "1 on the leader.").value(u8::from(raft.leads));
-    page.gauge("weft_raft_has_leader", "1 while this node knows a leader.").value(u8::from(raft.leader.is_some()));
+    // Raft keeps its last leader when the majority is gone.
+    page.gauge("weft_raft_is_leader", "1 on the leader, while it has a quorum.")
+        .value(u8::from(raft.leads && status.quorum));
+    page.gauge("weft_raft_has_leader", "1 while this node knows a leader and has a quorum.")
+        .value(u8::from(raft.leader.is_some() && status.quorum));
     page.gauge("weft_raft_voters", "Nodes that vote.").value(raft.voters.len());
     page.gauge("weft_raft_last_index", "The last entry in the log.").value(raft.last.unwrap_or(0));
     page.gauge("weft_raft_applied_index", "The last entry applied.").value(raft.applied.unwrap_or(0));
@@ -40,8 +43,16 @@ fn write_raft(page: &mut MetricsPage, status: &MemberStatus) {
 
 fn write_members(page: &mut MetricsPage, status: &MemberStatus, own_id: NodeId) {
     use MemberState::{Down, Draining, Joined, Up};
-    let count = |state| status.nodes.iter().filter(|node| node.state == state).count();
-    let states = [("joined", count(Joined)), ("up", count(Up)), ("draining", count(Draining)), ("down", count(Down))];
+    // Without a quorum, a dead node cannot be declared down and stays suspected.
+    let state_of = |node: &NodeStatus| match node.state {
+        Up | Draining if node.suspect => "suspect",
+        Joined => "joined",
+        Up => "up",
+        Draining => "draining",
+        Down => "down",
+    };
+    let count = |state| status.nodes.iter().filter(|node| state_of(node) == state).count();
+    let states = ["joined", "up", "suspect", "draining", "down"].map(|state| (state, count(state)));
     page.gauge("weft_cluster_nodes", "Members of the cluster.").by("state", states);
     page.counter("weft_cluster_pauses_total", "Times that this node was too late to judge the others.")
         .value(status.interruptions);

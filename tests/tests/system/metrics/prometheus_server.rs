@@ -102,6 +102,19 @@ fn relays_false_alarm_and_dead_node() {
     wait_positive(metrics[2].0, "weft_false_alarms_total{stage=\"declared_down\"}");
     cluster.nodes[2].kill();
     wait_true(prometheus, "ALERTS{alertname='WeftNodeDown'}");
+
+    // Without a quorum, b is never declared down.
+    cluster.nodes[1].kill();
+    for expression in [
+        "sum(up) == 1",
+        "sum(weft_cluster_nodes{state='up'}) == 1 and sum(weft_cluster_nodes{state=~'suspect|down'}) == 2",
+        "sum(weft_raft_is_leader + weft_raft_has_leader) == 0",
+        "ALERTS{alertname='WeftNoQuorum'} unless on () ALERTS{alertname='WeftLinkDown'}",
+    ] {
+        wait_true(prometheus, expression);
+    }
+    cluster.nodes[0].kill();
+    wait_true(prometheus, "ALERTS{alertname='WeftClusterDown', severity='critical'}");
 }
 
 #[test]
