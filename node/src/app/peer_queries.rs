@@ -16,7 +16,7 @@ use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
 use super::offers::{OfferRequest, SourceOffers};
 use crate::admin::acme::{AcmeQuery, AcmeState};
-use crate::admin::api::{self, AuthPeerRequest, Console, PeerNodes, PeerRequest, ReportRequest};
+use crate::admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
 use crate::serve::server::PeerResponder;
 
@@ -26,6 +26,7 @@ use crate::serve::server::PeerResponder;
 enum PeerQuery {
     Api(PeerRequest),
     Console(ReportRequest),
+    History(HistoryRequest),
     Acme(AcmeQuery),
     Hooks(ReaderQueryRequest),
     Auth(AuthPeerRequest),
@@ -41,7 +42,9 @@ impl PeerQuery {
             Self::Api(request) => request.for_edge().map(Self::Api),
             Self::Hooks(ref request) => request.path().is_some_and(is_its).then_some(self),
             // An offer is only taken from the path's owner.
-            Self::Console(_) | Self::Auth(AuthPeerRequest::AuthCounters) | Self::Offer(_) => Some(self),
+            Self::Console(_) | Self::History(_) | Self::Auth(AuthPeerRequest::AuthCounters) | Self::Offer(_) => {
+                Some(self)
+            }
             Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => None,
         }
     }
@@ -111,6 +114,11 @@ pub(super) fn answer(
                 Some(PeerQuery::Console(request)) => {
                     let report = console.clone().answer(request);
                     actix_rt::spawn(report.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+                    continue;
+                }
+                Some(PeerQuery::History(request)) => {
+                    let points = console.clone().answer_history(request);
+                    actix_rt::spawn(points.map(|answer| answer.map(|answer| inquiry.answer(answer))));
                     continue;
                 }
                 Some(PeerQuery::Acme(query)) => acme.answer(query),

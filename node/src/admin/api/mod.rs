@@ -62,7 +62,9 @@ pub use cluster::{
     WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
-pub use console::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic, ReportRequest};
+pub use console::{
+    Console, ConsoleBackends, ConsoleSource, HistoryRequest, PathOwnerView, PathOwners, PathTraffic, ReportRequest,
+};
 pub use drain::{DrainCommand, DrainView, NamedNode};
 pub use faults::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,

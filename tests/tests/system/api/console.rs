@@ -122,6 +122,13 @@ fn relayed_path_not_live_after_owner_dies() {
     let _publisher = cluster.publish(2, "cam");
     cluster.wait_owner("cam", Some("c"));
     let _reader = Player::start(cluster.nodes[0].rtsp_address(), &cluster.nodes[0].rtsp("cam"));
+    // Watching on b leaves a without viewers. Once b has three points with the path, a has copied one.
+    let live_points = |frame: &Value| {
+        frame["history"].as_array().map_or(0, |all| all.iter().filter(|load| load["paths"] == 1).count())
+    };
+    let lines = open_stream(cluster.nodes[1].api_address(), "").unwrap();
+    let mut frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
+    frames.find(|frame| live_points(frame) >= 3).unwrap();
     cluster.nodes[2].kill();
     cluster.wait("the path to lose its owner", |cluster| cluster.is_unowned(0, "cam"));
     let lines = open_stream(cluster.nodes[0].api_address(), "paths=1").unwrap();
@@ -130,5 +137,6 @@ fn relayed_path_not_live_after_owner_dies() {
     for frame in frames.filter(|frame| frame["paths"][0].is_object()).take(4) {
         let path = &frame["paths"][0];
         assert_eq!(json!([path["state"], path["load"]["paths"]]), json!(["waiting", 0]), "{path}");
+        assert!(live_points(&frame) > 0, "the dead node's past is missing: {}", frame["history"]);
     }
 }

@@ -1,6 +1,7 @@
 //! Merges the nodes' reports into one view of the cluster.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,20 +51,28 @@ impl ReportCache {
         status: &StatusView,
         now: Duration,
     ) {
-        let step = now.div_duration_f64(HISTORY_STEP) as i64;
-        let steps = step + 1 - HISTORY_POINTS as i64..=step;
-        self.history.retain(|step, _| steps.contains(step));
+        self.expire_history(now);
         for (node, mut report) in reports {
             if let Some((_, before)) = self.reports.get(&node) {
                 smooth_loss(&mut report.links, &before.links);
             }
-            for (step, load) in steps.clone().rev().zip(report.history.iter().rev()) {
-                self.history.entry(step).or_default().entry(node.clone()).or_insert(*load);
-            }
+            self.add_history(&node, &report.history, now);
             self.reports.insert(node, (now, report));
         }
         let is_up = |name: &str| status.nodes.iter().any(|node| node.name == name && node.state != "down");
         self.reports.retain(|node, (at, _)| *at == now || is_up(node) && now < *at + REPORT_LIFETIME);
+    }
+
+    /// Adds a node's latest points, oldest first, where the history lacks them.
+    pub(super) fn add_history(&mut self, node: &str, points: &[MediaLoad], now: Duration) {
+        for (step, load) in chart_steps(now).rev().zip(points.iter().rev()) {
+            self.history.entry(step).or_default().entry(node.to_owned()).or_insert(*load);
+        }
+    }
+
+    /// Drops the points that are too old for a chart.
+    pub(super) fn expire_history(&mut self, now: Duration) {
+        self.history.retain(|step, _| chart_steps(now).contains(step));
     }
 
     /// Frees everything except the history.
@@ -110,6 +119,12 @@ impl ReportCache {
         all.sessions.sort_by(|a, b| (&a.created, &a.id).cmp(&(&b.created, &b.id)));
         all
     }
+}
+
+/// The numbers of the steps that a chart shows at this time.
+fn chart_steps(now: Duration) -> RangeInclusive<i64> {
+    let step = now.div_duration_f64(HISTORY_STEP) as i64;
+    step + 1 - HISTORY_POINTS as i64..=step
 }
 
 /// Keeps the oldest entry of a session that several nodes serve, with the bytes that all of them sent.

@@ -1,9 +1,9 @@
 //! The web console and its live data. The console makes changes through the API's other routes.
 //!
-//! The event `journal` and the load `meter` always run, so that a newly opened page can show history. While a viewer
-//! is connected, each node's `report` is fetched once a second and merged into an `inventory`, from which each
-//! viewer's `stream` builds a `frame`. Work that grows with the number of paths or sessions runs on the blocking
-//! pool, not on the control thread.
+//! The event `journal` and the load `meter` always run, and the other nodes' loads are always copied, so that a newly
+//! opened page can show history. While a viewer is connected, each node's `report` is fetched once a second and merged
+//! into an `inventory`, from which each viewer's `stream` builds a `frame`. Work that grows with the number of paths or
+//! sessions runs on the blocking pool, not on the control thread.
 
 mod assets;
 mod frame;
@@ -29,10 +29,10 @@ pub(super) use self::assets::router as assets;
 use self::frame::LiveQuery;
 use self::inventory::{Inventory, ReportCache};
 use self::journal::{ClusterEvent, Journal};
-use self::meter::Meter;
 pub use self::meter::PathTraffic;
+use self::meter::{MediaLoad, Meter};
 use self::report::NodeReport;
-pub use self::report::ReportRequest;
+pub use self::report::{HistoryRequest, ReportRequest};
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
 
@@ -107,6 +107,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between two rounds of reports, however many viewers join.
 const REPORT_PAUSE: Duration = Duration::from_millis(200);
 
+/// How many points are copied from each peer in each step. More than one, so that a missed response leaves no hole.
+const COPIED_POINTS: usize = 3;
+
 impl Console {
     /// Spawns the console's tasks on this thread. They run until the node stops.
     pub fn start(backends: ConsoleBackends) -> Arc<Self> {
@@ -130,6 +133,15 @@ impl Console {
     pub async fn answer(self: Arc<Self>, request: ReportRequest) -> Option<Vec<u8>> {
         let report = self.report(request).await?;
         spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?
+    }
+
+    /// Returns this node's latest points for a peer.
+    pub async fn answer_history(
+        self: Arc<Self>,
+        HistoryRequest::ConsoleHistory(points): HistoryRequest,
+    ) -> Option<Vec<u8>> {
+        let history = self.off_thread(|console| console.meter.lock().history()).await?;
+        serde_json::to_vec(&history[history.len().saturating_sub(points)..]).ok()
     }
 
     async fn report(self: &Arc<Self>, request: ReportRequest) -> Option<NodeReport> {
@@ -166,7 +178,25 @@ impl Console {
         loop {
             ticks.tick().await;
             self.off_thread(|console| console.meter.lock().record(&*console.backends.paths, Instant::now())).await;
+            // An edge's line may be metered.
+            if self.backends.others.referral().is_none() {
+                self.copy_history().await;
+            }
         }
+    }
+
+    async fn copy_history(self: &Arc<Self>) {
+        let question = serde_json::to_vec(&HistoryRequest::ConsoleHistory(COPIED_POINTS)).unwrap_or_default();
+        let others = self.backends.others.query_all(question, REPORT_INTERVAL).await;
+        self.off_thread(move |console| {
+            let (mut reports, now) = (console.reports.lock(), console.backends.node.info().uptime);
+            reports.expire_history(now);
+            for part in others.parts {
+                let points: Vec<MediaLoad> = serde_json::from_slice(&part.answer).unwrap_or_default();
+                reports.add_history(&part.name, &points, now);
+            }
+        })
+        .await;
     }
 
     async fn keep_inventory(self: Arc<Self>) {

@@ -30,6 +30,14 @@ pub enum ReportRequest {
     },
 }
 
+/// A request for a peer's recent load. It is sent even without viewers, because a node's history dies with it.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HistoryRequest {
+    /// The number of points wanted.
+    ConsoleHistory(usize),
+}
+
 /// One node's contribution to the inventory.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
