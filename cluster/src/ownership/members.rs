@@ -62,6 +62,17 @@ impl Members {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
+    /// Replaces the ids of members in a text with their names.
+    pub fn with_names(&self, text: &str) -> String {
+        let named = |piece: &str| {
+            let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
+            let node = NodeId(u64::from_str_radix(word, 16).ok().filter(|_| word.len() == 16)?);
+            Some(self.get(node)?.facts.name.clone() + &piece[word.len()..])
+        };
+        let pieces = text.split_inclusive(|c: char| !c.is_ascii_alphanumeric());
+        pieces.map(|piece| named(piece).unwrap_or_else(|| piece.to_owned())).collect()
+    }
+
     /// Whether a node was removed from the cluster.
     pub fn was_removed(&self, node: NodeId) -> bool {
         self.removed.contains(&node)
@@ -149,5 +160,18 @@ impl Members {
             MemberState::Up | MemberState::Draining => Ok(member),
             MemberState::Joined | MemberState::Down => Err(EntryRefusal::NotServing),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_become_names() {
+        let (mut members, known, unknown) = (Members::default(), NodeId(0xb5), NodeId(7));
+        members.join(known, &MemberInfo { name: "berlin".into(), ..MemberInfo::default() });
+        let text = members.with_names(&format!("{known}.1 gives b5 to {unknown}, not to {known}"));
+        assert_eq!(text, format!("berlin.1 gives b5 to {unknown}, not to berlin"));
     }
 }

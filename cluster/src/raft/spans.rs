@@ -22,7 +22,7 @@ pub(super) fn trace_commit(index: u64, entry: &Entry, answer: EntryResponse, sta
     match (entry, answer) {
         (Entry::Claim { id, path, now_micros, .. }, _) => {
             if state.paths().get(path).is_some_and(|record| record.born_micros == *now_micros) {
-                Trace::Path(path).root("path").took(took);
+                Trace::Path(path).root("path").named("path", path).took(took);
             }
             // A claim that the leader plans for another node has no span.
             let parent = if id.number < ClaimId::PLANNED { SpanKey::of_claim(*id) } else { SpanKey::ROOT };

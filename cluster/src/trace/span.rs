@@ -102,6 +102,11 @@ impl TraceSpan {
         Trace::Path(path).begin(name, &[&READERS, &PATH_SPANS]).set("weft.path", path).waiting_as(Waiter::Reader, path)
     }
 
+    /// Appends a subject to the span's name, because trace viewers list names but not attributes.
+    pub(crate) fn named(self, name: &str, subject: impl Display) -> Self {
+        self.record("otel.name", display(format_args!("{name} {subject}")))
+    }
+
     /// Sets one of the `weft.` attributes listed in `Trace::begin`. Never pass a query string, URL or user name.
     pub fn set(self, attribute: &'static str, value: impl Display) -> Self {
         self.record(attribute, display(value))

@@ -75,7 +75,7 @@ impl Collector {
         self.spans.lock().unwrap().clone()
     }
 
-    /// Waits for a span with this ancestry, such as `path > publish@a`. The node name follows the `@`.
+    /// Waits for a span with this ancestry, such as `path cam > publish@a`. The node name follows the `@`.
     pub(super) fn wait(&self, line: &str) -> Span {
         self.wait_where(line, |_| true)
     }

@@ -25,7 +25,11 @@ fn sampled_traces_are_flushed_on_shutdown() {
     wait::until(format_args!("some whole traces:\n{collector}"), 30, || {
         let spans = collector.spans();
         let paths = |name: &str| -> BTreeSet<_> {
-            spans.iter().filter(|span| span.name == name).map(|span| attribute(span, "weft.path")).collect()
+            spans
+                .iter()
+                .filter(|span| span.name.split(' ').next() == Some(name))
+                .map(|span| attribute(span, "weft.path"))
+                .collect()
         };
         let roots = paths("path");
         ((1..30).contains(&roots.len()) && paths("publish") == roots && paths("claim") == roots).then_some(())

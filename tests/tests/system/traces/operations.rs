@@ -53,7 +53,7 @@ fn linked_to_callers_at_any_log_level() {
     let _publisher = cluster.publish(0, "door");
     post("/cluster/nodes/a/drain", r#"{"deadlineSeconds": 0.1}"#);
     collector.wait_where("drain@a", is_linked);
-    for step in ["drain > commit", "drain > resign", "drain > drained", "path > unpublish@a"] {
+    for step in ["drain > commit", "drain > resign", "drain > drained", "path door > unpublish@a"] {
         collector.wait(step);
     }
 }

@@ -20,27 +20,29 @@ fn trace_spans_three_nodes_and_failover() {
     let mut cluster = Cluster::with(&nodes.map(|(name, protocol)| collector.node(name, protocol).with_all_protocols()));
     let media = Media::new(Video::Vp8, Audio::Opus);
     let _publisher = Ffmpeg.publish_looping(&cluster.nodes[0], Tcp, "cam?key=hunter2", media);
-    collector.wait("path > publish@a > claim@a > commit");
-    collector.wait("path > publish@a > first frame@a");
+    collector.wait("path cam > publish@a > claim@a > commit");
+    collector.wait("path cam > publish@a > first frame@a");
 
     let reader =
         Browser::open_webrtc(Role::Read, &format!("{}/cam/", cluster.nodes[2].webrtc()), &screenshot("traced"));
     reader.wait_for("video frames", 60, |state| number(state, "shown") > 0.0);
-    collector.wait("path > subscribe@c > open relay@c > serve relay@a");
-    collector.wait("path > subscribe@c > first frame out@c");
+    collector.wait("path cam > subscribe@c > open relay@c > serve relay@a");
+    collector.wait("path cam > subscribe@c > first frame out@c");
 
     let _standby = Ffmpeg.publish_looping(&cluster.nodes[1], Tcp, "cam?standby=1", media);
-    collector.wait_where("path > commit", |span| attribute(span, "weft.entry").contains("is a standby for"));
+    collector.wait_where("path cam > commit", |span| attribute(span, "weft.entry").contains("is a standby for"));
     cluster.nodes[0].kill();
-    collector.wait("path > takeover@b");
-    collector.wait("path > open relay@c > serve relay@b");
-    collector.wait("path > open relay@c > first frame relayed@c");
+    collector.wait("path cam > takeover@b");
+    collector.wait("path cam > open relay@c > serve relay@b");
+    collector.wait_where("path cam > open relay@c", |span| attribute(span, "weft.peer") == "b");
+    collector.wait("path cam > open relay@c > first frame relayed@c");
     let shown = number(&reader.state().unwrap(), "shown");
     reader.wait_for("video from the standby", 60, |state| number(state, "shown") > shown + 10.0);
 
-    let (life, failover) = (collector.wait("path"), collector.wait("failover > new owner@b"));
+    let (life, failover) = (collector.wait("path cam"), collector.wait("failover > new owner@b"));
     assert_eq!((&failover.links[0].trace_id, &failover.links[0].span_id), (&life.trace_id, &life.span_id));
-    collector.wait_where("path > new owner@b", |span| span.links.iter().any(|link| link.trace_id == failover.trace_id));
+    collector
+        .wait_where("path cam > new owner@b", |span| span.links.iter().any(|link| link.trace_id == failover.trace_id));
     wait::until(format_args!("one connected trace:\n{collector}"), 30, || {
         let spans = collector.spans();
         let mut of_path = spans.iter().filter(|span| attribute(span, "weft.path") == "cam" && span.name != "new owner");

@@ -15,6 +15,9 @@ use opentelemetry_sdk::trace::SpanData;
 use weft_cluster::raft::SharedState;
 use weft_cluster::trace::{SpanKey, Trace, fields};
 
+/// The attributes in which node ids are replaced with names.
+const NAMING_NODES: [&str; 3] = ["weft.peer", "weft.entry", "weft.result"];
+
 /// Whether the span belongs to a path whose creation time this node does not know yet.
 pub(super) fn lacks_birth(span: &SpanData, state: &SharedState) -> bool {
     let trace = span.attributes.iter().find(|attribute| attribute.key.as_str() == fields::TRACE);
@@ -43,6 +46,9 @@ pub(super) fn assign(mut span: SpanData, state: &SharedState, ratio: f64) -> Opt
     let link = link.and_then(|other| trace_id(&other.as_str(), state)).map(|id| context(id, SpanKey::ROOT));
     let caller = caller.and_then(|header| parse_traceparent(&header.as_str()));
     span.links.links.extend(link.into_iter().chain(caller).map(Link::with_context));
+    for attribute in span.attributes.iter_mut().filter(|attribute| NAMING_NODES.contains(&attribute.key.as_str())) {
+        attribute.value = state.read().members().with_names(&attribute.value.as_str()).into();
+    }
     span.start_time = span.start_time.checked_sub(Duration::from_micros(earlier))?;
     (low_bits(span.span_context.trace_id()) as f64 <= ratio * u64::MAX as f64).then_some(span)
 }
