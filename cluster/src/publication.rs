@@ -13,7 +13,7 @@ use crate::path::{
     RelayRequest, SessionInfo,
 };
 use crate::stream::{RelayedUnit, Replaced, Stream};
-use crate::trace::{FirstFrame, Trace, Waiter};
+use crate::trace::{FirstFrame, Trace, Waiter, failover};
 
 /// The handle through which a publisher pushes units.
 #[derive(Debug)]
@@ -85,6 +85,9 @@ impl Publication {
         }
         if let Some(wait) = self.first_frame.take() {
             wait.finish("first frame", self.path());
+            if self.is_active() {
+                failover::path_resumed(self.path());
+            }
         }
         let (now, wall) = self.registry.clocks();
         self.slot.stall_detector.note_activity(now);

@@ -13,7 +13,7 @@ use tokio::time::MissedTickBehavior;
 use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::time::{Now, WallClock};
-use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
+use weft_proto::wire::control::{ControlRequest, ControlResponse, HealthReport, Signal};
 
 use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
@@ -34,6 +34,7 @@ use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
 use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
 use crate::topology::Topology;
+use crate::trace::failover;
 
 /// A handle to this node's cluster membership. Clones share state. Must be used on the thread and in the `LocalSet`
 /// where it was started.
@@ -365,6 +366,9 @@ impl<T: Transport> Member<T> {
         drop(state);
         self.shared.events.quorum(is_part);
         self.shared.events.unseen(unseen);
+        if let Some((_, beat)) = heartbeats.first() {
+            failover::reported(&beat.reports);
+        }
         for (node, beat) in heartbeats {
             self.announce_progress(&raft_status, node);
             self.shared.transport.signal(node, Signal::Heartbeat(beat));
@@ -438,6 +442,7 @@ impl<T: Transport> Member<T> {
         let (now, state) = (self.now(), self.shared.consensus.state().read());
         let mut inner = self.shared.inner.lock();
         inner.heartbeats.on_lifeline_lost(node, incarnation);
+        failover::reported(&[HealthReport { node, incarnation, down: false }]);
         let unseen = inner.heartbeats.unseen(state.members(), now);
         drop((inner, state));
         self.shared.events.unseen(unseen);
@@ -448,8 +453,11 @@ impl<T: Transport> Member<T> {
             Incoming::Signal { from, signal: Signal::Heartbeat(beat) } => {
                 let (now, wall_micros) = (self.now(), self.wall_micros());
                 self.shared.inner.lock().heartbeats.on_heartbeat(from, &beat, now, wall_micros);
+                failover::heard((from, beat.incarnation));
+                failover::reported(&beat.reports);
             }
             Incoming::Signal { from, signal: Signal::Goodbye(goodbye) } => {
+                failover::stopped((from, goodbye.incarnation));
                 self.on_lifeline_lost(from, goodbye.incarnation);
             }
             Incoming::Signal { from, signal: Signal::Behind(index) } => {

@@ -51,9 +51,11 @@ pub struct Paths {
     index: PathIndex,
     /// The paths that the last entry changed.
     changed: Vec<PathName>,
+    /// Those of them that lost an owner, with its claim.
+    displaced: Vec<(PathName, ClaimId)>,
 }
 
-/// Compares only the records: `index` is derived from them, and `changed` is transient.
+/// Compares only the records: `index` is derived from them, and the rest is transient.
 impl PartialEq for Paths {
     fn eq(&self, other: &Self) -> bool {
         self.paths == other.paths
@@ -72,7 +74,7 @@ impl<Context> Decode<Context> for Paths {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let paths = BTreeMap::decode(decoder)?;
         let index = PathIndex::of(&paths);
-        Ok(Self { paths, index, changed: Vec::new() })
+        Ok(Self { paths, index, changed: Vec::new(), displaced: Vec::new() })
     }
 }
 
@@ -127,17 +129,25 @@ impl Paths {
         &self.changed
     }
 
+    /// Returns the paths that the last entry took from an owner, with that owner's claim.
+    pub(crate) fn displaced(&self) -> &[(PathName, ClaimId)] {
+        &self.displaced
+    }
+
     /// Clears the change list before an entry is applied.
     pub(super) fn begin(&mut self) {
         self.changed.clear();
+        self.displaced.clear();
     }
 
     /// Modifies an existing path and updates the index.
     fn edit<R>(&mut self, path: &PathName, change: impl FnOnce(&mut PathRecord) -> R) -> Option<R> {
-        let Self { paths, index, changed } = self;
+        let Self { paths, index, changed, displaced } = self;
         let ownership = paths.get_mut(path)?;
         index.remove(path, ownership);
+        let before = ownership.owner;
         let result = change(ownership);
+        displaced.extend(before.filter(|_| before != ownership.owner).map(|owner| (path.clone(), owner.claim)));
         index.add(path, ownership);
         changed.push(path.clone());
         Some(result)

@@ -13,7 +13,7 @@ use super::core::{Event, SessionId};
 use super::shared::{PathShared, PublishTarget, PublisherSlot};
 use crate::metrics::METRICS;
 use crate::stream::Stream;
-use crate::trace::Trace;
+use crate::trace::{Trace, failover};
 
 /// How long a better publisher must be healthy to get its path back. This prevents flapping.
 pub(super) const RETURN_AFTER: Duration = Duration::from_secs(5);
@@ -90,6 +90,7 @@ impl PathActor {
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
         METRICS.takeovers.inc();
         Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
+        failover::path_resumed(path);
         // In this order, another thread always finds the publisher in at least one of the two places.
         *self.shared.publisher.lock() = Some(slot);
         self.shared.standbys.lock().retain(|slot| slot.id != id);

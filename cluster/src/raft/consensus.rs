@@ -20,7 +20,7 @@ use super::clock;
 use super::disk::{Disk, DiskImage};
 use super::log::{LogStore, entry_weight};
 use super::network::NetworkFactory;
-use super::spans::trace_commit;
+use super::spans::{failed_process, trace_commit};
 use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
 use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
 use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
@@ -345,11 +345,11 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
-        let begun = Instant::now();
+        let (begun, failed) = (Instant::now(), failed_process(entry, &self.state));
         match tokio::time::timeout(self.attempt_timeout(entry), self.raft.client_write(entry.clone())).await {
             Ok(Ok(written)) => {
                 let (index, answer) = (written.log_id.index, written.data);
-                trace_commit(index, entry, answer, &self.state.read(), begun.elapsed());
+                trace_commit((index, entry, answer), failed, &self.state.read(), begun.elapsed());
                 Ok(ProposeResponse::Done { index, answer })
             }
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {

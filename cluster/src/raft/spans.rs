@@ -5,19 +5,39 @@ use std::time::Duration;
 
 use weft_proto::id::Epoch;
 
-use crate::ownership::{ClaimId, Entry, EntryResponse, NodeId, State};
-use crate::trace::{SpanKey, Trace};
+use super::state_machine::SharedState;
+use crate::ownership::{ClaimId, Entry, EntryResponse, State};
+use crate::trace::failover::{self, NodeProcess};
+use crate::trace::{self, SpanKey, Trace};
+
+/// The process whose failure an entry deals with. Must be called before the entry is applied.
+pub(super) fn failed_process(entry: &Entry, state: &SharedState) -> Option<NodeProcess> {
+    match entry {
+        Entry::NodeDown { node, incarnation, .. } => Some((*node, *incarnation)),
+        Entry::Promote { path, .. } => {
+            let owner = state.read().paths().get(path)?.owner?;
+            Some(process_of(owner.claim)).filter(|owner| failover::is_suspected(*owner))
+        }
+        _ => None,
+    }
+}
 
 /// Records on the leader that an entry was committed and applied in `took`.
-pub(super) fn trace_commit(index: u64, entry: &Entry, answer: EntryResponse, state: &State, took: Duration) {
+pub(super) fn trace_commit(
+    (index, entry, answer): (u64, &Entry, EntryResponse),
+    failed: Option<NodeProcess>,
+    state: &State,
+    took: Duration,
+) {
     let commit = |trace: Trace<'_>| trace.span("commit").set("weft.entry", entry).set("weft.result", answer).took(took);
     if let Some(epoch) = failover_epoch(index, entry, answer, state) {
-        let root = Trace::Failover(epoch).root("failover").epoch(epoch).took(took);
-        match entry {
-            Entry::NodeDown { node, .. } => root.set("weft.reason", "node down").set("weft.peer", node),
-            _ => root.set("weft.reason", "standby promoted"),
+        let root = match failed {
+            Some(failed) => failover::root(failed, state.members().with_names(&failed.0.to_string()), took),
+            None => Trace::Failover(epoch).root("failover").took(took),
         };
-        commit(Trace::Failover(epoch));
+        let reason = if matches!(entry, Entry::NodeDown { .. }) { "node down" } else { "standby promoted" };
+        root.epoch(epoch).set("weft.reason", reason);
+        commit(failed.map_or(Trace::Failover(epoch), failover::trace_of));
     }
     match (entry, answer) {
         (Entry::Claim { id, path, now_micros, .. }, _) => {
@@ -38,28 +58,44 @@ pub(super) fn trace_commit(index: u64, entry: &Entry, answer: EntryResponse, sta
     }
 }
 
-/// Links a failover to the paths it assigned to this process, which started at `incarnation`. Runs on every node.
+/// Starts the outages of the paths that an entry took from a failed node, and links a failover to the paths that it
+/// assigned to this process, which started at `incarnation`. Runs on every node.
 pub(crate) fn trace_failover(
-    (node, incarnation): (NodeId, u64),
+    (node, incarnation): NodeProcess,
     index: u64,
     entry: &Entry,
     answer: EntryResponse,
     state: &State,
 ) {
-    let Some(epoch) = failover_epoch(index, entry, answer, state) else { return };
-    let mut changed: Vec<_> = state.paths().changed().iter().collect();
-    changed.sort_unstable();
-    changed.dedup();
-    for path in changed {
-        let owner = state.paths().get(path).filter(|record| record.epoch == epoch).and_then(|record| record.owner);
-        if owner.is_some_and(|owner| owner.claim.node == node && owner.claim.incarnation >= incarnation) {
-            let (life, failover) = (Trace::Path(path), Trace::Failover(epoch));
-            // The limit on path spans applies to both.
-            if life.span("new owner").epoch(epoch).link(failover).key().is_some() {
-                failover.span("new owner").set("weft.path", path).link(life);
-            }
+    if !trace::is_installed() {
+        return;
+    }
+    let epoch = failover_epoch(index, entry, answer, state);
+    for (path, before) in state.paths().displaced() {
+        let failed = Some(process_of(*before)).filter(|before| failover::is_suspected(*before));
+        match failed {
+            Some(failed) => failover::path_lost(path, failed),
+            None => failover::path_settled(path),
+        }
+        let owner = state.paths().get(path).and_then(|record| record.owner);
+        let is_new_owner =
+            owner.is_some_and(|owner| owner.claim.node == node && owner.claim.incarnation >= incarnation);
+        let Some(epoch) = epoch.filter(|_| is_new_owner) else { continue };
+        let (life, failover) = (Trace::Path(path), failed.map_or(Trace::Failover(epoch), failover::trace_of));
+        // The limit on path spans applies to both. After a failure, the outage links back instead.
+        if life.span("new owner").epoch(epoch).link(failover).key().is_some() && failed.is_none() {
+            failover.span("new owner").set("weft.path", path).link(life);
         }
     }
+    for path in state.paths().changed() {
+        if state.paths().get(path).is_none_or(|record| record.owner_node().is_some_and(|owner| owner != node)) {
+            failover::path_settled(path);
+        }
+    }
+}
+
+const fn process_of(claim: ClaimId) -> NodeProcess {
+    (claim.node, claim.incarnation)
 }
 
 /// The epoch that an entry assigns, if it is a failover and not a duplicate.

@@ -5,6 +5,7 @@
 //! [`install`] is called, which the simulation never does, this module reads no clock and generates no random numbers.
 
 mod context;
+pub(crate) mod failover;
 mod recorder;
 mod span;
 
@@ -12,10 +13,11 @@ use std::fmt;
 
 use sha2::{Digest as _, Sha256};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::entry::ClaimId;
+use weft_proto::wire::entry::{ClaimId, NodeId};
 
 pub(crate) use self::context::Waiter;
 pub use self::context::{remember_caller, with_caller};
+pub(crate) use self::recorder::is_installed;
 pub use self::recorder::{count_dropped, dropped, install, set_paused};
 pub(crate) use self::span::FirstFrame;
 pub use self::span::{TraceSpan, fields};
@@ -25,8 +27,10 @@ pub use self::span::{TraceSpan, fields};
 pub enum Trace<'a> {
     /// The current lifetime of a path.
     Path(&'a PathName),
-    /// The entry that took paths from their owner, identified by the epoch that it grants.
+    /// The entry that gave a running node's path to a standby, identified by the epoch that it grants.
     Failover(Epoch),
+    /// The failure of a node's incarnation, with all its paths.
+    NodeFailure(NodeId, u64),
     /// A revision of the configuration.
     Configuration(u64),
     /// An operation local to this node, identified by a random key.
@@ -49,6 +53,7 @@ impl fmt::Display for Trace<'_> {
         match self {
             Self::Path(path) => write!(f, "path {path}"),
             Self::Failover(Epoch(epoch)) => write!(f, "failover {epoch}"),
+            Self::NodeFailure(node, incarnation) => write!(f, "failure {node} {incarnation}"),
             Self::Configuration(revision) => write!(f, "configuration {revision}"),
             Self::Local(SpanKey(key)) => write!(f, "local {key}"),
         }

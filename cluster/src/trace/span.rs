@@ -24,6 +24,8 @@ pub mod fields {
     pub const CALLER: &str = "place.caller";
     /// How many microseconds the span's start is backdated.
     pub const EARLIER: &str = "place.earlier";
+    /// How many microseconds the span's end is backdated.
+    pub const ENDED: &str = "place.ended";
 }
 
 /// A span, which ends when it is dropped. If it is not recorded, its methods do nothing.
@@ -52,9 +54,14 @@ impl Trace<'_> {
     /// Starts a child of the trace's root span.
     pub fn span(self, name: &'static str) -> TraceSpan {
         match self {
-            Self::Path(path) => self.begin(name, &[&PATH_SPANS]).set("weft.path", path),
+            Self::Path(path) => self.path_span(name, path),
             _ => self.begin(name, &[]),
         }
+    }
+
+    /// Starts a child of the root span that is about a path, within the rate limit for those.
+    pub(super) fn path_span(self, name: &'static str, path: &PathName) -> TraceSpan {
+        self.begin(name, &[&PATH_SPANS]).set("weft.path", path)
     }
 
     /// Starts the root span. Only one node does this, once per trace.
@@ -76,6 +83,7 @@ impl Trace<'_> {
                 { fields::LINK } = Empty,
                 { fields::CALLER } = Empty,
                 { fields::EARLIER } = Empty,
+                { fields::ENDED } = Empty,
                 weft.path = Empty,
                 weft.epoch = Empty,
                 weft.session.id = Empty,
@@ -120,6 +128,12 @@ impl TraceSpan {
     /// Backdates the span's start by `elapsed`.
     pub fn took(self, elapsed: Duration) -> Self {
         self.record(fields::EARLIER, i64::try_from(elapsed.as_micros()).unwrap_or(0))
+    }
+
+    /// Backdates both ends of a span that is dropped at once.
+    pub(super) fn between(self, start: Instant, end: Instant) -> Self {
+        let ended = i64::try_from(end.elapsed().as_micros()).unwrap_or(0);
+        self.record(fields::ENDED, ended).took(start.elapsed())
     }
 
     /// Marks the span as failed. A later [`Self::outcome`] overrides this.

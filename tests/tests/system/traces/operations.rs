@@ -21,8 +21,8 @@ fn linked_to_callers_at_any_log_level() {
     let collector = Collector::start();
     let setup =
         |name| collector.node(name, "http/protobuf").with_all_protocols().with_variable("WEFT_LOGLEVEL", "error");
-    let cluster = Cluster::with(&[setup("a").with_variable("OTEL_SERVICE_NAME", "video"), setup("b"), setup("c")]);
-    let post = |route, body| {
+    let mut cluster = Cluster::with(&[setup("a").with_variable("OTEL_SERVICE_NAME", "video"), setup("b"), setup("c")]);
+    let post = |route: &str, body: &str| {
         cluster.wait(route, |cluster| {
             let answer = http::send_with(
                 "POST",
@@ -56,4 +56,7 @@ fn linked_to_callers_at_any_log_level() {
     for step in ["drain > commit", "drain > resign", "drain > drained", "path door > unpublish@a"] {
         collector.wait(step);
     }
+    cluster.nodes[0].terminate();
+    let stop = collector.wait("failover from a");
+    assert_eq!(stop.status.unwrap_or_default().message, "", "a clean stop is not an error");
 }

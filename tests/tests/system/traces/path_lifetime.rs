@@ -1,5 +1,6 @@
 //! ffmpeg publishes on one node, Chromium reads on another, the first is killed, and a standby on the third takes over.
 
+use opentelemetry_proto::tonic::trace::v1::Span;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
@@ -8,7 +9,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::urls::Urls as _;
-use weft_tests::wait;
+use weft_tests::{assert_timing, wait};
 
 use super::collector::{Collector, ancestors, attribute};
 
@@ -39,16 +40,35 @@ fn trace_spans_three_nodes_and_failover() {
     let shown = number(&reader.state().unwrap(), "shown");
     reader.wait_for("video from the standby", 60, |state| number(state, "shown") > shown + 10.0);
 
-    let (life, failover) = (collector.wait("path cam"), collector.wait("failover > new owner@b"));
+    let (life, failover) = (collector.wait("path cam"), collector.wait("failover from a > outage cam@b"));
     assert_eq!((&failover.links[0].trace_id, &failover.links[0].span_id), (&life.trace_id, &life.span_id));
     collector
         .wait_where("path cam > new owner@b", |span| span.links.iter().any(|link| link.trace_id == failover.trace_id));
+    assert_one_failover(&collector, &failover);
     wait::until(format_args!("one connected trace:\n{collector}"), 30, || {
         let spans = collector.spans();
-        let mut of_path = spans.iter().filter(|span| attribute(span, "weft.path") == "cam" && span.name != "new owner");
+        let mut of_path =
+            spans.iter().filter(|span| attribute(span, "weft.path") == "cam" && span.trace_id != failover.trace_id);
         of_path.all(|span| span.trace_id == life.trace_id && ancestors(span, &spans)[0] != "?").then_some(())
     });
     let everything = format!("{:?}", collector.spans());
     assert!(!everything.contains("hunter2") && !everything.contains("place."), "{everything}");
     print_figure(&collector.to_string());
+}
+
+/// Asserts that promoting the standby and declaring the node down share a trace, and that the steps fill the outage.
+fn assert_one_failover(collector: &Collector, outage: &Span) {
+    let is_down = |span: &Span| span.trace_id == outage.trace_id && attribute(span, "weft.entry").ends_with(" is down");
+    assert!(attribute(&collector.wait_where("failover from a > commit", is_down), "weft.entry").starts_with("a."));
+    let roots =
+        collector.spans().into_iter().filter(|span| span.name == "failover from a" && span.trace_id == outage.trace_id);
+    let [root] = &roots.collect::<Vec<_>>()[..] else { panic!("not one root:\n{collector}") };
+    for span in [root, outage] {
+        assert!(attribute(span, "weft.peer") == "a" && !span.status.as_ref().unwrap().message.is_empty(), "{span:?}");
+    }
+    let steps = ["detection", "commit", "takeover"]
+        .map(|step| collector.wait(&format!("failover from a > outage cam > {step}")));
+    let length = |span: &Span| span.end_time_unix_nano - span.start_time_unix_nano;
+    let unexplained = length(outage).abs_diff(steps.iter().map(length).sum());
+    assert_timing!(length(&steps[0]) > 0 && unexplained < 50_000_000, "{outage:?}\n{steps:?}");
 }

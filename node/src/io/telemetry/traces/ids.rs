@@ -32,10 +32,11 @@ pub(super) fn assign(mut span: SpanData, state: &SharedState, ratio: f64) -> Opt
         Some(span.attributes.remove(index).value)
     };
     let [trace, link, caller] = [fields::TRACE, fields::LINK, fields::CALLER].map(&mut take);
-    let [key, parent, earlier] = [fields::KEY, fields::PARENT, fields::EARLIER].map(|field| match take(field) {
-        Some(Value::I64(number)) => number.cast_unsigned(),
-        _ => 0,
-    });
+    let [key, parent, earlier, ended] =
+        [fields::KEY, fields::PARENT, fields::EARLIER, fields::ENDED].map(|field| match take(field) {
+            Some(Value::I64(number)) => number.cast_unsigned(),
+            _ => 0,
+        });
     // If the path was never created, as with a refused reader, the span keeps its random ids and forms its own trace.
     if let Some(id) = trace_id(&trace?.as_str(), state) {
         span.span_context = context(id, SpanKey(key));
@@ -50,6 +51,7 @@ pub(super) fn assign(mut span: SpanData, state: &SharedState, ratio: f64) -> Opt
         attribute.value = state.read().members().with_names(&attribute.value.as_str()).into();
     }
     span.start_time = span.start_time.checked_sub(Duration::from_micros(earlier))?;
+    span.end_time = span.end_time.checked_sub(Duration::from_micros(ended))?.max(span.start_time);
     (low_bits(span.span_context.trace_id()) as f64 <= ratio * u64::MAX as f64).then_some(span)
 }
 

@@ -1,0 +1,136 @@
+//! The trace of a failed node: a root from the leader, and an `outage` for each path from its new owner.
+//!
+//! The new owner measures all steps on its own clock. It has no timestamp of the last frame unless it relayed the path,
+//! so the outage starts at the failed node's last heartbeat. Nothing is kept unless spans are recorded.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use weft_proto::id::PathName;
+use weft_proto::wire::control::HealthReport;
+use weft_proto::wire::entry::NodeId;
+
+use super::recorder::is_installed;
+use super::{Trace, TraceSpan};
+
+/// A node and its incarnation.
+pub(crate) type NodeProcess = (NodeId, u64);
+
+static PEERS: Mutex<BTreeMap<NodeId, PeerSilence>> = Mutex::new(BTreeMap::new());
+
+/// The paths that lost their owner and have not had a frame since, as long as this node may be the next owner.
+static OUTAGES: Mutex<BTreeMap<PathName, Outage>> = Mutex::new(BTreeMap::new());
+
+/// What has happened since a peer's last heartbeat.
+#[derive(Clone, Copy, Debug)]
+struct PeerSilence {
+    incarnation: u64,
+    heard: Instant,
+    /// When a node first suspected it.
+    suspected: Option<Instant>,
+    /// When a node first voted it down.
+    voted_down: Option<Instant>,
+    /// Whether it announced its end.
+    has_stopped: bool,
+    /// Whether this node has recorded the root span for this incarnation.
+    has_root: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    failed: NodeProcess,
+    began: Instant,
+    detected: Instant,
+    committed: Instant,
+}
+
+/// Records a peer's heartbeat.
+pub(crate) fn heard((node, incarnation): NodeProcess) {
+    if is_installed() {
+        let mut peers = PEERS.lock();
+        let has_root = peers.get(&node).is_some_and(|peer| peer.incarnation == incarnation && peer.has_root);
+        peers.insert(
+            node,
+            PeerSilence {
+                incarnation,
+                heard: Instant::now(),
+                suspected: None,
+                voted_down: None,
+                has_stopped: false,
+                has_root,
+            },
+        );
+    }
+}
+
+/// Records that a peer announced its end.
+pub(crate) fn stopped(process: NodeProcess) {
+    with_peer(process, |peer| peer.has_stopped = true);
+}
+
+/// Records the suspicions of this node or another.
+pub(crate) fn reported(reports: &[HealthReport]) {
+    for report in reports {
+        with_peer((report.node, report.incarnation), |peer| {
+            peer.suspected.get_or_insert_with(Instant::now);
+            if report.down {
+                peer.voted_down.get_or_insert_with(Instant::now);
+            }
+        });
+    }
+}
+
+/// Whether a process has been suspected since its last heartbeat.
+pub(crate) fn is_suspected(process: NodeProcess) -> bool {
+    with_peer(process, |peer| peer.suspected.is_some()) == Some(true)
+}
+
+/// Starts the root span on the leader, from the last heartbeat on. Only the first call for a process has an effect.
+pub(crate) fn root(failed: NodeProcess, name: impl Display, at_least: Duration) -> TraceSpan {
+    let peer = with_peer(failed, |peer| std::mem::replace(peer, PeerSilence { has_root: true, ..*peer }));
+    if peer.is_some_and(|peer| peer.has_root) {
+        return TraceSpan::NONE;
+    }
+    let root = trace_of(failed).root("failover").named("failover from", &name).set("weft.peer", &name);
+    let root = root.took(peer.map_or(at_least, |peer| peer.heard.elapsed().max(at_least)));
+    if peer.is_some_and(|peer| peer.has_stopped) { root } else { root.fail("the node stopped responding") }
+}
+
+/// The trace of a failed process.
+pub(crate) const fn trace_of((node, incarnation): NodeProcess) -> Trace<'static> {
+    Trace::NodeFailure(node, incarnation)
+}
+
+/// Records that a committed entry took a path from a suspected process.
+pub(crate) fn path_lost(path: &PathName, failed: NodeProcess) {
+    with_peer(failed, |peer| {
+        let committed = Instant::now();
+        let detected = peer.voted_down.or(peer.suspected).unwrap_or(committed);
+        OUTAGES.lock().insert(path.clone(), Outage { failed, began: peer.heard, detected, committed });
+    });
+}
+
+/// Records that the next frame of a path is not this node's to report.
+pub(crate) fn path_settled(path: &PathName) {
+    OUTAGES.lock().remove(path);
+}
+
+/// Records the outage of a path, if it had one, now that a publisher on this node feeds it.
+pub(crate) fn path_resumed(path: &PathName) {
+    let Some(Outage { failed, began, detected, committed }) = OUTAGES.lock().remove(path) else { return };
+    let trace = trace_of(failed);
+    let outage = trace.path_span("outage", path).named("outage", path).set("weft.peer", failed.0);
+    let outage = outage.link(Trace::Path(path)).fail("no media: the path lost its node").took(began.elapsed());
+    let Some(key) = outage.key() else { return };
+    let steps =
+        [("detection", began, detected), ("commit", detected, committed), ("takeover", committed, Instant::now())];
+    for (name, from, to) in steps {
+        trace.span(name).child_of(key).between(from, to);
+    }
+}
+
+fn with_peer<R>((node, incarnation): NodeProcess, change: impl FnOnce(&mut PeerSilence) -> R) -> Option<R> {
+    PEERS.lock().get_mut(&node).filter(|peer| peer.incarnation == incarnation).map(change)
+}
