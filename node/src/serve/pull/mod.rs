@@ -78,6 +78,19 @@ pub enum SourceEnd {
     Server(String),
 }
 
+impl SourceEnd {
+    /// The kind of failure, without addresses or the server's words, for traces. `None` if the cause is in the cluster.
+    fn summary(&self) -> Option<String> {
+        Some(match self {
+            Self::Stopped | Self::Fabric(_) | Self::Refused(_) => return None,
+            Self::Connect { error, .. } => format!("cannot connect: {}", error.kind()),
+            Self::Broken(error) => format!("connection failed: {}", error.kind()),
+            Self::Server(_) => "the server sent an error or an invalid response".into(),
+            Self::Closed | Self::TimedOut(_) => self.to_string(),
+        })
+    }
+}
+
 impl From<TsIngressError> for SourceEnd {
     fn from(error: TsIngressError) -> Self {
         if error == TsIngressError::Replaced {

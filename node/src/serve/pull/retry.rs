@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_cluster::PublishError;
+use weft_cluster::trace::Trace;
 
 use super::{PullContext, SourceEnd};
 
@@ -29,6 +30,9 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
         let (pause, reason) = (backoff.next(begun.elapsed()), pull.record.fail(&end));
         if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
             warn!(%path, source = kind, "source failed: {reason}; retrying in {} s", pause.as_secs());
+            if let Some(summary) = end.summary() {
+                Trace::Path(path).span("pull source").set("weft.session.kind", kind).fail(summary);
+            }
         }
         tokio::select! {
             biased;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
-use weft_tests::http;
+use weft_tests::{http, ports};
 
 use super::collector::{Collector, attribute};
 
@@ -49,6 +49,10 @@ fn linked_to_callers_at_any_log_level() {
         assert_eq!(is_linked(&refused), path == "linked");
         assert_ne!(refused.status.unwrap().message, "");
     }
+
+    post("/v3/config/paths/add/yard", &format!(r#"{{"source": "rtsp://me:hunter2@127.0.0.1:{}/"}}"#, ports::tcp()));
+    let failure = collector.wait("path yard > pull source");
+    assert_eq!(failure.status.unwrap().message, "cannot connect: connection refused");
 
     let _publisher = cluster.publish(0, "door");
     post("/cluster/nodes/a/drain", r#"{"deadlineSeconds": 0.1}"#);
