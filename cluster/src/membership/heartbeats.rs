@@ -25,6 +25,8 @@ pub struct Heartbeats {
     round_trips: BTreeMap<NodeId, RttWindow>,
     /// When each node's two newest incarnations were last heard from.
     processes: BTreeMap<NodeId, BTreeMap<u64, Now>>,
+    /// The last incarnation of each node that announced its end.
+    goodbyes: BTreeMap<NodeId, u64>,
     edges: BTreeSet<NodeId>,
     voters: BTreeSet<NodeId>,
     /// Whether each link's timeouts follow its round trip.
@@ -60,6 +62,7 @@ impl Heartbeats {
             links: BTreeMap::new(),
             round_trips: BTreeMap::new(),
             processes: BTreeMap::new(),
+            goodbyes: BTreeMap::new(),
             edges: BTreeSet::new(),
             voters: BTreeSet::new(),
             is_adaptive: false,
@@ -209,6 +212,16 @@ impl Heartbeats {
         });
     }
 
+    /// Records that a process announced its end.
+    pub fn on_goodbye(&mut self, node: NodeId, incarnation: u64) {
+        self.goodbyes.insert(node, incarnation);
+    }
+
+    /// Whether a process announced its end, as opposed to failing.
+    pub fn has_stopped(&self, node: NodeId, incarnation: u64) -> bool {
+        self.goodbyes.get(&node) == Some(&incarnation)
+    }
+
     /// The voters' combined verdict on a member.
     pub fn verdict(&self, node: NodeId, incarnation: u64, voters: &BTreeSet<NodeId>, now: Now) -> PeerHealth {
         self.votes.verdict(node, incarnation, voters, now)
@@ -263,6 +276,7 @@ impl Heartbeats {
         self.links.remove(&node);
         self.round_trips.remove(&node);
         self.processes.remove(&node);
+        self.goodbyes.remove(&node);
     }
 
     /// The round-trip time and clock offset to a node.

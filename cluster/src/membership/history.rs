@@ -28,6 +28,8 @@ pub struct PathHistory {
     pub before: Option<(NodeId, OwnerChangeReason)>,
     /// The current owner, if any.
     pub owner: Option<NodeId>,
+    /// Whether the current owner pulls a source.
+    pub is_pulled: bool,
 }
 
 /// Why a path changed its owner.
@@ -35,6 +37,8 @@ pub struct PathHistory {
 pub enum OwnerChangeReason {
     /// Its publisher left.
     Released,
+    /// Its source is no longer pulled.
+    SourceStopped,
     /// Another node's publisher took it over.
     TakenOver,
     /// Its source was moved to another node.
@@ -54,9 +58,10 @@ impl OwnerChangeReason {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Released => "its publisher left",
+            Self::SourceStopped => "its source was removed or is no longer needed",
             Self::TakenOver => "another publisher took it over",
             Self::Moved => "its source was moved to another node",
-            Self::Died => "a majority of the voters lost contact with it",
+            Self::Died => "it was stopped or became unreachable",
             Self::Restarted => "it restarted",
             Self::Suspected => "two nodes suspected it and a standby was ready",
             Self::Removed => "it was removed from the cluster",
@@ -96,8 +101,15 @@ impl OwnershipHistory {
         if known.is_some_and(|known| known.owner == owner && known.epoch == ownership.epoch) {
             return;
         }
+        let was_pulled = known.is_some_and(|known| known.is_pulled);
+        let reason =
+            if was_pulled && reason == OwnerChangeReason::Released { OwnerChangeReason::SourceStopped } else { reason };
+        let is_pulled = ownership.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled);
         let before = known.and_then(|known| known.owner.map(|owner| (owner, reason)).or(known.before));
-        paths.insert(path.clone(), PathHistory { since: self.clock.wall(), epoch: ownership.epoch, before, owner });
+        paths.insert(
+            path.clone(),
+            PathHistory { since: self.clock.wall(), epoch: ownership.epoch, before, owner, is_pulled },
+        );
     }
 }
 
@@ -152,5 +164,14 @@ mod tests {
         apply(claim(b));
         let path_history = history.of(&path).unwrap();
         assert_eq!((path_history.owner, path_history.before), (Some(b), Some((a, OwnerChangeReason::Died))));
+
+        let (id, kind) = (ClaimId { node: b, incarnation: 1, number: 2 }, PublisherKind::Pulled);
+        let camera = PathName::new("door").unwrap();
+        apply(Entry::Claim { id, path: camera.clone(), kind, now_micros: 0, take_over: false });
+        for (path, reason) in [(path.clone(), OwnerChangeReason::Released), (camera, OwnerChangeReason::SourceStopped)]
+        {
+            apply(Entry::Release { path: path.clone(), epoch: history.of(&path).unwrap().epoch });
+            assert_eq!(history.of(&path).unwrap().before, Some((b, reason)));
+        }
     }
 }

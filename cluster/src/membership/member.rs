@@ -415,12 +415,8 @@ impl<T: Transport> Member<T> {
             let consensus = &member.shared.consensus;
             match action {
                 LeaderAction::Propose(entry) => {
-                    if let Entry::NodeDown { node, .. } = &entry {
-                        if consensus.state().read().is_edge(*node) {
-                            info!("{entry}: the edge is cut off or has stopped");
-                        } else {
-                            warn!("{entry}: a majority of the voters lost contact with it");
-                        }
+                    if let Entry::NodeDown { node, incarnation, .. } = &entry {
+                        member.log_down(*node, *incarnation);
                     }
                     if let Entry::Remove { node } = &entry {
                         info!(%node, "removing a dead node: a running node has its name and address");
@@ -436,6 +432,18 @@ impl<T: Transport> Member<T> {
                 }
             }
         });
+    }
+
+    fn log_down(&self, id: NodeId, incarnation: u64) {
+        let state = self.shared.consensus.state().read();
+        let name = state.members().with_names(&id.to_string());
+        if self.shared.inner.lock().heartbeats.has_stopped(id, incarnation) {
+            info!(%id, incarnation, "node {name} is down: it was stopped");
+        } else if state.is_edge(id) {
+            info!(%id, incarnation, "node {name} is down: the edge is cut off or has stopped");
+        } else {
+            warn!(%id, incarnation, "node {name} is down: a majority of the voters lost contact with it");
+        }
     }
 
     fn on_lifeline_lost(&self, node: NodeId, incarnation: u64) {
@@ -457,6 +465,7 @@ impl<T: Transport> Member<T> {
                 failover::reported(&beat.reports);
             }
             Incoming::Signal { from, signal: Signal::Goodbye(goodbye) } => {
+                self.shared.inner.lock().heartbeats.on_goodbye(from, goodbye.incarnation);
                 failover::stopped((from, goodbye.incarnation));
                 self.on_lifeline_lost(from, goodbye.incarnation);
             }

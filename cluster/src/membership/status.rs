@@ -59,6 +59,8 @@ pub struct NodeStatus {
     pub state: MemberState,
     /// Whether it is suspected of having failed.
     pub suspect: bool,
+    /// Whether it announced that it was stopping.
+    pub has_stopped: bool,
     /// Whether it is a voter.
     pub voter: bool,
     /// The number of paths it owns.
@@ -116,6 +118,7 @@ impl<T: Transport> Member<T> {
             incarnation: member.incarnation,
             state: member.state,
             suspect: is_suspect(id, member.incarnation),
+            has_stopped: inner.heartbeats.has_stopped(id, member.incarnation),
             voter: raft_status.voters.contains(&id),
             owned: state.paths().owned_count(id),
             link: inner.heartbeats.link(id),

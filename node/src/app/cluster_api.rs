@@ -199,6 +199,7 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         name: node.facts.name.clone(),
         zone: node.facts.zone.clone(),
         state,
+        has_stopped: node.has_stopped,
         role,
         version: node.facts.version.clone(),
         address: node.facts.address.clone(),

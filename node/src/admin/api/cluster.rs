@@ -125,6 +125,9 @@ pub struct NodeView {
     pub zone: String,
     /// `up`, `suspect`, `down`, `draining`, or `joined` if it has never come up.
     pub state: &'static str,
+    /// Whether it announced that it was stopping, for the event log.
+    #[serde(skip)]
+    pub has_stopped: bool,
     /// `voter`, `learner`, `witness` or `edge`.
     pub role: &'static str,
     /// The Weft version that it runs.

@@ -37,6 +37,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
         name: name.into(),
         zone: String::new(),
         state,
+        has_stopped: false,
         role: "voter",
         version: String::new(),
         address: String::new(),
@@ -95,6 +96,20 @@ fn failover_event_outlasts_routine_events() {
     assert_eq!(lines[2], "Node a is the leader. The previous leader, b, is down.");
     assert_eq!(lines[3], "cam0 and 999 other paths moved from b to a. Node b lost ownership because it died.");
     assert_eq!(lines.len(), 4 + journal::EVENTS_MAX);
+}
+
+#[test]
+fn clean_stop_is_not_a_failure() {
+    let (mut journal, paths) = (Journal::default(), FakePaths(0, "a", 0));
+    for state in ["up", "suspect", "down"] {
+        let mut status = status(state, "a", 1);
+        Arc::get_mut(&mut status).unwrap().nodes[1].has_stopped = state != "up";
+        journal.observe_cluster(&status, &paths, SystemTime::UNIX_EPOCH);
+    }
+    assert_eq!(
+        journal.events().iter().map(|event| &event.text).collect::<Vec<_>>(),
+        ["Node a started", "Node b stopped"]
+    );
 }
 
 #[test]
