@@ -194,6 +194,8 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         (false, true) => "voter",
         (false, false) => "learner",
     };
+    // The last measurement says nothing about a node that is silent.
+    let link = node.link.filter(|_| !node.suspect && node.state != MemberState::Down);
     NodeView {
         id: node.id.to_string(),
         name: node.facts.name.clone(),
@@ -205,8 +207,8 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         address: node.facts.address.clone(),
         incarnation: node.incarnation,
         paths: node.owned,
-        round_trip_ms: node.link.map(|link| link.round_trip.as_secs_f64() * 1e3),
-        clock_offset_ms: node.link.map(|link| link.offset_micros as f64 / 1e3),
+        round_trip_ms: link.map(|link| link.round_trip.as_secs_f64() * 1e3),
+        clock_offset_ms: link.map(|link| link.offset_micros as f64 / 1e3),
         relay_links: links.iter().filter(|link| link.node == node.id).map(link_view).collect(),
         reaches,
         accepts_connections: node.is_dialable,
@@ -225,6 +227,8 @@ impl ClusterSource for ClusterApi {
             let status = self.member_status().await?;
             let links = self.links();
             let leader = status.nodes.iter().find(|node| Some(node.id) == status.raft_status.leader);
+            let mut nodes: Vec<_> = status.nodes.iter().map(|node| node_view(&status, node, &links)).collect();
+            nodes.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),
                 quorum: status.quorum,
@@ -232,7 +236,7 @@ impl ClusterSource for ClusterApi {
                 node: self.node.clone(),
                 term: status.raft_status.term,
                 log: [status.raft_status.last, status.raft_status.applied],
-                nodes: status.nodes.iter().map(|node| node_view(&status, node, &links)).collect(),
+                nodes,
                 troubles: self.troubles(&status),
                 detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
             })

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use serde_json::Value;
+use weft_cluster::relay::RELAY_KIND;
 
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
@@ -43,11 +44,16 @@ fn render(paths: &[Value]) -> String {
     [vec![table(&heads, paths.iter().map(row))], troubles].concat().join("\n")
 }
 
+/// Whether a path has a publisher. A relay shows as its source only if the owner is silent, and outlasts a dead owner.
+pub(super) fn is_online(path: &Value) -> bool {
+    path["online"] == true && path["source"]["type"] != RELAY_KIND
+}
+
 /// Formats a path's state and its duration.
 pub(super) fn state(path: &Value) -> String {
     let (state, since) = if path["disabled"] == true {
         ("disabled", &Value::Null)
-    } else if path["online"] == true {
+    } else if is_online(path) {
         ("online", &path["onlineTime"])
     } else if path["available"] == true || path["tracks"].as_array().is_some_and(|tracks| !tracks.is_empty()) {
         ("held", &Value::Null)
@@ -100,6 +106,11 @@ mod tests {
         assert!(shown.lines().any(|line| line.contains(" failing ")), "{shown}");
         assert_eq!(shown.lines().last(), Some("cam: closed by the server (since 2026-12-01T08:00:00Z)"));
         assert!(!render(&[path(true)]).contains("closed"), "the error is hidden once the path is online");
+    }
+
+    #[test]
+    fn path_of_silent_owner_is_held() {
+        assert_eq!(state(&json!({"online": true, "source": {"type": RELAY_KIND}, "tracks": ["H264"]})), "held");
     }
 
     #[test]

@@ -77,7 +77,7 @@ impl TopView {
         let (status, paths) = (&self.sample.status, self.paths());
         let state =
             if status["quorum"] == true { format!("leader {}", text(&status["leader"])) } else { "NO QUORUM".into() };
-        let online = paths.iter().filter(|path| path["online"] == true).count();
+        let online = paths.iter().filter(|path| paths::is_online(path)).count();
         let readers: u64 = paths.iter().copied().map(paths::reader_count).sum();
         let [inbound, outbound] =
             [IN, OUT].map(|rate| bit_rate(paths.iter().filter_map(|path| path[rate].as_u64()).sum::<u64>() as f64));

@@ -131,6 +131,8 @@ fn relayed_path_not_live_after_owner_dies() {
     frames.find(|frame| live_points(frame) >= 3).unwrap();
     cluster.nodes[2].kill();
     cluster.wait("the path to lose its owner", |cluster| cluster.is_unowned(0, "cam"));
+    let nodes = &cluster.nodes[0].ask("/cluster/status")["nodes"];
+    assert_eq!(json!([nodes[0]["name"], nodes[1]["name"], nodes[2]["roundTripMs"]]), json!(["a", "b", null]));
     let lines = open_stream(cluster.nodes[0].api_address(), "paths=1").unwrap();
     let frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
     // Loads are measured every other frame.
