@@ -295,7 +295,12 @@ impl ClusterSource for ClusterApi {
                 )));
             }
             let owner = state.paths().get(&path).and_then(|ownership| ownership.owner);
-            let owner = owner.filter(|owner| owner.kind == PublisherKind::Pulled);
+            if let Some(owner) = owner.filter(|owner| owner.kind == PublisherKind::Pushed) {
+                return Err(ClusterError::NotFound(format!(
+                    "{path}: no node pulls it, because a client publishes it to node {}; connect that client to node {node}",
+                    label(&state, owner.claim.node)
+                )));
+            }
             let owner = owner.ok_or_else(|| ClusterError::NotFound(format!("{path}: no node pulls it")))?;
             if owner.claim.node == known.id {
                 return Err(ClusterError::Conflict(format!("{path}: node {node} already pulls it")));
@@ -400,7 +405,11 @@ fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a NodeStatus, Clu
     let named: Vec<&NodeStatus> =
         status.nodes.iter().filter(|known| known.id.to_string() == node || known.facts.name == node).collect();
     match named.as_slice() {
-        [] => Err(ClusterError::NotFound(format!("no node is called {node}"))),
+        [] => {
+            let mut names: Vec<&str> = status.nodes.iter().map(|known| known.facts.name.as_str()).collect();
+            names.sort_unstable();
+            Err(ClusterError::NotFound(format!("no node is called {node}; the nodes are {}", names.join(", "))))
+        }
         [known] => Ok(*known),
         several => {
             let ids: Vec<String> = several.iter().map(|node| node.id.to_string()).collect();

@@ -221,7 +221,11 @@ fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClien
         .as_ref()
         .and_then(|message| ["hint", "error", "reason"].iter().find_map(|field| message[field].as_str()))
         .map(str::to_owned);
-    let message = message.unwrap_or_else(|| format!("the node responded with {status}"));
+    // The API's errors are JSON, and it does not redirect. The ports for players do.
+    let message = message.unwrap_or_else(|| match status.is_redirection() || status == StatusCode::NOT_FOUND {
+        true => format!("the server responded with {status}, so this is not the API: give --api the port of `apiAddress`, 9997 by default"),
+        false => format!("the node responded with {status}"),
+    });
     Err(match status {
         StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ApiClientError::Wrong(message),
         StatusCode::UNAUTHORIZED => ApiClientError::Refused(format!("{message}\n{advice}")),

@@ -176,7 +176,15 @@ fn backup_to_stdout(client: &ApiClient) -> Result<(), String> {
 
 fn backup(client: &ApiClient, file: &Path) -> Result<String, String> {
     let bytes = fetch_backup(client)?;
-    let cannot = |error: io::Error| format!("cannot write {}: {error}", file.display());
+    let cannot = |error: io::Error| match error.kind() {
+        io::ErrorKind::AlreadyExists => {
+            format!(
+                "{} exists, and a backup never overwrites a file: choose another name, or remove it",
+                file.display()
+            )
+        }
+        _ => format!("cannot write {}: {error}", file.display()),
+    };
     let out = crate::base::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;
     out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;

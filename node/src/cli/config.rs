@@ -44,6 +44,7 @@ pub(super) fn docs() -> Exit {
     Exit::Ok
 }
 
-fn count(n: usize, what: &str) -> String {
+/// Formats a number with its noun.
+pub(super) fn count(n: usize, what: &str) -> String {
     format!("{n} {what}{}", if n == 1 { "" } else { "s" })
 }

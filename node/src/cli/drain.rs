@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::client::ApiClient;
 use super::cluster::finish;
+use super::config::count;
 use super::say;
 use super::table::text;
 use crate::base::exit::Exit;
@@ -82,8 +83,20 @@ fn sentence(view: &Value) -> String {
         }
         (true, Some(0), Some(0)) => format!("Node {node} is empty."),
         (true, publishers, readers) => {
-            let [publishers, readers] = [publishers, readers].map(Option::unwrap_or_default);
-            format!("Node {node} is draining: {publishers} publishers and {readers} readers are still connected.")
+            let [publishers, readers] = [(publishers, "publisher"), (readers, "reader")]
+                .map(|(number, what)| count(number.unwrap_or_default() as usize, what));
+            format!("Node {node} is draining: {publishers} and {readers} are still connected.")
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_agree_with_their_nouns() {
+        let view = json!({"node": "a", "draining": true, "publishers": 1, "readers": 2});
+        assert_eq!(sentence(&view), "Node a is draining: 1 publisher and 2 readers are still connected.");
     }
 }

@@ -80,6 +80,9 @@ pub enum EditError {
     /// The change is invalid. The message explains the problem and the fix.
     #[error("{0}")]
     Invalid(String),
+    /// The path cannot be added again.
+    #[error("path already exists")]
+    Exists,
     /// The path does not exist.
     #[error("path configuration not found")]
     NotFound,
@@ -119,7 +122,7 @@ impl Edit {
                 patch(&mut wanted.path_defaults, checked(KeyLevel::PathDefaults, fields, &now.path_defaults)?);
             }
             Self::AddPath(name, _) if now.paths.contains_key(name) => {
-                return Err(EditError::Invalid("path already exists".into()));
+                return Err(EditError::Exists);
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
                 let old = now.paths.get(name).cloned().unwrap_or_default();

@@ -32,6 +32,9 @@ pub(super) fn hint(level: KeyLevel<'_>, name: &str, value: &YamlNode) -> String 
         KeyLevel::PathDefaults | KeyLevel::Path(_) if is_path(name, value) => {
             "; if it is a path, it belongs right below `paths`: indent it less".to_owned()
         }
+        KeyLevel::Path(_) if ["url", "uri", "address"].iter().any(|word| name.eq_ignore_ascii_case(word)) => {
+            "; the URL of a camera or server goes in `source`".to_owned()
+        }
         _ => suggestion(name, level.table().keys().map(|key| key.name)),
     }
 }
@@ -100,6 +103,7 @@ mod tests {
         assert!(first_problem("paths:\n  cam: {}\n  record: yes\n").ends_with(&below("a path")));
         let error = first_problem("paths:\ncam:\n  source: rtsp://h/x\n");
         assert!(error.contains("`cam`") && error.contains("belongs below `paths`"), "{error}");
+        assert!(first_problem("paths:\n  cam:\n    url: rtsp://h/x\n").ends_with("goes in `source`"));
         assert!(first_problem("yard:\n").contains("belongs below `paths`"));
         assert!(first_problem("pathDefaults:\n  yard:\n    record: yes\n").contains("indent it less"));
         assert!(first_problem("rtspAdress:\n").ends_with("did you mean `rtspAddress`?"));

@@ -380,6 +380,11 @@ impl IntoResponse for ConfigError {
     fn into_response(self) -> Response {
         let status = match &self {
             Self::Edit(EditError::Invalid(_)) => StatusCode::BAD_REQUEST,
+            Self::Edit(EditError::Exists) => {
+                let hint = Some("path already exists: to change it, use `replace` or `patch` instead of `add`");
+                let body = super::ErrorBody { status: "error", error: self.to_string(), hint };
+                return (StatusCode::BAD_REQUEST, Json(body)).into_response();
+            }
             Self::Edit(EditError::NotFound) | Self::NoRevision(_) => StatusCode::NOT_FOUND,
             Self::Protected(_) | Self::SecretsHidden => return needs_credentials(&self.to_string()),
             Self::Throttled => {

@@ -10,7 +10,9 @@ use weft_cluster::Fabric;
 use weft_proto::id::PathName;
 
 use super::ApiError;
+use super::aggregate::Aggregator;
 use super::openapi::{Routes, Schema, get};
+use super::rows::PATHS;
 use crate::media::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, watch};
 
 #[derive(Deserialize)]
@@ -18,15 +20,15 @@ struct InspectQuery {
     seconds: Option<u64>,
 }
 
-pub(super) fn routes<S>(fabric: Fabric) -> Routes<S> {
+pub(super) fn routes<S>(fabric: Fabric, aggregator: Aggregator) -> Routes<S> {
     let operation = get("/cluster/inspect/{*path}", "Measure a stream and list the players that cannot play it")
         .query("seconds", "integer", "How long to read it, from 1 to 60")
         .returns(Schema::of::<StreamReport>());
-    Routes::default().route(operation, inspect).with_state(fabric)
+    Routes::default().route(operation, inspect).with_state((fabric, aggregator))
 }
 
 async fn inspect(
-    State(fabric): State<Fabric>,
+    State((fabric, aggregator)): State<(Fabric, Aggregator)>,
     Path(path): Path<String>,
     Query(query): Query<InspectQuery>,
 ) -> Result<Json<StreamReport>, ApiError> {
@@ -38,6 +40,14 @@ async fn inspect(
     };
     let _slot =
         RUNNING.try_acquire().map_err(|_| ApiError::Unavailable("too many inspections: try again later".into()))?;
-    let report = watch(&fabric, path, Duration::from_secs(seconds)).await;
-    report.map(Json).map_err(|error| ApiError::NotFound(error.to_string()))
+    let error = match watch(&fabric, path.clone(), Duration::from_secs(seconds)).await {
+        Ok(report) => return Ok(Json(report)),
+        Err(error) => error,
+    };
+    // Only the node that pulls a source knows why it fails.
+    let (merged, _) = aggregator.get(PATHS, path.as_str(), false).await.unwrap_or_default();
+    Err(ApiError::NotFound(match merged["sourceError"].as_str() {
+        Some(reason) => format!("the source of this path is failing: {reason}"),
+        None => error.to_string(),
+    }))
 }

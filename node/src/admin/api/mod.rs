@@ -140,10 +140,11 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
     let (node, others) = (source.info().node, access.others.clone());
     let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
+    let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
     let routes = v3::routes(source.clone(), &access)
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
-        .merge(access.fabric.map(inspect::routes).unwrap_or_default())
+        .merge(access.fabric.map(|fabric| inspect::routes(fabric, aggregator)).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.recordings.map(recordings::routes).unwrap_or_default())
         .merge(access.console.clone().map(console::routes).unwrap_or_default())

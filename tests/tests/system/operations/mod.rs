@@ -4,6 +4,7 @@ mod cluster_in_containers;
 mod config_import;
 mod config_reload;
 mod diagnostics;
+mod error_messages;
 mod log_destinations;
 mod proxy_protocol;
 mod released_data;

@@ -1,0 +1,40 @@
+//! Common mistakes get a message with the cause and the way out.
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use serde_json::json;
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::{ports, tools};
+
+/// Runs a command that must fail, and returns its message.
+fn refusal(api: SocketAddr, arguments: &[&str]) -> String {
+    let output = Command::new(tools::weft()).args(arguments).arg(format!("--api=http://{api}")).output().unwrap();
+    assert!(!output.status.success(), "{arguments:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn mistakes_name_the_way_out() {
+    let _limit = Deadline::seconds(120);
+    let camera = format!("source: 'rtsp://127.0.0.1:{}/off'", ports::tcp());
+    let cluster =
+        Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols().with_path("door", &camera)));
+    let (node, existing) = (&cluster.nodes[0], tempfile::NamedTempFile::new().unwrap());
+    let _publisher = cluster.publish(0, "stage");
+    for (api, arguments, expected) in [
+        (node.hls_address(), &["cluster", "status"][..], "this is not the API"),
+        (node.api_address(), &["cluster", "drain", "c"], "the nodes are a, b"),
+        (node.api_address(), &["cluster", "move", "stage", "b"], "a client publishes it to node a"),
+        (node.api_address(), &["cluster", "backup", existing.path().to_str().unwrap()], "choose another name"),
+        (node.api_address(), &["inspect", "door"], "is failing: cannot connect"),
+        (cluster.nodes[1].api_address(), &["inspect", "door"], "is failing: cannot connect"),
+    ] {
+        cluster.wait(expected, |_| refusal(api, arguments).contains(expected));
+    }
+    let twice = node.send("POST", "/v3/config/paths/add/door", &json!({})).json();
+    assert!(twice["error"] == "path already exists" && twice["hint"].to_string().contains("`replace`"), "{twice}");
+    let unknown = node.send("POST", "/v3/config/paths/add/yard", &json!({"url": "rtsp://127.0.0.1/"}));
+    assert!(unknown.body.contains("goes in `source`"), "{}", unknown.body);
+}
