@@ -44,6 +44,8 @@ pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option
     let server = tls::server(identity, ClientAuth::Any, &protocols).and_then(tls::quic_server);
     let mut server = ServerConfig::with_crypto(server.map_err(io::Error::other)?);
     server.transport_config(transport());
+    // Nodes reconnect too rarely to gain from address tokens, and quinn warns about those that come back out of order.
+    server.validation_token.sent(0);
     server.incoming_buffer_size(FIRST_WINDOW_BYTES.into()).incoming_buffer_size_total(UNACCEPTED_BYTES_MAX);
     let socket = TokioRuntime.wrap_udp_socket(socket)?;
     let socket = match faults {
