@@ -2,10 +2,26 @@
 imagePullSecrets: [{name: registry}]
 replicas: 5
 existingSecret: mine
-config: {apiEncryption: true, rtspEncryption: optional, rtmpEncryption: strict, playback: true}
+config:
+  apiEncryption: true
+  rtspEncryption: optional
+  rtmpEncryption: strict
+  playback: true
+  rtspTransports: [tcp, udp]
+  webrtcLocalTCPAddress: ":8189"
 publicHost: $(HOST_IP)
 hostPorts: true
-service: {type: LoadBalancer, annotations: {a: b}}
+service: {type: LoadBalancer, annotations: {a: b}, sessionAffinity: ClientIP, loadBalancerSourceRanges: [192.0.2.0/24]}
+ingress:
+  enabled: true
+  className: nginx
+  annotations: {a: b}
+  hlsHost: hls.example
+  webrtcHost: webrtc.example
+  tlsSecret: tls
+  trustedProxies: [10.0.0.0/8]
+podServices: {enabled: true, host: $(POD_NAME).media.example, annotations: {name: $(POD_NAME).media.example}}
+turn: {url: "turn:turn.example:3478", existingSecret: turn}
 networkPolicy:
   clientsFrom: []
   apiFrom: [{podSelector: {}}]

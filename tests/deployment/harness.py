@@ -35,9 +35,13 @@ def load(path: str | Path) -> Any:
     return yaml.safe_load((DEPLOY / path).read_text())
 
 
-def render(kind: str, *flags: str) -> Any:
+def render_all(kind: str, *flags: str) -> dict[str, Any]:
     documents = yaml.safe_load_all(run("helm", "template", "weft", CHART, IMAGE, *flags))
-    return next(document for document in documents if document["kind"] == kind)
+    return {document["metadata"]["name"]: document for document in documents if document and document["kind"] == kind}
+
+
+def render(kind: str, *flags: str) -> Any:
+    return next(iter(render_all(kind, *flags).values()))
 
 
 def compose_programs() -> set[Path]:

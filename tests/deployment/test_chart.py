@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from harness import CHART, IMAGE, Node, Servers, attempt, http_status, render, run, wait
+from harness import CHART, IMAGE, Node, Servers, attempt, http_status, render, render_all, run, wait
 
 
 def node_of(statefulset: Any, ordinal: int) -> Node:
@@ -18,6 +18,9 @@ def node_of(statefulset: Any, ordinal: int) -> Node:
     env: dict[str, str] = {}
     for variable in container["env"]:
         if variable.get("valueFrom", {}).get("secretKeyRef", {}).get("optional"):
+            continue
+        if "secretKeyRef" in variable.get("valueFrom", {}):
+            env[variable["name"]] = "secret"
             continue
         value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
         for known, replacement in env.items():
@@ -79,8 +82,45 @@ def test_api_and_chaos_closed_by_default() -> None:
 
 def test_playback_port_exposed_when_enabled() -> None:
     flag = "--set=config.playback=true"
-    assert 9996 in [port["port"] for port in render("Service", flag)["spec"]["ports"]]
+    assert 9996 in [port["port"] for port in render_all("Service", flag)["weft"]["spec"]["ports"]]
     assert 9996 in [port["port"] for rule in render("NetworkPolicy", flag)["spec"]["ingress"] for port in rule["ports"]]
+
+
+@pytest.mark.parametrize(
+    ("values", "advice"),
+    [
+        ("ingress.enabled=true,ingress.hlsHost=a", "ingress.trustedProxies"),
+        ("ingress.enabled=true,ingress.trustedProxies={10.0.0.1}", "ingress.hlsHost"),
+        ("podServices.enabled=true,podServices.host=a", "podServices.host"),
+        ("turn.url=turn:a", "turn.existingSecret"),
+        ("config.rtspTransports={multicast}", "rtspTransports"),
+        ("config.webrtcLocalTCPAddress=:1", "webrtcLocalTCPAddress"),
+    ],
+)
+def test_values_that_cannot_work_are_refused(values: str, advice: str) -> None:
+    refused = attempt("helm", "template", CHART, IMAGE, "--set", values)
+    assert refused.returncode != 0 and advice in refused.stderr
+
+
+def test_clients_reach_pods_on_a_cloud() -> None:
+    flag = "--values=all-values.yml"
+    services, node = render_all("Service", flag), node_of(render("StatefulSet", flag), 4)
+    assert node.env["WEFT_WEBRTCADDITIONALHOSTS"].split(",")[1] == services["weft-4"]["metadata"]["annotations"]["name"]
+    own, shared = services["weft-4"]["spec"], services["weft"]["spec"]
+    assert own["selector"]["statefulset.kubernetes.io/pod-name"] == "weft-4"
+    assert {(port["protocol"], port["port"]) for port in own["ports"]} == {("UDP", 8189), ("TCP", 8189)}
+    assert own["loadBalancerSourceRanges"] == shared["loadBalancerSourceRanges"] == ["192.0.2.0/24"]
+    assert shared["sessionAffinity"] == "ClientIP"
+
+    rules = render("Ingress", flag)["spec"]["rules"]
+    routes = {rule["host"]: rule["http"]["paths"][0]["backend"]["service"]["port"]["name"] for rule in rules}
+    assert routes == {"hls.example": "hls", "webrtc.example": "webrtc"}
+    config = yaml.safe_load(node.config)
+    assert config["hlsTrustedProxies"] == config["webrtcTrustedProxies"] == ["10.0.0.0/8"]
+
+    policy = render("NetworkPolicy", "--set=config.webrtcLocalTCPAddress=:8189,config.rtspTransports={tcp,udp}")
+    ports = {(port["protocol"], port["port"]) for rule in policy["spec"]["ingress"] for port in rule["ports"]}
+    assert {("TCP", 8189), ("UDP", 8000), ("UDP", 8001)} <= ports
 
 
 def test_pod_monitor_job_matches_canary() -> None:
@@ -90,7 +130,12 @@ def test_pod_monitor_job_matches_canary() -> None:
 
 
 def test_probes_follow_drain_and_quorum(servers: Servers) -> None:
-    statefulset = render("StatefulSet", "--set=chaos=true,publicHost=$(HOST_IP)")
+    statefulset = render(
+        "StatefulSet",
+        "--set=chaos=true,publicHost=$(HOST_IP),config.drainDelay=1s",
+        "--set=config.webrtcLocalTCPAddress=:8189,config.rtspTransports={tcp,udp}",
+        "--set=turn.url=turn:10.87.255.1:3478,turn.existingSecret=turn",
+    )
     (container,) = statefulset["spec"]["template"]["spec"]["containers"]
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     nodes = [node_of(statefulset, ordinal) for ordinal in range(3)]
@@ -105,6 +150,9 @@ def test_probes_follow_drain_and_quorum(servers: Servers) -> None:
     assert set(ports.values()) <= {int(line.split()[4].rpartition(":")[2]) for line in listening.splitlines()}
     assert http_status(f"http://{node.address}:{ports['metrics']}/metrics") == 200
     assert http_status(f"http://{node.address}:{ports['api']}/v3/paths/list") == 401
+    assert http_status(f"http://{node.address}:{ports['hls']}/~ready") == 200
+    options = run("curl", "--silent", "--include", "--request", "OPTIONS", f"http://{node.address}:8889/cam/whep")
+    assert '<turn:10.87.255.1:3478>; rel="ice-server"; username=' in options and '"secret"' not in options
     fault = json.dumps({"peer": "*", "delayMs": 1, "durationSeconds": 1})
     run(*node.inside("curl", "--fail", "http://127.0.0.1:9997/cluster/faults", "--data", fault))
 

@@ -14,7 +14,7 @@ replicas: 3
 partition: 0
 # How long an upgraded pod must be ready before the next one stops.
 minReadySeconds: 10
-# How long clients have to leave a stopping pod.
+# How long clients have to leave a stopping pod. It accepts new ones for the first 5 s of that: `config.drainDelay`.
 drainSeconds: 30
 
 # A Secret with the key `cluster.key`. Without one the chart generates it, which does not work with `helm template` or Argo CD.
@@ -28,7 +28,7 @@ chaos: false
 config:
   logStructured: true
   metricsPerSession: false
-  # RTP over UDP does not pass through a Service.
+  # RTP over UDP does not pass through a Service. With `udp`, clients must connect to a pod's own address.
   rtspTransports: [tcp]
   authInternalUsers:
     - user: any
@@ -53,6 +53,39 @@ service:
   publishNotReadyAddresses: false
   # Adds SRT to a LoadBalancer; other types always have it. Some clouds refuse a balancer with both TCP and UDP.
   mixedProtocols: false
+  # `ClientIP` sends each client address to one pod. No protocol needs it.
+  sessionAffinity: None
+  # The networks that may connect to a LoadBalancer; all by default.
+  loadBalancerSourceRanges: []
+
+# HTTP(S) for HLS and for WebRTC's signalling. Browsers publish only over HTTPS.
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}
+  # At least one is required. They must differ, because both servers use the same URL paths.
+  hlsHost: ""
+  webrtcHost: ""
+  # A Secret with a certificate for those names.
+  tlsSecret: ""
+  # Required: the addresses from which the controller connects. Otherwise all clients share its permissions and limits.
+  trustedProxies: []
+
+# WebRTC's media must reach the pod that has the session. Use `podServices`, `turn` or `hostPorts`.
+# A LoadBalancer for each pod, with UDP port 8189.
+podServices:
+  enabled: false
+  # Required: a DNS name for each of them, with $(POD_NAME), such as $(POD_NAME).media.example.com.
+  host: ""
+  # $(POD_NAME) is replaced here too, for example for external-dns.
+  annotations: {}
+
+# A TURN server that both the pods and the clients reach.
+turn:
+  # Such as turn:turn.example.com:3478.
+  url: ""
+  # A Secret whose key `secret` is the server's shared secret: `static-auth-secret` in coturn.
+  existingSecret: ""
 
 # Each list holds NetworkPolicy peers. An empty list admits nobody.
 networkPolicy:

@@ -39,6 +39,24 @@ playback: 9996
 {{- end }}
 {{- end }}
 
+{{/* The client ports that the main Service cannot carry, because their traffic must reach one particular pod. */}}
+{{- define "weft.podPorts" -}}
+- {name: webrtc-media, protocol: UDP, port: 8189}
+{{- if .Values.config.webrtcLocalTCPAddress }}
+- {name: webrtc-tcp, protocol: TCP, port: 8189}
+{{- end }}
+{{- if has "udp" (.Values.config.rtspTransports | default (list "udp")) }}
+{{- if ne (toString .Values.config.rtspEncryption) "strict" }}
+- {name: rtp, protocol: UDP, port: 8000}
+- {name: rtcp, protocol: UDP, port: 8001}
+{{- end }}
+{{- if has .Values.config.rtspEncryption (list "optional" "strict") }}
+- {name: srtp, protocol: UDP, port: 8004}
+- {name: srtcp, protocol: UDP, port: 8005}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "weft.meshPorts" -}}
 - {port: 8700, protocol: TCP}
 - {port: 8700, protocol: UDP}
@@ -78,5 +96,45 @@ resources:
 {{- end }}
 {{- $bootstrap := dict "expect" 3 "peers" $peers "secretFile" "/run/secrets/weft/cluster.key" }}
 {{- $own := dict "metrics" true "chaos" .Values.chaos "cluster" (dict "bootstrap" $bootstrap) }}
+{{- if (.Values.ingress).enabled }}
+{{- $proxies := .Values.ingress.trustedProxies | default list }}
+{{- if not $proxies }}
+{{- fail "set ingress.trustedProxies to the addresses of the Ingress controller, or all clients share its permissions and limits" }}
+{{- end }}
+{{- range list "hlsTrustedProxies" "webrtcTrustedProxies" }}
+{{- $_ := set $own . (concat (get $.Values.config . | default list) $proxies) }}
+{{- end }}
+{{- end }}
 {{- mergeOverwrite (deepCopy .Values.config) $own | toYaml }}
+{{- end }}
+
+{{/* A node's environment. */}}
+{{- define "weft.env" -}}
+- {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+- {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+- {name: WEFT_CLUSTER_NODE, value: $(POD_NAME)}
+- {name: WEFT_CLUSTER_ADVERTISE, value: "$(POD_NAME).{{ include "weft.domain" . }}:8700"}
+# After `weft cluster rekey`, a pod without data needs a token.
+- {name: WEFT_JOIN, valueFrom: {secretKeyRef: {name: {{ include "weft.name" . }}-join, key: token, optional: true}}}
+{{- with .Values.publicHost }}
+- {name: WEFT_CLUSTER_PUBLICHOST, value: {{ quote . }}}
+{{- end }}
+{{- $hosts := list .Values.publicHost }}
+{{- if (.Values.podServices).enabled }}
+{{- $hosts = append $hosts .Values.podServices.host }}
+{{- end }}
+{{- with compact $hosts | uniq }}
+- {name: WEFT_WEBRTCADDITIONALHOSTS, value: {{ join "," . | quote }}}
+{{- end }}
+{{- with (.Values.turn).url }}
+{{- $entry := printf "WEFT_WEBRTCICESERVERS2_%d" (len ($.Values.config.webrtcICEServers2 | default list)) }}
+- {name: {{ $entry }}_URL, value: {{ quote . }}}
+- {name: {{ $entry }}_USERNAME, value: AUTH_SECRET}
+- name: {{ $entry }}_PASSWORD
+  valueFrom:
+    secretKeyRef: {name: {{ required "set turn.existingSecret to a Secret with the key `secret`" $.Values.turn.existingSecret | quote }}, key: secret}
+{{- end }}
+{{- with .Values.env }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}

@@ -19,7 +19,9 @@ spec:
         {{- range include "weft.clientPorts" $ | fromYaml }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
-        - {port: 8189, protocol: UDP}
+        {{- range include "weft.podPorts" $ | fromYamlArray }}
+        - {port: {{ .port }}, protocol: {{ .protocol }}}
+        {{- end }}
         - {port: 8890, protocol: UDP}
     {{- end }}
     {{- with .Values.networkPolicy.metricsFrom }}

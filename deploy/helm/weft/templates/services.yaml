@@ -12,6 +12,12 @@ spec:
   # Keeps the clients' addresses, on which permissions and limits depend.
   externalTrafficPolicy: Local
   {{- end }}
+  {{- if eq .Values.service.type "LoadBalancer" }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  {{- end }}
+  sessionAffinity: {{ .Values.service.sessionAffinity | default "None" }}
   publishNotReadyAddresses: {{ .Values.service.publishNotReadyAddresses }}
   selector: {{- include "weft.selector" . | nindent 4 }}
   ports:

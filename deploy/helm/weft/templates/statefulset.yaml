@@ -74,25 +74,14 @@ spec:
         - name: weft
           image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          env:
-            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
-            - {name: WEFT_CLUSTER_NODE, value: $(POD_NAME)}
-            - {name: WEFT_CLUSTER_ADVERTISE, value: "$(POD_NAME).{{ include "weft.domain" . }}:8700"}
-            # After `weft cluster rekey`, a pod without data needs a token.
-            - {name: WEFT_JOIN, valueFrom: {secretKeyRef: {name: {{ $name }}-join, key: token, optional: true}}}
-            {{- with .Values.publicHost }}
-            - {name: WEFT_CLUSTER_PUBLICHOST, value: {{ quote . }}}
-            - {name: WEFT_WEBRTCADDITIONALHOSTS, value: {{ quote . }}}
-            {{- end }}
-            {{- with .Values.env }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          env: {{- include "weft.env" . | nindent 12 }}
           ports:
             {{- range $port, $number := include "weft.clientPorts" . | fromYaml }}
             - {name: {{ $port }}, containerPort: {{ $number }}{{ if $.Values.hostPorts }}, hostPort: {{ $number }}{{ end }}}
             {{- end }}
-            - {name: webrtc-media, protocol: UDP, containerPort: 8189{{ if .Values.hostPorts }}, hostPort: 8189{{ end }}}
+            {{- range include "weft.podPorts" . | fromYamlArray }}
+            - {name: {{ .name }}, protocol: {{ .protocol }}, containerPort: {{ .port }}{{ if $.Values.hostPorts }}, hostPort: {{ .port }}{{ end }}}
+            {{- end }}
             - {name: srt, protocol: UDP, containerPort: 8890{{ if .Values.hostPorts }}, hostPort: 8890{{ end }}}
             - {name: api, containerPort: 9997}
             - {name: metrics, containerPort: 9998}
