@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness import OWN_ADDRESS, Servers, attempt, run, wait
+from jobs import running_checks
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -38,6 +39,7 @@ def kubernetes() -> Iterator[None]:
             "--etcd-servers=http://127.0.0.1:2379",
             "--cert-dir=/run",
             f"--advertise-address={OWN_ADDRESS}",
+            "--authorization-mode=RBAC",
             "--token-auth-file=/run/tokens",
             "--service-account-key-file=/run/accounts.key",
             "--service-account-signing-key-file=/run/accounts.key",
@@ -50,4 +52,5 @@ def kubernetes() -> Iterator[None]:
         run("kubectl", "config", "set-context", "test", "--cluster=test", "--user=test")
         run("kubectl", "config", "use-context", "test")
         wait("the API server", lambda: attempt("kubectl", "get", "namespace", "default").returncode == 0)
-        yield
+        with running_checks():
+            yield

@@ -44,6 +44,21 @@ def render(kind: str, *flags: str) -> Any:
     return next(iter(render_all(kind, *flags).values()))
 
 
+def environment(container: Any, pod: str, address: str) -> dict[str, str]:
+    """Resolves a container's variables as a kubelet would. Optional Secrets are absent, and others hold `secret`."""
+    fields = {"metadata.name": pod, "status.hostIP": address}
+    env: dict[str, str] = {}
+    for variable in container["env"]:
+        source = variable.get("valueFrom", {})
+        if source.get("secretKeyRef", {}).get("optional"):
+            continue
+        value = fields[source["fieldRef"]["fieldPath"]] if "fieldRef" in source else variable.get("value", "secret")
+        for known, replacement in env.items():
+            value = value.replace(f"$({known})", replacement)
+        env[variable["name"]] = value
+    return env
+
+
 def compose_programs() -> set[Path]:
     found = filter(None, (shutil.which("docker-compose", path=folder) for folder in os.get_exec_path()))
     return {Path(program).resolve() for program in found}

@@ -6,7 +6,10 @@ from typing import Any
 import pytest
 import yaml
 
-from harness import CHART, IMAGE, Node, Servers, attempt, http_status, render, render_all, run, wait
+from harness import CHART, IMAGE, Node, Servers, attempt, environment, http_status, render, render_all, run, wait
+from jobs import LOGS
+
+IMPORT = "--set=importConfig.enabled=true"
 
 
 def node_of(statefulset: Any, ordinal: int) -> Node:
@@ -14,25 +17,14 @@ def node_of(statefulset: Any, ordinal: int) -> Node:
     template, metadata = statefulset["spec"]["template"], statefulset["metadata"]
     (container,) = template["spec"]["containers"]
     name, address = f"{metadata['name']}-{ordinal}", f"10.87.10.{ordinal + 1}"
-    fields = {"metadata.name": name, "status.hostIP": address}
-    env: dict[str, str] = {}
-    for variable in container["env"]:
-        if variable.get("valueFrom", {}).get("secretKeyRef", {}).get("optional"):
-            continue
-        if "secretKeyRef" in variable.get("valueFrom", {}):
-            env[variable["name"]] = "secret"
-            continue
-        value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-        for known, replacement in env.items():
-            value = value.replace(f"$({known})", replacement)
-        env[variable["name"]] = value
+    env = environment(container, name, address)
     secrets = next(mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == "secret")
     host = f"{name}.{statefulset['spec']['serviceName']}.{metadata['namespace']}.svc"
     return Node(host, address, template["metadata"]["annotations"]["weft.yml"], f"{secrets}/cluster.key", env)
 
 
 @pytest.mark.usefixtures("kubernetes")
-@pytest.mark.parametrize(("level", "flags"), [("restricted", []), ("privileged", ["--values=all-values.yml"])])
+@pytest.mark.parametrize(("level", "flags"), [("restricted", [IMPORT]), ("privileged", ["--values=all-values.yml"])])
 def test_kubernetes_accepts_manifests_and_pod(level: str, flags: list[str]) -> None:
     run("helm", "lint", "--strict", CHART, IMAGE, *flags)
     run("kubectl", "create", "namespace", level)
@@ -45,6 +37,11 @@ def test_kubernetes_accepts_manifests_and_pod(level: str, flags: list[str]) -> N
     pod["metadata"]["name"] = "weft-0"
     pod["spec"]["volumes"] += [claim["metadata"] | {"emptyDir": {}} for claim in spec["volumeClaimTemplates"]]
     run(*create, stdin=json.dumps(pod))
+    run("kubectl", "create", "--namespace", level, "serviceaccount", "default")
+    for name, job in render_all("Job", *flags).items():
+        pod = job["spec"]["template"] | {"apiVersion": "v1", "kind": "Pod"}
+        pod.setdefault("metadata", {})["name"] = name
+        run(*create, stdin=json.dumps(pod))
 
 
 @pytest.mark.usefixtures("kubernetes")
@@ -54,6 +51,38 @@ def test_scaling_keeps_the_secret_and_the_pods() -> None:
     before = run(*read)
     run("helm", "upgrade", "s", CHART, IMAGE, "--set=replicas=5")
     assert '{"cluster.key":' in before and "containers" in before and run(*read) == before
+
+
+@pytest.mark.usefixtures("kubernetes")
+def test_upgrade_checks_the_configuration() -> None:
+    read = ["kubectl", "get", "statefulset/c-weft", "-o=jsonpath={.metadata.generation}"]
+    run("helm", "install", "c", CHART, IMAGE)
+    assert attempt("helm", "upgrade", "c", CHART, IMAGE, "--set=config.logLevl=debug").returncode != 0
+    assert "did you mean `logLevel`" in LOGS["c-weft-check"] and run(*read) == "1"
+    assert "NOT APPLIED" not in run("helm", "upgrade", "c", CHART, IMAGE, "--set=config.logLevel=debug")
+    assert "config.paths has changed" in run("helm", "upgrade", "c", CHART, IMAGE, "--set=config.paths.cam.record=true")
+    assert run(*read) == "3"
+
+
+@pytest.mark.usefixtures("kubernetes")
+def test_import_job_has_only_the_rights_it_needs() -> None:
+    run("helm", "install", "i-weft", CHART, IMAGE, IMPORT)
+    account = "--as=system:serviceaccount:default:i-weft-import"
+    status = {"observedGeneration": 1} | dict.fromkeys(["replicas", "readyReplicas", "updatedReplicas"], 3)
+    run(
+        "kubectl",
+        "patch",
+        "statefulset/i-weft",
+        "--subresource=status",
+        "--type=merge",
+        "--patch",
+        json.dumps({"status": status}),
+    )
+    (waiting,) = render_all("Job", IMPORT)["weft-import"]["spec"]["template"]["spec"]["initContainers"]
+    run("kubectl", account, *(word.replace("weft", "i-weft") for word in waiting["args"]), "--timeout=30s")
+    may_exec = ["kubectl", account, "auth", "can-i", "create", "--subresource=exec"]
+    assert [attempt(*may_exec, f"pods/{pod}").returncode for pod in ["i-weft-0", "other"]] == [0, 1]
+    assert "weft-import" not in render_all("Job", IMPORT, "--set=partition=2"), "a canary imports nothing"
 
 
 @pytest.mark.parametrize(
@@ -155,6 +184,17 @@ def test_probes_follow_drain_and_quorum(servers: Servers) -> None:
     assert '<turn:10.87.255.1:3478>; rel="ice-server"; username=' in options and '"secret"' not in options
     fault = json.dumps({"peer": "*", "delayMs": 1, "durationSeconds": 1})
     run(*node.inside("curl", "--fail", "http://127.0.0.1:9997/cluster/faults", "--data", fault))
+
+    changed = render("StatefulSet", "--set=config.paths.door.maxReaders=7")
+    (node.folder / "new.yml").write_text(node_of(changed, 0).config)
+    arguments = render_all("Job", IMPORT)["weft-import"]["spec"]["template"]["spec"]["containers"][0]["args"]
+    run(
+        *node.inside(
+            *(word.replace("/etc/weft/weft.yml", "new.yml") for word in arguments[arguments.index("--") + 1 :])
+        )
+    )
+    read_path = nodes[1].inside("curl", "http://127.0.0.1:9997/v3/config/paths/get/door")
+    wait("the imported path", lambda: json.loads(run(*read_path)).get("maxReaders") == 7)
 
     run(*node.inside(*container["lifecycle"]["preStop"]["exec"]["command"]))
     assert probes() == [200, 200, 503]

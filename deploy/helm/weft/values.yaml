@@ -24,7 +24,7 @@ existingSecret: ""
 chaos: false
 
 # Keys of weft.yml. Anyone who can read pods can see them: put passwords in `env`, or hash them.
-# Paths and users are read once, when the cluster forms; change them later with `weft config import`.
+# Paths and users are read once, when the cluster forms. Later changes need `importConfig` or `weft config import`.
 config:
   logStructured: true
   metricsPerSession: false
@@ -40,6 +40,15 @@ config:
     - user: any
       ips: [10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"]
       permissions: [{action: metrics}]
+
+# Runs `weft config check` in a Job before an upgrade, which stops if `config` or `env` is wrong.
+checkConfig: true
+
+# Imports the paths and users in `config` after each upgrade and rollback. This removes those that were added through the API.
+importConfig:
+  enabled: false
+  # An image whose entry point is kubectl, within one minor version of the cluster.
+  image: registry.k8s.io/kubectl:v1.34.1
 
 # The address at which clients reach a specific pod, for WebRTC and for redirects during a drain. May contain $(POD_NAME) and $(HOST_IP).
 publicHost: ""

@@ -138,3 +138,50 @@ resources:
 {{ toYaml . }}
 {{- end }}
 {{- end }}
+
+{{- define "weft.image" -}}
+{{ required "set image.repository to an image built from deploy/Dockerfile" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{- define "weft.podSecurity" -}}
+runAsNonRoot: true
+runAsUser: 10554
+runAsGroup: 10554
+fsGroup: 10554
+# Otherwise each start makes the node's keys readable by the group.
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{/* A node's volumes, except for its claims. The pod must have the annotation `weft.yml`. */}}
+{{- define "weft.volumes" -}}
+- name: config
+  downwardAPI:
+    items: [{path: weft.yml, fieldRef: {fieldPath: "metadata.annotations['weft.yml']"}}]
+- name: secret
+  secret: {secretName: {{ .Values.existingSecret | default (include "weft.name" .) | quote }}, defaultMode: 0440}
+{{- with .Values.volumes }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "weft.volumeMounts" -}}
+- {name: config, mountPath: /etc/weft, readOnly: true}
+- {name: secret, mountPath: /run/secrets/weft, readOnly: true}
+{{- with .Values.volumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "weft.scheduling" -}}
+{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "weft.jobResources" -}}
+requests: {cpu: 50m, memory: 64Mi}
+limits: {memory: 512Mi}
+{{- end }}

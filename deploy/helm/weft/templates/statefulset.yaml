@@ -1,5 +1,4 @@
 {{- $name := include "weft.name" . }}
-{{- $image := required "set image.repository to an image built from deploy/Dockerfile" .Values.image.repository }}
 {{- $scheme := ternary "HTTPS" "HTTP" (default false .Values.config.apiEncryption) }}
 {{- /* `helm upgrade --reuse-values` from an older chart leaves `recordings` unset. */}}
 {{- $recordings := .Values.recordings | default dict }}
@@ -38,14 +37,7 @@ spec:
       enableServiceLinks: false
       # The drain, then 5 s for closing sessions, and a margin.
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10554
-        runAsGroup: 10554
-        fsGroup: 10554
-        # Otherwise each start makes the node's keys readable by the group.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- include "weft.podSecurity" . | nindent 8 }}
       {{- if and $recordings.enabled $recordings.moveImage }}
       # The new volume is mounted over the old folder, which would hide its files and keep their space in use.
       initContainers:
@@ -72,7 +64,7 @@ spec:
       {{- end }}
       containers:
         - name: weft
-          image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "weft.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env: {{- include "weft.env" . | nindent 12 }}
           ports:
@@ -114,20 +106,8 @@ spec:
             {{- if $recordings.enabled }}
             - {name: recordings, mountPath: /var/lib/weft/recordings}
             {{- end }}
-            - {name: config, mountPath: /etc/weft, readOnly: true}
-            - {name: secret, mountPath: /run/secrets/weft, readOnly: true}
-            {{- with .Values.volumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-      volumes:
-        - name: config
-          downwardAPI:
-            items: [{path: weft.yml, fieldRef: {fieldPath: "metadata.annotations['weft.yml']"}}]
-        - name: secret
-          secret: {secretName: {{ .Values.existingSecret | default $name | quote }}, defaultMode: 0440}
-        {{- with .Values.volumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+            {{- include "weft.volumeMounts" . | nindent 12 }}
+      volumes: {{- include "weft.volumes" . | nindent 8 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
@@ -149,11 +129,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "weft.selector" . | nindent 14 }}
-      {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
-      {{- if $value }}
-      {{ $key }}: {{ toJson $value }}
-      {{- end }}
-      {{- end }}
+      {{- include "weft.scheduling" . | trim | nindent 6 }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {{- include "weft.claim" .Values.persistence | nindent 8 }}
