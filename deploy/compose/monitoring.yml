@@ -1,12 +1,13 @@
-# Adds Prometheus, Grafana and an OpenTelemetry collector to the cluster:
+# Adds Prometheus, Grafana, an OpenTelemetry collector and Jaeger to the cluster:
 #
 #     docker-compose -f docker-compose.yml -f monitoring.yml up -d
 #
 # Their ports stay on loopback regardless of WEFT_BIND, because they have no authentication.
 
 x-monitored: &monitored
-  environment: ["OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318"]
   volumes: ["./monitoring/weft.yml:/etc/weft/weft.yml:ro"]
+
+x-collector: &collector OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318
 
 x-tool: &tool
   restart: unless-stopped
@@ -17,10 +18,11 @@ x-tool: &tool
     options: {max-size: 10m, max-file: "3"}
 
 services:
-  a: *monitored
-  b: *monitored
-  c: *monitored
-  d: *monitored
+  # Jaeger tells nodes apart by their service name.
+  a: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-a]}
+  b: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-b]}
+  c: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-c]}
+  d: {<<: *monitored, environment: [*collector, OTEL_SERVICE_NAME=weft-d]}
 
   prometheus:
     <<: *tool
@@ -55,6 +57,12 @@ services:
     image: otel/opentelemetry-collector:0.135.0
     command: [--config=/etc/otelcol/config.yaml]
     volumes: ["./monitoring/collector.yml:/etc/otelcol/config.yaml:ro"]
+
+  # Keeps traces in memory.
+  jaeger:
+    <<: *tool
+    image: jaegertracing/jaeger:2.10.0
+    ports: ["127.0.0.1:16686:16686"]
 
 volumes:
   prometheus:

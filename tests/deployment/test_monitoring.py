@@ -6,6 +6,7 @@ import re
 import shutil
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import yaml
 
@@ -62,7 +63,7 @@ def test_each_compose_version_merges_overlay() -> None:
 def test_overlay_files_are_consistent() -> None:
     merged = services()
     for service in merged.values():
-        assert all(Path(one["source"]).exists() for one in service["volumes"] if one["type"] == "bind")
+        assert all(Path(one["source"]).exists() for one in service.get("volumes", []) if one["type"] == "bind")
     assert load("compose/weft.yml").items() <= load("compose/monitoring/weft.yml").items()
     (provider,) = load("compose/monitoring/dashboards.yml")["providers"]
     assert mounted(merged["grafana"], provider["options"]["path"]) == DEPLOY / "grafana"
@@ -71,6 +72,8 @@ def test_overlay_files_are_consistent() -> None:
         assert set(names) == set(collector[kind])
     port = collector["receivers"]["otlp"]["protocols"]["http"]["endpoint"].removeprefix("0.0.0.0:")
     assert merged["a"]["environment"]["OTEL_EXPORTER_OTLP_ENDPOINT"] == f"http://collector:{port}"
+    assert urlsplit(collector["exporters"]["otlphttp"]["endpoint"]).hostname in merged
+    assert [merged[node]["environment"]["OTEL_SERVICE_NAME"] for node in "abc"] == ["weft-a", "weft-b", "weft-c"]
 
 
 def test_every_alert_fires_when_it_should() -> None:

@@ -1,4 +1,4 @@
-# Logs a line for each span. To keep and search traces, add an exporter for Jaeger, Tempo or another backend.
+# Logs a line for each span, and passes it on to Jaeger. Add an exporter for any other backend.
 receivers:
   otlp:
     protocols:
@@ -6,9 +6,10 @@ receivers:
 
 exporters:
   debug: {verbosity: normal}
+  otlphttp: {endpoint: "http://jaeger:4318"}
 
 service:
   pipelines:
     traces:
       receivers: [otlp]
-      exporters: [debug]
+      exporters: [debug, otlphttp]

@@ -141,7 +141,7 @@ tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 
-# Added to the pod as written.
+# Added to the pod as written. For traces, set OTEL_EXPORTER_OTLP_ENDPOINT, and OTEL_SERVICE_NAME to $(POD_NAME).
 env: []
 volumes: []
 volumeMounts: []
