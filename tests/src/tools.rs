@@ -78,6 +78,11 @@ pub fn turnserver() -> PathBuf {
     named("WEFT_TURNSERVER", "turnserver", "apt-get install coturn")
 }
 
+/// HAProxy, which only ignored tests need.
+pub fn haproxy() -> PathBuf {
+    named("WEFT_HAPROXY", "haproxy", "apt-get install haproxy")
+}
+
 /// libsrt's relay between SRT, UDP and files.
 pub fn srt_live_transmit() -> PathBuf {
     named("WEFT_SRT_LIVE_TRANSMIT", "srt-live-transmit", "apt-get install srt-tools")

@@ -5,6 +5,7 @@ mod config_import;
 mod config_reload;
 mod diagnostics;
 mod error_messages;
+mod haproxy;
 mod log_destinations;
 mod proxy_protocol;
 mod released_data;
