@@ -21,8 +21,9 @@ impl Node {
             return;
         }
         let drained = async {
-            // A local drain cannot fail.
-            let _ = self.control.node().drain(DrainCommand::Begin { deadline_seconds: None }).await;
+            // The deadline limits `drainDelay` to half of the time. A local drain cannot fail.
+            let deadline_seconds = Some(limit.as_secs_f64());
+            let _ = self.control.node().drain(DrainCommand::Begin { deadline_seconds }).await;
             while !self.fabric.is_draining() || self.fabric.occupants() != Occupants::default() {
                 sleep(POLL_INTERVAL).await;
             }
