@@ -156,6 +156,8 @@ impl LocalCluster {
         // The operator's own variables would override the configuration.
         let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
         command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
+        // No load balancer has to notice a drain.
+        command.env("WEFT_DRAINDELAY", "0s");
         command.envs(self.variables.clone()).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
         let spawned = match &self.network {
             Some(network) => network.namespace(node).inside(|| process::spawn_detached(&mut command)).flatten(),
