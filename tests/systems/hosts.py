@@ -16,6 +16,8 @@ class Host:
 
     prefix: list[Word]
     program: Path
+    # The address that nodes listen on; empty for all of IPv4 and IPv6.
+    listen_host: str = ""
 
     def command(self, *arguments: Word, program: Word | None = None) -> list[Word]:
         return [*self.prefix, program or self.program, *arguments]
@@ -79,7 +81,8 @@ def old_linux() -> Host:
 
 
 def arm() -> Host:
-    return Emulated(["qemu-aarch64", "-L", ARM_LIBRARIES], unpack("linux-arm64", WORK / "arm") / "weft")
+    # qemu-user does not know the socket option IPV6_DONTFRAG.
+    return Emulated(["qemu-aarch64", "-L", ARM_LIBRARIES], unpack("linux-arm64", WORK / "arm") / "weft", "0.0.0.0")
 
 
 def wine() -> Wine:

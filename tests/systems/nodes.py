@@ -50,8 +50,8 @@ class Ports:
 
     base: int
 
-    def settings(self) -> dict[str, Any]:
-        return {f"{name}Address": f":{self.base + port}" for name, port in PORTS.items()}
+    def settings(self, host: str = "") -> dict[str, Any]:
+        return {f"{name}Address": f"{host}:{self.base + port}" for name, port in PORTS.items()}
 
     def url(self, protocol: str, rest: str) -> str:
         scheme = protocol if protocol in ("rtsp", "rtsps", "rtmp", "srt") else "http"
@@ -79,7 +79,7 @@ class Node(Ports):
         super().__init__(base)
         self.host, self.processes, self.folder = host, processes, processes.folder / str(base)
         self.folder.mkdir()
-        self.config = self.settings() | {"workers": 2, "paths": {"all_others": {}}} | settings
+        self.config = self.settings(host.listen_host) | {"workers": 2, "paths": {"all_others": {}}} | settings
         self.configure()
 
     def configure(self, **changes: Any) -> None:
