@@ -99,7 +99,14 @@ def wine() -> Wine:
     run(*enter, "/usr/lib/wine/wineserver64", "--wait", cwd=WORK)
     # Services inherit the output of the process that starts Wine, and end with Wine's last other process.
     keep_alive = 'exec "$@" >>"$0" 2>&1 </dev/null &'
-    run("sh", "-c", keep_alive, WORK / "events.log", *host.windows("ping", "-n", "100000", "127.0.0.1"), cwd=WORK)
+    run(
+        "sh",
+        "-c",
+        keep_alive,
+        WORK / "events.log",
+        *host.windows("cmd", "/c", "ping -n 100000 127.0.0.1 >nul"),
+        cwd=WORK,
+    )
     for library in "ws2_32", "iphlpapi":
         add_shim(host.program, library)
     return host

@@ -70,6 +70,17 @@ class Ports:
     def wait_ready(self) -> None:
         wait(f"port {self.base} to be ready", lambda: self.get("api", "/ready"))
 
+    def owner(self, path: str) -> str | None:
+        node: str | None = self.api(f"/v3/paths/get/{path}").get("node")
+        return node
+
+    def move(self, tool: Host, path: str, node: str) -> None:
+        """Makes a node pull a source. It may have been placed there already."""
+        self.wait_online(path)
+        if self.owner(path) != node:
+            run(*tool.command("cluster", "move", path, node, "--api", self.url("api", "")))
+        wait("the move", lambda: self.owner(path) == node)
+
     def wait_online(self, path: str) -> None:
         wait(f"{path} at port {self.base}", lambda: self.api(f"/v3/paths/get/{path}").get("ready"))
 

@@ -10,7 +10,7 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / "tests/.platform-tools"
-DIST = Path(os.environ["WEFT_DIST"])
+DIST = Path(os.environ["DIST"])
 # Removed after the run. Every root folder has it mounted at the same place.
 WORK = Path(os.environ["TMPDIR"])
 

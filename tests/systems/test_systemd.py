@@ -108,9 +108,7 @@ def test_service_drains_on_stop(machine: Machine, linux: Host, processes: Proces
     (machine.root / "opt/my.yml").write_text(json.dumps(PORTS.settings() | member(21000, "/opt/cluster.key")))
     machine.shell("/opt/new/weft service install --config /opt/my.yml && weft service start")
     PORTS.wait_ready()
-    other.wait_online("cam")
-    run(*linux.command("cluster", "move", "cam", "n21000", "--api", other.url("api", "")))
-    wait("the move", lambda: other.api("/v3/paths/get/cam").get("node") == "n21000")
+    other.move(linux, "cam", "n21000")
 
     machine.shell("weft service stop")
     log = machine.shell("journalctl --unit weft --output cat")

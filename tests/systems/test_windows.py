@@ -43,13 +43,12 @@ def test_mixed_cluster_fails_over(windows: Wine, linux: Host, processes: Process
         publisher.kill()
 
     def move_and_kill(owner: str, watcher: str) -> None:
-        run(*linux.command("cluster", "move", "cam", owner, "--api", nodes[watcher].url("api", "")))
-        wait("the move", lambda: nodes[watcher].api("/v3/paths/get/cam").get("node") == owner)
+        nodes[watcher].move(linux, "cam", owner)
         source = ["-rtsp_transport", "tcp", "-i", nodes[watcher].url("rtsp", "/cam")]
         reader, log = processes.start(*FFMPEG, *source, "-map", "0:v", "-flush_packets", "1", "-f", "framecrc", "-")
         wait("frames", lambda: log.read_text().count("\n") > 30)
         nodes[owner].process.kill()
-        wait("another owner", lambda: nodes[watcher].api("/v3/paths/get/cam").get("node") not in (owner, None))
+        wait("another owner", lambda: nodes[watcher].owner("cam") not in (owner, None))
         before = log.read_text().count("\n")
         wait("frames after the failover", lambda: log.read_text().count("\n") > before + 45)
         assert reader.poll() is None
@@ -105,6 +104,22 @@ def test_hooks_end_with_their_descendants(windows: Wine, processes: Processes) -
     wait("the grandchild", lambda: is_running("n 777"))
     node.process.kill()
     wait("the job to end with the node", lambda: not is_running("n 777"))
+
+
+def test_only_the_hook_publishes_without_a_password(windows: Wine, processes: Processes) -> None:
+    users = [{"user": "any", "permissions": [{"action": "api"}]}]
+    paths = {"cam": {"runOnInit": r"cmd /c .\announce.exe hook.txt"}}
+    node = Node(windows, processes, 21000, authInternalUsers=users, paths=paths)
+    source = Path(__file__).with_name("announce.c")
+    run("x86_64-w64-mingw32-gcc", "-Wall", "-Werror", "-o", "announce.exe", source, "-lws2_32", cwd=node.folder)
+
+    def status(name: str) -> str:
+        return wait(name, lambda: (node.folder / name).exists() and (node.folder / name).read_text() or None).split()[1]
+
+    node.start()
+    assert status("hook.txt") == "200"
+    processes.start(*windows.windows(node.folder / "announce.exe", "stranger.txt"), cwd=node.folder)
+    assert status("stranger.txt") == "401"
 
 
 def test_multicast_source(windows: Wine, processes: Processes) -> None:

@@ -17,8 +17,8 @@ use windows_sys::Win32::System::JobObjects::{
     JobObjectExtendedLimitInformation, QueryInformationJobObject, SetInformationJobObject, TerminateJobObject,
 };
 use windows_sys::Win32::System::Threading::{
-    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, OpenProcess, OpenThread, PROCESS_QUERY_LIMITED_INFORMATION,
-    ResumeThread, THREAD_SUSPEND_RESUME,
+    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, OpenProcess, OpenThread, PROCESS_QUERY_INFORMATION, ResumeThread,
+    THREAD_SUSPEND_RESUME,
 };
 
 use super::port_table;
@@ -153,7 +153,7 @@ impl ProcessGroupId {
 
 fn open_process(pid: u32) -> io::Result<OwnedHandle> {
     // SAFETY: the call takes only numbers, and returns a new handle.
-    unsafe { owned(OpenProcess(PROCESS_QUERY_LIMITED_INFORMATION, 0, pid)) }
+    unsafe { owned(OpenProcess(PROCESS_QUERY_INFORMATION, 0, pid)) }
 }
 
 /// Resumes a process that was created suspended. The standard library does not expose its thread's handle.
