@@ -200,7 +200,7 @@ fn kicked_viewer_refused_on_all_nodes() {
         items.iter().map(|item| item["id"].as_str().unwrap_or_default().to_owned()).collect::<Vec<_>>()
     };
     let ids = sessions(&cluster);
-    assert!(ids.len() == 3 && ids.iter().all(|id| *id == ids[0]), "one viewer on three nodes: {ids:?}");
+    assert_eq!(ids.len(), 1, "a viewer of three nodes is listed once: {ids:?}");
     let kicked = cluster.nodes[1].send("POST", &format!("/v3/hlssessions/kick/{}", ids[0]), &Value::Null);
     assert_eq!(kicked.status, 200, "{}", kicked.body);
     assert_eq!(statuses(), [401, 401, 401]);
