@@ -12,7 +12,7 @@ use super::snapshot::narrow;
 /// What a node cannot do on this system, for the start of its log.
 pub const LIMITATIONS: Option<&str> = Some(
     "on Windows there are no sources on Unix sockets and no reload signal (saving the file reloads it), and one \
-     worker serves all clients of an SRT port",
+     worker receives all datagrams of a UDP port",
 );
 
 /// The host name.
