@@ -17,7 +17,7 @@ impl ReloadSignal {
 
     /// Never returns.
     pub async fn received(&mut self) {
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 
