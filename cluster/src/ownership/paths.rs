@@ -51,7 +51,7 @@ pub struct Paths {
     index: PathIndex,
     /// The paths that the last entry changed.
     changed: Vec<PathName>,
-    /// Those of them that lost an owner, with its claim.
+    /// The changed paths that lost an owner, with that owner's claim.
     displaced: Vec<(PathName, ClaimId)>,
 }
 

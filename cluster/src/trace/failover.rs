@@ -23,7 +23,7 @@ static PEERS: Mutex<BTreeMap<NodeId, PeerSilence>> = Mutex::new(BTreeMap::new())
 /// The paths that lost their owner and have not had a frame since, as long as this node may be the next owner.
 static OUTAGES: Mutex<BTreeMap<PathName, Outage>> = Mutex::new(BTreeMap::new());
 
-/// What has happened since a peer's last heartbeat.
+/// The events since a peer's last heartbeat.
 #[derive(Clone, Copy, Debug)]
 struct PeerSilence {
     incarnation: u64,

@@ -49,7 +49,7 @@ pub(super) struct SessionUrl {
     is_publisher: bool,
 }
 
-/// What a client wants of its session.
+/// A client's request to its session.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum SessionAction {

@@ -16,7 +16,7 @@ const REUSE_FOR: Duration = Duration::from_millis(200);
 
 type ReadinessCheck = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
-/// What a load balancer asks.
+/// A load balancer's health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HealthProbe {
     /// Whether the process serves HTTP.

@@ -1,4 +1,4 @@
-//! What a load balancer without sticky sessions needs from the nodes behind it.
+//! Nodes behind a load balancer without sticky sessions.
 
 use std::net::SocketAddr;
 use std::process::Command;

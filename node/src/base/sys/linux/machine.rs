@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// What a node cannot do on this system, for the start of its log.
+/// The limitations of this system, which a node logs at startup.
 pub const LIMITATIONS: Option<&str> = None;
 
 /// The host name.

@@ -9,7 +9,7 @@ use windows_sys::Win32::System::SystemInformation::{
 
 use super::snapshot::narrow;
 
-/// What a node cannot do on this system, for the start of its log.
+/// The limitations of this system, which a node logs at startup.
 pub const LIMITATIONS: Option<&str> = Some(
     "on Windows there are no sources on Unix sockets and no reload signal (saving the file reloads it), and one \
      worker receives all datagrams of a UDP port",
