@@ -69,8 +69,9 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 ///
 /// - Level 2: HLS viewer tokens are valid from any address.
 /// - Level 3: edge nodes, and the record of which node reached a source.
+/// - Level 4: configuration changes by path, and more than 64 members.
 pub fn levels() -> (u32, u32) {
-    let (lowest, highest) = (1, SITES_LEVEL);
+    let (lowest, highest) = (1, SCALE_LEVEL);
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
     (lowest, highest)
@@ -81,6 +82,9 @@ pub const ROAMING_LEVEL: u32 = 2;
 
 /// The first level with edge nodes. A node that supports it also handles link reports and forwarded calls.
 pub const SITES_LEVEL: u32 = 3;
+
+/// The first level for large clusters: entries that change single paths of the configuration, and more edges.
+pub const SCALE_LEVEL: u32 = 4;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {
