@@ -315,7 +315,7 @@ impl Viewer {
                 self.check_parts(list, segment);
             }
         }
-        self.check_dates(list);
+        Self::check_dates(list);
         if let Some(target) = list.part_target {
             let control = |key: &str| list.control[key].parse::<f64>().expect("a number");
             assert_eq!(list.control["CAN-BLOCK-RELOAD"], "YES");
@@ -342,12 +342,14 @@ impl Viewer {
     }
 
     /// Without a discontinuity, each segment must start when the previous one ends.
-    fn check_dates(&self, list: &Playlist) {
+    fn check_dates(list: &Playlist) {
         for pair in list.segments.windows(2).filter(|pair| !pair[1].discontinuity) {
             let (Some(first), Some(second)) = (pair[0].date, pair[1].date) else { panic!("segments without date") };
             // The time of day wraps at midnight.
             let Some(between) = second.checked_sub(first) else { continue };
-            assert!((between as f64 - pair[0].duration * 1_000.0).abs() < 2.0, "{pair:?}");
+            let jump = between as f64 - pair[0].duration * 1_000.0;
+            let (name, all) = (bare(&pair[1].uri), &list.segments);
+            assert!(jump.abs() < 2.0, "the date jumps by {jump:.1} ms before {name}:\n{}", timeline(all));
         }
     }
 
@@ -395,6 +397,16 @@ impl Viewer {
         assert!(*before == answer.body, "{uri} has two contents, of {} and {} bytes", before.len(), answer.body.len());
         answer.body
     }
+}
+
+/// Describes the segments of a playlist, one short line each.
+fn timeline(segments: &[Segment]) -> String {
+    let line = |segment: &Segment| {
+        let Segment { uri, date, duration, discontinuities, gap, .. } = segment;
+        let date = date.map_or_else(|| "no date".to_owned(), |date| format!("at {date} ms"));
+        format!("{} {date}, {duration} s, discontinuities before: {discontinuities}, gap: {gap}\n", bare(uri))
+    };
+    segments.iter().map(line).collect()
 }
 
 /// Strips the session query from a URI.

@@ -7,10 +7,13 @@ use proptest::prelude::*;
 use super::tests::{LIMITS, TestEntry, h264, tracks, unit};
 use super::*;
 use crate::id::Epoch;
-use crate::media::marks::{Cadence, Lead, Numbers, Stamper};
-use crate::time::ClockRate;
+use crate::media::marks::{Cadence, Lead, Numbers, Stamper, Zero};
+use crate::time::{ClockRate, WallClock};
 
 const FRAME_MICROS: i64 = 40_000;
+
+/// The most that an owner corrects the wall clock at path time zero from one segment to the next.
+const SLEW_MICROS_MAX: i64 = 900;
 
 /// The entries of one publisher in one epoch, and the numbers that the next publisher continues from.
 struct EpochLog {
@@ -34,13 +37,28 @@ fn owned(epoch: u64, from_micros: i64, frames: i64, gop: i64, (numbers, next): (
     EpochLog { epoch: Epoch(epoch), entries, numbers: stamper.numbers() }
 }
 
+impl EpochLog {
+    /// Dates the segments as an owner does that corrects its clock by `slew_micros` with each one.
+    fn dated(mut self, slew_micros: i64) -> Self {
+        let marks = self.entries.iter_mut().filter_map(|entry| entry.marks.as_mut()?.segment.as_mut());
+        for (n, mark) in (1..).zip(marks) {
+            mark.zero = Zero::new(WallClock::from_unix_micros(n * slew_micros));
+        }
+        self
+    }
+}
+
+fn date_micros(segment: &Segment) -> i64 {
+    segment.mark.zero.wall().map_or(0, WallClock::unix_micros) + segment.start_micros
+}
+
 /// Checks that one node's successive playlists are consistent.
 #[derive(Default)]
 struct StrictViewer {
     /// The media sequence, the discontinuity sequence and the number of the next segment.
     last: Option<(u64, u64, u64)>,
-    /// By segment number: file ID, discontinuities, start, duration, and whether it is a gap.
-    known: BTreeMap<u64, (u64, u64, i64, i64, bool)>,
+    /// By segment number: file ID, discontinuities, start and date, duration, and whether it is a gap.
+    known: BTreeMap<u64, (u64, u64, [i64; 2], i64, bool)>,
     target: Option<u32>,
 }
 
@@ -60,7 +78,7 @@ impl StrictViewer {
         assert_eq!(*self.target.get_or_insert(window.target_seconds()), window.target_seconds());
         for segment in &listed {
             let duration = segment.duration_micros.unwrap();
-            let place = (segment.place.discontinuities, segment.start_micros, duration);
+            let place = (segment.place.discontinuities, [segment.start_micros, date_micros(segment)], duration);
             let now = (segment.whole_id(), place.0, place.1, place.2, segment.is_gap(0));
             assert_eq!(*self.known.entry(segment.mark.number).or_insert(now), now, "segment {}", segment.mark.number);
             assert!(duration > 0);
@@ -76,6 +94,8 @@ impl StrictViewer {
                 "{between} us gap before {}, without a discontinuity",
                 pair[1].mark.number
             );
+            let jump = date_micros(pair[1]) - date_micros(pair[0]) - pair[0].duration_micros.unwrap();
+            assert!(is_break || jump.abs() < 1_000, "the date jumps by {jump} us before {}", pair[1].mark.number);
         }
     }
 }
@@ -120,6 +140,13 @@ impl TestNode {
         }
     }
 
+    /// Reports that the relay lost units of `epoch`.
+    fn miss(&mut self, epoch: Epoch) {
+        let mut cuts = Vec::new();
+        self.segmenter.missed(epoch, &mut cuts);
+        cuts.into_iter().for_each(|cut| self.window.take(cut));
+    }
+
     fn ask(&mut self, others: Option<&Window>) {
         while let Some(number) = self.window.hole() {
             match others.and_then(|all| all.segment(number)).filter(|segment| self.window.takes(segment)) {
@@ -137,7 +164,7 @@ fn takeover(cut: i64, ahead: i64, gops: [i64; 2]) -> (EpochLog, EpochLog, Window
     let first = owned(1, 0, cut, gops[0], (begun, false));
     // Not aligned with the first epoch's frames.
     let from_micros = (cut - 1) * FRAME_MICROS + 207_000;
-    let second = owned(2, from_micros, 400 + ahead, gops[1], (first.numbers, true));
+    let second = owned(2, from_micros, 400 + ahead, gops[1], (first.numbers, true)).dated(-SLEW_MICROS_MAX);
     let mut others = TestNode::new(WindowLimits { listed: 100 }, 1);
     others.take(first.epoch, &first.entries, None);
     others.take(second.epoch, &second.entries, None);
@@ -183,9 +210,7 @@ proptest! {
         let hole = lost.map_or(0..0, |(from, count)| from..from + count);
         node.take(second.epoch, &received[..hole.start], Some(&others));
         if !hole.is_empty() {
-            let mut cuts = Vec::new();
-            node.segmenter.missed(second.epoch, &mut cuts);
-            cuts.into_iter().for_each(|cut| node.window.take(cut));
+            node.miss(second.epoch);
         }
         node.take(second.epoch, &received[hole.end..], Some(&others));
         node.ask(Some(&others));
@@ -200,6 +225,51 @@ proptest! {
         let is_lone = |segment: &&Segment| segment.id == 1 && others.segment(segment.mark.number).is_none_or(|one| one.id != 1);
         prop_assert_eq!(shared.iter().find(is_lone), None);
     }
+}
+
+/// The standby's owner corrects its clock while the isolated one does not, so their dates drift apart.
+#[test]
+fn dates_are_continuous_after_partition() {
+    let mut gaps = 0;
+    for cut in (50..75).step_by(4) {
+        let (_, second, others) = takeover(cut, 0, [25, 25]);
+        for (alone, late) in (25..125).step_by(7).flat_map(|alone| [(alone, 0), (alone, 25), (alone, 50)]) {
+            for peers in [Some(&others), None] {
+                let mut node = TestNode::new(LIMITS, 1);
+                let own = owned(1, 0, cut + alone, 25, (Numbers::default(), false));
+                node.take(own.epoch, &own.entries, None);
+                let resumes = after(&second, (cut + alone + late) * FRAME_MICROS);
+                node.take(second.epoch, &second.entries[resumes..][..60], peers);
+                gaps += node.viewer.known.values().filter(|known| known.4).count();
+            }
+        }
+    }
+    assert!(gaps > 100, "only {gaps} gaps were listed");
+}
+
+/// The owner's corrections during a relay's outage are spread over the gaps, which keep their dates until they expire.
+#[test]
+fn dates_are_continuous_across_gaps() {
+    let log = owned(1, 0, 800, 25, (Numbers::default(), false)).dated(SLEW_MICROS_MAX);
+    for lost in (10..150).step_by(20) {
+        let mut node = TestNode::new(LIMITS, 1);
+        node.take(log.epoch, &log.entries[..60], None);
+        node.miss(log.epoch);
+        node.take(log.epoch, &log.entries[60 + lost..], None);
+        assert!(node.viewer.known.values().any(|known| known.4), "no gap after losing {lost} frames");
+    }
+}
+
+/// A publisher's absence during a relay's outage lies at the discontinuity, not after the gaps.
+#[test]
+fn absence_among_gaps_precedes_discontinuity() {
+    let first = owned(1, 0, 100, 25, (Numbers::default(), false));
+    let second = owned(1, 20_000_000, 500, 25, (first.numbers, true)).dated(SLEW_MICROS_MAX);
+    let mut node = TestNode::new(LIMITS, 1);
+    node.take(first.epoch, &first.entries[..60], None);
+    node.miss(first.epoch);
+    node.take(second.epoch, &second.entries[50..], None);
+    assert_eq!(node.viewer.known.values().filter(|known| known.4).count(), 4);
 }
 
 /// A segment between the last local one and the resumed stream is fetched from a peer, with its discontinuity.
@@ -247,9 +317,7 @@ fn broken_segment_takes_name_from_peers() {
     let (first, second, others) = takeover(75, 0, [25, 25]);
     let mut node = TestNode::new(LIMITS, 9);
     node.take(first.epoch, &first.entries[..60], None);
-    let mut cuts = Vec::new();
-    node.segmenter.missed(first.epoch, &mut cuts);
-    cuts.into_iter().for_each(|cut| node.window.take(cut));
+    node.miss(first.epoch);
     assert_eq!(node.window.held_back(), Some(2), "held back while still in progress");
     node.take(second.epoch, &second.entries[..30], None);
     assert_eq!((node.window.segment(2).unwrap().whole_id(), node.window.hole()), (1, Some(2)));

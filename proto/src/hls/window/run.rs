@@ -9,6 +9,8 @@ use super::segment::DiscontinuityCount;
 use super::{Segment, Window};
 use crate::id::Epoch;
 use crate::media::SegmentMark;
+use crate::media::marks::Zero;
+use crate::time::WallClock;
 
 /// The allowed overlap when the same publisher continues in a new epoch. The interrupted segment's end is only an
 /// estimate, because its last unit's duration is copied from the previous unit.
@@ -93,6 +95,25 @@ impl Window {
             };
             self.segments[at].place = place;
         }
+        self.date_placeholders();
+    }
+
+    /// Dates the placeholders so that dates jump only at a discontinuity. Their neighbours may disagree about the wall
+    /// clock at path time zero, because an owner corrects it with each segment.
+    fn date_placeholders(&mut self) {
+        let known: Vec<usize> = (0..self.segments.len()).filter(|at| self.segments[*at].tracks.is_some()).collect();
+        for pair in known.windows(2) {
+            let (before, next) = (pair[0], pair[1]);
+            let (from, to) = (self.segments[before].mark.zero, self.segments[next].mark.zero);
+            let first_break = (before + 1..=next).find(|at| self.segments[*at].place.breaks > 0);
+            for at in before + 1..next {
+                self.segments[at].mark.zero = match first_break {
+                    Some(first_break) if at < first_break => from,
+                    Some(_) => to,
+                    None => interpolate(from, to, at - before, next - before),
+                };
+            }
+        }
     }
 
     /// Divides each unaccounted time span evenly among the segments whose duration is unknown.
@@ -111,13 +132,12 @@ impl Window {
             let from_micros = before.filter(|_| first.tracks.is_none()).unwrap_or(first.start_micros);
             let each = (next.start_micros - from_micros) / count as i64;
             let each = each.min(longest).max(GAP_MICROS_MIN);
-            // Time beyond their maximum duration goes before them, so that they follow a discontinuity.
-            let from_micros = match first.tracks {
-                Some(_) => from_micros,
-                None => from_micros.max(next.start_micros - each * count as i64),
-            };
+            // Time beyond their maximum duration goes before the placeholders, so that it lies at their discontinuity.
+            let placeholders_from = from_micros.max(next.start_micros - each * count as i64);
             for (n, segment) in (0..).zip(self.segments.range_mut(at..at + count)) {
-                segment.start_micros = from_micros + each * n;
+                if segment.tracks.is_none() {
+                    segment.start_micros = placeholders_from + each * n;
+                }
                 segment.duration_micros = Some(each);
             }
             at += count;
@@ -150,6 +170,13 @@ impl Window {
         });
         joints.next().unwrap_or(0)
     }
+}
+
+/// Returns the value after `step` of `steps` equal steps between two stamps.
+fn interpolate(from: Zero, to: Zero, step: usize, steps: usize) -> Zero {
+    let (Some(start), Some(end)) = (from.wall(), to.wall()) else { return from };
+    let each = (end.unix_micros() - start.unix_micros()) / steps as i64;
+    Zero::new(WallClock::from_unix_micros(start.unix_micros() + each * step as i64))
 }
 
 const fn allowed_overlap(before: SegmentMark, next: SegmentMark) -> i64 {
