@@ -69,6 +69,9 @@ impl HttpHandler for PlaybackHandler {
     type Body = Body;
 
     async fn answer(self: Rc<Self>, request: Request<Incoming>, peer: SocketAddr, secure: bool) -> Response {
+        if let Some(probe) = http::HealthProbe::at(request.uri().path()) {
+            return self.services.probes.answer(probe).await.map(Body::new);
+        }
         let (head, config) = (request.into_parts().0, self.services.config.load_full());
         let trusted_proxies =
             config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();

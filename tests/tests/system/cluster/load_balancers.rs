@@ -14,24 +14,31 @@ fn status(address: SocketAddr, method: &str, url: &str) -> u16 {
     http::fetch(address, method, url, "", 20).expect("a response").status
 }
 
-/// Returns the status of a probe on the HLS port and on the WebRTC port.
-fn probe(node: &Node, url: &str) -> [u16; 2] {
-    [status(node.hls_address(), "GET", url), status(node.webrtc_address(), "OPTIONS", url)]
+/// Returns the status of a probe on the HLS port, the WebRTC port and the playback port.
+fn probe(node: &Node, playback: SocketAddr, url: &str) -> [u16; 3] {
+    [
+        status(node.hls_address(), "GET", url),
+        status(node.webrtc_address(), "OPTIONS", url),
+        status(playback, "GET", url),
+    ]
 }
 
 #[test]
 fn media_ports_report_readiness() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()));
-    cluster.wait("a to be ready", |cluster| probe(&cluster.nodes[0], "/~ready") == [200; 2]);
+    let playback = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
+    let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols());
+    let a = a.with_variable("WEFT_PLAYBACK", "yes").with_variable("WEFT_PLAYBACKADDRESS", &playback.to_string());
+    let mut cluster = Cluster::with(&[a, b, c]);
+    cluster.wait("a to be ready", |cluster| probe(&cluster.nodes[0], playback, "/~ready") == [200; 3]);
     for (request, expected) in [("drain", 503), ("undrain", 200)] {
         assert_eq!(cluster.nodes[0].send("POST", &format!("/cluster/nodes/a/{request}"), &json!({})).status, 200);
-        cluster.wait(request, |cluster| probe(&cluster.nodes[0], "/~ready") == [expected; 2]);
+        cluster.wait(request, |cluster| probe(&cluster.nodes[0], playback, "/~ready") == [expected; 3]);
     }
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    cluster.wait("a to lose the quorum", |cluster| probe(&cluster.nodes[0], "/~ready") == [503; 2]);
-    assert_eq!(probe(&cluster.nodes[0], "/~health"), [200; 2]);
+    cluster.wait("a to lose the quorum", |cluster| probe(&cluster.nodes[0], playback, "/~ready") == [503; 3]);
+    assert_eq!(probe(&cluster.nodes[0], playback, "/~health"), [200; 3]);
 }
 
 #[test]
