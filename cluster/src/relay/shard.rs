@@ -362,6 +362,8 @@ pub(super) fn server_config(identity: &TlsIdentity) -> io::Result<ServerConfig> 
     config.transport_config(transport());
     // A moved peer's packets could reach another shard. It connects again instead.
     config.migration(false);
+    // As on the control port: quinn warns about address tokens that come back out of order.
+    config.validation_token.sent(0);
     Ok(config)
 }
 
