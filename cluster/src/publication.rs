@@ -86,7 +86,8 @@ impl Publication {
         if let Some(wait) = self.first_frame.take() {
             wait.finish("first frame", self.path());
             if self.is_active() {
-                failover::path_resumed(self.path());
+                let since_relayed = self.slot.target.lock().stream.since_relayed(self.registry.now());
+                failover::path_resumed(self.path(), since_relayed);
             }
         }
         let (now, wall) = self.registry.clocks();

@@ -90,7 +90,7 @@ impl PathActor {
         info!(%path, epoch, kind = slot.info.kind, session = slot.info.id, units, "a standby has taken over");
         METRICS.takeovers.inc();
         Trace::Path(path).span("takeover").session(slot.info.kind, &slot.info.id).epoch(stream.epoch());
-        failover::path_resumed(path);
+        failover::path_resumed(path, stream.since_relayed(now));
         // In this order, another thread always finds the publisher in at least one of the two places.
         *self.shared.publisher.lock() = Some(slot);
         self.shared.standbys.lock().retain(|slot| slot.id != id);

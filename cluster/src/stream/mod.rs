@@ -78,6 +78,8 @@ pub struct Stream {
     skew_micros: AtomicI64,
     /// The wall clock at path time zero as last stamped, in Unix microseconds.
     zero_micros: AtomicI64,
+    /// When a relayed unit was last appended, in microseconds of the monotonic clock; 0 before the first.
+    relayed_micros: AtomicU64,
     log: Mutex<Log>,
     writer: Mutex<Writer>,
     tracks: RwLock<Option<Tracks>>,
@@ -118,6 +120,7 @@ impl Stream {
             origin: Mutex::new(origin),
             skew_micros: AtomicI64::new(origin.skew_micros()),
             zero_micros: AtomicI64::new(origin.wall().unix_micros()),
+            relayed_micros: AtomicU64::new(0),
             log: Mutex::new(Log::new(settings.log)),
             writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
             tracks: RwLock::new(None),

@@ -68,6 +68,7 @@ impl Stream {
                 let entry = entry(unit, *generation, now);
                 writer.follow(&entry);
                 self.note_zero(&entry);
+                self.relayed_micros.store(now.micros(), Ordering::Relaxed);
                 tracks = Some(entry.tracks.clone());
                 log.push(Arc::new(entry));
             }
@@ -84,6 +85,12 @@ impl Stream {
             self.budget.enforce();
         }
         Ok(())
+    }
+
+    /// The time since a relayed unit was last appended.
+    pub(crate) fn since_relayed(&self, now: Now) -> Option<Duration> {
+        let micros = self.relayed_micros.load(Ordering::Relaxed);
+        (micros > 0).then(|| now.since(Now::from_micros(micros)))
     }
 
     /// Records the live edge that a parent measured `before` ago. New readers start at that edge.

@@ -1,7 +1,7 @@
 //! The trace of a failed node: a root from the leader, and an `outage` for each path from its new owner.
 //!
-//! The new owner measures all steps on its own clock. It has no timestamp of the last frame unless it relayed the path,
-//! so the outage starts at the failed node's last heartbeat. Nothing is kept unless spans are recorded.
+//! The new owner measures all steps on its own clock. The outage starts at the last frame that was relayed to it. If it
+//! was not receiving the path, the failed node's last heartbeat stands in for that frame. Nothing is kept unless spans are recorded.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -23,6 +23,9 @@ static PEERS: Mutex<BTreeMap<NodeId, PeerSilence>> = Mutex::new(BTreeMap::new())
 /// The paths that lost their owner and have not had a frame since, as long as this node may be the next owner.
 static OUTAGES: Mutex<BTreeMap<PathName, Outage>> = Mutex::new(BTreeMap::new());
 
+/// A frame that precedes the last heartbeat by more than this says nothing about the failure: its relay had ended.
+const LAST_FRAME_AGE_MAX: Duration = Duration::from_secs(1);
+
 /// The events since a peer's last heartbeat.
 #[derive(Clone, Copy, Debug)]
 struct PeerSilence {
@@ -41,9 +44,19 @@ struct PeerSilence {
 #[derive(Clone, Copy, Debug)]
 struct Outage {
     failed: NodeProcess,
-    began: Instant,
+    heard: Instant,
     detected: Instant,
     committed: Instant,
+}
+
+impl Outage {
+    /// Returns what marks the start, and the times at which detection, commit and takeover began.
+    fn steps(self, last_frame: Option<Instant>) -> (&'static str, [Instant; 3]) {
+        let last_frame = last_frame.filter(|at| *at + LAST_FRAME_AGE_MAX >= self.heard);
+        let (since, began) = last_frame.map_or(("last heartbeat", self.heard), |at| ("last frame", at));
+        // Media can outlast the heartbeats.
+        (since, [began, self.detected.max(began), self.committed.max(began)])
+    }
 }
 
 /// Records a peer's heartbeat.
@@ -108,7 +121,7 @@ pub(crate) fn path_lost(path: &PathName, failed: NodeProcess) {
     with_peer(failed, |peer| {
         let committed = Instant::now();
         let detected = peer.voted_down.or(peer.suspected).unwrap_or(committed);
-        OUTAGES.lock().insert(path.clone(), Outage { failed, began: peer.heard, detected, committed });
+        OUTAGES.lock().insert(path.clone(), Outage { failed, heard: peer.heard, detected, committed });
     });
 }
 
@@ -118,10 +131,14 @@ pub(crate) fn path_settled(path: &PathName) {
 }
 
 /// Records the outage of a path, if it had one, now that a publisher on this node feeds it.
-pub(crate) fn path_resumed(path: &PathName) {
-    let Some(Outage { failed, began, detected, committed }) = OUTAGES.lock().remove(path) else { return };
+/// `since_relayed` is the time since the path's last frame from another node.
+pub(crate) fn path_resumed(path: &PathName, since_relayed: Option<Duration>) {
+    let Some(lost @ Outage { failed, .. }) = OUTAGES.lock().remove(path) else { return };
+    let (since, [began, detected, committed]) =
+        lost.steps(since_relayed.and_then(|ago| Instant::now().checked_sub(ago)));
     let trace = trace_of(failed);
-    let outage = trace.path_span("outage", path).named("outage", path).set("weft.peer", failed.0);
+    let outage =
+        trace.path_span("outage", path).named("outage", path).set("weft.peer", failed.0).set("weft.since", since);
     let outage = outage.link(Trace::Path(path)).fail("no media: the path lost its node").took(began.elapsed());
     let Some(key) = outage.key() else { return };
     let steps =
@@ -133,4 +150,21 @@ pub(crate) fn path_resumed(path: &PathName) {
 
 fn with_peer<R>((node, incarnation): NodeProcess, change: impl FnOnce(&mut PeerSilence) -> R) -> Option<R> {
     PEERS.lock().get_mut(&node).filter(|peer| peer.incarnation == incarnation).map(change)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outage_starts_at_last_frame() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let outage = Outage { failed: (NodeId(1), 1), heard: at(5000), detected: at(5200), committed: at(5300) };
+        assert_eq!(outage.steps(Some(at(4900))), ("last frame", [4900, 5200, 5300].map(at)));
+        assert_eq!(outage.steps(Some(at(5250))), ("last frame", [5250, 5250, 5300].map(at)));
+        for unrelated in [None, Some(at(0))] {
+            assert_eq!(outage.steps(unrelated), ("last heartbeat", [5000, 5200, 5300].map(at)));
+        }
+    }
 }

@@ -92,6 +92,7 @@ impl Trace<'_> {
                 weft.entry = Empty,
                 weft.result = Empty,
                 weft.reason = Empty,
+                weft.since = Empty,
                 weft.revision = Empty,
                 weft.count = Empty,
             )

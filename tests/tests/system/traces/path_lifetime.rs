@@ -8,6 +8,7 @@ use weft_tests::cluster::Cluster;
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
 use weft_tests::media::{Audio, Media, Video};
+use weft_tests::numbered::StrictReader;
 use weft_tests::urls::Urls as _;
 use weft_tests::{assert_timing, wait};
 
@@ -54,6 +55,19 @@ fn trace_spans_three_nodes_and_failover() {
     let everything = format!("{:?}", collector.spans());
     assert!(!everything.contains("hunter2") && !everything.contains("place."), "{everything}");
     print_figure(&collector.to_string());
+}
+
+#[test]
+fn outage_starts_at_last_relayed_frame() {
+    let _limit = Deadline::seconds(120);
+    let collector = Collector::start();
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| collector.node(name, "grpc")));
+    let _publishers = [cluster.publish_numbered(0, "cam", 1), cluster.publish_numbered(1, "cam?standby=1", 2)];
+    cluster.wait_standby("cam", 1);
+    let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");
+    reader.read_from(1, 10).unwrap();
+    cluster.nodes[0].kill();
+    assert_eq!(attribute(&collector.wait("failover from a > outage cam@b"), "weft.since"), "last frame");
 }
 
 /// Asserts that promoting the standby and declaring the node down share a trace, and that the steps fill the outage.
