@@ -74,10 +74,18 @@ async fn handle_incoming(
     from: SocketAddr,
     permit: HandshakePermit,
 ) {
-    let met = timeout(HANDSHAKE_DEADLINE, accept_peer(&shared, &acceptor, stream)).await;
+    let meeting = async {
+        // A client that closes without sending anything only checks the port, as `weft doctor` and load balancers do.
+        if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
+            return Ok(None);
+        }
+        accept_peer(&shared, &acceptor, stream).await.map(Some)
+    };
+    let met = timeout(HANDSHAKE_DEADLINE, meeting).await;
     drop(permit);
     match met.unwrap_or(Err(ConnectionRefusal::Deadline)) {
-        Ok((hello, stream)) => hold(&shared, hello, stream).await,
+        Ok(Some((hello, stream))) => hold(&shared, hello, stream).await,
+        Ok(None) => {}
         Err(refusal) => shared.refusal_log.note(refusal, from, "lifeline"),
     }
 }

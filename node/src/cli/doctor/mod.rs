@@ -8,6 +8,8 @@ mod data_folder;
 mod firewall;
 mod machine;
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 
 use super::args::{API_DEFAULT, ApiArgs};
@@ -17,7 +19,7 @@ use super::{local_node, refuse, say};
 use crate::app;
 use crate::base::exit::Exit;
 use crate::base::sys::resources::HAS_KERNEL_LIMITS;
-use crate::config::{Config, LoadSource};
+use crate::config::{Config, LoadSource, LoadedConfig};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -41,6 +43,9 @@ struct CheckResult {
 
 const FIREWALL: &str = "firewall";
 
+const OTHER_NODE: &str = "not checked: the node at `--api` runs with other settings or as another user; \
+    run this as its user, with its `--config`, `--data` and port flags";
+
 /// Fails if any check finds an error.
 pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let loaded = match Config::load(source) {
@@ -48,15 +53,18 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
         Err(errors) => return refuse(&errors),
     };
     let config = &loaded.config;
-    let is_named = loaded.settings.is_set("dataDir");
-    let found = local_node::folders(source).into_iter().find(|folder| !is_named && folder.is_dir());
-    let folder = found.unwrap_or_else(|| config.data_dir.clone());
-    let node = machine::running_node(config, &folder);
-    let asks_node = node.is_some() && config.api.enabled || api.api != API_DEFAULT;
-    if api.api == API_DEFAULT {
+    let (folder, node) = find_node(&loaded, source);
+    let is_api_named = api.api != API_DEFAULT;
+    let asks_node = node.is_some() && config.api.enabled || is_api_named;
+    if !is_api_named {
         api.api = addresses::own_api(config);
     }
+    let is_api_here = api.api.parse().is_ok_and(|url| local_node::address(&url).is_some());
     let api = ApiClient::new(api, source);
+    // The configuration does not describe the node that the user means, so neither do its ports.
+    let is_other_node =
+        is_api_named && is_api_here && node.is_none() && api.get::<serde_json::Value>("/health").is_ok();
+    let ports = if is_other_node { vec![(CheckStatus::Note, OTHER_NODE.into())] } else { machine::ports(config, node) };
 
     let errors = app::missing(&loaded).into_iter().map(|problem| (CheckStatus::Error, problem.to_string()));
     let warnings = loaded.warnings.iter().map(|problem| (CheckStatus::Note, problem.to_string()));
@@ -65,7 +73,7 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let kernel_limits = |found: Vec<Diagnosis>| if HAS_KERNEL_LIMITS { found } else { Vec::new() };
     let subjects = [
         ("configuration", or_ok(errors.chain(warnings).collect(), file)),
-        ("ports", machine::ports(config, node)),
+        ("ports", ports),
         (FIREWALL, firewall::rules(config)),
         ("open files", kernel_limits(vec![machine::descriptors(node)])),
         ("UDP buffers", kernel_limits(machine::udp_buffers(config))),
@@ -85,6 +93,21 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
         false => results.iter().for_each(|result| say(&result.line())),
     }
     if results.iter().any(|result| result.status == CheckStatus::Error) { Exit::Failure } else { Exit::Ok }
+}
+
+/// Returns the data folder, and the process of the node if it runs.
+fn find_node(loaded: &LoadedConfig, source: &LoadSource) -> (PathBuf, Option<u32>) {
+    let config = &loaded.config;
+    let is_named = loaded.settings.is_set("dataDir");
+    let found = local_node::folders(source).into_iter().find(|folder| !is_named && folder.is_dir());
+    let folder = found.unwrap_or_else(|| config.data_dir.clone());
+    // A relative folder depends on the node's working directory, which is often that of its file.
+    let beside_file = loaded.file.as_ref().and_then(|file| Some(file.parent()?.join(&config.data_dir)));
+    let running = [folder.clone()].into_iter().chain(beside_file).find_map(|folder| {
+        let node = machine::running_node(config, &folder)?;
+        Some((folder, Some(node)))
+    });
+    running.unwrap_or((folder, None))
 }
 
 impl CheckResult {

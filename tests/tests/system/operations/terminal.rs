@@ -129,6 +129,15 @@ fn doctor_distinguishes_own_node_from_conflicts() {
     let healthy = [("ok", "only the running node"), ("ok", "node.pem is valid"), ("ok", "all 2 nodes answer")];
     cluster.wait("a good report", |it| finds(&it.nodes[0], "", &healthy) && weft(&it.nodes[0], "doctor").0 == 0);
     assert!(finds(&cluster.nodes[0], " --data elsewhere", &[("error", "already in use by weft")]));
+    let (own, other) = (&cluster.nodes[0], cluster.nodes[1].api_address());
+    let elsewhere = format!(" --data elsewhere --api http://{other}");
+    assert!(finds(own, &elsewhere, &[("note", "runs with other settings")]));
+    assert!(!finds(own, &elsewhere, &[("error", "already in use")]));
+    let mut from_root = Command::new(tools::weft());
+    from_root.args(["doctor", "--data", "data", "--config"]).arg(own.data().with_file_name("weft.yml"));
+    let report = from_root.current_dir("/").output().unwrap();
+    assert!(String::from_utf8_lossy(&report.stdout).contains("only the running node"), "{report:?}");
+    assert!(cluster.nodes.iter().all(|node| !node.log().contains("about=\"lifeline\"")), "a probe was logged");
 
     // Kill the only voter, so that no node can declare it down.
     let status = as_json(&cluster.nodes[0], "cluster status");
