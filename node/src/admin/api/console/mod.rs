@@ -107,8 +107,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between two rounds of reports, however many viewers join.
 const REPORT_PAUSE: Duration = Duration::from_millis(200);
 
-/// How many points are copied from each peer in each step. More than one, so that a missed response leaves no hole.
-const COPIED_POINTS: usize = 3;
+/// How many peers are asked for their points per step, on average. Larger clusters copy more points less often.
+const COPIES_PER_STEP: usize = 16;
 
 impl Console {
     /// Spawns the console's tasks on this thread. They run until the node stops.
@@ -175,18 +175,19 @@ impl Console {
 
     async fn keep_history(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(meter::HISTORY_STEP);
-        loop {
+        for step in 0.. {
             ticks.tick().await;
             self.off_thread(|console| console.meter.lock().record(&*console.backends.paths, Instant::now())).await;
+            let members = self.live.borrow().status.as_ref().map_or(1, |status| status.nodes.len());
             // An edge's line may be metered.
-            if self.backends.others.referral().is_none() {
-                self.copy_history().await;
+            if let Some(points) = points_to_copy(step, members).filter(|_| self.backends.others.referral().is_none()) {
+                self.copy_history(points).await;
             }
         }
     }
 
-    async fn copy_history(self: &Arc<Self>) {
-        let question = serde_json::to_vec(&HistoryRequest::ConsoleHistory(COPIED_POINTS)).unwrap_or_default();
+    async fn copy_history(self: &Arc<Self>, points: usize) {
+        let question = serde_json::to_vec(&HistoryRequest::ConsoleHistory(points)).unwrap_or_default();
         let others = self.backends.others.query_all(question, REPORT_INTERVAL).await;
         self.off_thread(move |console| {
             let (mut reports, now) = (console.reports.lock(), console.backends.node.info().uptime);
@@ -252,4 +253,10 @@ impl Console {
         let console = self.clone();
         spawn_blocking(move || work(&console)).await.ok()
     }
+}
+
+/// How many points to copy from each peer in this step, if any. Rounds overlap, so that a missed response leaves no hole.
+fn points_to_copy(step: usize, members: usize) -> Option<usize> {
+    let steps = members.div_ceil(COPIES_PER_STEP).max(1);
+    step.is_multiple_of(steps).then_some(2 * steps + 1)
 }

@@ -158,3 +158,12 @@ fn session_on_two_nodes_is_listed_once() {
     let sessions = cache.merge(&PathOwners::new(), Vec::new()).sessions;
     assert_eq!(sessions.iter().map(|one| (&*one.node, one.outbound_bytes)).collect::<Vec<_>>(), [("b", 20)]);
 }
+
+#[test]
+fn history_copies_do_not_grow_with_cluster() {
+    for members in [1, 3, 16, 17, 50, 256] {
+        let rounds: Vec<usize> = (0..480).filter_map(|step| points_to_copy(step, members)).collect();
+        assert!(rounds.len() * members <= 480 * COPIES_PER_STEP, "{members} members");
+        assert!(rounds.iter().sum::<usize>() > 2 * 480 && rounds[0] <= meter::HISTORY_POINTS, "{members} members");
+    }
+}
