@@ -21,12 +21,22 @@ pub const BATCH_UNITS_MAX: usize = 256;
 /// Mailbox capacity of a path actor. Callers wait when it is full, so no message is lost.
 pub const PATH_MAILBOX: usize = 1024;
 
-/// Maximum members of a cluster. The mesh is fully connected: 64 nodes have 2,016 connections.
-pub const MEMBERS_MAX: usize = 64;
+/// Maximum core nodes of a cluster. They are fully connected: 64 have 2,016 connections. Below protocol level 4, edges
+/// count too.
+pub const CORE_NODES_MAX: usize = 64;
+
+/// Maximum members of a cluster, including edges. The leader sends every entry to each of them.
+pub const MEMBERS_MAX: usize = 256;
+
+/// Maximum health reports in a heartbeat, which must fit one packet. There is room for all core nodes.
+pub const HEALTH_REPORTS_MAX: usize = CORE_NODES_MAX;
 
 /// Claim results remembered per node. A claim is retried for at most `claimTimeout` (3 s), and a node makes at most
 /// about 3,000 claims per second. At 40 bytes each, this is 640 KB per node.
 pub const CLAIMS_REMEMBERED: usize = 16 << 10;
+
+/// The same for an edge, from protocol level 4. A result takes 13 bytes in a snapshot: 24 MB for the largest cluster.
+pub const EDGE_CLAIMS_REMEMBERED: usize = 4 << 10;
 
 /// Maximum standbys per path.
 pub const STANDBYS_MAX: usize = 8;
@@ -125,7 +135,7 @@ pub const REFUSALS_LOGGED_MAX: usize = 256;
 /// Rate limit for join requests, both per address and in total. Each request costs a signature.
 pub const JOINS_PER_SECOND: f64 = 4.0;
 
-/// Burst size for join requests from all addresses: half of the largest cluster.
+/// Burst size for join requests from all addresses: half of [`CORE_NODES_MAX`].
 pub const JOINS_BURST: f64 = 32.0;
 
 /// Burst size for join requests from one address.
@@ -177,8 +187,8 @@ pub const RELAY_FORWARDED_BYTES_MAX: usize = 32 << 20;
 /// Maximum nodes between an owner and a reader.
 pub const RELAY_DEPTH_MAX: usize = 4;
 
-/// Maximum inbound connections per shard.
-pub const RELAY_CONNECTIONS_MAX: usize = 256;
+/// Maximum inbound connections per shard. A voter may have every other member as a child.
+pub const RELAY_CONNECTIONS_MAX: usize = 2 * MEMBERS_MAX;
 
 /// Bitrate from one parent on one connection above which new paths use another connection. This is about half of what
 /// one core can handle at either end. Below it, several connections would only compete for the link.

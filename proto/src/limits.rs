@@ -96,7 +96,7 @@ pub const HELLO_BYTES_MAX: usize = 1024;
 /// Maximum size in bytes of a join request, sent without a certificate. It holds a 200-byte CSR and a few names.
 pub const JOIN_REQUEST_BYTES_MAX: usize = 4096;
 
-/// Maximum size of a join response in bytes: two 500-byte certificates and the addresses of 64 members.
+/// Maximum size of a join response in bytes: two 500-byte certificates and the addresses of 64 core nodes.
 pub const JOIN_ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum addresses in a join token. More would not help, and tokens are copied by hand.

@@ -284,6 +284,11 @@ impl Cluster {
         status.is_some_and(|status| state_of(&status, &self.nodes[of].name) == Some(state))
     }
 
+    /// Stops checking the invariants, whose polling would distort a measurement of idle nodes.
+    pub fn stop_monitor(&mut self) {
+        self.watch.stop();
+    }
+
     /// Fails if an invariant was violated. Also runs on drop.
     pub fn check(&self) {
         let seen = self.watch.violations();

@@ -22,10 +22,16 @@ const PROBE_FAILURES_MIN: u32 = 2;
 const PROBE_DELAY: Duration = Duration::from_millis(500);
 const PROBE_DELAY_MAX: Duration = Duration::from_secs(60);
 
+/// The least time per link between two reports that differ only in round trips. Among hundreds of links one always
+/// changes, and each report goes to every peer.
+const ROUND_TRIP_PAUSE_PER_LINK: Duration = Duration::from_millis(40);
+
 /// This node's side of the exchange of link reports.
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
     counter: u64,
+    /// Changes of round trips are not reported before this time.
+    round_trips_due: Option<Now>,
     peers: BTreeMap<NodeId, GossipPeer>,
 }
 
@@ -61,18 +67,23 @@ impl Gossip {
         (node, incarnation): (NodeId, u64),
         mut links: Vec<ReportedLink>,
         is_lagging: bool,
+        now: Now,
     ) {
+        let is_due = self.round_trips_due.is_none_or(|due| now >= due);
         for link in &mut links {
             link.is_dialable = self.peers.get(&link.node).and_then(|peer| peer.is_dialable);
             link.carries_media = !map.no_media().contains(&link.node);
             if let Some(known) = map.link(node, link.node).map(|known| known.round_trip_millis)
-                && known.abs_diff(link.round_trip_millis) <= (known / 4).max(10)
+                && (!is_due || known.abs_diff(link.round_trip_millis) <= (known / 4).max(10))
             {
                 link.round_trip_millis = known;
             }
         }
         if map.report(node).is_none_or(|known| known.links != links || known.is_lagging != is_lagging) {
             self.counter += 1;
+            if is_due {
+                self.round_trips_due = Some(now.after(ROUND_TRIP_PAUSE_PER_LINK * links.len() as u32));
+            }
             map.insert(LinkReport { node, version: (incarnation, self.counter), links, is_lagging });
         }
     }
@@ -166,21 +177,30 @@ mod tests {
         assert_eq!(origins(&gossip(&[2]).due(&map, NodeId(1), NOW)), [(2, vec![1])]);
     }
 
+    fn link(node: u64, round_trip_millis: u32) -> ReportedLink {
+        ReportedLink { node: NodeId(node), address: None, round_trip_millis, is_dialable: None, carries_media: true }
+    }
+
     #[test]
     fn jitter_causes_no_new_report() {
-        let (mut map, mut gossip) = (LinkMap::default(), gossip(&[2]));
+        let (mut map, mut gossip, mut now) = (LinkMap::default(), gossip(&[2]), NOW);
         let mut version_after = |round_trip_millis| {
-            let link = ReportedLink {
-                node: NodeId(2),
-                address: None,
-                round_trip_millis,
-                is_dialable: None,
-                carries_media: true,
-            };
-            gossip.report(&mut map, (NodeId(1), 1), vec![link], false);
+            now = now.after(Duration::from_secs(1));
+            gossip.report(&mut map, (NodeId(1), 1), vec![link(2, round_trip_millis)], false, now);
             map.version()
         };
         assert_eq!([150, 170, 140, 300].map(&mut version_after), [1, 1, 1, 2]);
+    }
+
+    #[test]
+    fn large_report_waits_only_with_round_trips() {
+        let (mut map, mut gossip) = (LinkMap::default(), gossip(&[]));
+        let mut version_after = |(second, links, round_trip_millis)| {
+            let links = (2..).take(links).map(|node| link(node, round_trip_millis)).collect();
+            gossip.report(&mut map, (NodeId(1), 1), links, false, NOW.after(Duration::from_secs(second)));
+            map.version()
+        };
+        assert_eq!([(0, 250, 20), (1, 250, 90), (2, 249, 90), (10, 249, 90)].map(&mut version_after), [1, 1, 2, 3]);
     }
 
     #[test]

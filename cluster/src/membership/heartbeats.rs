@@ -7,6 +7,7 @@ use weft_proto::time::Now;
 use weft_proto::wire::control::{Echo, HealthReport, Heartbeat};
 
 use super::rtt_window::RttWindow;
+use crate::limits::HEALTH_REPORTS_MAX;
 use crate::liveness::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, HealthVotes, LivenessTimings, PeerHealth};
 use crate::metrics::FalseAlarm;
 use crate::ownership::{MemberState, Members, NodeId};
@@ -120,12 +121,15 @@ impl Heartbeats {
             self.edge_tick = Some(now);
         }
         self.number += 1;
-        let reports = self.reports(members, now);
+        let mut reports = self.reports(members, now);
         self.votes.retract(self.id);
         for sighting in &reports {
             let health = if sighting.down { PeerHealth::Down } else { PeerHealth::Suspect };
             self.votes.vote(self.id, sighting.node, sighting.incarnation, health, now);
         }
+        // Edges that do not fit follow once the others have been declared down.
+        reports.sort_by_key(|report| (self.edges.contains(&report.node), !report.down));
+        reports.truncate(HEALTH_REPORTS_MAX);
         let is_due = |node: &NodeId| *node != self.id && (is_edge_tick || !self.is_edge_link(*node));
         let others = members.iter().map(|(node, _)| node).filter(is_due);
         let heartbeat = |node| {
@@ -337,6 +341,25 @@ mod tests {
         // A duplicate process would keep sending heartbeats.
         heartbeats.on_heartbeat(OTHER, &beat(1, None), at(1050), 0);
         assert!(heartbeats.is_older_incarnation_alive(OTHER, 2, at(1060)));
+    }
+
+    #[test]
+    fn heartbeat_fits_packet_when_all_are_silent() {
+        use weft_proto::wire::control::Signal;
+
+        use crate::limits::MEMBERS_MAX;
+        use crate::ownership::tests::sites::crowded_site;
+
+        let state = crowded_site();
+        let cores: BTreeSet<NodeId> =
+            state.members().iter().map(|(node, _)| node).filter(|node| state.is_core(*node)).collect();
+        let mut heartbeats = Heartbeats::new(ME, LivenessTimings::default(), at(0));
+        heartbeats.set_roles(state.edges(), &[ME].into());
+        let ticks = (0..100).map(|tick| heartbeats.tick(state.members(), 1, at(tick * 50), i64::MAX));
+        let (_, beat) = ticks.reduce(|_, last| last).unwrap().remove(0);
+        assert_eq!(heartbeats.unseen(state.members(), at(4950)).len(), MEMBERS_MAX - 1);
+        assert_eq!(beat.reports.iter().filter(|report| cores.contains(&report.node)).count(), cores.len() - 1);
+        assert!(Signal::Heartbeat(beat).encode().len() < 1000);
     }
 
     #[test]

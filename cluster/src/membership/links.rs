@@ -41,7 +41,7 @@ impl<T: Transport> Member<T> {
         let is_lagging = inner.lag.behind(applied).is_some() && raft_status.stalled.is_none();
         let me = (self.id(), inner.incarnation);
         inner.gossip.set_peers(&linked);
-        inner.gossip.report(&mut self.shared.topology.write(), me, links, is_lagging);
+        inner.gossip.report(&mut self.shared.topology.write(), me, links, is_lagging, now);
         let mut due = inner.gossip.due(&self.shared.topology.read(), self.id(), now);
         due.retain(|(node, _)| supports_sites(&state, *node));
         let mut probes = inner.gossip.probes_due(now);

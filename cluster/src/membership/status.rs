@@ -123,11 +123,9 @@ impl<T: Transport> Member<T> {
             owned: state.paths().owned_count(id),
             link: inner.heartbeats.link(id),
             edge: state.is_edge(id),
-            reaches: state
-                .members()
-                .iter()
-                .map(|(other, _)| other)
-                .filter(|other| is_running(&state, id) && is_running(&state, *other) && map.is_linked(id, *other))
+            reaches: map
+                .linked(id, state.members().iter().map(|(other, _)| other))
+                .filter(|other| is_running(&state, id) && is_running(&state, *other))
                 .collect(),
             is_dialable: map.is_dialable(id),
             via: map.via(self.id(), id),
@@ -183,7 +181,10 @@ fn is_cut_off(state: &State, map: &LinkMap, me: NodeId, node: NodeId) -> bool {
 fn detours(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> Vec<Detour> {
     // An edge only has links with the voters.
     let is_expected = |a, b| !state.is_edge(a) || raft_status.voters.contains(&b);
-    let pairs = media_nodes(state).flat_map(|a| media_nodes(state).filter(move |b| a < *b).map(move |b| (a, b)));
-    let missing = pairs.filter(|(a, b)| is_expected(*a, *b) && is_expected(*b, *a) && !map.carries_media(*a, *b));
+    let all: Vec<NodeId> = media_nodes(state).collect();
+    let voters: Vec<NodeId> = all.iter().copied().filter(|node| raft_status.voters.contains(node)).collect();
+    let partners = |a| if state.is_edge(a) { &voters } else { &all };
+    let pairs = all.iter().flat_map(|&a| partners(a).iter().filter(move |b| a < **b).map(move |&b| (a, b)));
+    let missing = pairs.filter(|(a, b)| is_expected(*b, *a) && !map.carries_media(*a, *b));
     missing.map(|(a, b)| Detour { between: (a, b), via: media_via(state, map, a, b) }).collect()
 }

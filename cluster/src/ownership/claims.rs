@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use weft_proto::wire::entry::{ClaimId, EntryRefusal, EntryResponse, NodeId};
 
-use crate::limits::CLAIMS_REMEMBERED;
-
 /// The claim results of each node's current incarnation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Claims {
@@ -31,15 +29,16 @@ impl Claims {
         known.or(forgotten.then_some(EntryResponse::Refused(EntryRefusal::Expired)))
     }
 
-    /// Stores a result. Refusals are stored too, so that a refused claim is never granted later under the same id.
-    pub(super) fn decide(&mut self, id: ClaimId, answer: EntryResponse) {
+    /// Stores a result, and keeps `limit` of the node's. Refusals are stored too, so that a refused claim is never granted
+    /// later under the same id.
+    pub(super) fn decide(&mut self, id: ClaimId, answer: EntryResponse, limit: usize) {
         let fresh = || DecidedClaims { incarnation: id.incarnation, answers: BTreeMap::new(), forgotten: None };
         let decided = self.by_node.entry(id.node).or_insert_with(fresh);
         if decided.incarnation != id.incarnation {
             *decided = fresh();
         }
         decided.answers.insert(id.number, answer);
-        if decided.answers.len() > CLAIMS_REMEMBERED
+        if decided.answers.len() > limit
             && let Some((number, _)) = decided.answers.pop_first()
             // Planned claims are part of a `NodeDown`, which has no effect if it is proposed again.
             && number < ClaimId::PLANNED

@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use bincode::{Decode, Encode};
 use weft_proto::wire::entry::{EntryRefusal, EntryResponse, MemberInfo, NodeId};
 
-use crate::limits::MEMBERS_MAX;
-
 /// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum MemberState {
@@ -88,11 +86,12 @@ impl Members {
         self.members.values().map(|member| member.facts.level).min()
     }
 
-    pub(super) fn join(&mut self, node: NodeId, facts: &MemberInfo) -> EntryResponse {
+    /// Adds a member, unless there are `limit` already.
+    pub(super) fn join(&mut self, node: NodeId, facts: &MemberInfo, limit: usize) -> EntryResponse {
         if self.members.contains_key(&node) || self.removed.contains(&node) {
             return EntryResponse::Refused(EntryRefusal::IdUsed);
         }
-        if self.members.len() >= MEMBERS_MAX {
+        if self.members.len() >= limit {
             return EntryResponse::Refused(EntryRefusal::TooMany);
         }
         let member = MemberRecord { facts: facts.clone(), incarnation: 0, state: MemberState::Joined };
@@ -170,7 +169,7 @@ mod tests {
     #[test]
     fn ids_become_names() {
         let (mut members, known, unknown) = (Members::default(), NodeId(0xb5), NodeId(7));
-        members.join(known, &MemberInfo { name: "berlin".into(), ..MemberInfo::default() });
+        members.join(known, &MemberInfo { name: "berlin".into(), ..MemberInfo::default() }, 1);
         let text = members.with_names(&format!("{known}.1 gives b5 to {unknown}, not to {known}"));
         assert_eq!(text, format!("berlin.1 gives b5 to {unknown}, not to berlin"));
     }

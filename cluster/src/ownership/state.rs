@@ -140,7 +140,7 @@ impl State {
         state.sites = Sites::default();
         if state.members.get(node).is_none() {
             // A restored node has a newly generated id, so it is not a member yet.
-            state.members.join(node, facts);
+            state.members.join(node, facts, 1);
         }
         state
     }
@@ -220,7 +220,7 @@ impl State {
             return answer;
         }
         let answer = decide(self).map_or_else(EntryResponse::Refused, EntryResponse::Owned);
-        self.claims.decide(id, answer);
+        self.claims.decide(id, answer, self.sites.claims_remembered(self.level, id.node));
         answer
     }
 
@@ -342,7 +342,7 @@ impl State {
         if is_edge && let Err(refusal) = self.check_edge(node, facts) {
             return EntryResponse::Refused(refusal);
         }
-        let answer = self.members.join(node, facts);
+        let answer = self.members.join(node, facts, self.sites.members_max(self.level, is_edge));
         if let (EntryResponse::Done, Some(invitation)) = (answer, token) {
             self.tokens.spend(&invitation, node);
             if self.sites.edge_tokens.remove(&invitation.hash) {

@@ -24,6 +24,7 @@ mod links;
 mod net;
 mod process;
 mod registry;
+mod scale_test;
 mod sites;
 mod tests;
 mod unknown_peers_test;

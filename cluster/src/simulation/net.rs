@@ -17,6 +17,9 @@ use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
 use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport, is_forwardable};
 use crate::topology::{Topology, allowance};
 
+/// What the smallest QUIC packet holds. The mesh drops larger signals.
+const DATAGRAM_BYTES_MAX: usize = 1160;
+
 /// The impairments applied to traffic.
 #[derive(Clone, Debug)]
 pub(super) struct NetConditions {
@@ -285,6 +288,9 @@ impl Transport for SimTransport {
 
     fn signal(&self, to: NodeId, signal: Signal) {
         let Some(connection) = self.connection(to) else { return };
+        if signal.encode().len() > DATAGRAM_BYTES_MAX {
+            return;
+        }
         let copies = 1 + usize::from(self.net.twice());
         for _ in 0..copies {
             let (this, signal) = (self.clone(), signal.clone());

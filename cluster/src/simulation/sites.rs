@@ -11,7 +11,7 @@ use super::world::{EPOCH_MICROS, World, facts};
 use crate::membership::Member;
 use crate::ownership::{Entry, EntryResponse, LOCAL_EPOCH, NodeId, PresentedToken, SourceRule, TokenHash};
 
-/// The edge's id. A run has at most one edge.
+/// The id of the edge in runs with random faults. Further edges have higher ids.
 pub(super) const EDGE: NodeId = NodeId(1000);
 
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -94,12 +94,17 @@ impl World {
         if let Some(n) = self.machines.iter().position(|machine| machine.id == EDGE) {
             return Some(n);
         }
+        self.join_edge(EDGE).await
+    }
+
+    /// Admits and starts an edge. Returns its machine.
+    pub(super) async fn join_edge(&mut self, node: NodeId) -> Option<usize> {
         let hash = TokenHash(self.rng.random());
         let core = self.members().next()?;
         let add = Entry::AddEdgeToken { hash, expires_micros: i64::MAX };
         core.consensus().propose(add, PROPOSE_TIMEOUT).await.ok()?;
         let token = Some(PresentedToken { hash, request: [0; 32], now_micros: EPOCH_MICROS });
-        let join = Entry::Join { node: EDGE, facts: facts(EDGE), token };
+        let join = Entry::Join { node, facts: facts(node), token };
         // The join must not be left undecided, or the cluster would have a member without a machine.
         while !matches!(core.consensus().propose(join.clone(), PROPOSE_TIMEOUT).await, Ok((_, EntryResponse::Done))) {
             if core.consensus().raft_status().stopped.is_some() {
@@ -107,7 +112,7 @@ impl World {
             }
         }
         let n = self.add_machine();
-        (self.machines[n].id, self.machines[n].remembered) = (EDGE, core.addresses());
+        (self.machines[n].id, self.machines[n].remembered) = (node, core.addresses());
         self.start(n);
         self.checker.count("edges");
         Some(n)

@@ -336,10 +336,10 @@ impl World {
             state.members().iter().len() == self.machines.len()
                 && state.members().iter().all(|(_, member)| member.state == MemberState::Up)
         });
-        if raft_status.voters.contains(&EDGE) {
-            self.checker.violation("the edge is a voter");
+        if raft_status.voters.last() >= Some(&EDGE) {
+            self.checker.violation("an edge is a voter");
         }
-        let cores = self.machines.iter().filter(|machine| machine.id != EDGE).count();
+        let cores = self.machines.iter().filter(|machine| machine.id < EDGE).count();
         let wanted = cores - (cores + 1) % 2;
         let agree = members.iter().all(|member| {
             let theirs = member.consensus().raft_status();

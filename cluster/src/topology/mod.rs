@@ -105,8 +105,7 @@ impl LinkMap {
         if from == to || self.is_linked(from, to) {
             return None;
         }
-        let cores = self.reports.keys().copied().filter(|node| !self.is_edge(*node));
-        let between = cores.filter(|node| self.is_linked(from, *node) && self.is_linked(*node, to));
+        let between = self.linked_cores(to).filter(|node| self.is_linked(from, *node));
         between.min_by_key(|node| self.direct_round_trip(*node, from) + self.direct_round_trip(*node, to))
     }
 
@@ -145,8 +144,21 @@ impl LinkMap {
     }
 
     fn core_links_to(&self, node: NodeId) -> impl Iterator<Item = &ReportedLink> {
-        let cores = self.reports.keys().copied().filter(|from| !self.is_edge(*from));
-        cores.filter(move |from| self.is_linked(*from, node)).filter_map(move |from| self.link(from, node))
+        self.linked_cores(node).filter_map(move |from| self.link(from, node))
+    }
+
+    /// The reporting core nodes that a node has a link with.
+    fn linked_cores(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let linked = self.linked(node, self.reports.keys().copied());
+        linked.filter(|other| !self.is_edge(*other) && self.reports.contains_key(other))
+    }
+
+    /// The nodes that a node has a link with, sorted by id. `all` is searched only if the node has no report.
+    pub(crate) fn linked(&self, node: NodeId, all: impl Iterator<Item = NodeId>) -> impl Iterator<Item = NodeId> {
+        let report = self.reports.get(&node);
+        let reported = report.into_iter().flat_map(|report| &report.links).map(|link| link.node);
+        let assumed = report.is_none().then_some(all).into_iter().flatten();
+        reported.chain(assumed).filter(move |other| self.is_linked(node, *other))
     }
 
     /// Whether a node reports that its log is behind.

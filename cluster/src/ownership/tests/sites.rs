@@ -1,8 +1,9 @@
 //! Edges, source rules and the encoding of their state.
 
 use weft_proto::id::PathName;
-use weft_proto::wire::{SITES_LEVEL, from_bytes, to_bytes};
+use weft_proto::wire::{SCALE_LEVEL, SITES_LEVEL, from_bytes, to_bytes};
 
+use crate::limits::{CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, MEMBERS_MAX};
 use crate::ownership::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PresentedToken, PublisherKind, SourceRule, State,
     TokenHash, TokenSigningKey,
@@ -21,7 +22,7 @@ pub(crate) fn claim(node: NodeId, name: &str) -> Entry {
 }
 
 fn facts(name: &str, zone: &str) -> MemberInfo {
-    MemberInfo { name: name.into(), zone: zone.into(), level: SITES_LEVEL, ..MemberInfo::default() }
+    MemberInfo { name: name.into(), zone: zone.into(), level: SCALE_LEVEL, ..MemberInfo::default() }
 }
 
 fn join_as_edge(state: &mut State, index: u64, node: NodeId, name: &str) -> EntryResponse {
@@ -39,6 +40,62 @@ pub(crate) fn site() -> State {
     assert_eq!(join_as_edge(&mut state, 3, EDGE, "box"), EntryResponse::Done);
     state.apply(5, &Entry::NodeUp { node: EDGE, incarnation: 1, facts: facts("box", "shop") });
     state
+}
+
+/// Joins edges or core nodes until one is refused, and returns the number of members.
+fn fill(state: &mut State, are_edges: bool) -> usize {
+    loop {
+        let members = state.members().iter().len();
+        let (node, name, index) = (NodeId(u64::MAX - members as u64), format!("n{members}"), 10 + members as u64);
+        let answer = match are_edges {
+            true => join_as_edge(state, index, node, &name),
+            false => state.apply(index, &Entry::Join { node, facts: facts(&name, ""), token: None }),
+        };
+        if answer != EntryResponse::Done {
+            assert_eq!(answer, EntryResponse::Refused(EntryRefusal::TooMany));
+            return members;
+        }
+    }
+}
+
+/// The largest cluster, with all members up. The edges have lower ids than most core nodes.
+pub(crate) fn crowded_site() -> State {
+    let mut state = site();
+    state.apply(6, &Entry::RaiseLevel { level: SCALE_LEVEL });
+    fill(&mut state, false);
+    fill(&mut state, true);
+    for (node, member) in state.members().clone().iter() {
+        state.apply(1000, &Entry::NodeUp { node, incarnation: 2, facts: member.facts.clone() });
+    }
+    state
+}
+
+#[test]
+fn member_limit_follows_level() {
+    let mut state = site();
+    state.apply(6, &Entry::RaiseLevel { level: SITES_LEVEL });
+    assert_eq!([fill(&mut state.clone(), true), fill(&mut state, false)], [CORE_NODES_MAX; 2]);
+    state.apply(7, &Entry::RaiseLevel { level: SCALE_LEVEL });
+    let mut edges_first = state.clone();
+    assert_eq!([fill(&mut edges_first, true), fill(&mut edges_first, false)], [MEMBERS_MAX; 2]);
+    assert_eq!([fill(&mut state, false), fill(&mut state, true)], [CORE_NODES_MAX + 1, MEMBERS_MAX]);
+}
+
+#[test]
+fn edge_claims_expire_sooner_from_level_4() {
+    for (level, node, expires) in [(SITES_LEVEL, EDGE, false), (SCALE_LEVEL, EDGE, true), (SCALE_LEVEL, CORE, false)] {
+        let mut state = site();
+        state.apply(6, &Entry::RaiseLevel { level });
+        let numbered = |number| {
+            let id = ClaimId { node, incarnation: 1, number };
+            Entry::Claim { id, path: path("cam"), kind: PublisherKind::Pushed, now_micros: 0, take_over: false }
+        };
+        for number in 0..=EDGE_CLAIMS_REMEMBERED as u64 {
+            state.apply(10 + number, &numbered(number));
+        }
+        let again = state.apply(100_000, &numbered(0));
+        assert_eq!(again == EntryResponse::Refused(EntryRefusal::Expired), expires, "{node} at level {level}");
+    }
 }
 
 #[test]

@@ -71,6 +71,9 @@ fn write_mesh(page: &mut MetricsPage, nodes: &[NodeStatus], peers: &[PeerStatus]
     page.gauge("weft_mesh_rtt_seconds", "Round trip of control packets.").each(&links, |link| link.rtt.as_secs_f64());
     page.counter("weft_mesh_sent_packets_total", "Control packets sent.").each(&links, |link| link.packets.0);
     page.counter("weft_mesh_lost_packets_total", "Control packets lost.").each(&links, |link| link.packets.1);
+    page.counter("weft_mesh_sent_bytes_total", "Bytes of control packets sent.").each(&links, |link| link.bytes.0);
+    page.counter("weft_mesh_received_bytes_total", "Bytes of control packets received.")
+        .each(&links, |link| link.bytes.1);
     page.gauge("weft_mesh_clock_offset_seconds", "How far the peer's clock is ahead.")
         .each(&by_peer(nodes, |node| node.link), |clock| clock.offset_micros as f64 / 1e6);
 }

@@ -14,7 +14,7 @@ use weft_tests::wait;
 
 use super::rejoin::{DAY_MICROS, age_certificate};
 
-fn edge_token(cluster: &Cluster) -> String {
+pub(super) fn edge_token(cluster: &Cluster) -> String {
     cluster.wait_for("a token for an edge", |cluster| {
         let answer = cluster.nodes[0].send("POST", "/cluster/tokens", &json!({"edge": true}));
         answer.json()["token"].as_str().map(str::to_owned)

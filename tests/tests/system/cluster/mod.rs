@@ -6,6 +6,7 @@ mod formation;
 mod high_latency;
 mod load_balancers;
 mod low_bandwidth;
+mod many_edges;
 mod merged_api;
 mod partitions;
 mod reachability;
