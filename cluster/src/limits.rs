@@ -52,21 +52,32 @@ pub const SOURCE_FAILURES_MAX: usize = 4;
 /// See [`SOURCE_FAILURES_MAX`].
 pub const SOURCE_FAILURE_BYTES_MAX: usize = 160;
 
-/// Maximum size of the replicated configuration. 10,000 paths with ten keys each take 3 MB.
+/// Maximum size of a configuration that is stored as one document, which is the format below protocol level 4.
 pub const DOCUMENT_BYTES_MAX: usize = 4 << 20;
 
-/// Number of configuration revisions kept for rollback.
+/// Maximum size of a configuration that is stored as items. 100,000 paths with ten keys each take 30 MB.
+pub const ITEMS_BYTES_MAX: usize = 32 << 20;
+
+/// Maximum size of one change to the items, which has to fit into a request: 100,000 paths with a camera each.
+pub const AMENDMENT_BYTES_MAX: usize = CALL_BYTES_MAX - (1 << 20);
+
+/// Number of documents kept for rollback.
 pub const REVISIONS_KEPT: usize = 32;
 
-/// Maximum total size of the kept revisions: four of the largest size. Every snapshot includes them.
+/// Number of changes to the items that are kept, for rollback and to recognize repeated requests. It covers ten
+/// seconds at the highest rate of commits.
+pub const AMENDMENTS_KEPT: usize = 4096;
+
+/// Maximum total size of the kept revisions, which every snapshot includes. The last change can always be undone.
 pub const REVISIONS_BYTES_MAX: usize = 16 << 20;
 
-/// Size of the Raft log, both in memory and on disk, that triggers a snapshot: sixteen of the largest configurations.
+/// Size of the Raft log, both in memory and on disk, that triggers a snapshot: sixteen of the largest documents.
 /// Entries written while the snapshot is being taken come on top of this.
 pub const LOG_BYTES_MAX: usize = 64 << 20;
 
-/// Maximum size of a snapshot of the replicated state: 100,000 paths take 15 MB, and configurations 16 MB.
-pub const SNAPSHOT_BYTES_MAX: usize = 48 << 20;
+/// Maximum size of a snapshot of the replicated state: the owners of 100,000 paths take 15 MB, the configuration
+/// 32 MB, and its history at most as much again.
+pub const SNAPSHOT_BYTES_MAX: usize = 96 << 20;
 
 /// Size of the snapshot chunk sent in one message.
 pub const SNAPSHOT_PART_BYTES: usize = 256 << 10;

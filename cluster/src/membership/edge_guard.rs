@@ -84,6 +84,7 @@ mod tests {
             Entry::AddToken { hash: TokenHash([1; 32]), expires_micros: 1 },
             Entry::AddEdgeToken { hash: TokenHash([1; 32]), expires_micros: 1 },
             Entry::Configure { expected: 0, document: String::new() },
+            Entry::Amend(std::sync::Arc::default()),
             Entry::Seal { key: TokenSigningKey([1; 32]) },
             Entry::RaiseBase { base: u64::MAX },
             Entry::SourceFound { path: path("central"), node: EDGE, failures: Vec::new() },

@@ -12,6 +12,7 @@
 
 mod claims;
 mod client;
+mod config_items;
 mod fence;
 mod index;
 mod members;
@@ -26,6 +27,7 @@ mod tokens;
 #[cfg(test)]
 pub(crate) use client::LocalOwnership;
 pub use client::{ClaimError, ClaimFuture, OwnedBy, OwnershipClient, PathOwnership, ProgressFuture, StandbyFuture};
+pub use config_items::ConfigItems;
 pub use fence::Fence;
 pub use members::{MemberRecord, MemberState, Members};
 pub use paths::{Owner, PathRecord, Paths, Standby};
@@ -33,8 +35,8 @@ pub use sites::SourceFind;
 pub use source_rule::SourceRule;
 pub use state::State;
 pub use weft_proto::wire::entry::{
-    ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
-    TokenHash, TokenSigningKey,
+    Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, ItemChange, MemberInfo, NodeId, PathMove, PresentedToken,
+    PublisherKind, TokenHash, TokenSigningKey,
 };
 
 /// The epoch of a source that an edge starts without a quorum. It is below every granted epoch, and is never relayed.

@@ -7,13 +7,14 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 use weft_proto::id::{Epoch, PathName};
-use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::entry::{
-    ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken, PublisherKind,
-    TokenSigningKey,
+    Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken,
+    PublisherKind, TokenSigningKey,
 };
+use weft_proto::wire::{SCALE_LEVEL, SITES_LEVEL};
 
 use super::claims::Claims;
+use super::config_items::ConfigItems;
 use super::members::{MemberState, Members};
 use super::paths::{Owner, Paths, Standby};
 use super::sites::{Sites, SourceFind};
@@ -29,30 +30,38 @@ pub struct State {
     paths: Paths,
     claims: Claims,
     tokens: Tokens,
-    /// Configurations with their revision numbers, oldest first.
+    /// Configuration documents with their revision numbers, oldest first. They precede all revisions of `config_items`.
     revisions: VecDeque<(u64, String)>,
     signing_key: Option<TokenSigningKey>,
     sites: Sites,
+    config_items: Option<ConfigItems>,
 }
 
-/// `sites` follows its level number, and only if it is in use. Until then, older releases can read the state.
+/// Each later part follows its level number, and only if it is in use. Until then, older releases can read the state.
 impl Encode for State {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites } = self;
+        let Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items } = self;
         (base, level, members, paths, claims, tokens, revisions, signing_key).encode(encoder)?;
-        if *sites == Sites::default() { Ok(()) } else { (SITES_LEVEL, sites).encode(encoder) }
+        if *sites != Sites::default() {
+            (SITES_LEVEL, sites).encode(encoder)?;
+        }
+        config_items.as_ref().map_or(Ok(()), |items| (SCALE_LEVEL, items).encode(encoder))
     }
 }
 
 impl<Context> Decode<Context> for State {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let (base, level, members, paths, claims, tokens, revisions, signing_key) = Decode::decode(decoder)?;
-        let sites = match u32::decode(decoder) {
-            Ok(SITES_LEVEL) => Sites::decode(decoder)?,
-            Ok(_) | Err(DecodeError::UnexpectedEnd { .. }) => Sites::default(),
-            Err(error) => return Err(error),
-        };
-        Ok(Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites })
+        let (mut sites, mut config_items) = (Sites::default(), None);
+        loop {
+            match u32::decode(decoder) {
+                Ok(SITES_LEVEL) => sites = Sites::decode(decoder)?,
+                Ok(SCALE_LEVEL) => config_items = Some(ConfigItems::decode(decoder)?),
+                Ok(_) | Err(DecodeError::UnexpectedEnd { .. }) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items })
     }
 }
 
@@ -99,12 +108,23 @@ impl State {
         self.level
     }
 
-    /// Returns the revision and text of the current configuration, or `None` if there is none yet.
+    /// Returns the newest revision of the configuration; 0 before the first.
+    pub fn revision(&self) -> u64 {
+        let newest = self.config_items.as_ref().and_then(|items| items.revisions().next_back());
+        newest.or_else(|| self.configuration()).map_or(0, |(revision, _)| revision)
+    }
+
+    /// Returns the configuration if it is stored as items, which it is from the first [`Entry::Amend`] on.
+    pub const fn config_items(&self) -> Option<&ConfigItems> {
+        self.config_items.as_ref()
+    }
+
+    /// Returns the revision and text of the newest configuration that is stored as a document.
     pub fn configuration(&self) -> Option<(u64, &str)> {
         self.revisions.back().map(|(revision, document)| (*revision, document.as_str()))
     }
 
-    /// Returns the retained configurations, oldest first.
+    /// Returns the retained configuration documents, oldest first.
     pub fn revisions(&self) -> impl ExactSizeIterator<Item = (u64, &str)> {
         self.revisions.iter().map(|(revision, document)| (*revision, document.as_str()))
     }
@@ -171,6 +191,7 @@ impl State {
             Entry::Promote { path, epoch, id } => self.once(*id, |state| state.promote(index, path, *epoch, *id)),
             Entry::AddToken { hash, expires_micros } => self.tokens.add(*hash, *expires_micros),
             Entry::Configure { expected, document } => self.configure(index, *expected, document),
+            Entry::Amend(amendment) => self.amend(index, amendment),
             Entry::Seal { key } => {
                 self.signing_key.get_or_insert(*key);
                 EntryResponse::Done
@@ -370,9 +391,12 @@ impl State {
     }
 
     fn configure(&mut self, index: u64, expected: u64, document: &str) -> EntryResponse {
-        let revision = self.configuration().map_or(0, |(revision, _)| revision);
+        let revision = self.revision();
         if revision != expected {
             return EntryResponse::Refused(EntryRefusal::OtherRevision(revision));
+        }
+        if self.config_items.is_some() {
+            return EntryResponse::Refused(EntryRefusal::BadLevel);
         }
         if document.len() > DOCUMENT_BYTES_MAX {
             return EntryResponse::Refused(EntryRefusal::TooMany);
@@ -380,11 +404,33 @@ impl State {
         // A restore restarts the log, so its indexes can be below the retained revisions.
         let next = index.max(revision + 1);
         self.revisions.push_back((next, document.to_owned()));
+        self.trim_documents();
+        EntryResponse::Revision(next)
+    }
+
+    fn amend(&mut self, index: u64, amendment: &Amendment) -> EntryResponse {
+        if self.level < SCALE_LEVEL {
+            return EntryResponse::Refused(EntryRefusal::BadLevel);
+        }
+        let current = self.revision();
+        let answer = self.config_items.get_or_insert_default().amend(current, index.max(current + 1), amendment);
+        // A refused first amendment leaves the configuration in its document.
+        self.config_items.take_if(|items| items.revisions().len() == 0);
+        self.trim_documents();
+        answer.map_or_else(EntryResponse::Refused, EntryResponse::Revision)
+    }
+
+    /// Drops the documents that newer revisions have pushed out of the history.
+    fn trim_documents(&mut self) {
+        let items = self.config_items.as_ref();
+        let (newer, newer_bytes) = items.map_or((0, 0), |items| (items.revisions().len(), items.revision_bytes()));
         let bytes = |revisions: &VecDeque<(u64, String)>| revisions.iter().map(|(_, text)| text.len()).sum::<usize>();
-        while self.revisions.len() > REVISIONS_KEPT || bytes(&self.revisions) > REVISIONS_BYTES_MAX {
+        while !self.revisions.is_empty()
+            && (self.revisions.len() + newer > REVISIONS_KEPT
+                || bytes(&self.revisions) + newer_bytes > REVISIONS_BYTES_MAX)
+        {
             self.revisions.pop_front();
         }
-        EntryResponse::Revision(next)
     }
 }
 

@@ -4,6 +4,7 @@ use weft_proto::id::{Epoch, PathName};
 
 use super::*;
 
+mod config_items;
 mod properties;
 pub(crate) mod sites;
 

@@ -274,7 +274,7 @@ impl<T: Transport> Consensus<T> {
     /// entry may commit more than once and must be idempotent.
     pub async fn propose(&self, entry: Entry, within: Duration) -> Result<(u64, EntryResponse), ProposeError> {
         // A standalone node grants paths without a disk, but an acknowledged configuration must be durable.
-        let is_kept = || !matches!(entry, Entry::Configure { .. }) || self.disk.failure().is_none();
+        let is_kept = || !entry.is_configuration() || self.disk.failure().is_none();
         if !is_kept() {
             return Err(ProposeError::NoDisk);
         }

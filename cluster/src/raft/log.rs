@@ -129,6 +129,7 @@ pub(super) fn weight(entry: &LogEntry) -> usize {
 pub(super) fn entry_weight(entry: &Entry) -> usize {
     match entry {
         Entry::Configure { document, .. } => document.len() + SMALL_ENTRY_BYTES,
+        Entry::Amend(amendment) => amendment.bytes() + SMALL_ENTRY_BYTES,
         Entry::NodeDown { plan, .. } => plan.len() * 64 + SMALL_ENTRY_BYTES,
         _ => SMALL_ENTRY_BYTES,
     }
@@ -161,7 +162,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // Not awaited: if it is lost, a restarted node learns the commit index from the leader.
         self.disk.write(Write::Committed(id_bytes(committed)), Box::new(drop));
         let mut newly_committed = inner.entries.range(first..).take_while(|(index, _)| **index <= committed.index);
-        if newly_committed.any(|(_, entry)| matches!(entry.payload, types::Payload::Normal(Entry::Configure { .. }))) {
+        if newly_committed
+            .any(|(_, entry)| matches!(&entry.payload, types::Payload::Normal(it) if it.is_configuration()))
+        {
             // But a node that restarts without a quorum must not readmit removed users. Any append syncs the disk.
             self.disk.write(Write::Append(Vec::new()), Box::new(drop));
         }

@@ -381,7 +381,7 @@ mod tests {
     #[tokio::test]
     async fn snapshot_parts_have_short_timeouts() {
         assert_eq!(given(1000, 0).await, [PART_TIMEOUT]);
-        let many = given(crate::limits::SNAPSHOT_BYTES_MAX, 0).await;
+        let many = given(48 << 20, 0).await;
         let (last, parts) = many.split_last().unwrap();
         assert!(parts.iter().all(|within| *within == PART_TIMEOUT), "{parts:?}");
         assert_eq!(*last, PART_TIMEOUT + Duration::from_secs(12), "time to write 48 MiB to a slow disk");

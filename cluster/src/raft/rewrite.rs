@@ -6,7 +6,7 @@
 use std::io;
 
 use weft_proto::wire::raft as wire;
-use weft_proto::wire::{from_bytes, to_bytes};
+use weft_proto::wire::{from_bytes, state_from_bytes, to_bytes};
 
 use super::disk::{Disk, DiskImage, Write};
 use super::state_machine::{SNAPSHOT_VERSION, SnapshotData, read_snapshot};
@@ -25,7 +25,7 @@ pub fn backup(state: &State) -> Vec<u8> {
 /// Reads a backup.
 pub fn read_backup(bytes: &[u8]) -> io::Result<State> {
     let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the file is not a cluster backup, or it is damaged");
-    bytes.strip_prefix(MAGIC).and_then(from_bytes).ok_or_else(damaged)
+    bytes.strip_prefix(MAGIC).and_then(state_from_bytes).ok_or_else(damaged)
 }
 
 /// Replays the whole log, including uncommitted entries. Returns the state, the last term and the last index.

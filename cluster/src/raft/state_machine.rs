@@ -9,7 +9,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::oneshot;
-use weft_proto::wire::{from_bytes, raft as wire, to_bytes};
+use weft_proto::wire::{raft as wire, state_from_bytes, to_bytes};
 
 use super::disk::{Disk, Write};
 use super::types::{self, LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
@@ -164,13 +164,13 @@ pub(super) fn read_snapshot(bytes: &[u8]) -> io::Result<(SnapshotMeta, State)> {
             "the Raft snapshot was written by a newer version of Weft",
         ));
     }
-    let kept: SnapshotData = from_bytes(body).ok_or_else(damaged)?;
+    let kept: SnapshotData = state_from_bytes(body).ok_or_else(damaged)?;
     let (membership_log_id, membership) = kept.membership;
     let meta = SnapshotMeta {
         last_log_id: kept.last.map(types::log_id),
         last_membership: types::stored_membership(membership_log_id, membership).ok_or_else(damaged)?,
     };
-    Ok((meta, from_bytes(&kept.state).ok_or_else(damaged)?))
+    Ok((meta, state_from_bytes(&kept.state).ok_or_else(damaged)?))
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {

@@ -248,7 +248,7 @@ impl Checker {
             (Entry::Release { .. }, EntryResponse::Done) => "releases",
             (Entry::Promote { .. }, EntryResponse::Owned(_)) => "promotions",
             (Entry::Remove { .. }, EntryResponse::Done) => "removals",
-            (Entry::Configure { .. }, EntryResponse::Revision(_)) => "configurations",
+            (_, EntryResponse::Revision(_)) => "configurations",
             _ => return,
         };
         self.count(name);

@@ -213,9 +213,14 @@ impl SimClients {
 
     async fn configure(&self, rng: &mut SmallRng) {
         let state = self.member.consensus().state();
-        let expected = state.read().configuration().map_or(0, |(revision, _)| revision);
-        let document = format!("paths: {}", rng.random_range(0..u32::MAX));
-        let entry = Entry::Configure { expected, document };
+        let (expected, number) = (state.read().revision(), rng.random_range(0..u32::MAX));
+        let entry = if state.read().level() < weft_proto::wire::SCALE_LEVEL {
+            Entry::Configure { expected, document: format!("paths: {number}") }
+        } else {
+            let items = vec![((number % 3).to_string().into(), Some(number.to_string().into()))];
+            let requests = vec![(number.to_string(), String::new())];
+            Entry::Amend(crate::ownership::Amendment { expected, requests, items, ..Default::default() }.into())
+        };
         let acked_index = self.checker.acked_index();
         if let Ok((index, answer @ EntryResponse::Revision(_))) =
             self.member.consensus().propose(entry.clone(), Duration::from_secs(2)).await

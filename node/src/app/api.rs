@@ -141,7 +141,7 @@ impl NodeApi {
 
     /// Describes a configured path that has no publisher, readers or owner.
     fn idle(&self, name: &PathName) -> Option<PathInfo> {
-        self.policy.named().binary_search(name).ok()?;
+        self.policy.config.load().paths.has_name(name).then_some(())?;
         Some(PathInfo {
             name: name.to_string(),
             conf_name: name.to_string(),

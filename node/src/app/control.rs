@@ -20,6 +20,7 @@ use super::configuration::ConfigManager;
 use super::{api, cluster_api, faults, peer_queries};
 use crate::admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::AuthManager;
+use crate::base::limits::HALF_OPEN_API_ADDRESS_MAX;
 use crate::base::sys::{self, machine};
 use crate::config::Config;
 use crate::io::worker::admission::Admission;
@@ -88,7 +89,7 @@ impl ApiServer {
 
     /// Starts serving.
     pub(super) fn start(config: &Config, answers: ApiBackends, console: Arc<Console>, mut sockets: Sockets) -> Self {
-        let admission = Arc::default();
+        let admission = Arc::new(Admission::with_address_max(HALF_OPEN_API_ADDRESS_MAX));
         let generation = serve(config, &answers, &console, &mut sockets, &admission);
         let address_file = config.data_dir.join(API_ADDRESS_FILE);
         record_address(&address_file, &sockets);

@@ -12,7 +12,7 @@ use weft_proto::id::PathName;
 
 use crate::admin::metrics::ConfiguredPaths;
 use crate::config::hooks::HookKind;
-use crate::config::{Config, PathConfig, PathSource};
+use crate::config::{Config, PathConfig, PathSet, PathSource};
 
 /// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);
@@ -23,42 +23,30 @@ pub(crate) struct ConfigPolicy {
     pub(crate) config: Arc<ArcSwap<Config>>,
     /// The paths that always have an owner.
     always: ArcSwap<Arc<[PathName]>>,
-    /// The paths configured by name, sorted.
-    named: ArcSwap<Arc<[PathName]>>,
 }
 
 impl ConfigPolicy {
     pub(crate) fn new(config: Config) -> Self {
-        let always = ArcSwap::from_pointee(always_placed(&config));
-        let named = ArcSwap::from_pointee(named(&config, |_| true));
-        Self { config: Arc::new(ArcSwap::from_pointee(config)), always, named }
+        let always = ArcSwap::from_pointee(listed(config.paths.always_placed()));
+        Self { config: Arc::new(ArcSwap::from_pointee(config)), always }
     }
 
     /// Replaces the configuration.
     pub(super) fn set(&self, config: Config) {
-        self.always.store(Arc::new(always_placed(&config)));
-        self.named.store(Arc::new(named(&config, |_| true)));
+        if !config.paths.always_placed().ptr_eq(self.config.load().paths.always_placed()) {
+            self.always.store(Arc::new(listed(config.paths.always_placed())));
+        }
         self.config.store(Arc::new(config));
     }
 
     /// Returns the paths configured by name, sorted. Operators see them even before any client connects.
     pub(super) fn named(&self) -> Arc<[PathName]> {
-        self.named.load_full().as_ref().clone()
+        self.config.load().paths.names().collect()
     }
 }
 
-/// Paths that match a regular expression are excluded, because they are pulled on demand.
-fn always_placed(config: &Config) -> Arc<[PathName]> {
-    named(config, PathConfig::is_always_placed)
-}
-
-/// Returns the matching paths that are configured by name rather than by pattern.
-fn named(config: &Config, is_wanted: impl Fn(&PathConfig) -> bool) -> Arc<[PathName]> {
-    let names = config.paths.iter().filter(|(_, path)| is_wanted(path)).map(|(name, _)| name);
-    let names = names.filter(|name| !matches!(*name, "all" | "all_others"));
-    let mut names: Vec<PathName> = names.filter_map(|name| PathName::new(name).ok()).collect();
-    names.sort_unstable();
-    names.into()
+fn listed(paths: &PathSet) -> Arc<[PathName]> {
+    paths.iter().cloned().collect()
 }
 
 /// Returns the pseudo-source that places a pushed path on a node, if the path has a command or a filler.

@@ -107,7 +107,7 @@ impl Node {
 
     /// Applies a prepared configuration. This cannot fail.
     pub(super) fn take(&mut self, effective: EffectiveConfig, prepared: PreparedReload, why: &str) {
-        let changed = effective.settings.changed(&self.effective.settings);
+        let changed = effective.changed_keys(&self.effective);
         self.commit(&effective.config, prepared);
         self.activate(effective);
         report(&changed, why);

@@ -106,7 +106,7 @@ impl Node {
         acme.start(config, &cluster);
         let label = cluster::name(config);
         let (configuration, edit_requests) =
-            ConfigManager::new((cluster.clone(), clock), label.clone(), effective.clone(), revision);
+            ConfigManager::start((cluster.clone(), clock), label.clone(), effective.clone(), revision);
         host.retry_deferred().iter().for_each(|path| cluster.let_go(path));
         let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
         let answers = control::ApiBackends {

@@ -10,6 +10,9 @@ use std::time::Duration;
 /// Connections from one address that have not completed their handshake and authentication.
 pub const HALF_OPEN_ADDRESS_MAX: u32 = 256;
 
+/// The same for the API, where one backend may send many changes at once. Each counts until it has its response.
+pub const HALF_OPEN_API_ADDRESS_MAX: u32 = 2048;
+
 /// Half-open connections on the whole node.
 pub const HALF_OPEN_NODE_MAX: u32 = 4096;
 
@@ -172,7 +175,7 @@ pub const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 /// An HTTP connection is closed after this long without a request.
 pub const HTTP_IDLE: Duration = Duration::from_secs(30);
 
-/// Size of an API request's body, enough to import a configuration file. Its shared part is limited to 4 MB.
+/// Size of an API request's body, enough to import a configuration file. It holds about 100,000 paths.
 pub const HTTP_BODY_BYTES_MAX: usize = 10 << 20;
 
 /// Bodies up to this size are limited only by the number of connections.

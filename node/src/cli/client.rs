@@ -34,7 +34,10 @@ pub(super) enum ApiClientError {
     BadAnswer(String),
 }
 
-/// The default timeout. Only inspections take longer.
+/// The timeout of an import or rollback, which may check 100,000 paths.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The default timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Size limit for a response, enough for a backup of the largest cluster.
@@ -67,11 +70,16 @@ impl ApiClient {
         self.ask_within(&json_request(method, body), path, REQUEST_TIMEOUT)
     }
 
-    /// Posts a change that is refused if the configuration is no longer at `revision`.
-    pub(super) fn post_at_revision(&self, path: &str, body: Value, revision: u64) -> Result<Vec<u8>, ApiClientError> {
+    /// Posts a change of the configuration. It is refused if the configuration is no longer at `revision`.
+    pub(super) fn post_change(
+        &self,
+        path: &str,
+        body: Value,
+        revision: Option<u64>,
+    ) -> Result<Vec<u8>, ApiClientError> {
         let mut request = json_request(Method::POST, Some(body));
-        request.headers_mut().insert(header::IF_MATCH, revision.into());
-        self.ask_within(&request, path, REQUEST_TIMEOUT)
+        request.headers_mut().extend(revision.map(|revision| (header::IF_MATCH, revision.into())));
+        self.ask_within(&request, path, CHANGE_TIMEOUT)
     }
 
     /// Fetches and parses JSON.

@@ -82,7 +82,7 @@ fn send_change(
 ) -> Result<Option<Value>, ApiClientError> {
     let is_interactive = !args.dry_run && !args.yes && stdin().is_terminal() && stderr().is_terminal();
     request["dryRun"] = (args.dry_run || is_interactive).into();
-    let answer = get(client, Method::POST, path, Some(request.clone()))?;
+    let answer = parse(&client.post_change(path, request.clone(), None)?)?;
     if !is_interactive {
         return Ok(Some(answer));
     }
@@ -96,7 +96,7 @@ fn send_change(
     }
     request["dryRun"] = false.into();
     // A path that was added since the dry run must not be removed unseen.
-    parse(&client.post_at_revision(path, request, answer["revision"].as_u64().unwrap_or_default())?).map(Some)
+    parse(&client.post_change(path, request, Some(answer["revision"].as_u64().unwrap_or_default()))?).map(Some)
 }
 
 fn change(client: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> Exit {

@@ -7,6 +7,7 @@ use weft_cluster::stream::StartMode;
 
 use super::acme::AcmeConfig;
 use super::auth;
+use super::error::Origin;
 use super::filler::FillerConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
@@ -21,7 +22,9 @@ use super::paths::Paths;
 use super::record::RecordConfig;
 use super::redirect::RedirectTarget;
 use super::section::{SourceKind, sections};
+use super::shared::KeyValues;
 use super::sources::{self, OnDemandConfig, SourceConfig};
+use super::stored_keys::StoredKeys;
 use super::webhooks::WebhookConfig;
 
 /// Builds the configuration. Every key has a value of the right kind, because the layers hold only validated values.
@@ -136,17 +139,44 @@ fn cluster(layers: &Layers) -> ClusterConfig {
 /// The configured paths, plus `all_others` unless the file has a `paths` key.
 fn paths(layers: &Layers) -> Paths {
     let none = Values::new();
-    let record = Arc::new(RecordConfig::of(&KeySet::of(&keys::PATH, &[&layers.path_defaults])));
+    let (defaults, record) = (&layers.path_defaults, default_record(layers));
     let mut named: BTreeMap<String, PathConfig> =
-        layers.paths.iter().map(|(name, layer)| (name.clone(), path(layers, &layer.values, &record))).collect();
+        layers.paths.iter().map(|(name, layer)| (name.clone(), path(defaults, &layer.values, &record))).collect();
     if layers.has_implicit_path() {
-        named.insert("all_others".to_owned(), path(layers, &none, &record));
+        named.insert("all_others".to_owned(), path(defaults, &none, &record));
     }
     Paths::new(named)
 }
 
-fn path(layers: &Layers, own: &Values, default_record: &Arc<RecordConfig>) -> PathConfig {
-    let view = KeySet::of(&keys::PATH, &[own, &layers.path_defaults]);
+fn default_record(layers: &Layers) -> Arc<RecordConfig> {
+    Arc::new(RecordConfig::of(&KeySet::of(&keys::PATH, &[&layers.path_defaults])))
+}
+
+/// `pathDefaults`, kept to build a path's settings when it is first used.
+#[derive(Debug)]
+pub(super) struct PathDefaults {
+    pub(super) keys: KeyValues,
+    values: Values,
+    pub(super) record: Arc<RecordConfig>,
+}
+
+impl PathDefaults {
+    /// `keys` is the stored form of the layers' defaults.
+    pub(super) fn of(layers: &Layers, keys: &KeyValues) -> Self {
+        Self { keys: keys.clone(), values: layers.path_defaults.clone(), record: default_record(layers) }
+    }
+
+    /// Builds a path's settings. Its problems were reported when it was stored.
+    pub(super) fn path(&self, keys: &StoredKeys) -> PathConfig {
+        let mut layers = Layers::default();
+        layers.apply_stored("path", keys, &Origin::Default);
+        let own = layers.paths.into_values().next().map(|layer| layer.values).unwrap_or_default();
+        path(&self.values, &own, &self.record)
+    }
+}
+
+fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> PathConfig {
+    let view = KeySet::of(&keys::PATH, &[own, defaults]);
     let has_own_record = own.keys().any(|key| key.starts_with("record") || *key == "useAbsoluteTimestamp");
     let source = match view.text("source") {
         source if source == "publisher" => PathSource::Publisher,

@@ -1,15 +1,16 @@
-//! The replicated configuration: one document per revision.
+//! The replicated configuration: one document per revision, which is stored as one text or as items (`items.rs`).
 //!
 //! In a cluster a document is *whole*: it defines all shared settings. On a standalone node it holds *edits* that are
 //! applied on top of the node's file, such as an added path or a changed key. Unknown fields are ignored, so that an
 //! older node can read documents from a newer one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::shared::{KeyValues, SharedConfig};
+use super::shared::{Difference, KeyValues, SharedConfig};
+use super::stored_keys::{self, PathMap, StoredKeys};
 
 /// The content of one revision.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -23,7 +24,7 @@ pub struct Document {
     pub edits: Edits,
     /// The metadata of this revision.
     pub write: RevisionInfo,
-    /// The ids of the latest writes, ending with this one. Used to deduplicate retries.
+    /// The ids of the latest writes, ending with this one. Used to deduplicate retries, unless stored as items.
     #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub recent: VecDeque<String>,
     /// The [`super::Edit::fingerprint`] of those writes by id, where known. Older releases do not record it.
@@ -61,8 +62,8 @@ pub struct Edits {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub path_defaults: KeyValues,
     /// Edited paths; `None` for a deleted path.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub paths: BTreeMap<String, Option<PathEdit>>,
+    #[serde(skip_serializing_if = "PathMap::is_empty")]
+    pub paths: PathMap<Option<PathEdit>>,
 }
 
 /// The edits of one path.
@@ -73,14 +74,22 @@ pub struct PathEdit {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub added: bool,
     /// Its keys.
-    pub keys: KeyValues,
+    pub keys: StoredKeys,
 }
 
 /// The maximum number of changed keys listed in a revision.
 const CHANGED_MAX: usize = 32;
 
-/// How many write ids a document keeps. Writes are retried for `claimTimeout` (3 s), and rarely exceed 40 per second.
+/// How many write ids a document keeps.
 const RECENT_MAX: usize = 128;
+
+impl RevisionInfo {
+    /// Lists the keys that the revision changes.
+    pub(super) fn listing(self, differences: &[Difference]) -> Self {
+        let changed = differences.iter().take(CHANGED_MAX).map(|difference| difference.key.clone()).collect();
+        Self { changed, more: differences.len().saturating_sub(CHANGED_MAX), ..self }
+    }
+}
 
 impl Document {
     /// Parses a revision's text; `None` if it is unreadable.
@@ -105,30 +114,52 @@ impl Document {
         self.whole.clone().unwrap_or_else(|| self.edits.over(file))
     }
 
-    /// Builds the next document, which puts `wanted` into effect and records the write under `id`.
-    pub fn next(
+    /// Like [`Self::over`], given the result for a document of the same kind that differs only in the `changed` paths
+    /// and in keys outside `paths`.
+    pub(super) fn over_earlier(
         &self,
-        wanted: SharedConfig,
+        file: &SharedConfig,
+        earlier: &SharedConfig,
+        changed: &BTreeSet<String>,
+    ) -> SharedConfig {
+        self.whole.clone().unwrap_or_else(|| {
+            let names = || changed.iter().map(String::as_str);
+            let (part, mut paths) = (self.edits.only(names()).over(&file.only(names())), earlier.paths.clone());
+            stored_keys::splice(&mut paths, names(), &part.paths);
+            SharedConfig { paths, ..part }
+        })
+    }
+
+    /// Builds the next document, which puts `wanted` into effect. Of its paths, only the `touched` ones may be new.
+    pub(super) fn next(
+        &self,
+        (wanted, touched): (&SharedConfig, &BTreeSet<String>),
         file: &SharedConfig,
         whole: bool,
-        id: &str,
-        mut write: RevisionInfo,
+        write: RevisionInfo,
     ) -> Self {
-        let changed = self.over(file).differences(&wanted);
-        write.changed = changed.iter().take(CHANGED_MAX).map(|difference| difference.key.clone()).collect();
-        write.more = changed.len().saturating_sub(CHANGED_MAX);
-        let mut recent = self.recent.clone();
-        recent.push_back(id.to_owned());
-        while recent.len() > RECENT_MAX {
-            recent.pop_front();
-        }
-        let kept = self.fingerprints.iter().filter(|(id, _)| recent.contains(id));
-        let fingerprints = kept.map(|(id, print)| (id.clone(), print.clone())).collect();
+        let next = Self { write, ..self.clone() };
         // A whole document stays whole, so the last remaining node keeps its cluster's configuration.
         if whole || self.whole.is_some() {
-            return Self { whole: Some(wanted), edits: Edits::default(), write, recent, fingerprints };
+            return Self { whole: Some(wanted.clone()), edits: Edits::default(), ..next };
         }
-        Self { whole: None, edits: Edits::between(file, &wanted), write, recent, fingerprints }
+        let names = || touched.iter().map(String::as_str);
+        let (part, mut paths) = (Edits::between(&file.only(names()), &wanted.only(names())), self.edits.paths.clone());
+        stored_keys::splice(&mut paths, names(), &part.paths);
+        Self { edits: Edits { paths, ..part }, ..next }
+    }
+
+    /// Records the ids and fingerprints of the requests that this revision carries out.
+    pub fn remember(&mut self, requests: &[(String, String)]) {
+        self.recent.extend(requests.iter().map(|(id, _)| id.clone()));
+        self.fingerprints.extend(requests.iter().filter(|(_, fingerprint)| !fingerprint.is_empty()).cloned());
+        self.recent.drain(..self.recent.len().saturating_sub(RECENT_MAX));
+        self.fingerprints.retain(|id, _| self.recent.contains(id));
+    }
+
+    /// The ids and fingerprints of the latest requests. A fingerprint is empty if it is not known.
+    pub fn requests(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.recent.iter().map(|id| (id.as_str(), self.fingerprints.get(id).map_or("", String::as_str)))
     }
 }
 
@@ -138,20 +169,22 @@ impl Edits {
         *self == Self::default()
     }
 
+    /// A copy with only these paths.
+    pub(super) fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let paths = stored_keys::only(&self.paths, names);
+        Self { global: self.global.clone(), path_defaults: self.path_defaults.clone(), paths }
+    }
+
     /// The edits that turn `file` into `wanted`.
     fn between(file: &SharedConfig, wanted: &SharedConfig) -> Self {
-        let mut paths = BTreeMap::new();
-        for (name, values) in &wanted.paths {
-            match file.paths.get(name) {
-                None => drop(paths.insert(name.clone(), Some(PathEdit { added: true, keys: values.clone() }))),
-                Some(before) if before == values => {}
-                Some(before) => {
-                    paths.insert(name.clone(), Some(PathEdit { added: false, keys: between(before, values) }));
-                }
-            }
-        }
-        let gone = file.paths.keys().filter(|name| !wanted.paths.contains_key(*name));
-        paths.extend(gone.map(|name| (name.clone(), None)));
+        let edit = |name: &str| {
+            let keys = wanted.paths.get(name)?;
+            Some(match file.paths.get(name) {
+                None => PathEdit { added: true, keys: keys.clone() },
+                Some(old) => PathEdit { added: false, keys: StoredKeys::of(&between(&old.values(), &keys.values())) },
+            })
+        };
+        let paths = file.changed_paths(wanted).map(|name| (name.to_owned(), edit(name))).collect();
         Self {
             global: between(&file.global, &wanted.global),
             path_defaults: between(&file.path_defaults, &wanted.path_defaults),
@@ -164,12 +197,16 @@ impl Edits {
         apply_edits(&mut shared.global, &self.global);
         apply_edits(&mut shared.path_defaults, &self.path_defaults);
         for (name, edit) in &self.paths {
-            match edit {
-                None => drop(shared.paths.remove(name)),
-                Some(edit) if edit.added => apply_edits(shared.paths.entry(name.clone()).or_default(), &edit.keys),
+            let keys = edit.as_ref().and_then(|edit| match file.paths.get(name) {
+                Some(old) => {
+                    let mut values = old.values();
+                    apply_edits(&mut values, &edit.keys.values());
+                    Some(StoredKeys::of(&values))
+                }
                 // Edits to a path that was removed from the file have no effect.
-                Some(edit) => shared.paths.get_mut(name).into_iter().for_each(|path| apply_edits(path, &edit.keys)),
-            }
+                None => edit.added.then(|| edit.keys.clone()),
+            });
+            stored_keys::set(&mut shared.paths, name, keys);
         }
         shared
     }
@@ -184,7 +221,7 @@ impl Edits {
             (Some(None), _) => true,
             (Some(Some(edit)), _) => edit.added,
             (None, Some((name, key))) => match self.paths.get(name) {
-                Some(Some(edit)) => edit.keys.contains_key(key),
+                Some(Some(edit)) => edit.keys.values().contains_key(key),
                 Some(None) => true,
                 None => false,
             },
@@ -224,7 +261,9 @@ mod tests {
     }
 
     fn next(document: &Document, wanted: &SharedConfig, whole: bool) -> Document {
-        document.next(wanted.clone(), &file(), whole, "id", RevisionInfo::default())
+        let before = document.over(&file());
+        let touched = before.changed_paths(wanted).map(str::to_owned).collect();
+        document.next((wanted, &touched), &file(), whole, RevisionInfo::default().listing(&before.differences(wanted)))
     }
 
     #[test]
@@ -263,12 +302,12 @@ mod tests {
         assert_eq!(back, document);
         // Later changes to the file still apply beneath the edits.
         let mut changed = file();
-        changed.paths.get_mut("cam").unwrap().insert("source".into(), json!("rtsp://c/d"));
+        changed.paths.insert_mut("cam".into(), StoredKeys::of(&[("source".into(), json!("rtsp://c/d"))].into()));
         assert_eq!(
             document.over(&changed).paths["cam"],
             shared(json!({"paths": {"cam": {"source": "rtsp://c/d", "maxReaders": 1}}})).paths["cam"]
         );
-        changed.paths.remove("cam");
+        changed.paths.remove_mut("cam");
         assert!(!document.over(&changed).paths.contains_key("cam"));
     }
 
@@ -305,8 +344,9 @@ mod tests {
     fn recent_write_ids_are_bounded() {
         let mut document = Document::default();
         for n in 0..RECENT_MAX + 10 {
-            document = document.next(file(), &file(), true, &n.to_string(), RevisionInfo::default());
+            document.remember(&[(n.to_string(), "fingerprint".into())]);
         }
         assert_eq!((document.recent.len(), document.recent.back().map(String::as_str)), (RECENT_MAX, Some("137")));
+        assert_eq!(document.fingerprints.len(), RECENT_MAX);
     }
 }

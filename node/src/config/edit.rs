@@ -10,7 +10,9 @@ use super::error::{Origin, Problem};
 use super::json;
 use super::keys::{self, KeyTable, Replacement, Scope};
 use super::layers::{KeyLevel, Layers};
-use super::shared::{KeyValues, SharedConfig, is_shared, join_messages};
+use super::shared::{self, KeyValues, SharedConfig, is_shared, join_messages};
+use super::stored_keys::StoredKeys;
+use crate::base::text::sanitize;
 
 /// The fields of a request, by key name. `null` unsets a key.
 pub type EditFields = Map<String, Json>;
@@ -30,6 +32,8 @@ pub enum Edit {
     ReplacePath(String, EditFields),
     /// Deletes a path.
     DeletePath(String),
+    /// Changes several paths, either all or none.
+    Batch(Vec<Self>),
     /// Replaces the whole configuration with that of the named file.
     Import(String, SharedConfig),
     /// Restores the configuration of an earlier revision.
@@ -46,6 +50,7 @@ impl Edit {
             Self::PatchPath(name, fields) => ("patch", name.as_str(), canonical(fields)),
             Self::ReplacePath(name, fields) => ("replace", name.as_str(), canonical(fields)),
             Self::DeletePath(name) => ("delete", name.as_str(), String::new()),
+            Self::Batch(edits) => ("batch", "", edits.iter().map(Self::fingerprint).collect()),
             Self::Import(file, shared) => ("import", file.as_str(), canonical(shared)),
             // Only the revision: the configuration depends on the current file, which is not part of the request.
             Self::Rollback(revision, _) => ("rollback", "", revision.to_string()),
@@ -98,48 +103,75 @@ impl Edit {
             Self::PatchPath(name, _) => format!("patch path {name}"),
             Self::ReplacePath(name, _) => format!("replace path {name}"),
             Self::DeletePath(name) => format!("delete path {name}"),
+            Self::Batch(edits) => format!("batch of {} path changes", edits.len()),
             Self::Import(file, _) => format!("import {file}"),
             Self::Rollback(revision, _) => format!("rollback to {revision}"),
         }
     }
 
-    /// Applies the change to `now`. `file` holds the file's settings, if edits are layered on top of it.
-    pub fn apply(&self, now: &SharedConfig, file: Option<&SharedConfig>) -> Result<SharedConfig, EditError> {
-        let mut wanted = now.clone();
+    /// The paths that the change names; `None` if it replaces the whole configuration.
+    pub fn paths(&self) -> Option<Vec<&str>> {
+        match self {
+            Self::Batch(edits) => Some(edits.iter().filter_map(Self::path).collect()),
+            Self::Import(..) | Self::Rollback(..) => None,
+            _ => Some(self.path().into_iter().collect()),
+        }
+    }
+
+    /// The path of a change to a single path.
+    pub fn path(&self) -> Option<&str> {
+        match self {
+            Self::AddPath(name, _) | Self::PatchPath(name, _) | Self::ReplacePath(name, _) | Self::DeletePath(name) => {
+                Some(name)
+            }
+            _ => None,
+        }
+    }
+
+    /// Applies the change. `file` holds the file's settings, if edits are layered on top of it. After an error,
+    /// `config` may be partly changed.
+    pub(super) fn apply(&self, config: &mut SharedConfig, file: Option<&SharedConfig>) -> Result<(), EditError> {
         match self {
             Self::Global(fields) => {
-                let (set, unset) = checked(KeyLevel::Global, fields, &now.global)?;
-                wanted.global.extend(set);
+                let (set, unset) = checked(KeyLevel::Global, fields, &config.global)?;
+                config.global.extend(set);
                 for key in unset {
                     // Unsetting reverts the edit, so the file's value applies again.
                     match file.and_then(|file| file.global.get(&key)) {
-                        Some(value) => drop(wanted.global.insert(key, value.clone())),
-                        None => drop(wanted.global.remove(&key)),
+                        Some(value) => drop(config.global.insert(key, value.clone())),
+                        None => drop(config.global.remove(&key)),
                     }
                 }
             }
             Self::Defaults(fields) => {
-                patch(&mut wanted.path_defaults, checked(KeyLevel::PathDefaults, fields, &now.path_defaults)?);
+                let changes = checked(KeyLevel::PathDefaults, fields, &config.path_defaults)?;
+                patch(&mut config.path_defaults, changes);
             }
-            Self::AddPath(name, _) if now.paths.contains_key(name) => {
+            Self::AddPath(name, _) if config.paths.contains_key(name) => {
                 return Err(EditError::Exists);
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
-                let old = now.paths.get(name).cloned().unwrap_or_default();
+                let old = config.paths.get(name).map(StoredKeys::values).unwrap_or_default();
                 let (set, _) = checked(KeyLevel::Path(name), &without_nulls(&keys::PATH, fields.clone()), &old)?;
-                wanted.paths.insert(name.clone(), set);
+                config.paths.insert_mut(name.clone(), StoredKeys::of(&set));
             }
             Self::PatchPath(name, fields) => {
-                let path = wanted.paths.get_mut(name).ok_or(EditError::NotFound)?;
-                let changes = checked(KeyLevel::Path(name), fields, path)?;
-                patch(path, changes);
+                let mut path = config.paths.get(name).ok_or(EditError::NotFound)?.values();
+                let changes = checked(KeyLevel::Path(name), fields, &path)?;
+                patch(&mut path, changes);
+                config.paths.insert_mut(name.clone(), StoredKeys::of(&path));
             }
-            Self::DeletePath(name) => {
-                wanted.paths.remove(name).ok_or(EditError::NotFound)?;
+            Self::DeletePath(name) => config.paths.remove_mut(name).then_some(()).ok_or(EditError::NotFound)?,
+            Self::Batch(edits) => {
+                for edit in edits {
+                    let name = edit.path().unwrap_or_default();
+                    let named = |error| EditError::Invalid(format!("path `{}`: {error}", sanitize(name)));
+                    edit.apply(config, file).map_err(named)?;
+                }
             }
-            Self::Import(_, shared) | Self::Rollback(_, shared) => wanted = shared.clone(),
+            Self::Import(_, shared) | Self::Rollback(_, shared) => config.clone_from(shared),
         }
-        Ok(wanted)
+        Ok(())
     }
 }
 
@@ -214,11 +246,10 @@ fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<
     if !problems.is_empty() {
         return Err(EditError::Invalid(join_messages(&problems)));
     }
-    let SharedConfig { global, path_defaults, mut paths } = SharedConfig::of(&layers);
     let set = match level {
-        KeyLevel::Global => global,
-        KeyLevel::PathDefaults => path_defaults,
-        KeyLevel::Path(name) => paths.remove(name).unwrap_or_default(),
+        KeyLevel::Global => SharedConfig::of(&layers).global,
+        KeyLevel::PathDefaults => shared::values(&layers.path_defaults),
+        KeyLevel::Path(name) => layers.paths.get(name).map(|path| shared::values(&path.values)).unwrap_or_default(),
     };
     Ok((set, unset))
 }
@@ -277,8 +308,13 @@ pub fn check_own(own: &BTreeMap<String, Json>, old: &KeyValues) -> Result<(KeyVa
 
 /// Turns problems into the error for the caller.
 pub(crate) fn invalid(problems: &[Problem]) -> EditError {
-    EditError::Invalid(join_messages(problems))
+    let (listed, more) = problems.split_at(problems.len().min(PROBLEMS_LISTED));
+    let more = if more.is_empty() { String::new() } else { format!("; and {} more", more.len()) };
+    EditError::Invalid(join_messages(listed) + &more)
 }
+
+/// A change of `pathDefaults` can make every path invalid.
+const PROBLEMS_LISTED: usize = 20;
 
 /// Every key of a table with its value as the API shows it.
 pub(crate) fn all(
@@ -317,8 +353,10 @@ mod tests {
             [Edit::AddPath, Edit::ReplacePath].map(|kind| kind("a".into(), EditFields::default()).fingerprint());
         assert_ne!(add, replace);
         let rollback = |name: &str| {
-            let shared =
-                SharedConfig { paths: [(name.to_owned(), KeyValues::new())].into(), ..SharedConfig::default() };
+            let shared = SharedConfig {
+                paths: [(name.to_owned(), StoredKeys::default())].into_iter().collect(),
+                ..SharedConfig::default()
+            };
             Edit::Rollback(12, shared).fingerprint()
         };
         assert_eq!(rollback("a"), rollback("b"), "independent of the current file");

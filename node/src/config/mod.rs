@@ -5,7 +5,7 @@
 //! between keys. [`Config::load`] runs all these steps.
 //!
 //! A [`Document`] holds the settings that a cluster shares. [`EffectiveConfig`] combines it with the node's local
-//! settings, and an [`Edit`] produces the next document. This module does not implement any key: each protocol
+//! settings, and a [`Draft`] turns [`Edit`]s into the next document. This module does not implement any key: each protocol
 //! declares its keys and rules in a [`section`].
 
 pub mod acme;
@@ -15,8 +15,11 @@ mod check;
 pub mod command_words;
 pub mod docs;
 mod document;
+mod draft;
 mod edit;
 mod effective;
+#[cfg(test)]
+mod effective_tests;
 pub mod encoding;
 mod env;
 mod env_lists;
@@ -26,6 +29,7 @@ mod error;
 pub mod filler;
 pub mod hooks;
 mod http_server;
+mod items;
 mod json;
 mod key_set;
 pub mod keys;
@@ -39,6 +43,7 @@ mod paths;
 mod pattern;
 pub mod pem;
 pub mod protected;
+mod rebuild;
 pub mod record;
 pub mod redirect;
 mod rules;
@@ -48,6 +53,7 @@ mod settings;
 mod shared;
 mod source_url;
 mod sources;
+mod stored_keys;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -55,17 +61,19 @@ pub mod value;
 pub mod webhooks;
 
 pub use document::{Document, RevisionInfo};
+pub use draft::Draft;
 pub use edit::{Edit, EditError, EditFields, check_own, split, without_nulls};
 pub use effective::{EffectiveConfig, LocalConfig, import};
 pub(crate) use error::suggestion;
 pub use error::{ConfigErrors, Origin, Problem};
+pub use items::RevisionNote;
 pub use key_set::KeySet;
 pub use listeners::Listener;
 pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use model::{
     BootstrapConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };
-pub use paths::Paths;
+pub use paths::{PathSet, Paths};
 pub use settings::ChangedKey;
 pub use shared::{Difference, KeyValues, SharedConfig};
 pub use sources::{SourceConfig, fingerprint as parse_fingerprint};

@@ -11,6 +11,7 @@ use super::json;
 use super::key_set::default_value;
 use super::keys::{GLOBAL, KeyTable, PATH};
 use super::shared::{KeyValues, SharedConfig};
+use super::stored_keys::StoredKeys;
 
 const USERS: &str = "authInternalUsers";
 
@@ -33,12 +34,10 @@ pub fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec<String
     if !new.is_subset(&old) || new.is_empty() && !old.is_empty() {
         found.push(USERS.to_owned());
     }
-    let none = KeyValues::new();
-    for name in before.paths.keys().chain(after.paths.keys()).collect::<BTreeSet<_>>() {
-        let sides = [before, after].map(|shared| shared.paths.get(name).unwrap_or(&none));
-        if sides[0] != sides[1] {
-            found.extend(changes(&PATH, &format!("paths.{name}."), sides, Some(&before.path_defaults)));
-        }
+    for name in before.changed_paths(after) {
+        let [old, new] =
+            [before, after].map(|shared| shared.paths.get(name).map(StoredKeys::values).unwrap_or_default());
+        found.extend(changes(&PATH, &format!("paths.{name}."), [&old, &new], Some(&before.path_defaults)));
     }
     found
 }

@@ -20,6 +20,12 @@ pub struct ChangedKey {
     pub reload: Reload,
 }
 
+impl ChangedKey {
+    pub(super) fn of(key: String) -> Self {
+        Self { reload: reload(&key), key }
+    }
+}
+
 impl FlatSettings {
     /// Flattens the layers.
     pub(crate) fn of(layers: &Layers) -> Self {
@@ -46,7 +52,7 @@ impl FlatSettings {
     pub fn changed(&self, other: &Self) -> Vec<ChangedKey> {
         let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
         let differs = |key: &&&String| self.value(key) != other.value(key);
-        keys.iter().filter(differs).map(|key| ChangedKey { key: (**key).clone(), reload: reload(key) }).collect()
+        keys.iter().filter(differs).map(|key| ChangedKey::of((**key).clone())).collect()
     }
 
     fn value(&self, key: &str) -> Option<Value> {

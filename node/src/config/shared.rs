@@ -10,12 +10,13 @@ use utoipa::ToSchema;
 use super::error::{Origin, Problem};
 use super::keys::{self, Key, KeyTable, Scope};
 use super::layers::{KeyLevel, Layers, Values};
+use super::stored_keys::{self, PathMap, StoredKeys};
 use super::{json, paths};
 
 /// Keys and their values.
 pub type KeyValues = BTreeMap<String, Json>;
 
-/// The shared part of a configuration.
+/// The shared part of a configuration. Copying it costs the same for any number of paths.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SharedConfig {
@@ -26,7 +27,7 @@ pub struct SharedConfig {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub path_defaults: KeyValues,
     /// `paths`, by name.
-    pub paths: BTreeMap<String, KeyValues>,
+    pub paths: PathMap<StoredKeys>,
 }
 
 /// A key that was changed, added or removed. Secrets are redacted.
@@ -58,10 +59,10 @@ impl SharedConfig {
     /// Extracts the shared settings from the layers.
     pub(crate) fn of(layers: &Layers) -> Self {
         let global = layers.global.iter().filter(|(name, _)| keys::GLOBAL.find(name).is_some_and(is_shared));
-        let mut paths: BTreeMap<String, KeyValues> =
-            layers.paths.iter().map(|(name, layer)| (name.clone(), values(&layer.values))).collect();
+        let mut paths: PathMap<StoredKeys> =
+            layers.paths.iter().map(|(name, layer)| (name.clone(), StoredKeys::of(&values(&layer.values)))).collect();
         if layers.has_implicit_path() {
-            paths.insert(paths::ALL_OTHERS.to_owned(), KeyValues::new());
+            paths.insert_mut(paths::ALL_OTHERS.to_owned(), StoredKeys::default());
         }
         Self {
             global: global.map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value))).collect(),
@@ -70,46 +71,48 @@ impl SharedConfig {
         }
     }
 
-    /// All settings by dotted name.
-    fn flat(&self) -> BTreeMap<String, (&'static KeyTable, &str, Option<&Json>)> {
-        let mut all = BTreeMap::new();
-        for (key, value) in &self.global {
-            all.insert(key.clone(), (&*keys::GLOBAL, key.as_str(), Some(value)));
-        }
-        for (key, value) in &self.path_defaults {
-            all.insert(format!("pathDefaults.{key}"), (&*keys::PATH, key.as_str(), Some(value)));
-        }
-        for (name, values) in &self.paths {
-            all.insert(format!("paths.{name}"), (&*keys::PATH, "", None));
-            for (key, value) in values {
-                all.insert(format!("paths.{name}.{key}"), (&*keys::PATH, key.as_str(), Some(value)));
-            }
-        }
-        all
+    /// A copy with only these paths. A change is examined on such copies, so that its cost does not depend on the rest.
+    pub fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let paths = stored_keys::only(&self.paths, names);
+        Self { global: self.global.clone(), path_defaults: self.path_defaults.clone(), paths }
+    }
+
+    /// The names of the paths that differ, in order.
+    pub fn changed_paths<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
+        stored_keys::differing(&self.paths, &other.paths)
     }
 
     /// The changes from `self` to `to`, sorted by name.
     pub fn differences(&self, to: &Self) -> Vec<Difference> {
-        let (before, after) = (self.flat(), to.flat());
-        let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-        let show = |found: Option<&(&'static KeyTable, &str, Option<&Json>)>| {
-            let (table, key, value) = found?;
-            let kind = table.find(key).map(|key| key.kind);
-            Some(match (kind, value) {
-                (Some(kind), Some(value)) => json::shown(&kind, value),
-                // A key that this version does not know may be a secret.
-                (None, Some(_)) => json::REDACTED.into(),
-                (_, None) => Json::Object(serde_json::Map::new()),
-            })
-        };
-        let differs = |name: &&&String| before.get(**name).map(|it| it.2) != after.get(**name).map(|it| it.2);
-        let difference =
-            |name: &String| Difference { key: name.clone(), from: show(before.get(name)), to: show(after.get(name)) };
-        names.iter().filter(differs).map(|name| difference(name)).collect()
+        let mut all = Vec::new();
+        compare(&mut all, &keys::GLOBAL, "", [&self.global, &to.global]);
+        compare(&mut all, &keys::PATH, "pathDefaults.", [&self.path_defaults, &to.path_defaults]);
+        for name in self.changed_paths(to) {
+            let sides = [self, to].map(|shared| shared.paths.get(name));
+            let [from, to] = sides.map(|keys| keys.map(|_| Json::Object(serde_json::Map::new())));
+            if from != to {
+                all.push(Difference { key: format!("paths.{name}"), from, to });
+            }
+            let [before, after] = sides.map(|keys| keys.map(StoredKeys::values).unwrap_or_default());
+            compare(&mut all, &keys::PATH, &format!("paths.{name}."), [&before, &after]);
+        }
+        all.sort_by(|a, b| a.key.cmp(&b.key));
+        all
     }
 }
 
-fn values(values: &Values) -> KeyValues {
+/// Appends the keys of one level whose values differ.
+fn compare(all: &mut Vec<Difference>, table: &KeyTable, prefix: &str, sides: [&KeyValues; 2]) {
+    let names: BTreeSet<&String> = sides.into_iter().flat_map(KeyValues::keys).collect();
+    for name in names.into_iter().filter(|name| sides[0].get(*name) != sides[1].get(*name)) {
+        // A key that this version does not know may be a secret.
+        let show = |value| table.find(name).map_or_else(|| json::REDACTED.into(), |key| json::shown(&key.kind, value));
+        let [from, to] = sides.map(|values| values.get(name).map(show));
+        all.push(Difference { key: format!("{prefix}{name}"), from, to });
+    }
+}
+
+pub(super) fn values(values: &Values) -> KeyValues {
     values.iter().map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value))).collect()
 }
 
@@ -128,11 +131,16 @@ impl Layers {
         for (key, value) in &shared.path_defaults {
             self.apply_json(KeyLevel::PathDefaults, key, origin, value);
         }
-        for (name, values) in &shared.paths {
-            self.add_path(name, origin);
-            for (key, value) in values {
-                self.apply_json(KeyLevel::Path(name), key, origin, value);
-            }
+        for (name, keys) in &shared.paths {
+            self.apply_stored(name, keys, origin);
+        }
+    }
+
+    /// Adds a path with its keys.
+    pub(super) fn apply_stored(&mut self, name: &str, keys: &StoredKeys, origin: &Origin) {
+        self.add_path(name, origin);
+        for (key, value) in &keys.values() {
+            self.apply_json(KeyLevel::Path(name), key, origin, value);
         }
     }
 

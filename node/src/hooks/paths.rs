@@ -54,7 +54,7 @@ impl Hooks {
                 };
                 let config = hooks.config.load_full();
                 if is_reconfigured {
-                    unplaced = unplaced_with_init(&config);
+                    unplaced = config.paths.unplaced_with_init().iter().cloned().collect();
                     hooks.paths.lock().reconfigure(&config);
                 }
                 let mut wanted: BTreeSet<_> =
@@ -188,11 +188,4 @@ fn assigned_states(config: &Config, name: &PathName) -> Vec<(PathName, HookKind)
         (HookKind::Available, path.filler.is_some()),
     ];
     states.into_iter().filter(|(_, holds)| *holds).map(|(kind, _)| (name.clone(), kind)).collect()
-}
-
-/// Paths that have `runOnInit` but no permanent owner, such as on-demand paths.
-fn unplaced_with_init(config: &Config) -> Vec<PathName> {
-    let enabled = config.paths.iter().filter(|(_, path)| !path.is_disabled);
-    let paths = enabled.filter(|(_, path)| path.hooks.get(HookKind::Init).is_some() && !path.is_always_placed());
-    paths.filter_map(|(name, _)| PathName::new(name).ok()).collect()
 }

@@ -4,6 +4,7 @@
 //! supports it ([`Entry::RaiseLevel`]). The cluster's state machine defines what each entry does.
 
 use core::fmt;
+use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
@@ -227,9 +228,46 @@ pub enum Entry {
         /// The nodes that tried before, each with its error.
         failures: Vec<(NodeId, String)>,
     },
+    /// Changes single items of the shared configuration. Level 4.
+    Amend(Arc<Amendment>),
     /// A no-op that stands in for a future release's entry in rolling upgrade tests.
     #[cfg(debug_assertions)]
     NextLevel(super::next_level::NextLevelEntry),
+}
+
+impl Entry {
+    /// Whether the entry changes the shared configuration.
+    pub const fn is_configuration(&self) -> bool {
+        matches!(self, Self::Configure { .. } | Self::Amend(_))
+    }
+}
+
+/// A change to the items of the shared configuration. The cluster interprets neither their keys nor their values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Amendment {
+    /// The revision that the author saw; 0 for the first.
+    pub expected: u64,
+    /// Whether it conflicts with every concurrent change, instead of only those that touch the same items.
+    pub is_exclusive: bool,
+    /// The ID and fingerprint of each request that it carries out. The first ID identifies the amendment itself.
+    pub requests: Vec<(String, String)>,
+    /// A description for the history.
+    pub note: String,
+    /// The changed items.
+    pub items: Vec<ItemChange>,
+}
+
+/// An item's key and value. `None` means that the item does not exist.
+pub type ItemChange = (Arc<str>, Option<Arc<str>>);
+
+impl Amendment {
+    /// Returns its approximate encoded size.
+    pub fn bytes(&self) -> usize {
+        let items = self.items.iter().map(|(key, value)| key.len() + value.as_deref().map_or(0, str::len));
+        let requests = self.requests.iter().map(|(id, fingerprint)| id.len() + fingerprint.len());
+        // A length prefix takes one byte for a short string, and three for a long one.
+        self.note.len() + items.chain(requests).map(|bytes| bytes + 5).sum::<usize>()
+    }
 }
 
 /// A shared secret for signing client tokens. It does not grant access to the cluster.
@@ -339,6 +377,7 @@ impl fmt::Display for Entry {
             Self::Promote { path, id, .. } => write!(f, "{id} takes over {path}"),
             Self::AddToken { .. } => f.write_str("join token"),
             Self::Configure { expected, .. } => write!(f, "configuration based on revision {expected}"),
+            Self::Amend(amendment) => write!(f, "configuration change based on revision {}", amendment.expected),
             Self::Seal { .. } => f.write_str("token signing key"),
             Self::AddEdgeToken { .. } => f.write_str("join token for an edge"),
             Self::SourceFound { path, node, .. } => write!(f, "{node} reaches the source of {path}"),

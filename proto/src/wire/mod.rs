@@ -38,6 +38,9 @@ use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 /// The maximum total allocation per decode in bytes, regardless of the lengths that the input declares.
 const BODY_MEMORY_MAX: usize = 64 << 20;
 
+/// The same limit for the replicated state.
+const STATE_MEMORY_MAX: usize = 160 << 20;
+
 const ENCODING: Configuration<LittleEndian, Varint, Limit<BODY_MEMORY_MAX>> =
     bincode::config::standard().with_limit::<BODY_MEMORY_MAX>();
 
@@ -58,6 +61,12 @@ pub fn to_bytes(value: &impl bincode::Encode) -> Vec<u8> {
 /// Decodes a value from a message body or the log. Ignores trailing bytes, which newer releases may add.
 pub fn from_bytes<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<T> {
     from_bytes_with_rest(bytes).map(|(value, _)| value)
+}
+
+/// Like [`from_bytes`] for a snapshot or backup of the replicated state, which may be larger than any message.
+pub fn state_from_bytes<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<T> {
+    let encoding = bincode::config::standard().with_limit::<STATE_MEMORY_MAX>();
+    bincode::decode_from_slice(bytes, encoding).ok().map(|(value, _)| value)
 }
 
 /// Like [`from_bytes`], but also returns the trailing bytes. They hold extensions that the first release ignores.

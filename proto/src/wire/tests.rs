@@ -236,6 +236,20 @@ fn seal_entry_matches_golden_bytes() {
     assert_eq!(from_bytes(&bytes), Some(entry));
 }
 
+#[test]
+fn amendment_matches_golden() {
+    let entry = Entry::Amend(std::sync::Arc::new(super::entry::Amendment {
+        expected: 8,
+        is_exclusive: true,
+        requests: vec![("id".into(), "fingerprint".into())],
+        note: "note".into(),
+        items: vec![("cam".into(), Some("{}".into())), ("gone".into(), None)],
+    }));
+    let bytes = to_bytes(&entry);
+    assert_golden("entry-amend.bin", &bytes);
+    assert_eq!(from_bytes(&bytes), Some(entry));
+}
+
 fn signals() -> Vec<Signal> {
     let heartbeat = Heartbeat {
         incarnation: 4,

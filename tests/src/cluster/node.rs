@@ -351,6 +351,11 @@ impl Node {
         self.process.is_some()
     }
 
+    /// The process of a running node.
+    pub fn running(&self) -> &Process {
+        self.process.as_ref().expect("the node runs")
+    }
+
     /// Returns the log if the node has exited on its own.
     pub fn ended(&mut self) -> Option<String> {
         self.process.as_mut()?.ended()?;

@@ -19,14 +19,14 @@ use super::access::User;
 use super::aggregate::{MergedPage, MissingNodes};
 use super::list::{PageQuery, is_set};
 use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
-use super::revisions;
 use super::source::ApiSource;
 use super::{OK, OkBody, failure, needs_credentials};
+use super::{config_batch, revisions};
 use crate::base::limits::HTTP_BODY_BYTES_MAX;
 use crate::config::protected::is_protected;
 use crate::config::{
-    Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, check_own, keys, split,
-    without_nulls,
+    Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, check_own, keys,
+    split, without_nulls,
 };
 
 /// The pending result of a configuration operation.
@@ -106,8 +106,8 @@ pub struct DryRunResponse {
 pub struct Revision {
     /// Its number.
     pub number: u64,
-    /// Its contents.
-    pub document: Document,
+    /// Its description.
+    pub note: RevisionNote,
 }
 
 /// The backend of the configuration routes.
@@ -124,8 +124,11 @@ pub trait ConfigSource: Send + Sync {
     /// Validates a change and reports its effects without applying it. See [`WriteRequest`] for `is_privileged`.
     fn dry_run(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
 
-    /// Returns the stored revisions, oldest first.
+    /// Returns the newest revisions, oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
+
+    /// Returns the contents of a revision.
+    fn document(&self, revision: u64) -> ConfigFuture<'_, Document>;
 }
 
 /// Maximum length of an `Idempotency-Key`. Keys are stored with the configuration.
@@ -157,6 +160,7 @@ pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>
         .route(of_path(patch("/v3/config/paths/patch/{*name}", "Change keys of a path")), patch_path)
         .route(of_path(post("/v3/config/paths/replace/{*name}", "Replace or add a path")), replace_path)
         .route(change(delete("/v3/config/paths/delete/{*name}", "Delete a path")), delete_path)
+        .merge(config_batch::routes())
         .merge(revisions::routes());
     routes.router = routes.router.layer(DefaultBodyLimit::max(HTTP_BODY_BYTES_MAX));
     routes.with_state(source)
@@ -192,7 +196,7 @@ async fn paths(
     let (skip, take) = window.range();
     let page = names.keys().skip(skip).take(take).filter_map(|name| in_force.shown_path(name));
     let items = page.map(|path| with_source(path, &in_force, with_password)).collect();
-    let listed = MergedPage { count: names.len(), items, missing: MissingNodes::new() };
+    let listed = MergedPage { count: names.size(), items, missing: MissingNodes::new() };
     Ok(tagged(in_force.revision, window.page(listed)))
 }
 
@@ -224,7 +228,7 @@ impl SecretsQuery {
 
 fn with_source(mut keys: EditFields, in_force: &EffectiveConfig, with_password: bool) -> Value {
     let source = in_force.source_with_password(keys.get("name").and_then(Value::as_str));
-    keys.extend(source.filter(|_| with_password).map(|source| ("source".to_owned(), source.clone())));
+    keys.extend(source.filter(|_| with_password).map(|source| ("source".to_owned(), source)));
     Value::Object(keys)
 }
 
@@ -302,7 +306,12 @@ async fn delete_path(
     change(source, Edit::DeletePath(name), caller, &headers).await
 }
 
-async fn change(State(source): ConfigState, edit: Edit, caller: Caller, headers: &HeaderMap) -> ConfigResult {
+pub(super) async fn change(
+    State(source): ConfigState,
+    edit: Edit,
+    caller: Caller,
+    headers: &HeaderMap,
+) -> ConfigResult {
     let written = source.write(edit, write_request(headers, caller)?).await?;
     Ok(tagged(written.revision, OK))
 }
@@ -317,9 +326,12 @@ async fn patch_path_keys(
 ) -> ConfigResult {
     let in_force = source.in_force();
     let fields = patch_fields(&in_force, &keys::PATH, body)?;
-    let before = path.as_ref().map_or(Some(&in_force.shared.path_defaults), |name| in_force.shared.paths.get(name));
-    let removes_source = fields.get("source").is_some_and(Value::is_null)
-        && before.and_then(|keys| keys.get("source")).is_some_and(|source| source != "publisher");
+    let before = match &path {
+        Some(name) => in_force.shared.paths.get(name).and_then(|keys| keys.values().remove("source")),
+        None => in_force.shared.path_defaults.get("source").cloned(),
+    };
+    let removes_source =
+        fields.get("source").is_some_and(Value::is_null) && before.is_some_and(|source| source != "publisher");
     let edit = match path.clone() {
         Some(name) => Edit::PatchPath(name, fields),
         None => Edit::Defaults(fields),

@@ -13,6 +13,7 @@ mod aggregate_test;
 mod auth;
 mod cluster;
 mod config;
+mod config_batch;
 mod console;
 mod drain;
 mod fan_out;

@@ -18,7 +18,7 @@ use super::config::{
 };
 use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
-use crate::config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, SharedConfig, import};
+use crate::config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import};
 
 /// Builds the `/cluster/config` routes.
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
@@ -96,12 +96,12 @@ struct DiffView {
 /// Returns the latest revision known to this node.
 async fn document(State(source): ConfigState) -> ConfigResult {
     let in_force = source.in_force();
-    let revision = Revision { number: in_force.revision, document: in_force.document.clone() };
+    let revision = Revision { number: in_force.revision, note: RevisionNote::of(&in_force.document) };
     let mut shown = described(&revision);
     shown.shared = Some(json!({
         "global": redacted(&in_force, |shared| &shared.global),
         "pathDefaults": redacted(&in_force, |shared| &shared.path_defaults),
-        "paths": in_force.shared.paths.len(),
+        "paths": in_force.shared.paths.size(),
     }));
     shown.file = Some(file(&in_force));
     Ok(tagged(in_force.revision, shown))
@@ -127,7 +127,7 @@ async fn history(State(source): ConfigState) -> ConfigResult {
 
 /// Returns a revision's metadata, without its values.
 fn described(revision: &Revision) -> RevisionView {
-    let write = revision.document.write.clone();
+    let write = revision.note.write.clone();
     let at = SystemTime::UNIX_EPOCH + Duration::from_micros(u64::try_from(write.at_micros).unwrap_or(0));
     RevisionView {
         revision: revision.number,
@@ -137,23 +137,18 @@ fn described(revision: &Revision) -> RevisionView {
         what: write.what,
         changed: write.changed,
         more: write.more,
-        whole: revision.document.whole.is_some(),
+        whole: revision.note.whole,
         ..RevisionView::default()
     }
 }
 
 async fn revision(State(source): ConfigState, Path(number): Path<u64>) -> ConfigResult {
-    let revision = find(&source.revisions().await?, number)?;
-    let mut shown = described(&revision);
+    let document = source.document(number).await?;
+    let mut shown = described(&Revision { number, note: RevisionNote::of(&document) });
     let nothing = SharedConfig::default();
-    let says = nothing.differences(&revision.document.over(&source.in_force().local.shared));
+    let says = nothing.differences(&document.over(&source.in_force().local.shared));
     shown.says = Some(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect());
     Ok(tagged(number, shown))
-}
-
-fn find(revisions: &[Revision], number: u64) -> Result<Revision, ConfigError> {
-    let found = revisions.iter().find(|revision| revision.number == number);
-    found.cloned().ok_or(ConfigError::NoRevision(number))
 }
 
 /// The revisions to compare. Without `from`, the effective configuration is compared with this node's file.
@@ -171,10 +166,9 @@ async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<D
         let shown = DiffView { from: in_force.revision, to: "file".into(), differences };
         return Ok(Json(shown).into_response());
     };
-    let revisions = source.revisions().await?;
-    let before = find(&revisions, from)?.document.over(local);
+    let before = source.document(from).await?.over(local);
     let (number, after) = match to {
-        Some(to) => (to, find(&revisions, to)?.document.over(local)),
+        Some(to) => (to, source.document(to).await?.over(local)),
         None => (in_force.revision, in_force.shared.clone()),
     };
     let shown = DiffView { from, to: number.into(), differences: before.differences(&after) };
@@ -232,7 +226,7 @@ struct RollbackRequest {
 
 async fn rollback(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
     let RollbackRequest { revision, dry_run } = request(&body, "{\"revision\": n}")?;
-    let old = find(&source.revisions().await?, revision)?.document;
+    let old = source.document(revision).await?;
     let in_force = source.in_force();
     if old.whole.is_none() && in_force.document.whole.is_some() {
         let message = format!("cannot roll back to revision {revision}: it was made before this node was in a cluster");

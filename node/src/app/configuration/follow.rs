@@ -8,7 +8,7 @@ use tracing::{error, info, warn};
 use weft_cluster::membership::Cluster;
 use weft_cluster::trace::Trace;
 
-use super::agreed;
+use super::stored::StoredRevision;
 use crate::app::Node;
 use crate::config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
@@ -18,11 +18,11 @@ pub(in crate::app) fn begin(
     cluster: &Cluster,
     agreed_tx: &watch::Sender<u64>,
 ) -> EffectiveConfig {
-    let agreed = agreed(&cluster.state().read());
-    let newest = agreed.as_ref().map_or(0, |(revision, _)| *revision);
+    let agreed = StoredRevision::after(&cluster.state().read(), 0);
+    let newest = agreed.as_ref().map_or(0, |stored| stored.number);
     // The observer has not seen a revision that was loaded from a snapshot.
     agreed_tx.send_if_modified(|known| std::mem::replace(known, (*known).max(newest)) < newest);
-    let read = agreed.map(|(revision, text)| (revision, Document::parse(&text)));
+    let read = agreed.map(|stored| (stored.number, stored.document()));
     let (revision, document) = match read {
         Some((revision, Some(document))) => (revision, document),
         Some((revision, None)) => {
@@ -50,13 +50,11 @@ impl Node {
 
     /// Applies the latest revision, unless it is already in effect.
     pub(in crate::app) async fn follow(&mut self) {
-        let agreed = agreed(&self.cluster.state().read());
-        let Some((revision, text)) = agreed.filter(|(revision, _)| *revision > self.effective.revision) else { return };
+        let newer = StoredRevision::after(&self.cluster.state().read(), self.effective.revision);
+        let Some(newer) = newer else { return };
+        let (revision, known) = (newer.number, self.effective.clone());
         let span = Trace::Configuration(revision).span("apply configuration");
-        let local = self.effective.local.clone();
-        let made = tokio::task::spawn_blocking(move || {
-            Document::parse(&text).map(|document| EffectiveConfig::of(local, revision, document))
-        });
+        let made = tokio::task::spawn_blocking(move || newer.following(&known));
         match made.await {
             Ok(Some(effective)) => self.apply_committed(effective),
             Ok(None) => error!(revision, "cannot read the configuration revision: keeping the previous one"),
@@ -70,14 +68,13 @@ impl Node {
     fn apply_committed(&mut self, effective: EffectiveConfig) {
         let write = effective.document.write.clone();
         let had_none = self.effective.document.whole.is_none() && effective.document.whole.is_some();
-        let changed = effective.settings.changed(&self.effective.settings);
+
         info!(
             revision = effective.revision,
             by = write.node,
             user = write.user,
             what = write.what,
-            changed =
-                changed.iter().map(|changed| changed.key.as_str()).take(LOGGED_MAX).collect::<Vec<_>>().join(", "),
+            changed = write.changed[..write.changed.len().min(LOGGED_MAX)].join(", "),
             "applying configuration revision"
         );
         if self.effective.config.protocol_keys != effective.config.protocol_keys {

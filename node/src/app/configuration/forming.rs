@@ -33,7 +33,7 @@ pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
             let write_request =
                 WriteRequest { expected: Some(in_force.revision), is_privileged: true, ..WriteRequest::default() };
             let edit = Edit::Import(format!("{name} at formation"), in_force.shared.clone());
-            match ConfigSource::write(&*configuration, edit, write_request).await {
+            match configuration.write(edit, write_request).await {
                 Ok(written) => info!(revision = written.revision, "cluster configuration imported from {name}"),
                 Err(error) => debug!(%error, "the configuration could not be imported"),
             }

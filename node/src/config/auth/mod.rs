@@ -12,7 +12,7 @@ use std::time::Duration;
 use url::Url;
 
 pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
-pub(super) use self::read::read;
+pub(super) use self::read::{depends_on_paths, read};
 pub(super) use self::rules::check;
 pub use self::secret::StoredSecret;
 

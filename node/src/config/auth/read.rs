@@ -46,6 +46,12 @@ pub(in crate::config) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Ve
     (AuthConfig { anonymous, method, first_users, is_api_explicit }, reader.problems)
 }
 
+/// Whether the access rules depend on `paths`, because some have deprecated credentials.
+pub(in crate::config) fn depends_on_paths(layers: &Layers) -> bool {
+    let is_refused = |(_, keys): &(_, [&str; 3])| keys.iter().any(|key| layers.refused.contains(key));
+    path_credentials(layers).is_some() || PATH_KEYS.iter().any(is_refused)
+}
+
 /// The first of a path's deprecated credentials that has a value.
 pub(super) fn path_credentials(layers: &Layers) -> Option<(&'static str, &Setting)> {
     let levels = layers.paths.values().map(|path| &path.values).chain([&layers.path_defaults]);

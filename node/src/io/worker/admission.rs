@@ -16,6 +16,8 @@ use crate::base::limits::{
 /// Counts the connections of a node.
 #[derive(Debug, Default)]
 pub struct Admission {
+    /// Replaces [`HALF_OPEN_ADDRESS_MAX`].
+    address_max: Option<u32>,
     half_open: Mutex<AddressCounts>,
     /// Clients waiting for the authenticator. Each raises the half-open limit by one. Locked after `half_open`.
     waiting: Mutex<AddressCounts>,
@@ -67,12 +69,17 @@ impl AddressCounts {
 }
 
 impl Admission {
+    /// Allows another number of half-open connections per address.
+    pub fn with_address_max(address_max: u32) -> Self {
+        Self { address_max: Some(address_max), ..Self::default() }
+    }
+
     /// Admits a new, unauthenticated connection if the limits allow it.
     pub fn admit(self: &Arc<Self>, address: IpAddr) -> Option<AdmissionGuard> {
         let mut half_open = self.half_open.lock();
         let waiting = self.waiting.lock();
         let full = half_open.total >= HALF_OPEN_NODE_MAX + waiting.total
-            || half_open.of(address) >= HALF_OPEN_ADDRESS_MAX + waiting.of(address)
+            || half_open.of(address) >= self.address_max.unwrap_or(HALF_OPEN_ADDRESS_MAX) + waiting.of(address)
             || self.all.load(Ordering::Relaxed) >= CONNECTIONS_MAX;
         if full {
             return None;

@@ -56,9 +56,11 @@ impl Cleaner {
         let started = Instant::now();
         let (mut last, mut longest, mut reported) = (started, FIRST_ROUND_WITHIN, KeptSegments::new());
         loop {
-            let shortest = self.config.load().paths.iter().filter_map(|(_, path)| path.record.delete_after).min();
+            let shortest = self.config.load().paths.records().filter_map(|(_, record)| record.delete_after).min();
             let pause = shortest.map_or(longest, |shortest| (shortest / 2).clamp(ROUND_MIN, longest));
-            if timeout_at(last + pause, reconfigured.notified()).await.is_ok() {
+            if timeout_at(last + pause, reconfigured.notified()).await.is_ok() && Instant::now() < last + pause {
+                // Looking at all paths after each of many changes would cost more than the changes do.
+                tokio::time::sleep(ROUND_MIN).await;
                 continue;
             }
             let cleaner = self.clone();

@@ -63,8 +63,8 @@ pub(super) fn segments_of(config: &Config, path: &PathName) -> io::Result<Vec<Fo
 pub(super) fn visit_all(config: &Config, mut visit: impl FnMut(PathName, FoundSegment)) {
     // One walk finds all paths of a template. It is narrowed if only one named path uses the template.
     let mut searches: BTreeMap<&FileTemplate, Option<PathName>> = BTreeMap::new();
-    for (name, path) in config.paths.iter() {
-        let Ok(template) = &path.record.template else { continue };
+    for (name, record) in config.paths.records() {
+        let Ok(template) = &record.template else { continue };
         let only = PathName::new(name).ok().filter(|_| !matches!(name, "all" | "all_others"));
         searches.entry(template).and_modify(|only| *only = None).or_insert(only);
     }

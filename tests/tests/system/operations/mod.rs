@@ -6,6 +6,7 @@ mod config_reload;
 mod diagnostics;
 mod error_messages;
 mod haproxy;
+mod large_config;
 mod log_destinations;
 mod proxy_protocol;
 mod released_data;

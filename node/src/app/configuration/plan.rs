@@ -1,0 +1,194 @@
+//! Turns waiting changes into one Raft entry. Performs no I/O.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use weft_cluster::limits::{AMENDMENT_BYTES_MAX, DOCUMENT_BYTES_MAX};
+use weft_cluster::ownership::{Amendment, Entry, State};
+use weft_proto::wire::SCALE_LEVEL;
+
+use crate::admin::api::{ConfigError, WriteRequest};
+use crate::config::{Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
+
+/// A requested change.
+#[derive(Debug)]
+pub(super) struct RequestedChange {
+    pub(super) edit: Edit,
+    pub(super) request: WriteRequest,
+}
+
+/// What a plan is based on.
+pub(super) struct PlanBasis {
+    pub(super) config: Arc<EffectiveConfig>,
+    /// Whether the next document must be whole.
+    pub(super) is_whole: bool,
+    format: StorageFormat,
+    /// The fingerprints of those IDs in question that are already committed. One is empty if it is not known.
+    committed: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StorageFormat {
+    /// The cluster's protocol level allows only documents.
+    Document,
+    /// The newest revision is a document, if there is one, and the next can be items.
+    Converting,
+    Items,
+}
+
+/// The outcome of each change, and the entry that commits the accepted ones.
+pub(super) struct CommitPlan {
+    /// The warnings or the refusal of each change.
+    pub(super) outcomes: Vec<Result<Vec<String>, ConfigError>>,
+    pub(super) step: CommitStep,
+}
+
+pub(super) enum CommitStep {
+    /// Nothing changes.
+    Nothing,
+    Propose(Box<Entry>),
+    /// The configuration would have this many bytes, too many for a document.
+    RaiseLevel(usize),
+}
+
+impl PlanBasis {
+    /// `ids` are those of the changes and of their entry. `state` may be newer than `config`, in which case the entry
+    /// is refused if that matters.
+    pub(super) fn new<'a>(
+        config: Arc<EffectiveConfig>,
+        is_whole: bool,
+        state: &State,
+        ids: impl Iterator<Item = &'a str>,
+    ) -> Self {
+        let items = state.config_items();
+        let format = match items {
+            Some(items) if items.revisions().next().is_some_and(|(oldest, _)| oldest <= config.revision) => {
+                StorageFormat::Items
+            }
+            _ if state.level() >= SCALE_LEVEL => StorageFormat::Converting,
+            _ => StorageFormat::Document,
+        };
+        let committed = ids.filter_map(|id| {
+            let in_document = || config.document.requests().find(|(known, _)| *known == id);
+            let found = items.and_then(|items| items.request(id)).filter(|(revision, _)| *revision <= config.revision);
+            let fingerprint = found.map(|(_, print)| print).or_else(|| in_document().map(|(_, print)| print))?;
+            Some((id.to_owned(), fingerprint.to_owned()))
+        });
+        Self { committed: committed.collect(), config, is_whole, format }
+    }
+
+    /// Whether the entry or change with this ID has been committed.
+    pub(super) fn is_committed(&self, id: &str) -> bool {
+        self.committed.contains_key(id)
+    }
+
+    /// Validates the changes in order, each on top of the accepted ones. `admit` is told whether a caller without
+    /// credentials touches a protected key. An error concerns the accepted changes together.
+    pub(super) fn plan(
+        &self,
+        changes: &[Arc<RequestedChange>],
+        (id, write): (&str, RevisionInfo),
+        admit: impl Fn(bool) -> Result<(), ConfigError>,
+    ) -> Result<CommitPlan, ConfigError> {
+        let (mut draft, mut accepted) = (Draft::new(self.config.clone()), Vec::new());
+        let mut decide = |change: &Arc<RequestedChange>| {
+            if self.is_repeated(change)? {
+                return Ok(Vec::new());
+            }
+            let warnings = self.accept(&mut draft, change, &admit)?;
+            accepted.push(change.clone());
+            Ok(warnings)
+        };
+        let outcomes = changes.iter().map(&mut decide).collect();
+        let what = match accepted.as_slice() {
+            [] => return Ok(CommitPlan { outcomes, step: CommitStep::Nothing }),
+            [only] => only.edit.what(),
+            [first, others @ ..] => format!("{} and {} more", first.edit.what(), others.len()),
+        };
+        let document = draft.document(self.is_whole, RevisionInfo { what, ..write });
+        if document.write.changed.is_empty() && document.whole.is_some() == self.config.document.whole.is_some() {
+            return Ok(CommitPlan { outcomes, step: CommitStep::Nothing });
+        }
+        let changed = document.only(draft.touched().iter().map(String::as_str)).text();
+        if serde_json::from_str::<serde_json::Value>(&changed).is_err() {
+            return Err(invalid("the configuration is nested too deeply".into()));
+        }
+        let keyed = accepted.iter().filter_map(|change| Some((change.request.id.clone()?, change.edit.fingerprint())));
+        let requests = [(id.to_owned(), String::new())].into_iter().chain(keyed).collect();
+        let is_conditional =
+            |change: &Arc<RequestedChange>| change.request.expected.is_some() || change.edit.paths().is_none();
+        let is_exclusive = accepted.iter().any(is_conditional) || !draft.is_independent();
+        Ok(CommitPlan { outcomes, step: self.step(document, &draft, requests, is_exclusive)? })
+    }
+
+    /// Whether this change was already applied under its ID. A different change with the same ID is refused.
+    fn is_repeated(&self, change: &RequestedChange) -> Result<bool, ConfigError> {
+        match change.request.id.as_ref().and_then(|id| self.committed.get(id)) {
+            None => Ok(false),
+            // Older releases store no fingerprint.
+            Some(made) if made.is_empty() || *made == change.edit.fingerprint() => Ok(true),
+            Some(_) => Err(ConfigError::OtherChange),
+        }
+    }
+
+    fn accept(
+        &self,
+        draft: &mut Draft,
+        RequestedChange { edit, request }: &RequestedChange,
+        admit: impl Fn(bool) -> Result<(), ConfigError>,
+    ) -> Result<Vec<String>, ConfigError> {
+        if request.expected.is_some_and(|expected| expected != self.config.revision) {
+            return Err(ConfigError::OtherRevision(self.config.revision));
+        }
+        let prepared = draft.prepare(edit);
+        if !request.is_privileged {
+            let protected = prepared.as_ref().ok().and_then(|prepared| draft.protected_key(prepared));
+            admit(protected.is_some())?;
+            protected.map_or(Ok(()), |key| Err(ConfigError::Protected(key)))?;
+        }
+        Ok(draft.accept(prepared?)?.into_iter().map(|warning| warning.message).collect())
+    }
+
+    fn step(
+        &self,
+        mut document: Document,
+        draft: &Draft,
+        mut requests: Vec<(String, String)>,
+        is_exclusive: bool,
+    ) -> Result<CommitStep, ConfigError> {
+        let (expected, before) = (self.config.revision, &self.config.document);
+        let mut oversized = None;
+        if self.format == StorageFormat::Document {
+            document.remember(&requests);
+            let text = document.text();
+            if text.len() <= DOCUMENT_BYTES_MAX {
+                return Ok(CommitStep::Propose(Entry::Configure { expected, document: text }.into()));
+            }
+            oversized = Some(text.len());
+        }
+        let stored = Some(before).filter(|_| self.format == StorageFormat::Items);
+        requests.extend(before.requests().map(|(id, fingerprint)| (id.to_owned(), fingerprint.to_owned())));
+        let amendment = Amendment {
+            expected,
+            is_exclusive: is_exclusive
+                || stored.is_none_or(|stored| stored.whole.is_some() != document.whole.is_some()),
+            requests,
+            note: document.note(),
+            items: document.changed_items(stored, draft.touched()),
+        };
+        if amendment.bytes() > AMENDMENT_BYTES_MAX {
+            let (bytes, most) = (amendment.bytes(), AMENDMENT_BYTES_MAX >> 20);
+            return Err(invalid(format!("the change has {bytes} bytes; the limit is {most} MB: make it in parts")));
+        }
+        Ok(oversized
+            .map_or_else(|| CommitStep::Propose(Entry::Amend(Arc::new(amendment)).into()), CommitStep::RaiseLevel))
+    }
+}
+
+pub(super) const fn invalid(message: String) -> ConfigError {
+    ConfigError::Edit(EditError::Invalid(message))
+}
+
+#[cfg(test)]
+#[path = "plan_test.rs"]
+mod tests;

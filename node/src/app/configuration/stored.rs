@@ -1,0 +1,85 @@
+//! Reads revisions from the replicated state, in either of its two formats.
+//!
+//! What is needed is first copied under the state's lock, and parsed afterwards, so that the state machine is not held
+//! up.
+
+use weft_cluster::limits::REVISIONS_KEPT;
+use weft_cluster::ownership::{ItemChange, State};
+
+use crate::config::{Document, EffectiveConfig, RevisionNote};
+
+/// A revision that has not been parsed yet.
+pub(super) struct StoredRevision {
+    pub(super) number: u64,
+    content: StoredContent,
+}
+
+enum StoredContent {
+    Text(String),
+    /// All items.
+    Items {
+        items: Vec<ItemChange>,
+        note: String,
+    },
+    /// The items that differ from the revision that the reader has.
+    Changes {
+        items: Vec<ItemChange>,
+        note: String,
+    },
+}
+
+impl StoredRevision {
+    /// Copies a revision, if it is still kept.
+    pub(super) fn at(state: &State, number: u64) -> Option<Self> {
+        let content = match state.revisions().find(|(kept, _)| *kept == number) {
+            Some((_, text)) => StoredContent::Text(text.to_owned()),
+            None => {
+                let items = state.config_items()?;
+                StoredContent::Items { items: items.at(number)?, note: items.note(number)?.to_owned() }
+            }
+        };
+        Some(Self { number, content })
+    }
+
+    /// Copies as little as is needed to get from revision `known` to the newest, if that is another one.
+    pub(super) fn after(state: &State, known: u64) -> Option<Self> {
+        let number = Some(state.revision()).filter(|newest| *newest > known)?;
+        let changes = state.config_items().and_then(|items| {
+            Some(StoredContent::Changes { items: items.changes_since(known)?, note: items.note(number)?.to_owned() })
+        });
+        changes.map(|content| Self { number, content }).or_else(|| Self::at(state, number))
+    }
+
+    /// Parses a revision from [`Self::at`]; `None` if it is unreadable.
+    pub(super) fn document(&self) -> Option<Document> {
+        match &self.content {
+            StoredContent::Text(text) => Document::parse(text),
+            StoredContent::Items { items, note } => Document::default().with_items(items, note),
+            StoredContent::Changes { .. } => None,
+        }
+    }
+
+    /// Applies a revision from [`Self::after`] to the one that it follows; `None` if it is unreadable.
+    pub(super) fn following(&self, known: &EffectiveConfig) -> Option<EffectiveConfig> {
+        let (document, changed) = match &self.content {
+            StoredContent::Changes { items, note } => {
+                (known.document.clone().with_items(items, note)?, Some(Document::paths_of(items)))
+            }
+            _ => (self.document()?, None),
+        };
+        Some(known.followed_by(self.number, document, changed))
+    }
+}
+
+/// Copies the newest revisions. The returned function parses their notes, oldest first; `None` is an unreadable one.
+pub(super) fn history(state: &State) -> impl FnOnce() -> Vec<(u64, Option<RevisionNote>)> + use<> {
+    let owned = |(number, text): (u64, &str)| (number, text.to_owned());
+    let documents: Vec<_> = state.revisions().map(owned).collect();
+    let newest = state.config_items().into_iter().flat_map(|items| items.revisions().rev().take(REVISIONS_KEPT));
+    let notes: Vec<_> = newest.map(owned).collect();
+    move || {
+        let describe = |text: &str| Document::parse(text).as_ref().map(RevisionNote::of);
+        let documents = documents.iter().map(|(number, text)| (*number, describe(text)));
+        documents.chain(notes.iter().rev().map(|(number, text)| (*number, RevisionNote::parse(text)))).collect()
+    }
+}

@@ -1,0 +1,105 @@
+//! Validates edits and collects them into the next revision.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::document::{Document, RevisionInfo};
+use super::edit::{self, Edit, EditError};
+use super::effective::EffectiveConfig;
+use super::error::{Origin, Problem};
+use super::paths::{Paths, is_catch_all};
+use super::protected;
+use super::shared::{Difference, SharedConfig};
+
+/// A revision with the edits that have been accepted so far.
+pub struct Draft {
+    base: Arc<EffectiveConfig>,
+    shared: SharedConfig,
+    paths: Paths,
+    /// The paths that may differ from `base`.
+    touched: BTreeSet<String>,
+}
+
+/// An edit that has been applied to a [`Draft`], but not validated or accepted.
+pub struct DraftEdit {
+    wanted: SharedConfig,
+    touched: BTreeSet<String>,
+}
+
+impl Draft {
+    /// Starts without edits.
+    pub fn new(base: Arc<EffectiveConfig>) -> Self {
+        Self { shared: base.shared.clone(), paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
+    }
+
+    /// Works out the result of an edit. The draft does not change.
+    pub fn prepare(&self, edit: &Edit) -> Result<DraftEdit, EditError> {
+        let EffectiveConfig { document, local, .. } = &*self.base;
+        let mut wanted = self.shared.clone();
+        edit.apply(&mut wanted, document.whole.is_none().then_some(&local.shared))?;
+        let touched = match edit.paths() {
+            Some(names) => names.into_iter().map(str::to_owned).collect(),
+            // An edit that the file has come to agree with must not outlast an import or a rollback.
+            None => (self.shared.changed_paths(&wanted).map(str::to_owned))
+                .chain(document.edits.paths.keys().cloned())
+                .collect(),
+        };
+        Ok(DraftEdit { wanted, touched })
+    }
+
+    /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
+    /// about files.
+    pub fn protected_key(&self, edit: &DraftEdit) -> Option<String> {
+        let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched);
+        protected::shared_changes(&before, &after).into_iter().next()
+    }
+
+    /// Validates an edit like a file, and adds it to the draft. Returns its warnings.
+    pub fn accept(&mut self, edit: DraftEdit) -> Result<Vec<Problem>, EditError> {
+        let rebuild = |shared| self.base.local.rebuild(shared, (&self.paths, &edit.touched), &Origin::Request);
+        let mut rebuilt = rebuild(&edit.wanted);
+        if !rebuilt.problems.is_empty() {
+            // Existing problems, such as a newer release's keys, must not fail this request.
+            let known = match self.paths.inherits(&edit.wanted.path_defaults) {
+                true => rebuild(&self.shared),
+                false => self.base.local.rebuild(&self.shared, (&Paths::default(), &edit.touched), &Origin::Request),
+            };
+            let known: BTreeSet<String> = known.problems.into_iter().map(|problem| problem.message).collect();
+            rebuilt.problems.retain(|problem| !known.contains(&problem.message));
+            if !rebuilt.problems.is_empty() {
+                return Err(edit::invalid(&rebuilt.problems));
+            }
+        }
+        (self.shared, self.paths) = (edit.wanted, rebuilt.config.paths);
+        self.touched.extend(edit.touched);
+        Ok(rebuilt.warnings)
+    }
+
+    /// The paths that may have changed.
+    pub const fn touched(&self) -> &BTreeSet<String> {
+        &self.touched
+    }
+
+    /// Whether the edits are valid whatever happens to other paths.
+    pub fn is_independent(&self) -> bool {
+        let (before, after) = (&self.base.shared, &self.shared);
+        (&before.global, &before.path_defaults) == (&after.global, &after.path_defaults)
+            && !self.touched.iter().any(|name| is_catch_all(name))
+    }
+
+    /// What the edits change.
+    pub fn differences(&self) -> Vec<Difference> {
+        let [before, after] = parts([&self.base.shared, &self.shared], &self.touched);
+        before.differences(&after)
+    }
+
+    /// Builds the next document, which is whole if the current one is or if `whole` is set.
+    pub fn document(&self, whole: bool, write: RevisionInfo) -> Document {
+        let EffectiveConfig { document, local, .. } = &*self.base;
+        document.next((&self.shared, &self.touched), &local.shared, whole, write.listing(&self.differences()))
+    }
+}
+
+fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {
+    sides.map(|shared| shared.only(names.iter().map(String::as_str)))
+}
