@@ -166,6 +166,9 @@ impl fmt::Debug for KeySet {
 
 /// The default value of a key. Keys inside a section have dotted names.
 pub(crate) fn default_value(table: &KeyTable, name: &str) -> Option<Value> {
+    if !name.contains('.') {
+        return table.default(name, default_of);
+    }
     let mut names = name.split('.');
     let top = table.find(names.next()?)?;
     default_of(names.try_fold(top, |parent, name| match parent.kind {

@@ -10,9 +10,11 @@ mod global;
 mod path;
 mod servers;
 
-use std::sync::LazyLock;
+use std::collections::HashMap;
+use std::sync::{LazyLock, OnceLock};
 
 use super::section::sections;
+use super::value::Value;
 
 pub use deprecated::{DeprecatedKey, Replacement};
 pub use global::{BOOTSTRAP, CLUSTER};
@@ -124,12 +126,28 @@ pub struct KeyTable {
     pub groups: &'static [KeyGroup],
     /// The keys of older versions.
     pub deprecated: &'static [DeprecatedKey],
+    /// Each key, with its default once that has been parsed.
+    by_name: HashMap<&'static str, (&'static Key, OnceLock<Option<Value>>)>,
 }
 
 impl KeyTable {
+    fn new(groups: impl Iterator<Item = KeyGroup>, deprecated: &'static [DeprecatedKey]) -> Self {
+        let mut table = Self { groups: groups.collect::<Vec<_>>().leak(), deprecated, by_name: HashMap::new() };
+        for key in table.keys().chain(table.kept()) {
+            table.by_name.entry(key.name).or_insert((key, OnceLock::new()));
+        }
+        table
+    }
+
     /// Finds a key, including deprecated ones that keep their own value.
     pub fn find(&self, name: &str) -> Option<&'static Key> {
-        self.keys().chain(self.kept()).find(|key| key.name == name)
+        self.by_name.get(name).map(|(key, _)| *key)
+    }
+
+    /// The default of a key, which `parse` reads the first time.
+    pub(super) fn default(&self, name: &str, parse: impl FnOnce(&Key) -> Option<Value>) -> Option<Value> {
+        let (key, default) = self.by_name.get(name)?;
+        default.get_or_init(|| parse(key)).clone()
     }
 
     /// The deprecated keys that keep their own values.
@@ -155,7 +173,7 @@ pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
         .into_iter()
         .chain(server_groups())
         .chain([group("Webhooks", super::webhooks::KEYS), group("Paths", global::PATHS)]);
-    KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::GLOBAL }
+    KeyTable::new(groups, deprecated::GLOBAL)
 });
 
 /// The keys of `pathDefaults` and of each path.
@@ -169,7 +187,7 @@ pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
         group("Hooks", path::HOOKS),
     ];
     let groups = first.into_iter().chain(protocols).chain(last).filter(|group| !group.keys.is_empty());
-    KeyTable { groups: groups.collect::<Vec<_>>().leak(), deprecated: deprecated::PATH }
+    KeyTable::new(groups, deprecated::PATH)
 });
 
 /// The groups whose first key enables a server.
