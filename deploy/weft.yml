@@ -111,6 +111,20 @@ apiPatchNull: remove
 #   #   secretFile: ''
 
 ###############################################
+# Capacity and rebalancing
+
+# The node is full at this many viewers; 0 is no limit.
+capacityReaders: 0
+# The node is full while it sends this many Mbit/s to viewers and other nodes; 0 is no limit.
+capacityEgressMbps: 0
+# The node is full while it uses this share of all its cores; 0 is no limit.
+capacityCPUPercent: 0
+# Move sources without a gap from nodes with many paths to nodes with few.
+rebalance: yes
+# How long the nodes must stay up and uneven before sources start to move.
+rebalanceDelay: 1m
+
+###############################################
 # Authentication
 
 # Authentication method.

@@ -9,6 +9,7 @@ mod relays;
 mod samples;
 #[cfg(test)]
 mod shutdown_test;
+mod traffic;
 
 use std::num::NonZeroU8;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +36,7 @@ use crate::subscription::{ReaderHandle, Subscription};
 pub use description::{PathDescription, SessionDescription, StandbyDescription};
 pub use drain::Occupants;
 pub use samples::PathSample;
+pub use traffic::NodeTraffic;
 
 /// Configuration for [`Fabric::start`].
 pub struct FabricConfig {

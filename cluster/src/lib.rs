@@ -52,7 +52,7 @@ pub mod trace;
 
 pub use clock::Clock;
 pub use fabric::{
-    Fabric, FabricConfig, Occupants, PathDescription, PathSample, SessionDescription, StandbyDescription,
+    Fabric, FabricConfig, NodeTraffic, Occupants, PathDescription, PathSample, SessionDescription, StandbyDescription,
 };
 pub use path::{Assignment, PathPolicy, Policy, PublishError, PulledSource, SubscribeError};
 pub use publication::Publication;

@@ -11,7 +11,8 @@ use weft_proto::media::{Kind, Track, TrackId, Tracks};
 
 use crate::metrics::{LatencySample, METRICS, SAMPLE_EVERY};
 use crate::path::{
-    EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError, SubscribeRequest,
+    CountedViewer, EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError,
+    SubscribeRequest,
 };
 use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker};
 use crate::trace::{FirstFrame, SpanKey, TraceSpan};
@@ -24,6 +25,7 @@ pub struct ReaderHandle {
     slot: Arc<ReaderSlot>,
     /// The span in which it was opened, if that was recorded.
     span_key: Option<SpanKey>,
+    viewer: Option<CountedViewer>,
 }
 
 impl ReaderHandle {
@@ -42,8 +44,9 @@ impl ReaderHandle {
         };
         let (span_key, span) =
             (span.key(), span.session(info.kind, &info.id).fail("the client disconnected while waiting"));
+        let viewer = (role == ReaderRole::Viewer).then(|| registry.viewers.add());
         let request = SubscribeRequest { path, info, role };
-        let handle = move |registry, (shared, slot)| Self { registry, shared, slot, span_key };
+        let handle = move |registry, (shared, slot)| Self { registry, shared, slot, span_key, viewer };
         let opened = registry.open(request, handle).await.unwrap_or(Err(SubscribeError::Unavailable));
         span.outcome(&opened);
         opened
@@ -65,10 +68,13 @@ impl ReaderHandle {
         self.slot.drain.load(Ordering::Relaxed) && self.slot.drain.swap(false, Ordering::AcqRel)
     }
 
-    /// Sets whether another node serves and counts the same viewer. If so, descriptions and samples leave it out; limits
-    /// and drains do not.
+    /// Sets whether another node serves and counts the same viewer. If so, descriptions, samples and the node's
+    /// load leave it out; a path's limit and drains do not.
     pub fn set_counted_elsewhere(&self, is_elsewhere: bool) {
         self.slot.is_counted_elsewhere.store(is_elsewhere, Ordering::Relaxed);
+        if let Some(viewer) = &self.viewer {
+            viewer.set_counted(!is_elsewhere);
+        }
     }
 
     /// Counts bytes sent to this reader, as its protocol counts them.

@@ -35,6 +35,9 @@ pub const WRONG_TYPE: &str = "wrong-type";
 /// Paths with this prefix redirect to the path without it.
 pub const MOVED: &str = "moved/";
 
+/// Paths with this prefix send 100 kbit/s instead of 64.
+pub const FASTER: &str = "faster/";
+
 /// The required user and password, if any.
 type Login = Option<(String, String)>;
 
@@ -47,6 +50,7 @@ const REFUSED: &str = "trackID=1";
 /// The interval between packets, and the audio duration of each.
 const PACKET_INTERVAL: Duration = Duration::from_millis(100);
 const SAMPLES: usize = 800;
+const FASTER_SAMPLES: usize = 1250;
 
 /// How often a camera checks whether it was turned off.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -187,7 +191,7 @@ impl CameraSession {
                     status: StatusCode::MOVED_TEMPORARILY,
                     headers: vec![("Location", url)],
                 });
-                (pending, moved.unwrap_or_else(|| self.describe(authorization.as_ref(), request.uri.ends_with(ODD))))
+                (pending, moved.unwrap_or_else(|| self.describe(authorization.as_ref(), &request.uri)))
             }
             Action::Setup { pending, .. } if request.uri.ends_with(REFUSED) => {
                 (pending, Outcome::refused(StatusCode::NOT_FOUND))
@@ -225,14 +229,19 @@ impl CameraSession {
         Ok(true)
     }
 
-    fn describe(&self, shown: Option<&Credentials>, is_odd: bool) -> Outcome {
+    fn describe(&self, shown: Option<&Credentials>, uri: &str) -> Outcome {
         let is_known = self.login.as_ref().as_ref().is_none_or(|(user, password)| match shown {
             Some(Credentials::Digest(digest)) => digest.verify(&Method::Describe, user, password, REALM, NONCE),
             _ => false,
         });
         if is_known {
             let refused = format!("m=application 0 RTP/AVP 107\r\na=control:{REFUSED}\r\n");
-            return Outcome::Described { sdp: SDP.to_owned() + if is_odd { &refused } else { "" } };
+            let sdp = if uri.contains(FASTER) {
+                SDP.replace("AVP 0", "AVP 97\r\na=rtpmap:97 PCMU/12500")
+            } else {
+                SDP.to_owned()
+            };
+            return Outcome::Described { sdp: sdp + if uri.ends_with(ODD) { &refused } else { "" } };
         }
         let challenge = digest_challenge(REALM, NONCE, Algorithm::Md5);
         Outcome::Refused { status: StatusCode::UNAUTHORIZED, headers: vec![("WWW-Authenticate", challenge)] }
@@ -253,15 +262,17 @@ impl CameraSession {
             }
         }
         let mut packet = vec![0x24, 0, 0, 0, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7];
-        packet.resize(16 + SAMPLES, 0xff);
+        let is_faster = self.machine.path().starts_with(FASTER);
+        let samples = if is_faster { FASTER_SAMPLES } else { SAMPLES };
+        packet.resize(16 + samples, 0xff);
         let length = u16::try_from(packet.len() - 4).expect("a small packet");
         packet[2..4].copy_from_slice(&length.to_be_bytes());
         packet[6..8].copy_from_slice(&(self.sent as u16).to_be_bytes());
-        packet[8..12].copy_from_slice(&self.sent.wrapping_mul(SAMPLES as u32).to_be_bytes());
+        packet[8..12].copy_from_slice(&self.sent.wrapping_mul(samples as u32).to_be_bytes());
         if self.is_odd() {
             packet[12..16].copy_from_slice(&self.sent.to_be_bytes());
         }
-        if self.machine.path() == WRONG_TYPE {
+        if is_faster || self.machine.path() == WRONG_TYPE {
             packet[5] = 97;
         }
         self.sent += 1;

@@ -37,7 +37,8 @@ impl<T: Transport> Member<T> {
         let found = found.filter(|node| state.members().is_serving(*node) && rule.permits(&state, *node));
         // A node that has only just joined does not know its own record yet.
         let is_permitted = rule.permits(&state, self.id()) || state.members().get(self.id()).is_none();
-        let elsewhere = || self.shared.rules.choose(&state, &[path], &candidates(&state, None)).pop().flatten();
+        let all = || candidates(&state, None, Some(&self.shared.loads));
+        let elsewhere = || self.shared.rules.choose(&state, &[path], &all()).pop().flatten();
         found.or(is_permitted.then_some(self.id())).or_else(elsewhere)
     }
 

@@ -10,6 +10,7 @@ use weft_proto::wire::levels;
 
 use super::heartbeats::Heartbeats;
 use super::links::voter_candidates;
+use super::loads::LoadBoard;
 use super::placer::SourcePlacer;
 use super::source_rules::SourceRules;
 use super::successors::replaced;
@@ -60,9 +61,6 @@ const IDLE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// The most paths forgotten per tick, because claims queue behind these entries.
 const FORGET_BATCH: usize = 16;
 
-/// The assumed load of one source, in the absence of measurements.
-pub(super) const SOURCE_COST: f64 = 0.01;
-
 impl LeaderTasks {
     /// Creates the state for a node that is not yet the leader.
     pub const fn new(replace_after: Duration) -> Self {
@@ -80,9 +78,9 @@ impl LeaderTasks {
         }
     }
 
-    /// Makes placement follow the paths' rules, and the choice of voters the link map.
-    pub(super) fn constrained_by(mut self, rules: SourceRules, topology: Topology) -> Self {
-        (self.placer.rules, self.topology) = (rules, Some(topology));
+    /// Makes placement follow the paths' rules and the nodes' loads, and the choice of voters the link map.
+    pub(super) fn constrained_by(mut self, rules: SourceRules, topology: Topology, loads: LoadBoard) -> Self {
+        (self.placer.rules, self.placer.loads, self.topology) = (rules, Some(loads), Some(topology));
         self
     }
 
@@ -218,7 +216,7 @@ impl LeaderTasks {
                 sources.push((path, ownership.epoch));
             }
         }
-        let candidates = candidates(state, Some(dead));
+        let candidates = candidates(state, Some(dead), self.placer.loads.as_ref());
         let wanted: Vec<&PathName> = sources.iter().map(|(path, _)| *path).collect();
         let placed = self.placer.rules.choose(state, &wanted, &candidates);
         for ((path, epoch), to) in sources.into_iter().zip(placed) {
@@ -299,13 +297,12 @@ fn promotions(
 }
 
 /// The nodes eligible for sources: all serving members except `dead`.
-pub(super) fn candidates(state: &State, dead: Option<NodeId>) -> Vec<PlacementCandidate> {
+pub(super) fn candidates(state: &State, dead: Option<NodeId>, loads: Option<&LoadBoard>) -> Vec<PlacementCandidate> {
     let serving = state.members().iter().filter(|(node, member)| Some(*node) != dead && member.is_serving());
     serving
         .map(|(node, member)| {
-            let owned = state.paths().owned_count(node);
-            // Nodes do not report their load, so each path counts as 1% of a node.
-            let load = (owned as f64 * SOURCE_COST).min(0.99);
+            // Finer steps would make placement disagree with rebalancing, which counts paths.
+            let load = if loads.is_some_and(|loads| loads.is_busy(node)) { 1.0 } else { 0.0 };
             PlacementCandidate { node, zone: member.facts.zone.clone(), load }
         })
         .collect()

@@ -50,7 +50,7 @@ impl Cluster {
     /// The sources that this node pulls, each with the node that should take it over.
     pub fn sources_elsewhere(&self) -> Vec<(PathName, NodeId)> {
         let state = self.state.read();
-        let others = candidates(&state, Some(self.id));
+        let others = candidates(&state, Some(self.id), Some(&self.loads));
         let pulled = state
             .paths()
             .owned_by(self.id)

@@ -23,6 +23,7 @@ use super::gossip::Gossip;
 use super::heartbeats::Heartbeats;
 use super::lag::LagTracker;
 use super::leader_tasks::{LeaderAction, LeaderTasks};
+use super::loads::LoadBoard;
 use super::owned_paths::{OwnedPaths, OwnershipEvents};
 use super::peer_verdicts::PeerVerdicts;
 use super::rtt_scaler::RttScaler;
@@ -59,6 +60,7 @@ pub(super) struct Shared<T> {
     pub(super) events: Arc<dyn OwnershipEvents>,
     pub(super) rules: SourceRules,
     pub(super) topology: Topology,
+    pub(super) loads: LoadBoard,
     pub(super) inner: Mutex<Inner>,
     pub(super) wake: Arc<ApplyNotifier>,
 }
@@ -163,11 +165,15 @@ impl<T: Transport> Member<T> {
         if config.timings.follow.liveness {
             heartbeats.adapt_to_links();
         }
+        let loads = LoadBoard::default();
         let inner = Inner {
             incarnation: config.incarnation,
             heartbeats,
-            leader_tasks: LeaderTasks::new(config.timings.voter_replace_after)
-                .constrained_by(rules.clone(), topology.clone()),
+            leader_tasks: LeaderTasks::new(config.timings.voter_replace_after).constrained_by(
+                rules.clone(),
+                topology.clone(),
+                loads.clone(),
+            ),
             owned_paths: OwnedPaths::default(),
             running: BTreeSet::new(),
             peers: BTreeMap::new(),
@@ -194,6 +200,7 @@ impl<T: Transport> Member<T> {
             events: config.events,
             rules,
             topology,
+            loads,
             inner: Mutex::new(inner),
             wake,
         };
@@ -474,6 +481,7 @@ impl<T: Transport> Member<T> {
                     self.shared.inner.lock().lag.announced(index);
                 }
             }
+            Incoming::Signal { from, signal: Signal::Load(report) } => self.take_load(from, report),
             Incoming::Cut { node, incarnation } => {
                 debug!(%node, incarnation, "lifeline connection lost");
                 self.on_lifeline_lost(node, incarnation);

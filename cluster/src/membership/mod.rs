@@ -2,7 +2,8 @@
 //!
 //! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components. `Heartbeats`
 //! tracks peer health, `LeaderTasks` computes the leader's duties, `voters` chooses the voters, and `OwnedPaths`
-//! reconciles the paths this node serves with the replicated state. `links` keeps the link map current.
+//! reconciles the paths this node serves with the replicated state. `links` keeps the link map current,
+//! and `loads` the load reports.
 //! `edge` has the duties of an edge, and `edge_guard` limits what others accept from one.
 
 mod adaptive_timings;
@@ -22,6 +23,7 @@ mod leader_tasks;
 mod leader_transfer;
 mod leaving;
 mod links;
+mod loads;
 mod member;
 mod owned_paths;
 mod path_progress;
@@ -49,6 +51,7 @@ pub use heartbeats::{Heartbeats, LinkClock};
 pub use history::{OwnerChangeReason, OwnershipHistory, PathHistory};
 pub use invitations::InviteError;
 pub use leader_tasks::{LeaderAction, LeaderTasks};
+pub use loads::{LOAD_INTERVAL, RouteScope, ViewerRoute};
 pub use member::{Member, MemberExit};
 pub use owned_paths::OwnershipEvents;
 pub use rtt_scaler::RttScaler;

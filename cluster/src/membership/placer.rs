@@ -8,6 +8,7 @@ use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
 use super::leader_tasks::candidates;
+use super::loads::LoadBoard;
 use super::source_rules::SourceRules;
 use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::PlacementCandidate;
@@ -20,6 +21,7 @@ pub(super) struct SourcePlacer {
     leader_since: Option<(Now, Option<u64>)>,
     placed: BTreeMap<PathName, LastPlacement>,
     pub(super) rules: SourceRules,
+    pub(super) loads: Option<LoadBoard>,
 }
 
 /// The latest placement of a source.
@@ -45,7 +47,7 @@ const DECLINE_COOLDOWN: Duration = Duration::from_secs(10);
 impl SourcePlacer {
     /// Creates a placer with no placements.
     pub(super) const fn new() -> Self {
-        Self { leader_since: None, placed: BTreeMap::new(), rules: SourceRules::NONE }
+        Self { leader_since: None, placed: BTreeMap::new(), rules: SourceRules::NONE, loads: None }
     }
 
     /// Chooses a node and incarnation for each wanted source that has no owner.
@@ -72,7 +74,7 @@ impl SourcePlacer {
         let is_unowned = |path: &&PathName| state.paths().get(path).and_then(|known| known.owner_node()).is_none();
         let (tried, fresh): (Vec<&PathName>, Vec<&PathName>) =
             wanted.iter().filter(is_unowned).partition(|path| self.placed.contains_key(*path));
-        let all = candidates(state, None);
+        let all = candidates(state, None, self.loads.as_ref());
         let mut found: Vec<_> = self.rules.choose(state, &fresh, &all).into_iter().zip(fresh).collect();
         found.extend(tried.into_iter().filter_map(|path| Some((self.place_again(path, state, &all, now)?, path))));
         let taken = found.into_iter().filter_map(|(node, path)| {

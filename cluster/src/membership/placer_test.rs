@@ -46,7 +46,7 @@ fn sources_are_spread_across_nodes() {
     assert_eq!(placed.len(), 300);
     for node in 1..=3 {
         let share = placed.iter().filter(|(_, to, _)| *to == NodeId(node)).count();
-        assert!((60..140).contains(&share), "{share} on one of three");
+        assert!((95..=105).contains(&share), "{share} on one of three");
     }
     assert_eq!(placer.place(&state, &leads(3), &wanted, at(50)), [], "placements are in flight");
     take(&mut state, 100, &placed);

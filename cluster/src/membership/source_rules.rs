@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use weft_proto::id::PathName;
 
-use super::leader_tasks::SOURCE_COST;
 use super::owned_paths::OwnershipEvents;
 use crate::ownership::{NodeId, SourceRule, State};
-use crate::placement::{PlacementCandidate, Source, spread_among};
+use crate::placement::{PlacementCandidate, Source, spread_evenly};
 
 /// Looks up source rules in this node's configuration. The default has no restrictions.
 #[derive(Clone, Default)]
@@ -48,7 +47,7 @@ impl SourceRules {
             }
             permitted
         };
-        spread_among(&sources, permitted, SOURCE_COST)
+        spread_evenly(&sources, permitted, |node| state.paths().owned_count(node))
     }
 }
 

@@ -1,8 +1,10 @@
 //! The cluster status reported to operators and tools.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use weft_proto::time::Now;
+use weft_proto::wire::load::LoadReport;
 
 use super::heartbeats::LinkClock;
 use super::member::{Inner, Member};
@@ -77,6 +79,8 @@ pub struct NodeStatus {
     pub via: Option<NodeId>,
     /// Whether it reports that its log is behind.
     pub is_lagging: bool,
+    /// Its current load, if it reports to this node.
+    pub load: Option<Arc<LoadReport>>,
 }
 
 impl MemberStatus {
@@ -130,6 +134,7 @@ impl<T: Transport> Member<T> {
             is_dialable: map.is_dialable(id),
             via: map.via(self.id(), id),
             is_lagging: map.is_lagging(id) && is_running(&state, id),
+            load: self.shared.loads.of(id).filter(|_| is_running(&state, id)),
         };
         MemberStatus {
             quorum,

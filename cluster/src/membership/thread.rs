@@ -20,6 +20,7 @@ use super::bootstrap::{
     Bootstrap, BootstrapError, BootstrapOptions, IdentityFiles, JoinServer, RekeyCommand, RekeyError, RekeySender,
 };
 use super::config::MemberConfig;
+use super::loads::LoadBoard;
 use super::member::{Member, MemberExit};
 use super::source_rules::SourceRules;
 use super::status::MemberStatus;
@@ -62,6 +63,7 @@ pub struct Cluster {
     pub(super) state: SharedState,
     pub(super) rules: SourceRules,
     topology: Topology,
+    pub(super) loads: LoadBoard,
     query_client: QueryClient<NodeTransport>,
     /// The node's TLS identity and trusted CAs, or `None` if standalone.
     identity: Option<TlsIdentity>,
@@ -239,7 +241,8 @@ async fn run(
     let (id, state) = (member.id(), member.consensus().state().clone());
     let query_client = QueryClient::new(id, state.clone(), member.transport().clone());
     let (rules, topology) = (member.shared.rules.clone(), member.shared.topology.clone());
-    let cluster = Cluster { id, jobs, state, rules, topology, query_client, identity, rekey_sender };
+    let loads = member.shared.loads.clone();
+    let cluster = Cluster { id, jobs, state, rules, topology, loads, query_client, identity, rekey_sender };
     if started.send(Ok(cluster)).is_err() {
         return;
     }
@@ -403,8 +406,11 @@ impl OwnershipClient for Cluster {
             let takes = member.is_serving() && !state.is_edge(*node);
             takes && *node != self.id && !member.facts.public_host.is_empty()
         });
+        let (full, open): (Vec<_>, Vec<_>) =
+            others.partition(|(node, _)| self.loads.of(*node).is_some_and(|load| load.is_full()));
+        let others = if open.is_empty() { full } else { open };
         let (near, far): (Vec<_>, Vec<_>) =
-            others.map(|(_, member)| &member.facts).partition(|facts| Some(facts.zone.as_str()) == zone);
+            others.into_iter().map(|(_, member)| &member.facts).partition(|facts| Some(facts.zone.as_str()) == zone);
         let hosts = if near.is_empty() { far } else { near };
         let turn = TURN.fetch_add(1, Ordering::Relaxed).checked_rem(hosts.len())?;
         hosts.get(turn).map(|facts| facts.public_host.clone())

@@ -16,6 +16,7 @@ mod stall_detector;
 mod standby_switch;
 mod standbys;
 mod takeover;
+mod viewer_count;
 
 pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, ReaderRefusal, ReaderRole, SessionId};
 pub use assignments::Assignment;
@@ -36,3 +37,4 @@ pub(crate) use registry_handle::RegistryHandle;
 pub(crate) use shared::{PathShared, PublisherSlot, ReaderSlot};
 #[cfg(test)]
 pub(crate) use takeover::{TakeoverAction, TakeoverState};
+pub(crate) use viewer_count::CountedViewer;

@@ -54,6 +54,9 @@ pub enum SubscribeError {
     /// The node is draining and accepts no new sessions.
     #[error("the node is being drained")]
     Draining,
+    /// The node has reached its configured capacity.
+    #[error("the node is full: try again later")]
+    NodeFull,
     /// The fabric is unavailable.
     #[error("the node cannot accept readers right now")]
     Unavailable,

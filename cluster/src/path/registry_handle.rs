@@ -9,18 +9,20 @@ use weft_proto::time::{Now, WallClock};
 use super::core::SessionId;
 use super::directory::Directory;
 use super::registry::{Registry, SessionEnded};
+use super::viewer_count::ViewerCount;
 use crate::ownership::NodeId;
 
 /// A running registry. Usable on any thread.
 pub(crate) struct RegistryHandle {
     directory: Arc<Directory>,
     address: Addr<Registry>,
+    pub(crate) viewers: ViewerCount,
 }
 
 impl RegistryHandle {
     /// Starts the registry on the current thread, which must run an actix system.
     pub(crate) fn start(directory: Arc<Directory>) -> Arc<Self> {
-        Arc::new(Self { address: Registry::new(directory.clone()).start(), directory })
+        Arc::new(Self { address: Registry::new(directory.clone()).start(), directory, viewers: ViewerCount::default() })
     }
 
     /// Requests a slot in a path and wraps it in a handle that releases it on drop. `None` if the registry has stopped.

@@ -1,9 +1,13 @@
-//! Decides which node pulls each source: a pure function from members, loads and paths to a desired layout.
+//! Decides which node pulls each source and which one gets a viewer: pure functions of members, loads and paths.
 //!
-//! Another module applies the layout, and can be rerun at any time. The plan for a dead node's sources is part of the
-//! entry that declares it down.
+//! `plan` places sources that have no node, `rebalance` evens out those that have one, and `viewers` ranks nodes for a new
+//! viewer. Other modules apply the results. The plan for a dead node's sources is part of the entry that declares it down.
 
 mod plan;
+mod rebalance;
+mod viewers;
 
 pub use plan::{PlacementCandidate, Source, place, spread};
-pub(crate) use plan::{mix, spread_among};
+pub(crate) use plan::{mix, spread_evenly};
+pub use rebalance::{SourceGroup, SourceMove, Tolerance, rebalance};
+pub use viewers::{ViewerCandidate, is_busy, rank_for_viewer};

@@ -37,6 +37,11 @@ const OTHER_ZONE: f64 = 1.0 / 16.0;
 /// Minimum weight, so that a fully loaded node still takes a source if no other node can.
 const WEIGHT_MIN: f64 = 0.001;
 
+/// How many more paths than the emptiest node a node may have and still get a source. Within that margin the hash
+/// decides, so that nodes with slightly different views mostly agree.
+const SLACK_MIN: f64 = 2.0;
+const SLACK_SHARE: f64 = 0.03;
+
 /// Picks the node that should pull a source, or `None` if there are no candidates.
 pub fn place(source: &Source, candidates: &[PlacementCandidate]) -> Option<NodeId> {
     place_with(source, candidates.iter(), &BTreeMap::new(), 0.0)
@@ -45,19 +50,34 @@ pub fn place(source: &Source, candidates: &[PlacementCandidate]) -> Option<NodeI
 /// Picks a node for each source, in order. Each placement adds `cost` to that node's load, so that a dead node's
 /// sources spread over the remaining nodes before any of them reports a new load.
 pub fn spread(sources: &[Source], candidates: &[PlacementCandidate], cost: f64) -> Vec<Option<NodeId>> {
-    spread_among(sources, |_| candidates, cost)
-}
-
-/// Like [`spread`], but each source has its own candidates.
-pub(crate) fn spread_among<'a, C: IntoIterator<Item = &'a PlacementCandidate>>(
-    sources: &[Source],
-    candidates: impl Fn(&Source) -> C,
-    cost: f64,
-) -> Vec<Option<NodeId>> {
     let mut placed = BTreeMap::new();
     let mut place_one = |source| {
-        let node = place_with(source, candidates(source).into_iter(), &placed, cost)?;
+        let node = place_with(source, candidates.iter(), &placed, cost)?;
         *placed.entry(node).or_insert(0u32) += 1;
+        Some(node)
+    };
+    sources.iter().map(&mut place_one).collect()
+}
+
+/// Picks a node for each source from its own candidates, among those that have nearly the fewest paths. `owned` gives
+/// a node's paths so far. A fully loaded node counts as having twice as many.
+pub(crate) fn spread_evenly<'a>(
+    sources: &[Source],
+    candidates: impl Fn(&Source) -> Vec<&'a PlacementCandidate>,
+    owned: impl Fn(NodeId) -> usize,
+) -> Vec<Option<NodeId>> {
+    let mut placed = BTreeMap::<NodeId, usize>::new();
+    let mut place_one = |source| {
+        let paths = |candidate: &PlacementCandidate| {
+            let count = owned(candidate.node) + placed.get(&candidate.node).copied().unwrap_or(0);
+            count as f64 * (1.0 + candidate.load)
+        };
+        let candidates = candidates(source);
+        let fewest = candidates.iter().map(|candidate| paths(candidate)).reduce(f64::min)?;
+        let limit = fewest + (fewest * SLACK_SHARE).max(SLACK_MIN);
+        let eligible = candidates.into_iter().filter(|candidate| paths(candidate) <= limit);
+        let node = place_with(source, eligible, &BTreeMap::new(), 0.0)?;
+        *placed.entry(node).or_default() += 1;
         Some(node)
     };
     sources.iter().map(&mut place_one).collect()
@@ -144,6 +164,26 @@ mod tests {
         let placed = spread(&sources(200), &nodes(&[0.0, 0.9]), 0.01);
         let second = placed.iter().filter(|node| **node == Some(NodeId(2))).count();
         assert!(second > 50, "the first node was filled with {} of 200", 200 - second);
+    }
+
+    fn spread_over(count: usize, loads: &[f64], owned: &[usize]) -> Vec<usize> {
+        let nodes = nodes(loads);
+        let placed = spread_evenly(&sources(count), |_| nodes.iter().collect(), |node| owned[node.0 as usize - 1]);
+        nodes.iter().map(|it| placed.iter().filter(|node| **node == Some(it.node)).count()).collect()
+    }
+
+    #[test]
+    fn large_counts_still_matter() {
+        assert_eq!(spread_over(500, &[0.0; 3], &[5000, 200, 1000]), [0, 500, 0]);
+        let shares = spread_over(3000, &[0.0; 3], &[0; 3]);
+        assert!(shares.iter().all(|share| (970..=1030).contains(share)), "{shares:?}");
+    }
+
+    #[test]
+    fn busy_node_gets_half_as_many() {
+        let shares = spread_over(300, &[0.0, 1.0], &[0; 2]);
+        assert!((95..=105).contains(&shares[1]), "{shares:?}");
+        assert_eq!(spread_over(3, &[1.0], &[0]), [3]);
     }
 
     #[test]

@@ -65,6 +65,8 @@ pub struct Counters {
     pub clock_leaps: AtomicU64,
     /// How often a standby has taken over here.
     pub takeovers: AtomicU64,
+    /// `outbound_bytes` at the last measurement of the node's load.
+    pub(crate) metered_bytes: AtomicU64,
 }
 
 /// The live media of one path on this node.

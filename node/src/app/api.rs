@@ -15,6 +15,7 @@ use weft_proto::media::Codec;
 use weft_proto::time::WallClock;
 
 use super::drain::Drain;
+use super::moves::SourceMoves;
 use super::policy::ConfigPolicy;
 use crate::admin::api::{
     ApiFuture, ApiSource, CodecProps, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef, Readiness,
@@ -32,6 +33,7 @@ pub(super) struct NodeApi {
     sources: SourceRegistry,
     policy: Arc<ConfigPolicy>,
     drain: Drain,
+    moves: Arc<SourceMoves>,
     collections: Vec<Collection>,
     started: SystemTime,
     since: Instant,
@@ -48,6 +50,7 @@ impl NodeApi {
         cluster: Cluster,
         sources: SourceRegistry,
         policy: Arc<ConfigPolicy>,
+        moves: Arc<SourceMoves>,
         collections: Vec<Collection>,
     ) -> Self {
         let drain = Drain::new(fabric.clone(), cluster.clone());
@@ -57,6 +60,7 @@ impl NodeApi {
             sources,
             policy,
             drain,
+            moves,
             collections,
             started: SystemTime::now(),
             since: Instant::now(),
@@ -71,6 +75,11 @@ impl NodeApi {
             let api = api.clone();
             async move { !matches!(api.readiness().await, Readiness::NotReady(_)) }.boxed()
         });
+    }
+
+    /// Whether a drain or a shutdown has begun.
+    pub(super) fn has_begun_drain(&self) -> bool {
+        self.drain.has_begun()
     }
 
     /// Returns a node's label.
@@ -225,8 +234,8 @@ impl ApiSource for NodeApi {
         self.policy.named().iter().map(ToString::to_string).collect()
     }
 
-    fn take_source(&self, path: &PathName) -> bool {
-        self.fabric.take_source(path)
+    fn take_source(&self, path: &PathName, is_pinned: bool) -> bool {
+        self.moves.take(path, is_pinned)
     }
 
     fn collections(&self) -> &[Collection] {

@@ -16,8 +16,8 @@ use weft_proto::time::WallClock;
 use super::offers::SourceOffers;
 use super::sites;
 use crate::admin::api::{
-    ClusterError, ClusterFuture, ClusterSource, DetourView, MoveTarget, NamedNode, NodeView, PathView, RelayLinkView,
-    StatusView, Timestamp, TokenView, WhyView,
+    ClusterError, ClusterFuture, ClusterSource, DetourView, LoadView, MoveTarget, NamedNode, NodeView, PathView,
+    RelayLinkView, StatusView, Timestamp, TokenView, WhyView,
 };
 
 /// Serves this node's view of the cluster.
@@ -214,6 +214,7 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         accepts_connections: node.is_dialable,
         via: node.via.map(|via| name_in(status, via)),
         lagging: node.is_lagging,
+        load: node.load.as_deref().map(LoadView::of),
     }
 }
 

@@ -17,7 +17,7 @@ use tower::ServiceExt as _;
 use tracing::debug;
 
 use super::configuration::ConfigManager;
-use super::{api, cluster_api, faults, peer_queries};
+use super::{api, cluster_api, faults, peer_queries, routing};
 use crate::admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use crate::auth::AuthManager;
 use crate::base::limits::HALF_OPEN_API_ADDRESS_MAX;
@@ -36,6 +36,7 @@ pub(crate) const API_ADDRESS_FILE: &str = "api.address";
 pub(super) struct ApiBackends {
     pub(super) node: Arc<api::NodeApi>,
     pub(super) cluster: Arc<cluster_api::ClusterApi>,
+    pub(super) balance: Arc<routing::BalanceApi>,
     pub(super) config: Arc<ConfigManager>,
     pub(super) others: Arc<peer_queries::MeshPeers>,
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
@@ -142,6 +143,7 @@ fn serve(
         authenticator: answers.auth.clone(),
         auth: Some(answers.auth.clone()),
         cluster: Some(answers.cluster.clone()),
+        balance: Some(answers.balance.clone()),
         config: Some(answers.config.clone()),
         console: Some(console.clone()),
         others: Some(answers.others.clone()),

@@ -8,10 +8,11 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, sleep_until};
 use tracing::{info, warn};
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::MemberState;
+use weft_cluster::ownership::{MemberState, OwnedBy, OwnershipClient as _};
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_cluster::{Fabric, Occupants};
 
+use super::moves::DrainQueue;
 use crate::admin::api::{DrainCommand, DrainView, take_source};
 
 /// Controls this node's drain. Cheap to clone.
@@ -45,9 +46,6 @@ enum DrainTarget {
 
 /// Timeout for one commit attempt.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// If a source is still pulled here after this time, its move is requested again.
-const MOVE_RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How often to check for remaining clients.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -182,7 +180,7 @@ impl DrainContext {
             span.fail("leadership not transferred yet");
             warn!("Raft leadership not transferred yet");
         }
-        let mut asked: Option<Instant> = None;
+        let mut queue = DrainQueue::default();
         loop {
             match self.cluster.hand_to_standbys(COMMIT_TIMEOUT).await {
                 Ok(0) => {}
@@ -192,25 +190,27 @@ impl DrainContext {
                 }
                 Err(error) => warn!(%error, "standbys cannot be promoted yet"),
             }
-            if asked.is_none_or(|asked| asked.elapsed() >= MOVE_RETRY_INTERVAL) {
-                asked = Some(Instant::now());
-                self.move_sources(trace).await;
-            }
+            self.move_sources(&mut queue, trace).await;
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Asks other nodes to take over the sources. They connect first and then take ownership.
-    async fn move_sources(&self, trace: Trace<'_>) {
-        let mut questions: Vec<_> = self.cluster.sources_elsewhere();
-        questions.retain(|(path, _)| self.fabric.is_movable(path));
-        if !questions.is_empty() {
-            info!(sources = questions.len(), "moving sources to other nodes");
-            let _span = trace.span("move sources").set_number("weft.count", questions.len() as u64);
-            let questions = questions.iter().map(|(path, to)| (*to, take_source(path))).collect();
-            // Moves that time out or are refused are retried in the next round.
-            let _ = self.cluster.query_client().query_each(questions, COMMIT_TIMEOUT).await;
+    /// Asks other nodes to take over the next sources. They connect first and then take ownership.
+    async fn move_sources(&self, queue: &mut DrainQueue, trace: Trace<'_>) {
+        let (now, mut _span) = (Instant::now(), None);
+        if queue.needs_refill(now) {
+            let mut moves = self.cluster.sources_elsewhere();
+            moves.retain(|(path, _)| self.fabric.is_movable(path));
+            if !moves.is_empty() {
+                info!(sources = moves.len(), "moving sources to other nodes");
+                _span = Some(trace.span("move sources").set_number("weft.count", moves.len() as u64));
+            }
+            queue.refill(moves, |node| self.cluster.state().read().members().is_serving(node), now);
         }
+        let wave = queue.next_wave(|path| self.cluster.standing(path).owner == OwnedBy::This, now);
+        let questions = wave.iter().map(|(path, to)| (*to, take_source(path))).collect();
+        // Moves that time out or are refused are retried in the next round.
+        let _ = self.cluster.query_client().query_each(questions, COMMIT_TIMEOUT).await;
     }
 
     /// Disconnects the remaining clients at the deadline.

@@ -18,6 +18,7 @@ use crate::media::inspect::{self, StreamReport};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::{PullContext, SourceRegistry};
 use crate::serve::session::Services;
+use crate::serve::session::capacity::NodeCapacity;
 
 /// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
 pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
@@ -65,6 +66,7 @@ fn services(config: &Config) -> Arc<Services> {
         admission: Arc::default(),
         faults: None,
         probes: HealthProbes::default(),
+        capacity: NodeCapacity::default(),
     })
 }
 

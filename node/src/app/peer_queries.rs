@@ -8,12 +8,14 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use weft_cluster::membership::Cluster;
+use weft_cluster::mesh::IncomingQuery;
 use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::query::QueryResponses;
 use weft_proto::id::PathName;
 
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
+use super::moves::{MoveQuery, RebalanceRequest};
 use super::offers::{OfferRequest, SourceOffers};
 use crate::admin::acme::{AcmeQuery, AcmeState};
 use crate::admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
@@ -31,6 +33,8 @@ enum PeerQuery {
     Hooks(ReaderQueryRequest),
     Auth(AuthPeerRequest),
     Offer(OfferRequest),
+    Move(MoveQuery),
+    Rebalance(RebalanceRequest),
 }
 
 impl PeerQuery {
@@ -45,7 +49,9 @@ impl PeerQuery {
             Self::Console(_) | Self::History(_) | Self::Auth(AuthPeerRequest::AuthCounters) | Self::Offer(_) => {
                 Some(self)
             }
-            Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => None,
+            // The owner checks that the edge may pull the source.
+            Self::Move(MoveQuery::SuspendSource { .. } | MoveQuery::ResumeSource { .. }) => Some(self),
+            Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => None,
         }
     }
 }
@@ -81,7 +87,8 @@ impl PeerNodes for MeshPeers {
 }
 
 /// Spawns a task on this thread that serves peers' queries. They are handled in sequence because none of them has
-/// to wait. The console's reports, offers of sources and the servers' queries take longer, and get their own tasks.
+/// to wait. The console's reports, offers and moves of sources, and the servers' queries take longer, and get their
+/// own tasks.
 pub(super) fn answer(
     backends: &ApiBackends,
     console: Arc<Console>,
@@ -91,7 +98,7 @@ pub(super) fn answer(
     servers: Vec<PeerResponder>,
     cluster: &Cluster,
 ) {
-    let (source, auth) = (backends.node.clone(), backends.auth.clone());
+    let (source, auth, balance) = (backends.node.clone(), backends.auth.clone(), backends.balance.clone());
     let (mut queries, cluster) = (cluster.queries(), cluster.clone());
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -106,19 +113,24 @@ pub(super) fn answer(
                 .and_then(|query| if is_core { Some(query) } else { query.for_edge(&cluster, inquiry.from) })
             {
                 Some(PeerQuery::Offer(request)) => {
-                    let trial = offers.clone().answer(inquiry.from, request);
-                    actix_rt::spawn(trial.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+                    reply_later(offers.clone().answer(inquiry.from, request), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Move(query)) => {
+                    reply_later(balance.moves.clone().answer(inquiry.from, query), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Rebalance(request)) => {
+                    reply_later(balance.rebalancer.clone().answer(request), inquiry);
                     continue;
                 }
                 Some(PeerQuery::Api(request)) => api::answer(&*source, request).await,
                 Some(PeerQuery::Console(request)) => {
-                    let report = console.clone().answer(request);
-                    actix_rt::spawn(report.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+                    reply_later(console.clone().answer(request), inquiry);
                     continue;
                 }
                 Some(PeerQuery::History(request)) => {
-                    let points = console.clone().answer_history(request);
-                    actix_rt::spawn(points.map(|answer| answer.map(|answer| inquiry.answer(answer))));
+                    reply_later(console.clone().answer_history(request), inquiry);
                     continue;
                 }
                 Some(PeerQuery::Acme(query)) => acme.answer(query),
@@ -137,4 +149,9 @@ pub(super) fn answer(
             }
         }
     });
+}
+
+/// Responds from a new task, once `answer` is ready.
+fn reply_later(answer: impl Future<Output = Option<Vec<u8>>> + 'static, inquiry: IncomingQuery) {
+    actix_rt::spawn(answer.map(|answer| answer.map(|answer| inquiry.answer(answer))));
 }

@@ -103,6 +103,7 @@ impl SourceTasks {
     async fn run(mut self, mut config: watch::Receiver<Arc<Config>>, mut stop: oneshot::Receiver<oneshot::Sender<()>>) {
         let mut assignments = self.fabric.assignments();
         let mut quorum = self.fabric.quorum();
+        let mut suspended = self.registry.suspended.subscribe();
         loop {
             self.reap();
             let mut now = assignments.borrow_and_update().clone();
@@ -110,6 +111,8 @@ impl SourceTasks {
             self.fillers.follow(&now, &settings);
             let has_quorum = *quorum.borrow_and_update();
             now.retain(|assignment| has_quorum || !assignment.source.exclusive);
+            let stopped = suspended.borrow_and_update().clone();
+            now.retain(|assignment| !stopped.contains(&assignment.path));
             self.follow(&now, &settings);
             tokio::select! {
                 biased;
@@ -117,6 +120,7 @@ impl SourceTasks {
                 changed = assignments.changed() => if changed.is_err() { return },
                 changed = config.changed() => if changed.is_err() { return },
                 changed = quorum.changed() => if changed.is_err() { return },
+                changed = suspended.changed() => if changed.is_err() { return },
                 () = tokio::time::sleep(REAP_INTERVAL) => {}
             }
         }

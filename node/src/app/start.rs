@@ -16,7 +16,8 @@ use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershi
 use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
 use super::{
-    Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, offers, peer_queries, sources,
+    Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, load, moves, offers, peer_queries,
+    routing, sources,
 };
 use crate::admin::acme::AcmeService;
 use crate::admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
@@ -33,6 +34,7 @@ use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, Sockets};
 use crate::serve::session::Services;
+use crate::serve::session::capacity::NodeCapacity;
 
 impl Node {
     pub(super) async fn start(
@@ -101,7 +103,17 @@ impl Node {
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).collect();
         let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone());
-        let api = Arc::new(api::NodeApi::new(fabric.clone(), cluster.clone(), registry, policy.clone(), collections));
+        let moves =
+            moves::SourceMoves::new(cluster.clone(), fabric.clone(), registry.clone(), policy.clone(), offers.clone());
+        let api = Arc::new(api::NodeApi::new(
+            fabric.clone(),
+            cluster.clone(),
+            registry,
+            policy.clone(),
+            moves.clone(),
+            collections,
+        ));
+        load::start(services.clone(), cluster.clone(), api.clone());
         api.report_readiness(&services.probes);
         acme.start(config, &cluster);
         let label = cluster::name(config);
@@ -112,6 +124,7 @@ impl Node {
         let answers = control::ApiBackends {
             node: api,
             cluster: Arc::new(cluster_api::ClusterApi::new(cluster.clone(), history, label, relays, offers.clone())),
+            balance: Arc::new(routing::BalanceApi::new(cluster.clone(), policy.clone(), moves)),
             config: configuration.clone(),
             others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
@@ -205,6 +218,7 @@ fn start_services(
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
+        capacity: NodeCapacity::default(),
     };
     (Arc::new(services), auth)
 }

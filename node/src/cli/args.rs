@@ -113,6 +113,14 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// Even out the sources now, by moving them without a gap
+    Rebalance {
+        /// Only show the plan
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
     /// Create a single-use join token
     Token {
         /// How long it is valid, in seconds; at most a day

@@ -14,7 +14,7 @@ use weft_cluster::{NodeState, Storage};
 use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
-use super::{complain, drain, reach, refuse, say};
+use super::{balance, complain, drain, reach, refuse, say};
 use crate::base::exit::Exit;
 use crate::config::{Config, LoadSource};
 
@@ -32,6 +32,10 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             let request = json!({"path": path, "node": node});
             let message = |path: &Value| format!("node {} pulls {}", text(&path["node"]), text(&path["name"]));
             change(&api(client), Method::POST, "/cluster/paths/move", Some(request), message)
+        }
+        ClusterCommand::Rebalance { dry_run, ask: client } => {
+            let method = if dry_run { Method::GET } else { Method::POST };
+            change(&api(client), method, "/cluster/rebalance", None, |plan| balance::plan(plan, !dry_run))
         }
         ClusterCommand::Token { valid_for, edge, ask: client } => {
             let mut request = json!({"validForSeconds": valid_for});
@@ -124,9 +128,10 @@ fn configuration(configuration: &Value) -> String {
     format!("configuration: revision {revision}{differs}\n")
 }
 
-/// Formats tables of the members, of the responding node's links to them, and of whom each reaches.
+/// Formats tables of the members, of their load, of the responding node's links to them, and of whom each reaches.
 fn table_of_nodes(nodes: &Value) -> String {
-    let links = reach::links(nodes).map(|links| format!("\n\n{links}")).unwrap_or_default();
+    let [loads, links] = [balance::loads(nodes), reach::links(nodes)]
+        .map(|table| table.map(|table| format!("\n\n{table}")).unwrap_or_default());
     let millis = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
     let nodes = || nodes.as_array().into_iter().flatten();
     let who =
@@ -138,7 +143,7 @@ fn table_of_nodes(nodes: &Value) -> String {
     };
     let who = table(&["NAME", "STATE", "ROLE", "ZONE", "PATHS", "VERSION", "ID"], nodes().map(who));
     let ways = table(&["NAME", "ADDRESS", "FROM IT", "TO IT", "ROUND TRIP", "CLOCK"], nodes().map(way));
-    format!("{who}\n\n{ways}{links}")
+    format!("{who}{loads}\n\n{ways}{links}")
 }
 
 /// Formats the total bitrate in one direction over all connections to a node.

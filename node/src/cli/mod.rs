@@ -1,6 +1,7 @@
 //! The `weft` command: flags, subcommands and exit codes. The caller of [`run`] supplies the function that serves.
 
 mod args;
+mod balance;
 mod change_summary;
 mod client;
 mod cluster;

@@ -7,6 +7,7 @@ use weft_cluster::stream::StartMode;
 
 use super::acme::AcmeConfig;
 use super::auth;
+use super::balance::BalanceConfig;
 use super::error::Origin;
 use super::filler::FillerConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
@@ -46,6 +47,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         write_timeout: view.duration("writeTimeout"),
         service_drain_timeout: view.duration("serviceDrainTimeout"),
         drain_delay: view.duration("drainDelay"),
+        balance: BalanceConfig::of(&view),
         udp_max_payload_size: some_unless_zero(view.int("udpMaxPayloadSize")).unwrap_or_default(),
         udp_read_buffer_size: some_unless_zero(view.int("udpReadBufferSize")),
         api: HttpServerConfig::of(&view, "api", "API"),

@@ -10,6 +10,7 @@
 
 pub mod acme;
 pub mod auth;
+pub mod balance;
 mod build;
 mod check;
 pub mod command_words;

@@ -11,6 +11,7 @@ use weft_proto::media::marks::Cadence;
 
 use super::acme::AcmeConfig;
 use super::auth::AuthConfig;
+use super::balance::BalanceConfig;
 use super::filler::FillerConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
@@ -41,6 +42,8 @@ pub struct Config {
     pub service_drain_timeout: Duration,
     /// `drainDelay`: how long a draining node still accepts clients.
     pub drain_delay: Duration,
+    /// The capacity for viewers, and the rebalancing of sources.
+    pub balance: BalanceConfig,
     /// `udpMaxPayloadSize`: largest UDP payload sent, in bytes.
     pub udp_max_payload_size: usize,
     /// `udpReadBufferSize`: receive buffer of UDP sockets in bytes; `None` keeps the system default.

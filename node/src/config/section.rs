@@ -28,6 +28,21 @@ pub struct ProtocolSection {
     pub check: fn(&KeySet) -> Vec<Violation>,
     /// The sources that its client pulls.
     pub source: Option<SourceKind>,
+    /// The URLs at which viewers read a path.
+    pub viewer_urls: &'static [ViewerUrl],
+}
+
+/// A kind of URL for viewers.
+#[derive(Debug)]
+pub struct ViewerUrl {
+    /// Its name, which is shown in the API and sent to other nodes.
+    pub name: &'static str,
+    /// The key of its listener.
+    pub key: &'static str,
+    /// The scheme without TLS. With TLS, it ends in another `s`.
+    pub scheme: &'static str,
+    /// The part after the port, in which `{path}` stands for the path.
+    pub target: &'static str,
 }
 
 /// The resources that a server needs under a given configuration.
@@ -146,6 +161,11 @@ static SECTIONS: OnceLock<Vec<&'static ProtocolSection>> = OnceLock::new();
 /// Adds the protocols' sections to the table of keys. Call it before loading anything; later calls are ignored.
 pub fn register(sections: impl Iterator<Item = &'static ProtocolSection>) {
     SECTIONS.get_or_init(|| sections.collect());
+}
+
+/// The kinds of URL of all protocols.
+pub fn viewer_urls() -> impl Iterator<Item = &'static ViewerUrl> {
+    sections().flat_map(|section| section.viewer_urls)
 }
 
 pub(super) fn sections() -> impl Iterator<Item = &'static ProtocolSection> {

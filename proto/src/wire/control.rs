@@ -4,6 +4,7 @@ use bincode::{Decode, Encode};
 
 use super::entry::{Entry, EntryResponse, NodeId};
 use super::links::{ForwardedCall, LinkReport};
+use super::load::LoadReport;
 use super::messages;
 use super::raft::{AppendRequest, AppendResponse, SnapshotPart, TransferRequest, Vote, VoteRequest, VoteResponse};
 use super::rekey::Rekey;
@@ -99,6 +100,8 @@ messages! {
         2 => Goodbye(Goodbye),
         /// The leader has applied the log up to this index, and the receiver has not acknowledged all of it.
         3 => Behind(u64),
+        /// The sender's current load.
+        4 => Load(LoadReport),
     }
 }
 

@@ -20,6 +20,7 @@ mod handshake_test;
 pub mod hello;
 pub mod join;
 pub mod links;
+pub mod load;
 #[cfg(debug_assertions)]
 pub mod next_level;
 pub mod raft;

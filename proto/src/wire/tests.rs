@@ -12,6 +12,7 @@ use super::entry::{
     TokenHash, TokenSigningKey,
 };
 use super::links::{ForwardedCall, LinkReport, ReportedLink};
+use super::load::{LoadReport, PathFilter, ViewerPort};
 use super::raft::{
     AppendRequest, AppendResponse, LogEntry, LogId, LogPayload, Membership, SnapshotPart, TransferRequest, Vote,
     VoteRequest, VoteResponse,
@@ -258,7 +259,23 @@ fn signals() -> Vec<Signal> {
         echo: Some(Echo { number: 999, wall_micros: 1_700_000_000_000_000, held_micros: 250 }),
         reports: vec![HealthReport { node: NodeId(9), incarnation: 4, down: true }],
     };
-    vec![Signal::Heartbeat(heartbeat), Signal::Goodbye(Goodbye { incarnation: 4 }), Signal::Behind(900)]
+    let load = LoadReport {
+        egress_bits_per_second: 2_000_000_000,
+        cpu_permille: 350,
+        readers: 900,
+        publishers: 40,
+        readers_max: Some(1000),
+        capacity_permille: Some(900),
+        is_draining: false,
+        ports: vec![ViewerPort { name: "hls".into(), port: 8888, is_encrypted: true }],
+        relayed: PathFilter::of(&[PathName::new("cam/front").unwrap()]),
+    };
+    vec![
+        Signal::Heartbeat(heartbeat),
+        Signal::Goodbye(Goodbye { incarnation: 4 }),
+        Signal::Behind(900),
+        Signal::Load(load),
+    ]
 }
 
 fn golden(name: &str) -> PathBuf {

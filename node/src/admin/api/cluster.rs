@@ -16,6 +16,7 @@ use utoipa::ToSchema;
 use weft_proto::id::PathName;
 
 use super::aggregate::Aggregator;
+use super::balance::LoadView;
 use super::config::ConfigSource;
 use super::drain::{self, NamedNode};
 use super::move_path::MoveTarget;
@@ -152,6 +153,8 @@ pub struct NodeView {
     pub via: Option<String>,
     /// Whether its copy of the log stays behind the leader's.
     pub lagging: bool,
+    /// Its load; null if it is silent, has no link with the responding node, or runs an older release.
+    pub load: Option<LoadView>,
 }
 
 /// A relay connection, as seen by the responding node.

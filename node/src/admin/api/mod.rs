@@ -11,6 +11,7 @@ mod aggregate;
 #[cfg(test)]
 mod aggregate_test;
 mod auth;
+mod balance;
 mod cluster;
 mod config;
 mod config_batch;
@@ -58,6 +59,7 @@ use crate::recording::record::Archive;
 
 pub use aggregate::PeerNodes;
 pub use auth::{AuthPeerRequest, answer_auth};
+pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
 pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, TokenView,
     WhyView,
@@ -93,6 +95,8 @@ pub struct RouterOptions {
     pub client_address_header: Option<axum::http::HeaderName>,
     /// Enables `/cluster`.
     pub cluster: Option<Arc<dyn ClusterSource>>,
+    /// Enables `/cluster/route` and `/cluster/rebalance`.
+    pub balance: Option<Arc<dyn BalanceSource>>,
     /// Enables `/v3/config` and `/cluster/config`.
     pub config: Option<Arc<dyn ConfigSource>>,
     /// Enables the console and `/cluster/live`.
@@ -125,6 +129,7 @@ impl Default for RouterOptions {
             client_address_header: None,
             auth: None,
             cluster: None,
+            balance: None,
             config: None,
             console: None,
             others: None,
@@ -145,6 +150,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let routes = v3::routes(source.clone(), &access)
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
+        .merge(access.balance.map(balance::routes).unwrap_or_default())
         .merge(access.fabric.map(|fabric| inspect::routes(fabric, aggregator)).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.recordings.map(recordings::routes).unwrap_or_default())

@@ -36,7 +36,7 @@ pub enum MoveTarget {
 
 /// Encodes a request that a node take over a path's source. The response is `true` if it accepts.
 pub fn take_source(path: &PathName) -> Vec<u8> {
-    encode_request(&PeerRequest::Take { path: path.to_string() })
+    encode_request(&PeerRequest::Take { path: path.to_string(), pinned: false })
 }
 
 pub(super) fn routes(aggregator: Aggregator) -> Routes<Arc<dyn ClusterSource>> {
@@ -59,9 +59,10 @@ async fn move_source(
     let failed = |error: ClusterError| error.into_response();
     let mover = source.mover(path.clone(), node.clone()).await.map_err(failed)?;
     let is_accepted = match (mover, &aggregator.others) {
-        (MoveTarget::This, _) => aggregator.source.take_source(&path),
+        (MoveTarget::This, _) => aggregator.source.take_source(&path, true),
         (MoveTarget::Other(to), Some(others)) => {
-            let answers = others.query_each(vec![(to, take_source(&path))], PEER_TIMEOUT).await;
+            let request = encode_request(&PeerRequest::Take { path: path.to_string(), pinned: true });
+            let answers = others.query_each(vec![(to, request)], PEER_TIMEOUT).await;
             answers.parts.iter().any(|part| serde_json::from_slice::<bool>(&part.answer).is_ok_and(|accepted| accepted))
         }
         (MoveTarget::Other(_), None) => false,

@@ -41,8 +41,12 @@ pub enum PeerRequest {
     Kick { kind: String, name: String },
     /// Start or end a drain, or report its progress.
     Drain(DrainCommand),
-    /// Take over this path's source from its current owner.
-    Take { path: String },
+    /// Take over this path's source from its current owner. An operator's move is `pinned`.
+    Take {
+        path: String,
+        #[serde(default)]
+        pinned: bool,
+    },
 }
 
 impl PeerRequest {
@@ -188,8 +192,8 @@ pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<
         }
         PeerRequest::Drain(request) => source.drain(request).await.map(|view| serde_json::to_vec(&view)),
         PeerRequest::Kick { kind, name } => Ok(serde_json::to_vec(&kick(source, &kind, &name))),
-        PeerRequest::Take { path } => {
-            let accepted = PathName::new(&path).is_ok_and(|path| source.take_source(&path));
+        PeerRequest::Take { path, pinned } => {
+            let accepted = PathName::new(&path).is_ok_and(|path| source.take_source(&path, pinned));
             Ok(serde_json::to_vec(&accepted))
         }
     };

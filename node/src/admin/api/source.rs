@@ -78,7 +78,8 @@ pub trait ApiSource: Send + Sync {
     fn path(&self, name: PathName) -> ApiFuture<'_, Option<PathInfo>>;
 
     /// Starts pulling the path's source and takes ownership once media arrives. Returns `false` if there is no source.
-    fn take_source(&self, _path: &PathName) -> bool {
+    /// Rebalancing does not move a pinned source again.
+    fn take_source(&self, _path: &PathName, _is_pinned: bool) -> bool {
         false
     }
 

@@ -3,13 +3,14 @@
 //! Events are counted where they happen, by the `prometheus` crate. Paths, sessions and links have no registered
 //! metrics: a scrape reads their counters, so they cost nothing between scrapes and their series end with them.
 //!
-//! `request` and `access` handle HTTP. `paths`, `sessions` (with the names in `groups`), `cluster` and `process` each
-//! write their part of the `page`, as selected by the `filter`.
+//! `request` and `access` handle HTTP. `paths`, `sessions` (with the names in `groups`), `cluster`, `load` and `process`
+//! each write their part of the `page`, as selected by the `filter`.
 
 mod access;
 mod cluster;
 mod filter;
 mod groups;
+mod load;
 mod page;
 mod paths;
 mod process;
@@ -82,6 +83,7 @@ impl MetricSources {
         sessions::write(page, &self.collections, filter, per_session).await;
         if filter.wants_own() {
             cluster::write(page, self).await;
+            load::write(page, self);
             process::write(page, self);
             let spent = page.time_spent();
             page.gauge("weft_metrics_render_seconds", "Time that this page took.").value(spent.as_secs_f64());

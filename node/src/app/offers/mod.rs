@@ -75,7 +75,8 @@ impl SourceOffers {
         offers
     }
 
-    fn owner(&self, path: &PathName) -> Option<NodeId> {
+    /// The node that owns a path.
+    pub(super) fn owner(&self, path: &PathName) -> Option<NodeId> {
         self.cluster.state().read().paths().get(path)?.owner_node()
     }
 
@@ -162,24 +163,31 @@ impl SourceOffers {
         }
     }
 
-    async fn try_source(&self, path: PathName, failures: Vec<(NodeId, String)>) -> Result<(), String> {
+    /// Takes a source over, and waits until this node owns it or has failed to pull it. With `may_be_silent`, a source
+    /// that listens on an address of this node needs no media.
+    pub(super) async fn take(&self, path: &PathName, may_be_silent: bool) -> Result<(), String> {
         let (begun, deadline) = (SystemTime::now(), Instant::now() + TRIAL_TIMEOUT);
-        if !self.fabric.take_source(&path) {
+        if !self.fabric.take_source(path) {
             return Err("its configuration does not let it pull the source".to_owned());
         }
-        while self.owner(&path) != Some(self.cluster.id()) {
-            if self.sources.listens_here(&path) {
+        while self.owner(path) != Some(self.cluster.id()) {
+            if may_be_silent && self.sources.listens_here(path) {
                 // Its sender may not start until somebody listens.
-                self.fabric.complete_take(&path);
+                self.fabric.complete_take(path);
             }
-            let failure = self.sources.failure(&path).filter(|failure| failure.since >= begun);
+            let failure = self.sources.failure(path).filter(|failure| failure.since >= begun);
             let error = failure.map(|failure| failure.reason);
             if let Some(error) = error.or_else(|| (Instant::now() >= deadline).then(|| "timed out".to_owned())) {
-                self.fabric.cancel_take(&path);
+                self.fabric.cancel_take(path);
                 return Err(error);
             }
             sleep(TRIAL_POLL_INTERVAL).await;
         }
+        Ok(())
+    }
+
+    async fn try_source(&self, path: PathName, failures: Vec<(NodeId, String)>) -> Result<(), String> {
+        self.take(&path, true).await?;
         info!(%path, "took over a source that its previous node cannot reach");
         if self.cluster.state().read().level() >= SITES_LEVEL {
             // Without the record, the source is found again by the same search.

@@ -168,7 +168,12 @@ impl KeyTable {
 
 /// The top level of the file.
 pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
-    let first = [group("General", global::GENERAL), group("Weft", global::WEFT), group("Authentication", auth::AUTH)];
+    let first = [
+        group("General", global::GENERAL),
+        group("Weft", global::WEFT),
+        group("Capacity and rebalancing", super::balance::KEYS),
+        group("Authentication", auth::AUTH),
+    ];
     let groups = first
         .into_iter()
         .chain(server_groups())

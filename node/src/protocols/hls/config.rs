@@ -10,7 +10,7 @@ use crate::config::keys::Kind::{Address, Bool, Choice, Duration, Int, Secret, Si
 use crate::config::keys::{CENTURY, DAY, Key, key};
 use crate::config::network::IpRange;
 use crate::config::section::{
-    CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, Violation, no_rules,
+    CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, ViewerUrl, Violation, no_rules,
 };
 use crate::config::{KeySet, Listener};
 use crate::serve::server::Sockets;
@@ -22,6 +22,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(SourceKind { name: "hlsSource", schemes: &["http", "https"], has_cuts: true, check: no_rules }),
+    viewer_urls: &[ViewerUrl { name: "hls", key: "hlsAddress", scheme: "http", target: "/{path}/index.m3u8" }],
 };
 
 static KEYS: &[Key] = &[

@@ -22,6 +22,7 @@ use super::server::{HlsServer, LocalServer};
 use super::viewer::shown_query;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::serve::http::{self, Body};
+use crate::serve::session::capacity::{NewViewer, is_redirected};
 
 /// The requested resource.
 #[derive(Debug, PartialEq, Eq)]
@@ -110,6 +111,8 @@ impl RequestHead {
         }
         match target {
             Route::Bare(_) => Ok(redirect(&http::folder(&self.path, &self.query))),
+            // The page moves too, because a browser would not send a login to another host.
+            Route::Page(path) if let Some(response) = self.redirect_if_full(server, &path) => Ok(response),
             Route::Page(path) => match Box::pin(self.permit(server, &path, None)).await {
                 Err(HttpError::Auth(error)) => {
                     self.login_prompt.refused_page(error, page::page()).map_err(HttpError::Auth)
@@ -171,13 +174,22 @@ impl RequestHead {
 
     /// While this node drains, returns the same URI on another node, where the viewer's token is valid too. Media files
     /// are not redirected, because the last playlist still refers to them. Nor are the clients of a proxy, which may be
-    /// their only way to the nodes.
+    /// their only way to the nodes, or those that a full node has sent here.
     fn elsewhere(&self, server: &HlsServer, target: &Route) -> Option<String> {
-        if !server.services.fabric.is_draining() || self.is_proxied || matches!(target, Route::File(..)) {
+        let must_stay = || self.is_proxied || matches!(target, Route::File(..)) || is_redirected(&self.query);
+        if !server.services.fabric.is_draining() || must_stay() {
             return None;
         }
         let host = server.services.fabric.elsewhere()?;
         Some(http::at_node(&host, self.secure, self.port, &self.path, &self.query))
+    }
+
+    /// Redirects a new viewer to a node that has capacity, if this one has none.
+    fn redirect_if_full(&self, server: &HlsServer, path: &PathName) -> Option<HttpResponse> {
+        let Self { port, secure: is_encrypted, is_proxied, .. } = *self;
+        let viewer = NewViewer { url_name: "hls", path, query: &self.query, port, is_encrypted, is_proxied };
+        let to = server.services.redirect_viewer(viewer)?;
+        Some(moved(&http::at_node(&to.host, is_encrypted, to.port, &self.path, &to.query)))
     }
 
     async fn file(
@@ -208,7 +220,14 @@ impl RequestHead {
 
     async fn multivariant(&self, local_server: &Rc<LocalServer>, path: PathName) -> Result<HttpResponse, HttpError> {
         let server = &local_server.server;
-        let mut viewer = match self.returning_viewer(server, &path).await? {
+        let returning = self.returning_viewer(server, &path).await?;
+        if returning.is_none() {
+            if let Some(response) = self.redirect_if_full(server, &path) {
+                return Ok(response);
+            }
+            server.services.check_capacity().map_err(refusal)?;
+        }
+        let mut viewer = match returning {
             Some(viewer) => viewer,
             None if self.is_cookie_check() => self.new_viewer(server, &path).await?,
             None => return self.check_cookies(server, &path).await,

@@ -43,6 +43,7 @@ impl RequestHead {
         let id = Uuid::new_v4();
         let permit = self.permit(server, path, Some(id)).await?;
         let token = self.new_token(server, id, &permit).await;
+        server.services.check_capacity().map_err(refusal)?;
         let session = self.attend(server, id, permit, false).await?;
         Ok(Viewer::new(session, token, self.takes_cookie(), true))
     }

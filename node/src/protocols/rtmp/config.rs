@@ -2,7 +2,9 @@
 
 use crate::config::keys::Kind::{self, Address, Bool, Text, Texts};
 use crate::config::keys::{Key, key};
-use crate::config::section::{CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, no_rules};
+use crate::config::section::{
+    CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, ViewerUrl, no_rules,
+};
 use crate::config::{Encryption, KeySet, Listener};
 
 pub(super) static SECTION: ProtocolSection = ProtocolSection {
@@ -12,6 +14,10 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check: no_rules,
     source: Some(SourceKind { name: "rtmpSource", schemes: &["rtmp", "rtmps"], has_cuts: false, check: no_rules }),
+    viewer_urls: &[
+        ViewerUrl { name: "rtmp", key: "rtmpAddress", scheme: "rtmp", target: "/{path}" },
+        ViewerUrl { name: "rtmps", key: "rtmpsAddress", scheme: "rtmp", target: "/{path}" },
+    ],
 };
 
 static KEYS: &[Key] = &[

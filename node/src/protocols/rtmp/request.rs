@@ -38,7 +38,9 @@ impl Session {
         let permit = self.permit(Role::Reader, path.clone(), query);
         let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
         let work = async move {
+            services.check_capacity()?;
             let permit = permit.await?;
+            services.check_capacity()?;
             let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
             Ok(services.fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?)
         };
@@ -136,6 +138,7 @@ pub(super) const fn status_of(refusal: &Refusal) -> rtmp::RejectReason {
         | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => rtmp::RejectReason::NotFound,
         Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => rtmp::RejectReason::NoTracks,
         Refusal::Subscribe(SubscribeError::TooManyReaders) => rtmp::RejectReason::Full,
+        Refusal::Subscribe(SubscribeError::NodeFull) => rtmp::RejectReason::ServerFull,
         Refusal::Auth(_) | Refusal::Publish(_) | Refusal::Subscribe(_) => rtmp::RejectReason::Unavailable,
     }
 }

@@ -106,6 +106,10 @@ impl Session {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
             Refusal::Subscribe(SubscribeError::TooManyReaders) => StatusCode::NOT_ENOUGH_BANDWIDTH,
+            Refusal::Subscribe(SubscribeError::NodeFull) => {
+                let headers = vec![("Warning", format!("199 weft \"{refusal}\""))];
+                return Outcome::Refused { status: StatusCode::NOT_ENOUGH_BANDWIDTH, headers };
+            }
             Refusal::Publish(_) | Refusal::Subscribe(_) => StatusCode::SERVICE_UNAVAILABLE,
         })
     }

@@ -3,7 +3,7 @@
 use super::source;
 use crate::config::keys::Kind::{self, Address, Bool, Choices, MulticastRange, Port, Text, Texts};
 use crate::config::keys::{Key, key};
-use crate::config::section::{CertificateFiles, Declaration, ProtocolSection, TrustedProxies, Violation};
+use crate::config::section::{CertificateFiles, Declaration, ProtocolSection, TrustedProxies, ViewerUrl, Violation};
 use crate::config::value::Ipv4Range;
 use crate::config::{Config, Encryption, KeySet, Listener};
 
@@ -14,6 +14,10 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(source::config::KIND),
+    viewer_urls: &[
+        ViewerUrl { name: "rtsp", key: "rtspAddress", scheme: "rtsp", target: "/{path}" },
+        ViewerUrl { name: "rtsps", key: "rtspsAddress", scheme: "rtsp", target: "/{path}" },
+    ],
 };
 
 static KEYS: &[Key] = &[

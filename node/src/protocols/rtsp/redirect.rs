@@ -11,7 +11,10 @@ use weft_proto::rtsp::{Method, Request, StatusCode};
 use super::auth::AccessRequest;
 use super::session::Session;
 use crate::config::redirect::RedirectTarget;
-use crate::serve::session::permit::Refusal;
+use crate::serve::http::authority;
+use crate::serve::session::capacity::{NewViewer, ViewerRedirect};
+use crate::serve::session::permit::{Refusal, Role};
+use crate::serve::session::stream_loop::Accepted;
 
 /// This server makes two requests, each at most once and in this order.
 const REDIRECT_CSEQ: &str = "1";
@@ -38,15 +41,31 @@ impl Session {
         Some(Outcome::Refused { status: StatusCode::MOVED_TEMPORARILY, headers: vec![("Location", location)] })
     }
 
+    /// The reply to a new viewer's DESCRIBE if this node is full: a redirect, or else a refusal.
+    pub(super) fn turn_away(&self, request: &AccessRequest) -> Option<Outcome> {
+        let path = &PathName::new(&request.path).ok().filter(|_| self.reader_slot.is_none())?;
+        let Accepted { local_port: port, is_encrypted, is_proxied, .. } = self.connection.accepted;
+        let (services, scheme) = (&self.connection.services, if is_encrypted { "rtsps" } else { "rtsp" });
+        let viewer = NewViewer { url_name: scheme, path, query: &request.query, port, is_encrypted, is_proxied };
+        let location = services.redirect_viewer(viewer).and_then(|ViewerRedirect { host, port, query }| {
+            url::Url::parse(&format!("{scheme}://{}/{path}?{query}", authority(&host, port))).ok()
+        });
+        match location {
+            Some(url) => Some(Outcome::Refused {
+                status: StatusCode::MOVED_TEMPORARILY,
+                headers: vec![("Location", url.into())],
+            }),
+            None => services.check_capacity().err().map(|full| self.refuse(Role::Reader, &request.path, &full.into())),
+        }
+    }
+
     /// Redirects the client to another node during a drain (RFC 2326 section 10.10). Clients that ignore REDIRECT stay
     /// until they are disconnected. Nothing is sent if no other node has a public host name configured.
     pub(super) fn redirect(&mut self, role: &str) {
         let Some(host) = self.connection.elsewhere() else { return };
         let port = self.connection.accepted.local_port;
         let scheme = if self.connection.accepted.is_encrypted { "rtsps" } else { "rtsp" };
-        // IPv6 addresses are enclosed in brackets (RFC 3986 section 3.2.2).
-        let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let at = |path: &str| format!("{scheme}://{host}:{port}/{path}");
+        let at = |path: &str| format!("{scheme}://{}/{path}", authority(&host, port));
         // The client's own path may be a stream key.
         let (location, path) = (at(self.machine.path()), self.record.status().path);
         info!(path, session = %self.record.id, peer = %self.record.peer, location = %at(&path), "{role} redirected to another node");

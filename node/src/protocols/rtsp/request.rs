@@ -150,6 +150,9 @@ impl Session {
 
     /// Does not change the session's own permit, because a client may describe one path while playing another.
     fn describe(&mut self, pending: PendingRequest, uri: &str, request: AccessRequest) {
+        if let Some(outcome) = self.turn_away(&request) {
+            return self.reply(pending, outcome);
+        }
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
@@ -201,7 +204,10 @@ impl Session {
             let index = track_index(track, tracks.len());
             let reader_slot = match reader_slot {
                 Some(reader_slot) => reader_slot,
-                None => Arc::new(local.server.services.fabric.attend(permit.path.clone(), info).await?),
+                None => {
+                    local.server.services.check_capacity()?;
+                    Arc::new(local.server.services.fabric.attend(permit.path.clone(), info).await?)
+                }
             };
             let joins = is_multicast && index.is_ok();
             let group = if joins { Some(local.server.groups.join(&local, &permit.path).await?) } else { None };

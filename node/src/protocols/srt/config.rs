@@ -7,7 +7,7 @@ use weft_proto::srt::{LinkOptions, SrtDirection, SrtStreamId};
 
 use crate::config::keys::Kind::{self, Bool, Records, Secret};
 use crate::config::keys::{DAY, Key, key};
-use crate::config::section::{Declaration, ProtocolSection, SourceKind, Violation, no_rules};
+use crate::config::section::{Declaration, ProtocolSection, SourceKind, ViewerUrl, Violation, no_rules};
 use crate::config::value::Address;
 use crate::config::{KeySet, Listener};
 
@@ -18,6 +18,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(SourceKind { name: "srtSource", schemes: &["srt"], has_cuts: false, check: no_rules }),
+    viewer_urls: &[ViewerUrl { name: "srt", key: ADDRESS, scheme: "srt", target: "?streamid=read:{path}" }],
 };
 
 pub(super) const ADDRESS: &str = "srtAddress";

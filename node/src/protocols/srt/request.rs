@@ -34,6 +34,9 @@ impl Session {
         let (services, peer, session_id) = (self.flow.services.clone(), self.record.peer, Some(self.record.id));
         self.requested = (role, services.loggable_path(role, &id.path).to_owned());
         let permit = async move {
+            if role == Role::Reader {
+                services.check_capacity()?;
+            }
             let (path, query, protocol) = (&*id.path, &*id.query, KIND.protocol);
             let credentials = id.credentials.as_ref().map(Credentials::from);
             let request =
@@ -87,6 +90,7 @@ impl Session {
         let join = ClientLibrary::Libavformat.join(&permit.query, Some(BURST_BYTES_PER_SECOND));
         let (services, info, worker) = (self.flow.services.clone(), self.record.info(), self.worker.clone());
         let subscription = async move {
+            services.check_capacity()?;
             let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
             services.fabric.subscribe(permit.path, info, join, worker.gate()).await
         };
@@ -135,9 +139,8 @@ const fn rejection_of(refusal: &Refusal) -> Rejection {
         Refusal::Malformed(_) => Rejection::BAD_REQUEST,
         Refusal::Auth(AuthError::Forbidden | AuthError::Denied) => Rejection::FORBIDDEN,
         Refusal::Auth(error) if !error.is_temporary() => Rejection::UNAUTHORIZED,
-        Refusal::Auth(AuthError::Throttled | AuthError::Busy) | Refusal::Subscribe(SubscribeError::TooManyReaders) => {
-            Rejection::OVERLOAD
-        }
+        Refusal::Auth(AuthError::Throttled | AuthError::Busy)
+        | Refusal::Subscribe(SubscribeError::TooManyReaders | SubscribeError::NodeFull) => Rejection::OVERLOAD,
         Refusal::Publish(PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled) => {
             Rejection::CONFLICT
         }

@@ -9,7 +9,9 @@ use super::host_candidates::HostCandidates;
 use crate::config::keys::Kind::{Address, Bool, Duration, OptionalAddress, Records, Secret, Text, Texts};
 use crate::config::keys::{DAY, Key, key};
 use crate::config::network::IpRange;
-use crate::config::section::{CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, no_rules};
+use crate::config::section::{
+    CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, ViewerUrl, no_rules,
+};
 use crate::config::{KeySet, Listener};
 use crate::serve::server::Sockets;
 
@@ -20,6 +22,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check: no_rules,
     source: Some(SourceKind { name: "webRTCSource", schemes: &["whep", "wheps"], has_cuts: false, check: no_rules }),
+    viewer_urls: &[ViewerUrl { name: "whep", key: "webrtcAddress", scheme: "http", target: "/{path}/whep" }],
 };
 
 static KEYS: &[Key] = &[

@@ -102,6 +102,7 @@ pub(super) async fn read(
     offer: &RemoteDescription,
 ) -> Result<OpenedSession, HttpError> {
     let fabric = &local_server.server.services.fabric;
+    local_server.server.services.check_capacity().map_err(Refusal::from)?;
     let (record, local) = new_record(local_server, head, &permit, Role::Reader, offer);
     let path = permit.path;
     let _demand = local_server.server.services.hooks.demand(&path, &permit.query, &permit.user);

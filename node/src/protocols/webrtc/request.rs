@@ -27,6 +27,7 @@ use crate::auth::Credentials;
 use crate::auth::web::LoginPrompt;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::serve::http::{self, Body};
+use crate::serve::session::capacity::{NewViewer, is_redirected, without_mark};
 use crate::serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 
 const SDP: &str = "application/sdp";
@@ -239,12 +240,10 @@ impl RequestHead {
         if !is_type(&self.content_type, SDP) {
             return Err(HttpError::Format(SDP));
         }
-        let permit = self.permit(server, &path, role).await?;
-        if let Some(elsewhere) =
-            self.elsewhere(&server.services.fabric).filter(|_| server.services.fabric.is_draining())
-        {
+        if let Some(elsewhere) = self.redirect(server, &path, role)? {
             return Ok(located(StatusCode::TEMPORARY_REDIRECT, &elsewhere));
         }
+        let permit = self.permit(server, &path, role).await?;
         if !fits(&server.sessions, self.peer.ip(), 1) {
             return Err(offer::full());
         }
@@ -287,10 +286,26 @@ impl RequestHead {
         Ok(response)
     }
 
+    /// Returns where to repeat an offer if this node is draining or full. Refuses a viewer that cannot be sent on.
+    fn redirect(&self, server: &WebrtcServer, path: &PathName, role: Role) -> Result<Option<String>, Refusal> {
+        let Self { port, secure: is_encrypted, is_proxied, .. } = *self;
+        if server.services.fabric.is_draining() {
+            return Ok(self.elsewhere(&server.services.fabric).filter(|_| !is_redirected(&self.query)));
+        }
+        if role == Role::Reader {
+            let viewer = NewViewer { url_name: "whep", path, query: &self.query, port, is_encrypted, is_proxied };
+            if let Some(to) = server.services.redirect_viewer(viewer) {
+                return Ok(Some(http::at_node(&to.host, is_encrypted, to.port, &self.path, &to.query)));
+            }
+            server.services.check_capacity()?;
+        }
+        Ok(None)
+    }
+
     /// This request's URL on another node. The clients of a proxy get none, because it may be their only way to the nodes.
     fn elsewhere(&self, fabric: &Fabric) -> Option<String> {
         let host = fabric.elsewhere().filter(|_| !self.is_proxied)?;
-        Some(http::at_node(&host, self.secure, self.port, &self.path, &self.query))
+        Some(http::at_node(&host, self.secure, self.port, &self.path, &without_mark(&self.query)))
     }
 
     /// Handles a PATCH: trickled candidates or an ICE restart.

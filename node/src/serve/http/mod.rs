@@ -30,13 +30,16 @@ pub fn port<B>(request: &Request<B>, secure: bool) -> u16 {
     asked.or_else(host).unwrap_or(if secure { 443 } else { 80 })
 }
 
-/// Builds the equivalent URL on the node at `host`, assuming that all nodes use the same port. `query` excludes the
-/// `?`.
+/// Joins a host and a port. IPv6 addresses are enclosed in brackets (RFC 3986 section 3.2.2).
+pub fn authority(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// Builds the equivalent URL on the node at `host`. `query` excludes the `?`.
 pub fn at_node(host: &str, secure: bool, port: u16, path: &str, query: &str) -> String {
-    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let scheme = if secure { "https" } else { "http" };
     let mark = if query.is_empty() { "" } else { "?" };
-    format!("{scheme}://{host}:{port}{path}{mark}{query}")
+    format!("{scheme}://{}{path}{mark}{query}", authority(host, port))
 }
 
 /// Returns a relative URL that adds the trailing slash. It is relative because a proxy may add a path prefix.

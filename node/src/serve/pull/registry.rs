@@ -1,12 +1,13 @@
 //! Source state that outlives a connection: the current failure, which the API reports, and the client backend that
 //! worked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use url::Url;
 use weft_proto::id::PathName;
 
@@ -21,7 +22,13 @@ const SLOW_CONNECT: Duration = Duration::from_secs(2);
 
 /// All sources of a node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct SourceRegistry(Arc<Mutex<BTreeMap<PathName, Arc<SourceStatus>>>>);
+pub struct SourceRegistry {
+    statuses: Arc<Mutex<BTreeMap<PathName, Arc<SourceStatus>>>>,
+    /// The assigned sources that must stay disconnected while another node takes them over.
+    pub suspended: watch::Sender<BTreeSet<PathName>>,
+    /// The number of rebalancing moves that this node has led: completed, and failed.
+    pub rebalanced: Arc<[AtomicU64; 2]>,
+}
 
 /// A source's current failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +71,7 @@ pub struct SourceStatus {
 impl SourceRegistry {
     /// Returns the status of a path's source, replacing it if the URL has changed.
     pub fn record(&self, path: &PathName, url: &str) -> Arc<SourceStatus> {
-        let mut records = self.0.lock();
+        let mut records = self.statuses.lock();
         if let Some(known) = records.get(path).filter(|known| known.url == url) {
             return known.clone();
         }
@@ -78,12 +85,12 @@ impl SourceRegistry {
 
     /// Whether a path's source listens on an address of this node.
     pub fn listens_here(&self, path: &PathName) -> bool {
-        self.0.lock().get(path).is_some_and(|status| *status.has_address.lock() == Some(true))
+        self.statuses.lock().get(path).is_some_and(|status| *status.has_address.lock() == Some(true))
     }
 
     /// Returns a path's source if its server cannot be reached.
     pub fn unreachable(&self, path: &PathName) -> Option<Unreachable> {
-        let status = self.0.lock().get(path)?.clone();
+        let status = self.statuses.lock().get(path)?.clone();
         let failure = status.failure.lock().clone().filter(|_| status.is_unreachable.load(Ordering::Relaxed));
         let is_slow = status.connecting.lock().is_some_and(|since| since.elapsed() >= SLOW_CONNECT);
         let reason = failure
@@ -92,14 +99,22 @@ impl SourceRegistry {
         Some(Unreachable { reason, has_worked: status.has_worked.load(Ordering::Relaxed), status })
     }
 
+    /// Waits until a source that was told to stop has closed its connection.
+    pub async fn disconnected(&self, path: &PathName) {
+        let status = self.statuses.lock().get(path).cloned();
+        if let Some(status) = status {
+            drop(status.pause().await);
+        }
+    }
+
     /// Returns the paths whose source is failing, sorted by name.
     pub fn failing(&self) -> Vec<PathName> {
-        self.0.lock().iter().filter(|(_, status)| status.is_failing()).map(|(path, _)| path.clone()).collect()
+        self.statuses.lock().iter().filter(|(_, status)| status.is_failing()).map(|(path, _)| path.clone()).collect()
     }
 
     /// Returns the current failure of a path's source, if any.
     pub fn failure(&self, path: &PathName) -> Option<SourceFailure> {
-        self.0.lock().get(path)?.failure.lock().clone()
+        self.statuses.lock().get(path)?.failure.lock().clone()
     }
 }
 

@@ -1,13 +1,14 @@
 //! Building blocks for the sessions of all protocols. Each protocol uses the ones it needs:
 //!
 //! - [`record`]: the session as the API lists it, and the one way to stop it;
-//! - [`permit`]: whether a client may publish or read;
+//! - [`permit`]: whether a client may publish or read; [`capacity`]: whether the node can take a viewer;
 //! - [`reading`]: a cursor in a stream's log; or [`attending`]: a viewer of shared output;
 //! - [`stream_loop`]: the event loop for TCP and TLS; or [`datagram_loop`]: the one for UDP.
 //!
 //! Only the loops depend on a transport, and no part depends on a protocol.
 
 pub mod attending;
+pub mod capacity;
 pub mod datagram_loop;
 mod deferred;
 mod end;
@@ -49,4 +50,6 @@ pub struct Services {
     pub faults: Option<Faults>,
     /// Answers load balancers on the HTTP ports.
     pub probes: HealthProbes,
+    /// The load that decides whether new viewers are accepted.
+    pub capacity: capacity::NodeCapacity,
 }

@@ -15,6 +15,7 @@ use weft_proto::id::PathName;
 use weft_proto::query::StandbyRequest;
 
 use super::Services;
+use super::capacity::without_mark;
 use crate::auth::{Access, Action, AuthDecision, AuthError, AuthRequest, Credentials, Grant, Lease};
 use crate::base::limits::{PERMIT_TIMEOUT, QUERY_CHARS_MAX};
 
@@ -120,6 +121,7 @@ impl Services {
     pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
         let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, .. } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
+        let query = &*without_mark(query);
         let in_query = ClientCredentials::from_query(query);
         let credentials = credentials.or(in_query.as_ref().map(Credentials::from));
         let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent };
@@ -148,7 +150,7 @@ impl Services {
 
     /// Creates a permit for a client that the protocol has checked itself. It cannot be revoked.
     pub fn unchecked_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
-        let query = query.chars().take(QUERY_CHARS_MAX).collect();
+        let query = without_mark(query).chars().take(QUERY_CHARS_MAX).collect();
         Permit { path, query, user: user.to_owned(), lease: None }
     }
 }

@@ -85,6 +85,8 @@ pub enum RejectReason {
     BadName,
     /// The path has reached its reader limit.
     Full,
+    /// The server has reached its capacity.
+    ServerFull,
     /// None of the tracks is supported on this connection.
     NoTracks,
     /// The server is temporarily unavailable.
@@ -103,6 +105,7 @@ impl RejectReason {
             (Self::NotFound, true) => ("NetStream.Publish.BadName", "the path is not configured"),
             (Self::NotFound, false) => ("NetStream.Play.StreamNotFound", "no one is publishing to this path"),
             (Self::Full, _) => ("NetStream.Play.InsufficientBW", "the path has reached its maximum number of readers"),
+            (Self::ServerFull, _) => ("NetStream.Play.InsufficientBW", "the node is full: try again later"),
             (Self::NoTracks, true) => ("NetStream.Publish.Failed", "none of the tracks can be carried"),
             (Self::NoTracks, false) => {
                 ("NetStream.Play.NoSupportedTrackFound", "the client supports none of the stream's codecs")

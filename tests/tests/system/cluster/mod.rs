@@ -1,5 +1,6 @@
 //! Clusters form, relay streams and recover.
 
+mod capacity;
 mod disk_and_node_loss;
 mod edges;
 mod formation;

@@ -5,6 +5,7 @@ mod hls_failover;
 mod hls_low_latency;
 mod hls_pull;
 mod pull;
+mod rebalancing;
 mod socket_sources;
 mod source_failover;
 mod whep_pull;

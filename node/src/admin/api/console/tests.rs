@@ -49,6 +49,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
         accepts_connections: None,
         via: None,
         lagging: false,
+        load: None,
         relay_links: Vec::new(),
     };
     let (leader, nodes, log) = (Some(leader.into()), vec![node("a", "up"), node("b", state_of_b)], [Some(applied); 2]);

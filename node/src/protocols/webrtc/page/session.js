@@ -201,7 +201,7 @@ class Connection {
     const response = await this.ask(this.endpoint, OFFER_TIMEOUT, {
       method: 'POST', headers: { 'Content-Type': 'application/sdp' }, body: this.pc.localDescription && this.pc.localDescription.sdp,
     });
-    // The Fetch standard lets a browser strip credentials when a draining node redirects to another origin.
+    // The Fetch standard lets a browser strip credentials when a draining or full node redirects to another origin.
     if (response.redirected && response.status === 401) {
       learn(`<${response.url}>; rel="alternate"`);
       throw new Trouble('Redirected to another server', { more: 'Connecting…', elsewhere: true });

@@ -1,0 +1,191 @@
+//! Exchanges load reports, and keeps the latest one of each node.
+//!
+//! A report is a datagram like a heartbeat. It is never passed on, and expires if no newer one arrives.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use weft_proto::id::PathName;
+use weft_proto::wire::SCALE_LEVEL;
+use weft_proto::wire::control::Signal;
+use weft_proto::wire::load::LoadReport;
+
+use super::member::Member;
+use super::thread::Cluster;
+use crate::mesh::Transport;
+use crate::ownership::{MemberState, NodeId};
+use crate::placement::{ViewerCandidate, is_busy, rank_for_viewer};
+
+/// How often a node should call [`Cluster::report_load`].
+pub const LOAD_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Only one report in this many crosses a link with an edge, which may be thin or metered.
+const EDGE_DIVISOR: u32 = 5;
+
+/// A report expires after this many of its intervals.
+const INTERVALS_VALID: u32 = 5;
+
+/// The latest load reports. Clones share state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LoadBoard(Arc<Mutex<LoadTable>>);
+
+#[derive(Debug, Default)]
+struct LoadTable {
+    nodes: BTreeMap<NodeId, StoredLoad>,
+    /// The number of reports that this node has made.
+    made: u32,
+}
+
+#[derive(Debug)]
+struct StoredLoad {
+    report: Arc<LoadReport>,
+    expires: Instant,
+    /// The viewers that this node has sent there since.
+    pending: u32,
+}
+
+/// The node that a viewer should use.
+#[derive(Clone, Debug)]
+pub struct ViewerRoute {
+    /// The node's label.
+    pub name: String,
+    /// The host name under which clients reach it.
+    pub host: String,
+    /// Whether it owns or relays the path.
+    pub carries_path: bool,
+    /// Its latest report.
+    pub load: Arc<LoadReport>,
+}
+
+/// The nodes that a viewer may be sent to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RouteScope<'a> {
+    /// The other core nodes. This node's zone is preferred.
+    Others,
+    /// All core nodes.
+    Core,
+    /// The nodes of a zone, edges included.
+    Zone(&'a str),
+}
+
+impl LoadBoard {
+    /// A node's report, unless it has expired.
+    pub(super) fn of(&self, node: NodeId) -> Option<Arc<LoadReport>> {
+        self.0.lock().nodes.get(&node).filter(|stored| Instant::now() < stored.expires).map(|it| it.report.clone())
+    }
+
+    /// Whether a node reports that it is busy.
+    pub(super) fn is_busy(&self, node: NodeId) -> bool {
+        self.of(node).is_some_and(|report| is_busy(&report))
+    }
+
+    fn store(&self, node: NodeId, report: LoadReport, interval: Duration) {
+        let expires = Instant::now() + interval * INTERVALS_VALID;
+        self.0.lock().nodes.insert(node, StoredLoad { report: Arc::new(report), expires, pending: 0 });
+    }
+
+    /// Drops expired reports, and returns whether this node's next one goes over links with edges.
+    fn begin_round(&self) -> bool {
+        let (mut table, now) = (self.0.lock(), Instant::now());
+        table.nodes.retain(|_, stored| now < stored.expires);
+        table.made = table.made.wrapping_add(1);
+        table.made % EDGE_DIVISOR == 1
+    }
+}
+
+impl<T: Transport> Member<T> {
+    fn send_load(&self, report: LoadReport) {
+        let includes_edges = self.shared.loads.begin_round();
+        let peers: Vec<NodeId> = {
+            let state = self.consensus().state().read();
+            let peers = state.members().iter().filter(|(node, member)| {
+                let is_due = includes_edges || !state.is_edge(*node) && !state.is_edge(self.id());
+                is_due && *node != self.id() && member.state != MemberState::Down && member.facts.level >= SCALE_LEVEL
+            });
+            peers.map(|(node, _)| node).collect()
+        };
+        peers.into_iter().for_each(|node| self.transport().signal(node, Signal::Load(report.clone())));
+        self.shared.loads.store(self.id(), report, LOAD_INTERVAL);
+    }
+
+    /// Stores a member's report.
+    pub(super) fn take_load(&self, from: NodeId, report: LoadReport) {
+        let state = self.consensus().state().read();
+        let divisor = if state.is_edge(from) || state.is_edge(self.id()) { EDGE_DIVISOR } else { 1 };
+        if state.members().get(from).is_some() {
+            self.shared.loads.store(from, report, LOAD_INTERVAL * divisor);
+        }
+    }
+}
+
+impl Cluster {
+    /// Records this node's load and sends it to the peers.
+    pub async fn report_load(&self, report: LoadReport) {
+        self.ask(move |member| async move { member.send_load(report) }).await;
+    }
+
+    /// A node's current load. `None` if it is silent, has no link with this node, or runs an older release.
+    pub fn load_of(&self, node: NodeId) -> Option<Arc<LoadReport>> {
+        self.loads.of(node)
+    }
+
+    /// The Raft leader, as far as this node knows.
+    pub async fn leader(&self) -> Option<NodeId> {
+        self.ask(|member| async move { member.consensus().raft_status().leader }).await.flatten()
+    }
+
+    /// Picks a node with a public host and spare capacity for a new viewer, among those whose report `is_suitable`.
+    /// The viewer counts towards that node until it reports again.
+    pub fn route_viewer(
+        &self,
+        path: &PathName,
+        scope: RouteScope<'_>,
+        is_suitable: impl Fn(&LoadReport) -> bool,
+    ) -> Option<ViewerRoute> {
+        let state = self.state.read();
+        let owner = state.paths().get(path).and_then(|record| record.owner_node());
+        let own_zone = state.members().get(self.id).map(|me| &me.facts.zone);
+        let (mut table, now) = (self.loads.0.lock(), Instant::now());
+        let candidates = table.nodes.iter().filter_map(|(node, stored)| {
+            let (node, load) = (*node, &*stored.report);
+            let facts = &state.members().get(node).filter(|member| member.is_serving())?.facts;
+            let is_in_scope = match scope {
+                RouteScope::Others => node != self.id && !state.is_edge(node),
+                RouteScope::Core => !state.is_edge(node),
+                RouteScope::Zone(zone) => facts.zone == zone,
+            };
+            let is_usable = now < stored.expires && !facts.public_host.is_empty() && is_suitable(load);
+            (is_in_scope && is_usable).then(|| ViewerCandidate {
+                node,
+                load,
+                pending: stored.pending,
+                carries_path: owner == Some(node) || load.relayed.contains(path),
+                is_near: scope != RouteScope::Others || own_zone == Some(&facts.zone),
+            })
+        });
+        let ViewerCandidate { node, carries_path, .. } = rank_for_viewer(&candidates.collect::<Vec<_>>())?;
+        let (stored, facts) = (table.nodes.get_mut(&node)?, &state.members().get(node)?.facts);
+        stored.pending = stored.pending.saturating_add(1);
+        let (name, host) = (facts.name.clone(), facts.public_host.clone());
+        Some(ViewerRoute { name, host, carries_path, load: stored.report.clone() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn reports_expire() {
+        let board = LoadBoard::default();
+        board.store(NodeId(1), LoadReport { cpu_permille: 990, ..LoadReport::default() }, LOAD_INTERVAL);
+        assert!(board.is_busy(NodeId(1)) && !board.is_busy(NodeId(2)));
+        tokio::time::advance(LOAD_INTERVAL * INTERVALS_VALID).await;
+        assert!(board.of(NodeId(1)).is_none());
+        board.begin_round();
+        assert!(board.0.lock().nodes.is_empty());
+    }
+}

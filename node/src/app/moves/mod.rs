@@ -1,0 +1,173 @@
+//! Moves sources between running nodes.
+//!
+//! [`SourceMoves`] is each node's part: it takes sources over, and lists those of its own that may move. `exclusive`
+//! hands over a source that tolerates only one connection, and `drain_queue` paces the moves of a drain. `rebalancer`
+//! runs on the leader, and `schedule` decides when it starts.
+
+mod drain_queue;
+mod exclusive;
+mod rebalancer;
+mod schedule;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{NodeId, SourceRule};
+use weft_cluster::{Assignment, Fabric, Policy as _};
+use weft_proto::id::PathName;
+
+pub(super) use self::drain_queue::DrainQueue;
+pub(super) use self::rebalancer::{RebalanceRequest, Rebalancer};
+use super::offers::SourceOffers;
+use super::policy::ConfigPolicy;
+use crate::serve::pull::SourceRegistry;
+
+/// The most sources with the same restrictions that a node lists for one plan, and the most in all.
+const GROUP_PATHS_MAX: usize = 1000;
+const LISTED_PATHS_MAX: usize = 5000;
+
+/// How long an operator's move may take before its pin is dropped.
+const PIN_GRACE: Duration = Duration::from_secs(20);
+
+/// A query about moving sources. Older nodes do not answer it.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum MoveQuery {
+    /// List the sources that may move, as [`MovableGroup`]s.
+    MovableSources,
+    /// Take over a source unless its epoch has changed. The answer is `null` on success, or else the error.
+    AdoptSource { path: String, epoch: u64 },
+    /// Disconnect from a source so that the sender can connect. The answer is whether it may.
+    SuspendSource { path: String },
+    /// The sender has failed to pull the suspended source.
+    ResumeSource { path: String },
+}
+
+/// Sources that may move to the same nodes.
+#[derive(Serialize, Deserialize)]
+struct MovableGroup {
+    targets: Vec<u64>,
+    paths: Vec<String>,
+}
+
+/// This node's part in moves.
+pub(super) struct SourceMoves {
+    cluster: Cluster,
+    fabric: Fabric,
+    sources: SourceRegistry,
+    policy: Arc<ConfigPolicy>,
+    offers: Arc<SourceOffers>,
+    /// The sources that an operator has moved here, and when. Rebalancing leaves them alone.
+    pins: Mutex<BTreeMap<PathName, Instant>>,
+    /// For each suspended source, the node that may connect to it, and since when.
+    grants: Mutex<BTreeMap<PathName, (NodeId, Instant)>>,
+    /// The thread that runs handovers.
+    control: actix_rt::ArbiterHandle,
+}
+
+impl SourceMoves {
+    /// Must be called on the control thread.
+    pub(super) fn new(
+        cluster: Cluster,
+        fabric: Fabric,
+        sources: SourceRegistry,
+        policy: Arc<ConfigPolicy>,
+        offers: Arc<SourceOffers>,
+    ) -> Arc<Self> {
+        let (pins, grants, control) = (Mutex::default(), Mutex::default(), actix_rt::Arbiter::current());
+        Arc::new(Self { cluster, fabric, sources, policy, offers, pins, grants, control })
+    }
+
+    /// Starts taking over a source, for a drain or an operator. Returns whether this node may pull it.
+    pub(super) fn take(self: &Arc<Self>, path: &PathName, is_pinned: bool) -> bool {
+        let is_accepted = self.take_exclusive(path) || self.fabric.take_source(path);
+        if is_accepted && is_pinned {
+            self.pins.lock().insert(path.clone(), Instant::now());
+        }
+        is_accepted
+    }
+
+    /// Forgets the pins of sources that have left this node.
+    fn prune_pins(&self) {
+        self.pins.lock().retain(|path, since| since.elapsed() < PIN_GRACE || self.owns(path));
+    }
+
+    fn owns(&self, path: &PathName) -> bool {
+        self.offers.owner(path) == Some(self.cluster.id())
+    }
+
+    /// Handles a query from another node, or from this one.
+    pub(super) async fn answer(self: Arc<Self>, from: NodeId, query: MoveQuery) -> Option<Vec<u8>> {
+        let name = |path: &str| PathName::new(path).ok();
+        let answer = match query {
+            MoveQuery::MovableSources => serde_json::to_vec(&self.movable()),
+            MoveQuery::AdoptSource { path, epoch } => serde_json::to_vec(&self.adopt(&name(&path)?, epoch).await.err()),
+            MoveQuery::SuspendSource { path } => serde_json::to_vec(&self.suspend(&name(&path)?, from).await),
+            MoveQuery::ResumeSource { path } => {
+                self.resume(&name(&path)?, |(node, _)| node == from);
+                serde_json::to_vec(&true)
+            }
+        };
+        answer.ok()
+    }
+
+    /// Sends a query to a node, which may be this one.
+    async fn ask<T: DeserializeOwned>(self: &Arc<Self>, node: NodeId, query: MoveQuery, within: Duration) -> Option<T> {
+        if node == self.cluster.id() {
+            return serde_json::from_slice(&self.clone().answer(node, query).await?).ok();
+        }
+        let questions = vec![(node, serde_json::to_vec(&query).ok()?)];
+        let responses = self.cluster.query_client().query_slowly(questions, within).await;
+        serde_json::from_slice(&responses.parts.first()?.answer).ok()
+    }
+
+    async fn adopt(&self, path: &PathName, epoch: u64) -> Result<(), String> {
+        let is_current = self.cluster.state().read().paths().get(path).is_some_and(|record| record.epoch.0 == epoch);
+        if !is_current || self.cluster.source_rule(path).is_exclusive {
+            return Err("the source has changed since the plan was made".to_owned());
+        }
+        self.offers.take(path, false).await
+    }
+
+    /// Whether a source can move without a gap, and has no reason to stay.
+    fn is_movable(&self, Assignment { path, source }: &Assignment) -> bool {
+        let is_found_here =
+            || self.cluster.state().read().source_find(path).is_some_and(|it| it.node == self.cluster.id());
+        !source.exclusive
+            && !source.is_hosted()
+            && self.fabric.is_online_here(path)
+            && !self.sources.listens_here(path)
+            && !self.pins.lock().contains_key(path)
+            && !is_found_here()
+            && self.policy.path(path).is_some_and(|policy| policy.life.on_demand.is_none())
+    }
+
+    fn movable(&self) -> Vec<MovableGroup> {
+        let assignments = self.fabric.assignments().borrow().clone();
+        let mut by_rule = BTreeMap::<_, MovableGroup>::new();
+        let mut listed = 0;
+        for assignment in &assignments {
+            let rule = self.cluster.source_rule(&assignment.path);
+            let group = by_rule.entry((rule.zone.clone(), rule.nodes.clone())).or_insert_with(|| self.group(&rule));
+            if !group.targets.is_empty() && group.paths.len() < GROUP_PATHS_MAX && self.is_movable(assignment) {
+                group.paths.push(assignment.path.to_string());
+                listed += 1;
+            }
+            if listed == LISTED_PATHS_MAX {
+                break;
+            }
+        }
+        by_rule.into_values().filter(|group| !group.paths.is_empty()).collect()
+    }
+
+    fn group(&self, rule: &SourceRule) -> MovableGroup {
+        let state = self.cluster.state().read();
+        let others = rule.candidates(&state).filter(|node| *node != self.cluster.id());
+        MovableGroup { targets: others.map(|node| node.0).collect(), paths: Vec::new() }
+    }
+}

@@ -1,0 +1,110 @@
+//! Load reports: each node tells its peers how busy it is, and where viewers can reach it.
+
+use bincode::{Decode, Encode};
+
+use crate::id::PathName;
+
+/// The largest [`PathFilter`], which leaves room for the rest of a report in one datagram.
+const FILTER_BYTES_MAX: usize = 768;
+
+/// With two bytes and three bits for each path, one lookup in 200 is a false positive.
+const FILTER_BYTES_PER_PATH: usize = 2;
+const FILTER_BITS_SET: u32 = 3;
+
+/// One node's current load.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LoadReport {
+    /// The bitrate sent to readers and to other nodes.
+    pub egress_bits_per_second: u64,
+    /// The process's share of all cores, in thousandths.
+    pub cpu_permille: u32,
+    /// The number of viewers.
+    pub readers: u32,
+    /// The number of publishers, sources included.
+    pub publishers: u32,
+    /// The configured limit on viewers, if any.
+    pub readers_max: Option<u32>,
+    /// The used share of the tightest configured capacity, in thousandths; `None` without one.
+    pub capacity_permille: Option<u32>,
+    /// Whether a drain has begun, even if it is not committed yet.
+    pub is_draining: bool,
+    /// The listeners for viewers.
+    pub ports: Vec<ViewerPort>,
+    /// The paths that the node gets from other nodes.
+    pub relayed: PathFilter,
+}
+
+/// A listener for viewers.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ViewerPort {
+    /// The name of its kind of URL.
+    pub name: String,
+    /// The port.
+    pub port: u16,
+    /// Whether connections begin with TLS.
+    pub is_encrypted: bool,
+}
+
+/// A Bloom filter of path names. It may claim to contain other paths too, more often beyond a few hundred.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PathFilter(Vec<u8>);
+
+impl LoadReport {
+    /// Whether the node has reached a configured capacity.
+    pub fn is_full(&self) -> bool {
+        self.capacity_permille.is_some_and(|used| used >= 1000)
+    }
+}
+
+impl PathFilter {
+    /// Builds the filter of these paths.
+    pub fn of(paths: &[PathName]) -> Self {
+        let mut bytes = vec![0; (paths.len().next_multiple_of(8) * FILTER_BYTES_PER_PATH).min(FILTER_BYTES_MAX)];
+        for path in paths {
+            for (at, mask) in bits(path, bytes.len()) {
+                bytes[at] |= mask;
+            }
+        }
+        Self(bytes)
+    }
+
+    /// Whether the path is probably in the set.
+    pub fn contains(&self, path: &PathName) -> bool {
+        !self.0.is_empty() && bits(path, self.0.len()).all(|(at, mask)| self.0[at] & mask != 0)
+    }
+}
+
+/// The byte and mask of each of a path's bits in a filter of `bytes`, which must not be zero.
+fn bits(path: &PathName, bytes: usize) -> impl Iterator<Item = (usize, u8)> + use<> {
+    // CRC is linear, so similar names need a multiplication to spread.
+    let hash = u64::from(crc32fast::hash(path.as_str().as_bytes())).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (0..FILTER_BITS_SET).map(move |number| {
+        let bit = (hash >> (48 - 16 * number) & 0xffff) as usize;
+        (bit / 8 % bytes, 1 << (bit % 8))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cameras(numbers: core::ops::Range<usize>) -> Vec<PathName> {
+        numbers.map(|number| PathName::new(&format!("cam/{number}")).unwrap()).collect()
+    }
+
+    #[test]
+    fn filter_has_few_false_positives() {
+        for count in [0, 1, 8, 300] {
+            let (inside, outside) = (cameras(0..count), cameras(1000..3000));
+            let filter = PathFilter::of(&inside);
+            assert!(inside.iter().all(|path| filter.contains(path)));
+            let wrong = outside.iter().filter(|path| filter.contains(path)).count();
+            assert!(wrong < 40, "{wrong} of 2000 with {count} paths");
+        }
+    }
+
+    #[test]
+    fn filter_size_is_bounded() {
+        assert_eq!(PathFilter::of(&cameras(0..5000)).0.len(), FILTER_BYTES_MAX);
+    }
+}
