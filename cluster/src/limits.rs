@@ -75,9 +75,9 @@ pub const REVISIONS_BYTES_MAX: usize = 16 << 20;
 /// Entries written while the snapshot is being taken come on top of this.
 pub const LOG_BYTES_MAX: usize = 64 << 20;
 
-/// Maximum size of a snapshot of the replicated state: the owners of 100,000 paths take 15 MB, the configuration
-/// 32 MB, and its history at most as much again.
-pub const SNAPSHOT_BYTES_MAX: usize = 96 << 20;
+/// Maximum size of a snapshot of the replicated state: the owners of 100,000 paths take 15 MB, claim results
+/// 24 MB, the configuration 32 MB, and its history at most as much again.
+pub const SNAPSHOT_BYTES_MAX: usize = 112 << 20;
 
 /// Size of the snapshot chunk sent in one message.
 pub const SNAPSHOT_PART_BYTES: usize = 256 << 10;

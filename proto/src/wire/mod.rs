@@ -40,7 +40,7 @@ use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 const BODY_MEMORY_MAX: usize = 64 << 20;
 
 /// The same limit for the replicated state.
-const STATE_MEMORY_MAX: usize = 160 << 20;
+const STATE_MEMORY_MAX: usize = 256 << 20;
 
 const ENCODING: Configuration<LittleEndian, Varint, Limit<BODY_MEMORY_MAX>> =
     bincode::config::standard().with_limit::<BODY_MEMORY_MAX>();
