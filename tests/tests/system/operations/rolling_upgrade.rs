@@ -9,6 +9,9 @@ use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
 
+/// This release's highest protocol level.
+const LEVEL: u64 = 4;
+
 /// Logged by a node when it reads an entry of the next level.
 const NEXT_LEVEL: &str = "an entry of the next level was agreed on";
 
@@ -79,14 +82,15 @@ fn rolling_upgrade_keeps_readers_connected() {
     check_all_routes(&cluster, "two-new");
     let changes: Vec<u8> = reader.take_changes().into_iter().map(|(publisher, _)| publisher).collect();
     assert_eq!(changes, [SECOND, FIRST], "the reader saw unexpected publisher changes");
-    assert!(levels(&cluster).iter().all(|level| *level == Some(3)), "one node does not support the next level yet");
+    assert!(levels(&cluster).iter().all(|level| *level == Some(LEVEL)), "one node does not support the next level yet");
 
     let mut elsewhere = StrictReader::start(cluster.nodes[two].rtsp_address(), "cam");
     ok(&cluster, elsewhere.read_from(FIRST, 10));
     assert!(cluster.nodes.iter().all(|node| !node.log().contains(NEXT_LEVEL)));
     upgrade(&mut cluster, three);
-    cluster
-        .wait("the cluster to reach the next level", |cluster| levels(cluster).iter().all(|level| *level == Some(4)));
+    cluster.wait("the cluster to reach the next level", |cluster| {
+        levels(cluster).iter().all(|level| *level == Some(LEVEL + 1))
+    });
     cluster
         .wait("an entry of the next level", |cluster| cluster.nodes.iter().all(|node| node.log().contains(NEXT_LEVEL)));
     ok(&cluster, elsewhere.read_for(Duration::from_millis(500)));
