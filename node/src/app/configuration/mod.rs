@@ -14,7 +14,7 @@ mod stored;
 mod writer;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
@@ -26,11 +26,12 @@ use weft_cluster::Clock;
 use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::{Entry, EntryResponse, State};
 use weft_cluster::raft::Observer;
+use weft_cluster::trace::Trace;
 
 use self::guesses::GuessThrottle;
 use self::plan::RequestedChange;
 use self::stored::StoredRevision;
-use self::writer::QueuedChange;
+use self::writer::{QueuedChange, WrittenChange};
 use crate::admin::api::{
     ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse,
 };
@@ -145,8 +146,15 @@ impl ConfigSource for ConfigManager {
             }
             let (change, (reply, answer)) =
                 (Arc::new(RequestedChange { edit, request: write_request }), oneshot::channel());
+            let begun = Instant::now();
             self.changes.send(QueuedChange { change, reply }).await.map_err(|_| stopping())?;
-            answer.await.map_err(|_| stopping())?
+            let WrittenChange { response, is_first } = answer.await.map_err(|_| stopping())??;
+            if is_first {
+                // Only a span of the request's own task links to its caller.
+                let span = Trace::Configuration(response.revision).root("change configuration");
+                span.set_number("weft.revision", response.revision).took(begun.elapsed());
+            }
+            Ok(response)
         }
         .boxed()
     }

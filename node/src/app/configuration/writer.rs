@@ -13,7 +13,6 @@ use uuid::Uuid;
 use weft_cluster::limits::{DOCUMENT_BYTES_MAX, ITEMS_BYTES_MAX};
 use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse};
 use weft_cluster::raft::ProposeError;
-use weft_cluster::trace::Trace;
 use weft_proto::wire::SCALE_LEVEL;
 
 use super::plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
@@ -24,7 +23,23 @@ use crate::config::{Edit, RevisionInfo};
 /// A change and its waiting caller.
 pub(super) struct QueuedChange {
     pub(super) change: Arc<RequestedChange>,
-    pub(super) reply: oneshot::Sender<Result<WriteResponse, ConfigError>>,
+    pub(super) reply: oneshot::Sender<Result<WrittenChange, ConfigError>>,
+}
+
+/// A change that was committed, or that changed nothing.
+#[derive(Clone)]
+pub(super) struct WrittenChange {
+    pub(super) response: WriteResponse,
+    /// Whether it is the first change of a new revision.
+    pub(super) is_first: bool,
+}
+
+/// The result of a group.
+struct WrittenGroup {
+    /// The revision that contains the accepted changes.
+    revision: u64,
+    is_new: bool,
+    outcomes: Outcomes,
 }
 
 /// Changes that can be chosen for the next entry. Further callers wait for a place.
@@ -78,7 +93,7 @@ pub(super) async fn run(manager: Arc<ConfigManager>, mut queue: mpsc::Receiver<Q
         alone = alone.saturating_sub(1);
         let changes: Vec<_> = group.iter().map(|queued| queued.change.clone()).collect();
         let responses = match manager.commit(changes).await {
-            Ok((revision, outcomes)) => manager.responses(revision, outcomes).await,
+            Ok(written) => manager.responses(written).await,
             // One of them is too large, and must not fail the others.
             Err(GroupError::Failed(ConfigError::Edit(_))) if group.len() > 1 => {
                 alone = group.len();
@@ -117,19 +132,19 @@ fn can_share(a: &RequestedChange, b: &RequestedChange) -> bool {
 }
 
 impl ConfigManager {
-    /// Retries until the changes are committed or refused. Returns the revision that contains the accepted ones.
-    async fn commit(self: &Arc<Self>, changes: Vec<Arc<RequestedChange>>) -> Result<(u64, Outcomes), GroupError> {
+    /// Retries until the changes are committed or refused.
+    async fn commit(self: &Arc<Self>, changes: Vec<Arc<RequestedChange>>) -> Result<WrittenGroup, GroupError> {
         let (id, begun) = (Uuid::new_v4().simple().to_string(), Instant::now());
         let mut proposed = None;
         while begun.elapsed() < BUSY_TIMEOUT {
             let basis = self.basis(&id, &changes, begun, proposed.is_some()).await?;
             let revision = basis.config.revision;
             if let Some(outcomes) = proposed.take().filter(|_| basis.is_committed(&id)) {
-                return Ok((revision, outcomes));
+                return Ok(WrittenGroup { revision, is_new: false, outcomes });
             }
             let CommitPlan { outcomes, step } = self.plan(basis, id.clone(), changes.clone()).await?;
             let entry = match step {
-                CommitStep::Nothing => return Ok((revision, outcomes)),
+                CommitStep::Nothing => return Ok(WrittenGroup { revision, is_new: false, outcomes }),
                 CommitStep::Propose(entry) => *entry,
                 CommitStep::RaiseLevel(bytes) => {
                     self.raise_level(bytes, begun).await?;
@@ -138,11 +153,7 @@ impl ConfigManager {
             };
             let answer = self.with_quorum(begun, |within| self.cluster.propose(entry.clone(), within)).await;
             match answer.map_err(|cause| unavailable(&cause, true))?.1 {
-                EntryResponse::Revision(revision) => {
-                    let span = Trace::Configuration(revision).root("change configuration");
-                    span.set_number("weft.revision", revision).took(begun.elapsed());
-                    return Ok((revision, outcomes));
-                }
+                EntryResponse::Revision(revision) => return Ok(WrittenGroup { revision, is_new: true, outcomes }),
                 // Either another change won, or this one was committed and the response lost. The retry finds out.
                 EntryResponse::Refused(EntryRefusal::OtherRevision(_)) => proposed = Some(outcomes),
                 EntryResponse::Refused(EntryRefusal::TooMany) => {
@@ -237,12 +248,17 @@ impl ConfigManager {
     }
 
     /// Waits until this node has applied the revision. A delay is not an error, because the changes are committed.
-    async fn responses(&self, revision: u64, outcomes: Outcomes) -> Vec<Result<WriteResponse, ConfigError>> {
+    async fn responses(&self, group: WrittenGroup) -> Vec<Result<WrittenChange, ConfigError>> {
+        let WrittenGroup { revision, mut is_new, outcomes } = group;
         let mut applied = self.revision.subscribe();
         if tokio::time::timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= revision)).await.is_err() {
             warn!(revision, "a configuration revision is committed, but not yet applied on this node");
         }
-        outcomes.into_iter().map(|outcome| outcome.map(|warnings| WriteResponse { revision, warnings })).collect()
+        let mut written = |warnings| WrittenChange {
+            response: WriteResponse { revision, warnings },
+            is_first: std::mem::take(&mut is_new),
+        };
+        outcomes.into_iter().map(|outcome| outcome.map(&mut written)).collect()
     }
 }
 
