@@ -9,12 +9,12 @@ use weft_proto::wire::{SCALE_LEVEL, state_from_bytes, to_bytes};
 use super::super::*;
 use crate::limits::{AMENDMENTS_KEPT, ITEMS_BYTES_MAX};
 
-struct Log {
+struct ItemLog {
     state: State,
     index: u64,
 }
 
-impl Log {
+impl ItemLog {
     fn at_level(level: u32) -> Self {
         let mut log = Self { state: State::default(), index: 0 };
         let facts = MemberInfo { level: SCALE_LEVEL, ..MemberInfo::default() };
@@ -49,7 +49,7 @@ impl Log {
 
 #[test]
 fn needs_its_level_and_then_excludes_documents() {
-    let mut log = Log::at_level(SCALE_LEVEL - 1);
+    let mut log = ItemLog::at_level(SCALE_LEVEL - 1);
     let refused = EntryResponse::Refused(EntryRefusal::BadLevel);
     assert_eq!(log.amend(log.amendment(0, &[("a", Some("1"))])), refused);
     log.apply(&Entry::Configure { expected: 0, document: "old".into() });
@@ -61,7 +61,7 @@ fn needs_its_level_and_then_excludes_documents() {
 
 #[test]
 fn only_overlapping_changes_conflict() {
-    let mut log = Log::at_level(SCALE_LEVEL);
+    let mut log = ItemLog::at_level(SCALE_LEVEL);
     let seen = log.set(&[]);
     let other = log.set(&[("a", Some("1"))]);
     let conflict = |revision| EntryResponse::Refused(EntryRefusal::OtherRevision(revision));
@@ -75,7 +75,7 @@ fn only_overlapping_changes_conflict() {
 
 #[test]
 fn repeated_amendment_is_applied_once() {
-    let mut log = Log::at_level(SCALE_LEVEL);
+    let mut log = ItemLog::at_level(SCALE_LEVEL);
     let amendment = log.amendment(0, &[("a", Some("1"))]);
     let first = log.amend(amendment.clone());
     let newest = log.set(&[("a", None)]);
@@ -84,7 +84,7 @@ fn repeated_amendment_is_applied_once() {
 
 #[test]
 fn oversized_change_leaves_no_trace() {
-    let mut log = Log::at_level(SCALE_LEVEL);
+    let mut log = ItemLog::at_level(SCALE_LEVEL);
     let half = "x".repeat(ITEMS_BYTES_MAX / 2);
     let full = log.set(&[("a", Some(&half)), ("b", Some("1"))]);
     let before = log.state.clone();
@@ -96,7 +96,7 @@ fn oversized_change_leaves_no_trace() {
 
 #[test]
 fn history_is_bounded() {
-    let mut log = Log::at_level(SCALE_LEVEL);
+    let mut log = ItemLog::at_level(SCALE_LEVEL);
     let first = log.set(&[]);
     (0..AMENDMENTS_KEPT).for_each(|_| _ = log.set(&[("a", Some("1"))]));
     assert_eq!((log.items().revisions().len(), log.items().changes_since(first)), (AMENDMENTS_KEPT, None));
@@ -110,7 +110,7 @@ proptest! {
     fn every_revision_can_be_rebuilt(
         changes in prop::collection::vec(prop::collection::vec(("[a-d]", prop::option::of("[0-9]")), 0..4), 1..12),
     ) {
-        let (mut log, mut model, mut history) = (Log::at_level(SCALE_LEVEL), BTreeMap::new(), Vec::new());
+        let (mut log, mut model, mut history) = (ItemLog::at_level(SCALE_LEVEL), BTreeMap::new(), Vec::new());
         for items in &changes {
             let items: Vec<_> = items.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
             model.extend(items.iter().map(|(key, value)| (Arc::<str>::from(*key), value.map(Arc::<str>::from))));
