@@ -6,7 +6,7 @@ use weft_proto::id::PathName;
 
 use super::Fabric;
 
-/// What this node's live paths carry.
+/// The traffic of this node's live paths.
 #[derive(Clone, Debug, Default)]
 pub struct NodeTraffic {
     /// Bytes sent to readers since the last measurement.

@@ -17,7 +17,7 @@ use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
 use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport, is_forwardable};
 use crate::topology::{Topology, allowance};
 
-/// What the smallest QUIC packet holds. The mesh drops larger signals.
+/// The payload of the smallest QUIC packet. The mesh drops larger signals.
 const DATAGRAM_BYTES_MAX: usize = 1160;
 
 /// The impairments applied to traffic.

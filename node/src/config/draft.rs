@@ -87,7 +87,7 @@ impl Draft {
             && !self.touched.iter().any(|name| is_catch_all(name))
     }
 
-    /// What the edits change.
+    /// The keys that the edits change.
     pub fn differences(&self) -> Vec<Difference> {
         let [before, after] = parts([&self.base.shared, &self.shared], &self.touched);
         before.differences(&after)

@@ -15,7 +15,7 @@ use super::stored_keys::{self, StoredKeys};
 /// The key of the item that holds everything but the paths. No path has this name.
 const SECTIONS: &str = "";
 
-/// What the history shows about a revision.
+/// A revision's entry in the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RevisionNote {

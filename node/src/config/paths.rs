@@ -31,7 +31,7 @@ pub type PathSet = rpds::RedBlackTreeSetSync<PathName>;
 pub struct Paths {
     named: PathMap<PathEntry>,
     patterns: PathMap<Regex>,
-    /// What the stored entries inherit; `None` if all entries were built at once.
+    /// The defaults of the stored entries; `None` if all entries were built at once.
     defaults: Option<Arc<PathDefaults>>,
     always_placed: PathSet,
     unplaced_with_init: PathSet,

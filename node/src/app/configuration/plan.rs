@@ -17,7 +17,7 @@ pub(super) struct RequestedChange {
     pub(super) request: WriteRequest,
 }
 
-/// What a plan is based on.
+/// The revision and cluster state that a plan is based on.
 pub(super) struct PlanBasis {
     pub(super) config: Arc<EffectiveConfig>,
     /// Whether the next document must be whole.

@@ -1,7 +1,6 @@
 //! Reads revisions from the replicated state, in either of its two formats.
 //!
-//! What is needed is first copied under the state's lock, and parsed afterwards, so that the state machine is not held
-//! up.
+//! A revision is copied under the state's lock and parsed afterwards, so that parsing never blocks the state machine.
 
 use weft_cluster::limits::REVISIONS_KEPT;
 use weft_cluster::ownership::{ItemChange, State};
