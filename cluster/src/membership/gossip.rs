@@ -22,9 +22,9 @@ const PROBE_FAILURES_MIN: u32 = 2;
 const PROBE_DELAY: Duration = Duration::from_millis(500);
 const PROBE_DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// The least time per link between two reports that differ only in round trips. Among hundreds of links one always
-/// changes, and each report goes to every peer.
-const ROUND_TRIP_PAUSE_PER_LINK: Duration = Duration::from_millis(40);
+/// The least time per known node between two reports that differ only in round trips. A report goes to every node, an
+/// edge's through every voter. Without a pause, load would raise round trips, and their reports would raise the load.
+const ROUND_TRIP_PAUSE_PER_NODE: Duration = Duration::from_millis(200);
 
 /// This node's side of the exchange of link reports.
 #[derive(Debug, Default)]
@@ -82,7 +82,8 @@ impl Gossip {
         if map.report(node).is_none_or(|known| known.links != links || known.is_lagging != is_lagging) {
             self.counter += 1;
             if is_due {
-                self.round_trips_due = Some(now.after(ROUND_TRIP_PAUSE_PER_LINK * links.len() as u32));
+                let nodes = map.reports().count().max(links.len());
+                self.round_trips_due = Some(now.after(ROUND_TRIP_PAUSE_PER_NODE * nodes as u32));
             }
             map.insert(LinkReport { node, version: (incarnation, self.counter), links, is_lagging });
         }
@@ -200,7 +201,18 @@ mod tests {
             gossip.report(&mut map, (NodeId(1), 1), links, false, NOW.after(Duration::from_secs(second)));
             map.version()
         };
-        assert_eq!([(0, 250, 20), (1, 250, 90), (2, 249, 90), (10, 249, 90)].map(&mut version_after), [1, 1, 2, 3]);
+        assert_eq!([(0, 250, 20), (1, 250, 90), (2, 249, 90), (50, 249, 90)].map(&mut version_after), [1, 1, 2, 3]);
+    }
+
+    #[test]
+    fn edge_of_large_cluster_waits_with_round_trips() {
+        let (mut map, mut gossip) = (map_of(50, &[1], &[]), gossip(&[]));
+        let mut reported_after = |(second, round_trip_millis)| {
+            let now = NOW.after(Duration::from_secs(second));
+            gossip.report(&mut map, (NodeId(1), 9), vec![link(2, round_trip_millis)], false, now);
+            map.link(NodeId(1), NodeId(2)).unwrap().round_trip_millis
+        };
+        assert_eq!([(0, 20), (9, 90), (10, 90)].map(&mut reported_after), [20, 20, 90]);
     }
 
     #[test]

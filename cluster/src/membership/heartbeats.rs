@@ -288,6 +288,11 @@ impl Heartbeats {
         self.links.get(&node).copied()
     }
 
+    /// The shortest recent round trip to a node.
+    pub fn shortest_round_trip(&self, node: NodeId) -> Option<Duration> {
+        self.round_trips.get(&node)?.shortest()
+    }
+
     /// How long to allow for a round trip to a node: a high percentile of the recent ones, with a margin.
     pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
         self.round_trips.get(&node)?.timeout()

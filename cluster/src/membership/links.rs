@@ -28,7 +28,7 @@ impl<T: Transport> Member<T> {
         let mut linked = inner.heartbeats.linked(now);
         linked.retain(|node, _| state.members().get(*node).is_some());
         let link = |node: &NodeId| {
-            let measured = inner.heartbeats.link(*node).map(|link| link.round_trip);
+            let measured = inner.heartbeats.shortest_round_trip(*node);
             let round_trip = measured.or_else(|| estimates.get(node).copied()).unwrap_or_default();
             let round_trip_millis = u32::try_from(round_trip.as_millis()).unwrap_or(u32::MAX);
             let address = addresses.get(node).copied();

@@ -6,6 +6,9 @@ use std::time::Duration;
 /// With one sample per 50 ms tick, this covers 1.6 s.
 const SAMPLES_MAX: usize = 32;
 
+/// This covers 1 s between core nodes, and 10 s with an edge.
+const SHORTEST_OF: usize = 20;
+
 const PERCENTILE: usize = 90;
 
 /// Headroom over the percentile. openraft abandons a heartbeat after one interval, so an interval near the usual round trip
@@ -28,6 +31,11 @@ impl RttWindow {
             self.samples.pop_front();
         }
         self.samples.push_back(round_trip);
+    }
+
+    /// The shortest recent sample. It describes the link, whereas the others also describe how busy its ends are.
+    pub(super) fn shortest(&self) -> Option<Duration> {
+        self.samples.iter().rev().take(SHORTEST_OF).min().copied()
     }
 
     /// How long to allow for a round trip on this link; `None` before the first sample.
@@ -69,5 +77,16 @@ mod tests {
     #[test]
     fn old_samples_expire() {
         assert_eq!(timeout_ms([[1; SAMPLES_MAX], [300; SAMPLES_MAX]].concat()), Some(450));
+    }
+
+    #[test]
+    fn shortest_ignores_load_but_follows_the_route() {
+        let mut window = RttWindow::default();
+        let mut shortest_after = |ms| {
+            window.push(Duration::from_millis(ms));
+            window.shortest().unwrap().as_millis()
+        };
+        assert!([1, 90, 200, 60].repeat(30).into_iter().all(|ms| shortest_after(ms) == 1));
+        assert_eq!([150; SHORTEST_OF].map(shortest_after).last(), Some(&150));
     }
 }
