@@ -12,6 +12,7 @@ mod dts;
 mod elementary;
 pub mod flac;
 pub mod g711;
+pub mod g722;
 pub mod h264;
 pub mod h265;
 mod inspect;
