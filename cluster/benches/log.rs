@@ -31,6 +31,7 @@ fn entry(tracks: &Tracks, payload: &Payload, n: u64) -> Arc<Entry> {
         marks: None,
         group_start: key,
         missed: false,
+        is_relayed: false,
         group: 0,
         publication: 0,
         generation: 1,

@@ -3,6 +3,7 @@
 //! A [`Subscription`] reads units from the log. A [`ReaderHandle`] reads none: it represents a viewer that is served by
 //! a shared reader, such as a viewer of prebuilt segments or a member of a multicast group.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -94,6 +95,10 @@ impl Drop for ReaderHandle {
 #[derive(Debug)]
 pub struct Subscription {
     handle: Arc<ReaderHandle>,
+    /// The path's stream, or one that is derived from it.
+    stream: Arc<Stream>,
+    /// Keeps a derived stream running.
+    derivation_guard: Option<Box<dyn Any + Send + Sync>>,
     waker: Arc<WorkerWaker>,
     cursor: Cursor,
     joined: Tracks,
@@ -112,6 +117,8 @@ impl Subscription {
         handle.stream().wakers().add(waker);
         let first_frame = handle.span_key.map(FirstFrame::after);
         Self {
+            stream: handle.stream().clone(),
+            derivation_guard: None,
             handle,
             waker: waker.clone(),
             cursor,
@@ -130,8 +137,19 @@ impl Subscription {
     }
 
     /// Returns the stream being read.
-    pub fn stream(&self) -> &Arc<Stream> {
-        self.handle.stream()
+    pub const fn stream(&self) -> &Arc<Stream> {
+        &self.stream
+    }
+
+    /// Reads a [derived](crate::stream::Derivation) stream with these tracks instead. Call it before the first read.
+    /// The reader remains one of its path, and `guard` is dropped with it.
+    #[must_use]
+    pub fn switched_to(mut self, derived: Arc<Stream>, tracks: Tracks, guard: impl Any + Send + Sync) -> Self {
+        derived.wakers().add(&self.waker);
+        std::mem::replace(&mut self.stream, derived).wakers().remove(&self.waker);
+        self.joined = tracks;
+        self.derivation_guard = Some(Box::new(guard));
+        self
     }
 
     /// The tracks as they were when the subscription began.
@@ -175,8 +193,8 @@ impl Subscription {
     /// This is not done earlier because keyframes cost quality, and a few slow readers must not degrade the stream for
     /// everyone.
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
-        let ReaderHandle { registry, shared, slot, .. } = &*self.handle;
-        let state = shared.stream.read(&mut self.cursor, registry.now(), room, out);
+        let ReaderHandle { registry, slot, .. } = &*self.handle;
+        let state = self.stream.read(&mut self.cursor, registry.now(), room, out);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
         self.sample(out);
@@ -208,7 +226,7 @@ impl Subscription {
     /// Reads only the units of the next batch that do not depend on earlier ones, so that audio continues while the
     /// reader has no capacity for video. Video waits for [`Self::read`], which skips it if it has waited too long.
     pub fn read_independent(&mut self, out: &mut Vec<Delivery>) -> ReadState {
-        let state = self.handle.shared.stream.read_independent(&mut self.cursor, out);
+        let state = self.stream.read_independent(&mut self.cursor, out);
         self.compare(out);
         state
     }
@@ -219,17 +237,17 @@ impl Subscription {
     /// It does not jump if the group exceeds `bytes_max` bytes or `startMax`. It also does not jump again until video
     /// has waited for 100 ms, the interval into which the group's timestamps are compressed.
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
-        let ReaderHandle { registry, shared, slot, .. } = &*self.handle;
-        let is_done = shared.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
+        let ReaderHandle { registry, slot, .. } = &*self.handle;
+        let is_done = self.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         is_done
     }
 
     /// Reads the oldest retained units without moving this reader's cursor.
     pub fn peek(&self, out: &mut Vec<Delivery>) {
-        let ReaderHandle { registry, shared, .. } = &*self.handle;
+        let now = self.handle.registry.now();
         let everything = Join { from: Start::Everything, times: Times::True, pace: None };
-        shared.stream.read(&mut Cursor::new(everything, StartLimits::default()), registry.now(), None, out);
+        self.stream.read(&mut Cursor::new(everything, StartLimits::default()), now, None, out);
     }
 
     /// Asks the publisher for a random access point, if it can produce one, because this reader cannot decode. Requests

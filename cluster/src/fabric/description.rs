@@ -10,6 +10,7 @@ use weft_proto::time::WallClock;
 use super::Fabric;
 use crate::ownership::NodeId;
 use crate::path::{PathShared, PublisherSlot, SessionInfo};
+use crate::stream::Stream;
 
 /// Identifies a publisher or reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +79,11 @@ impl Fabric {
     pub fn is_available(&self, path: &PathName) -> bool {
         let directory = &self.inner.directory;
         directory.find(path).is_some_and(|shared| directory.is_available(&shared))
+    }
+
+    /// The stream of a live path, without becoming its reader.
+    pub fn stream(&self, path: &PathName) -> Option<Arc<Stream>> {
+        self.inner.directory.find(path).map(|shared| shared.stream.clone())
     }
 
     /// The names of all live paths, in order.

@@ -48,6 +48,16 @@ impl Fabric {
         self.relays().map_or_else(Vec::new, |relays| relays.others(path))
     }
 
+    /// Returns the owner of a path. `None` if it has none, or the node has no relays.
+    pub fn owner(&self, path: &PathName) -> Option<NodeId> {
+        self.relays()?.owner(path)
+    }
+
+    /// Whether every member of the cluster supports a protocol level.
+    pub fn all_support(&self, level: u32) -> bool {
+        self.relays().is_none_or(|relays| relays.all_support(level))
+    }
+
     /// Sends a request to another node's [`RequestHandler`]. Returns `None` if it has no response, the response exceeds
     /// `bytes_max`, or the timeout `within` expires.
     pub async fn ask(&self, node: NodeId, question: Vec<u8>, within: Duration, bytes_max: usize) -> Option<Bytes> {

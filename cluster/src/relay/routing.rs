@@ -53,6 +53,16 @@ impl Relays {
         allowance(self.0.topology.read().round_trip(self.0.me, node))
     }
 
+    /// Returns the owner of a path.
+    pub(crate) fn owner(&self, path: &PathName) -> Option<NodeId> {
+        self.0.state.read().paths().get(path)?.owner_node()
+    }
+
+    /// Whether every member supports a protocol level.
+    pub(crate) fn all_support(&self, level: u32) -> bool {
+        self.0.state.read().members().iter().all(|(_, member)| member.facts.level >= level)
+    }
+
     /// Returns the nodes that may hold data of a path, starting with its relay parent. An edge is only asked about its own
     /// paths: it is far away, and may be stolen.
     pub(crate) fn others(&self, path: &PathName) -> Vec<NodeId> {

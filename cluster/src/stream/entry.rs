@@ -27,6 +27,8 @@ pub struct Entry {
     pub publication: u32,
     /// This node lacks earlier units that others have, so a segment built across the gap must not use the shared name.
     pub missed: bool,
+    /// Whether the unit came from another node.
+    pub is_relayed: bool,
     /// The tracks that apply from this unit on.
     pub tracks: Tracks,
 }

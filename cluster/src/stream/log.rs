@@ -103,6 +103,11 @@ impl Log {
         self.limits = limits;
     }
 
+    /// The retention limits.
+    pub const fn limits(&self) -> LogLimits {
+        self.limits
+    }
+
     /// Appends an entry and trims what the limits no longer allow.
     pub fn push(&mut self, entry: Arc<Entry>) {
         let weight = entry.weight();

@@ -2,6 +2,7 @@
 
 mod budget;
 mod cursor;
+mod derived;
 mod entry;
 mod log;
 mod relayed;
@@ -31,6 +32,7 @@ use wall_clock::SET_MICROS;
 
 pub use budget::{Budget, Holder};
 pub use cursor::{Cursor, Delivery, ReadState};
+pub use derived::{Derivation, DerivedUnits, Transform};
 pub use entry::Entry;
 pub use log::{EntryPoint, Log, LogLimits};
 pub use start::{Join, ReplayOptions, Start, StartLimits, StartMode, TimeCompression, Times};
@@ -89,6 +91,8 @@ pub struct Stream {
     keyframe_wanted: AtomicBool,
     counters: Counters,
     budget: Arc<Budget>,
+    /// Set if this stream is [derived](Derivation) from another.
+    lineage: Option<derived::Lineage>,
 }
 
 /// The settings of a stream.
@@ -113,6 +117,17 @@ impl Stream {
         settings: &StreamSettings,
         budget: &Arc<Budget>,
     ) -> Arc<Self> {
+        Self::with_lineage(path, epoch, origin, settings, budget, None)
+    }
+
+    fn with_lineage(
+        path: PathName,
+        epoch: Epoch,
+        origin: TimeOrigin,
+        settings: &StreamSettings,
+        budget: &Arc<Budget>,
+        lineage: Option<derived::Lineage>,
+    ) -> Arc<Self> {
         static KEYS: AtomicU64 = AtomicU64::new(1);
         let key = StreamKey(KEYS.fetch_add(1, Ordering::Relaxed));
         let stream = Arc::new(Self {
@@ -130,6 +145,7 @@ impl Stream {
             keyframe_wanted: AtomicBool::new(false),
             counters: Counters::default(),
             budget: budget.clone(),
+            lineage,
         });
         let holder: Weak<Self> = Arc::downgrade(&stream);
         budget.register(holder);
@@ -148,7 +164,7 @@ impl Stream {
 
     /// The current ownership epoch, or zero if this node has not owned the path.
     pub fn epoch(&self) -> Epoch {
-        Epoch(self.epoch.load(Ordering::Acquire))
+        Epoch(self.root().epoch.load(Ordering::Acquire))
     }
 
     /// Assigns future units to this epoch. A lower epoch than the current one is ignored.
@@ -160,28 +176,28 @@ impl Stream {
 
     /// Path time zero on the monotonic clock, clamped to that clock's start. Use [`Self::age`] for the path's age.
     pub fn born(&self) -> Now {
-        self.origin.lock().at()
+        self.origin().at()
     }
 
     /// The path's age, which is its live edge in path time.
     pub fn age(&self, now: Now) -> Duration {
-        self.origin.lock().age(now)
+        self.origin().age(now)
     }
 
     /// The path's creation time. It is shown to users, and dates the segments of nodes that stamp no wall clock.
     pub fn origin(&self) -> TimeOrigin {
-        *self.origin.lock()
+        *self.root().origin.lock()
     }
 
     /// The current estimate of the wall clock at path time zero. Each segment keeps the value stamped on it.
     pub fn born_wall(&self) -> WallClock {
-        WallClock::from_unix_micros(self.zero_micros.load(Ordering::Relaxed))
+        WallClock::from_unix_micros(self.root().zero_micros.load(Ordering::Relaxed))
     }
 
     /// The wall clock minus the monotonic clock at the last push, in microseconds. Converts [`Entry::arrived`] to a
     /// date.
     pub fn clock_skew_micros(&self) -> i64 {
-        self.skew_micros.load(Ordering::Relaxed)
+        self.root().skew_micros.load(Ordering::Relaxed)
     }
 
     /// Records a simultaneous reading of both clocks, so that dates follow steps of the wall clock.
@@ -228,8 +244,8 @@ impl Stream {
     }
 
     /// The stream's traffic totals.
-    pub const fn counters(&self) -> &Counters {
-        &self.counters
+    pub fn counters(&self) -> &Counters {
+        &self.root().counters
     }
 
     /// Changes the log's retention limits. Segment and part durations never change, because players require a playlist
@@ -339,7 +355,7 @@ impl Stream {
 
     /// Notes that a reader waits for a random access point; requests are coalesced until the publisher takes them.
     pub(crate) fn want_keyframe(&self) {
-        self.keyframe_wanted.store(true, Ordering::Release);
+        self.root().keyframe_wanted.store(true, Ordering::Release);
     }
 
     /// Takes the coalesced keyframe request.

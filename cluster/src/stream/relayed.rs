@@ -164,6 +164,7 @@ fn entry(unit: RelayedUnit, generation: u32, now: Now) -> Entry {
         generation,
         publication,
         missed,
+        is_relayed: true,
         tracks,
     }
 }

@@ -313,6 +313,7 @@ impl Writer {
             generation,
             publication,
             missed: false,
+            is_relayed: false,
             tracks,
         })
     }
