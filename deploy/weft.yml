@@ -481,6 +481,12 @@ pathDefaults:
   readerHold: 10s
   # Where RTSP and RTMP readers start: at the latest keyframe, catching up to live, or at the next keyframe.
   readerStart: automatic
+  # Convert audio to AAC or Opus for readers that cannot take the original.
+  convertAudio: yes
+  # The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it.
+  readerAudio: automatic
+  # The audio codec of recordings. A change applies when the next recording starts.
+  recordAudio: original
   # A second publisher waits until the active one fails, instead of replacing it.
   standby: no
   # A publisher with a better rank gets the path back once it has been healthy for 5 s.

@@ -83,7 +83,8 @@ def licences(crates: list[Crate], target: str) -> str:
     for name, text in runtime_texts(target).items():
         users[text.strip()].add(name)
     sections = ["\n".join([RULE, *sorted(names), RULE, "", text, ""]) for text, names in users.items()]
-    return "\n".join(["Weft contains the following software, under the licences shown.\n", *sections])
+    head = "Weft contains the following software, under the licences shown. Each crate's source is on crates.io.\n"
+    return "\n".join([head, *sections])
 
 
 def component(crate: Crate, checksums: dict[str, str]) -> dict[str, Any]:

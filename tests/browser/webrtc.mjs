@@ -3,6 +3,7 @@
 //
 //     node webrtc.mjs read URL SCREENSHOT         plays; SIGUSR1 takes a screenshot, SIGUSR2 resets the longest gap; with
 //                                                 WEFT_PROXY=1 the page is behind a proxy with a path prefix
+//     node webrtc.mjs listen URL SCREENSHOT       plays, also on the HLS page, and measures the tone, clicks and flashes
 //     node webrtc.mjs publish URL SCREENSHOT      clicks Publish on the publisher page, using the fake camera and microphone
 //     node webrtc.mjs clock URL SCREENSHOT        publishes timestamped frames and a tone from a script, in VP8 or the codec
 //                                                 in WEFT_VIDEO_CODEC
@@ -14,6 +15,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import puppeteer from 'puppeteer-core';
+import { listen } from './listen.mjs';
 import { behindProxy } from './proxy.mjs';
 
 const [role, url, screenshot] = process.argv.slice(2);
@@ -186,6 +188,7 @@ async function state() {
     // In milliseconds: the time since the last frame, the longest gap between frames, and the median capture-to-display delay.
     age: window.lastFrame ? performance.now() - window.lastFrame : null,
     gap: window.gap || 0,
+    heard: window.heard ? window.heard() : null,
     latency: sorted.length ? sorted[sorted.length >> 1] : null,
   };
 }
@@ -194,6 +197,7 @@ if (role === 'publish') await (await page.waitForSelector('#publish:enabled')).c
 if (role === 'clock') await page.evaluate(publishClock, BARS, process.env.WEFT_VIDEO_CODEC || 'vp8');
 if (role === 'layers') await page.evaluate(publishLayers);
 if (role === 'read') await page.evaluate(readClock, BARS);
+if (role === 'listen') await page.evaluate(listen);
 
 for (;;) {
   const said = await page.evaluate(state).catch((error) => ({ error: error.message }));

@@ -22,6 +22,8 @@ pub struct Browser {
 pub enum Role {
     /// Plays the stream.
     Read,
+    /// Plays the stream, and measures the [test signal](crate::signal) in it. Also works on the HLS page.
+    Listen,
     /// Clicks the publish button and shares the browser's camera and microphone.
     Publish,
     /// Publishes a tone and video that encodes the current time.
@@ -35,6 +37,7 @@ impl Role {
     const fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
+            Self::Listen => "listen",
             Self::Publish => "publish",
             Self::Clock => "clock",
             Self::Layers => "layers",

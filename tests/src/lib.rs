@@ -48,6 +48,7 @@ pub mod rtmp;
 pub mod rtsp;
 pub mod rust_files;
 pub mod server;
+pub mod signal;
 pub mod srt;
 pub mod sys;
 pub mod tools;

@@ -18,10 +18,14 @@ use super::drain::Drain;
 use super::moves::SourceMoves;
 use super::policy::ConfigPolicy;
 use crate::admin::api::{
-    ApiFuture, ApiSource, CodecProps, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef, Readiness,
-    RelayRef, StandbyRef, Timestamp, TrackInfo,
+    ApiFuture, ApiSource, CodecProps, ConversionInfo, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef,
+    Readiness, RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
 use crate::config::PathSource;
+use crate::config::audio::AudioTarget;
+
+use crate::serve::session::Services;
+
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::session::registry::Collection;
@@ -29,6 +33,7 @@ use crate::serve::session::registry::Collection;
 /// This node's [`ApiSource`].
 pub(super) struct NodeApi {
     pub(super) fabric: Fabric,
+    pub(super) services: Arc<Services>,
     cluster: Cluster,
     sources: SourceRegistry,
     policy: Arc<ConfigPolicy>,
@@ -46,16 +51,17 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl NodeApi {
     pub(super) fn new(
-        fabric: Fabric,
+        services: &Arc<Services>,
         cluster: Cluster,
         sources: SourceRegistry,
         policy: Arc<ConfigPolicy>,
         moves: Arc<SourceMoves>,
         collections: Vec<Collection>,
     ) -> Self {
-        let drain = Drain::new(fabric.clone(), cluster.clone());
+        let drain = Drain::new(services.fabric.clone(), cluster.clone());
         Self {
-            fabric,
+            fabric: services.fabric.clone(),
+            services: services.clone(),
             cluster,
             sources,
             policy,
@@ -86,6 +92,21 @@ impl NodeApi {
     fn label(&self, node: NodeId) -> String {
         let state = self.cluster.state().read();
         state.members().get(node).map_or_else(|| node.to_string(), |member| member.facts.name.clone())
+    }
+
+    fn conversions_of(&self, path: &PathName) -> Vec<ConversionInfo> {
+        let Some(stream) = self.fabric.stream(path) else { return Vec::new() };
+        let info = |target: AudioTarget| {
+            let status = self.services.conversions.status_of(&stream, target)?;
+            Some(ConversionInfo {
+                from: target.source(&stream.tracks()?)?.1.codec.label(),
+                to: target.label(),
+                node: self.fabric.node().to_owned(),
+                converting: status.is_running,
+                readers: status.readers,
+            })
+        };
+        AudioTarget::ALL.into_iter().filter_map(info).collect()
     }
 
     fn path_info(&self, path: &PathDescription) -> PathInfo {
@@ -120,6 +141,7 @@ impl NodeApi {
             readers: path.readers.iter().map(reader).collect(),
             relays: path.relays.iter().map(relay).collect(),
             standbys: path.standbys.iter().map(standby).collect(),
+            conversions: self.conversions_of(&path.name),
             takeovers: path.takeovers,
             inbound_bytes: path.inbound_bytes,
             outbound_bytes: path.outbound_bytes,
@@ -162,6 +184,7 @@ impl NodeApi {
             readers: Vec::new(),
             relays: Vec::new(),
             standbys: Vec::new(),
+            conversions: Vec::new(),
             takeovers: 0,
             inbound_bytes: 0,
             outbound_bytes: 0,

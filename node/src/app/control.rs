@@ -147,7 +147,7 @@ fn serve(
         config: Some(answers.config.clone()),
         console: Some(console.clone()),
         others: Some(answers.others.clone()),
-        fabric: Some(answers.node.fabric.clone()),
+        services: Some(answers.node.services.clone()),
         recordings: Some(answers.recordings.clone()),
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),

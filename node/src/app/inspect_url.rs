@@ -14,6 +14,7 @@ use super::servers::PROTOCOLS;
 use crate::auth::AuthManager;
 use crate::config::{Config, PathSource};
 use crate::hooks::Hooks;
+use crate::media::convert::Conversions;
 use crate::media::inspect::{self, StreamReport};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::{PullContext, SourceRegistry};
@@ -38,7 +39,7 @@ pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Re
                 return Err(pull.record.fail(&end));
             }
         }
-        let mut watching = pin!(inspect::watch(&pull.fabric, pull.path.clone(), duration));
+        let mut watching = pin!(inspect::watch(&pull.fabric, &services.conversions, pull.path.clone(), duration));
         tokio::select! {
             end = &mut pulling => {
                 pull.fabric.shut_down();
@@ -62,6 +63,7 @@ fn services(config: &Config) -> Arc<Services> {
         fabric: Fabric::start(FabricConfig { node: String::new(), claimant, budget_bytes: 256 << 20, policy, clock }),
         authenticator: Arc::new(AuthManager::new(config.auth.clone(), Arc::default(), None)),
         hooks: Hooks::new(shared.clone(), "", actix_rt::Arbiter::current(), None),
+        conversions: Conversions::new(shared.clone(), clock),
         config: shared,
         admission: Arc::default(),
         faults: None,

@@ -28,6 +28,7 @@ use crate::hooks::HookAuthenticator;
 use crate::io::telemetry::logs::LogLevels;
 use crate::io::telemetry::traces::Traces;
 use crate::io::worker::WorkerPool;
+use crate::media::convert::Conversions;
 use crate::recording::playback::{PlaybackHandler, PlaybackServer};
 use crate::recording::record::{Archive, Recorders};
 use crate::serve::http::HealthProbes;
@@ -84,7 +85,7 @@ impl Node {
         let config = &effective.config;
         access::report_change(&loaded.config, config);
         access::warn_if_exposed(config);
-        let recorders = Recorders::start(policy.config.clone(), &fabric, services.hooks.clone());
+        let recorders = Recorders::start(&services);
         let recordings = Archive::start(policy.config.clone(), &fabric, &cluster);
         let playback = PlaybackHandler::new(services.clone(), recordings.clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
@@ -106,7 +107,7 @@ impl Node {
         let moves =
             moves::SourceMoves::new(cluster.clone(), fabric.clone(), registry.clone(), policy.clone(), offers.clone());
         let api = Arc::new(api::NodeApi::new(
-            fabric.clone(),
+            &services,
             cluster.clone(),
             registry,
             policy.clone(),
@@ -219,6 +220,7 @@ fn start_services(
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
         capacity: NodeCapacity::default(),
+        conversions: Conversions::new(policy.config.clone(), clock),
     };
     (Arc::new(services), auth)
 }

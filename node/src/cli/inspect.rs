@@ -11,7 +11,7 @@ use super::{finish, say};
 use crate::app;
 use crate::base::exit::Exit;
 use crate::config::{Config, LoadSource, Override, OverrideValue};
-use crate::media::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
+use crate::media::inspect::{ConversionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
 
 #[derive(Debug, Args)]
 pub(super) struct InspectArgs {
@@ -50,6 +50,9 @@ fn path_name(name: &str) -> Result<PathName, ApiClientError> {
 
 fn describe(report: &StreamReport) -> String {
     let mut lines: Vec<String> = report.tracks.iter().map(describe_track).collect();
+    lines.extend(report.conversions.iter().map(|ConversionReport { to, readers, .. }| {
+        format!("       converted to {} on demand, readers now: {readers}", to.replace("MPEG-4 Audio", "AAC"))
+    }));
     let jumps = report.clock_leaps + report.tracks.iter().map(|track| track.gaps).sum::<u64>();
     lines.push(format!("in {:.1} s: frames lost {}, timestamp jumps {jumps}", report.seconds, report.lost_frames));
     if report.findings.is_empty() {

@@ -201,6 +201,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         max_readers: some_unless_zero(view.int("maxReaders")),
         override_publisher: view.bool("overridePublisher"),
         reader_start: StartMode::named(&view.text("readerStart")).unwrap_or_default(),
+        audio: super::audio::AudioConfig::of(&view),
         reader_hold: view.duration("readerHold"),
         standby: view.bool("standby"),
         standby_return: view.bool("standbyReturn"),

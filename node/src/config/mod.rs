@@ -9,6 +9,7 @@
 //! declares its keys and rules in a [`section`].
 
 pub mod acme;
+pub mod audio;
 pub mod auth;
 pub mod balance;
 mod build;

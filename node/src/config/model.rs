@@ -248,6 +248,8 @@ pub struct PathConfig {
     pub override_publisher: bool,
     /// `readerStart`: where readers start.
     pub reader_start: StartMode,
+    /// `convertAudio`, `readerAudio` and `recordAudio`.
+    pub audio: super::audio::AudioConfig,
     /// `readerHold`: how long readers wait for the publisher to come back.
     pub reader_hold: Duration,
     /// `standby`: a second publisher waits until the active one fails.

@@ -1,5 +1,6 @@
 //! Conversion between packets and media units, done once per stream.
 
+pub mod convert;
 pub mod egress;
 pub mod filler;
 pub mod ingress;

@@ -1,16 +1,20 @@
-//! Decodes an arbitrary HLS window or segment from a peer. It must round-trip, and a window must render playlists.
+//! Decodes an arbitrary HLS window, segment or converted audio from a peer.  It must round-trip,
+//! and a window must render playlists.
 #![no_main]
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::hls::{MediaPlaylist, Variant, Window, WindowLimits, media_playlist, multivariant_playlist};
 use weft_proto::time::WallClock;
-use weft_proto::wire::window::{decode_segment, decode_window, encode_segment, encode_window};
+use weft_proto::wire::window::{ConvertedAudio, decode_segment, decode_window, encode_segment, encode_window};
 
 fuzz_target!(|input: (bool, u8, Vec<u8>)| {
     let (is_window, count, bytes) = input;
     if is_window {
         window(&bytes);
+        if let Some(audio) = ConvertedAudio::from_bytes(&bytes) {
+            assert_eq!(ConvertedAudio::from_bytes(&audio.to_bytes()), Some(audio));
+        }
     } else if let Some(segment) = decode_segment(Bytes::from(bytes), usize::from(count)) {
         let encoded = encode_segment(&segment).expect("the segment is complete").concat();
         assert_eq!(decode_segment(encoded.into(), usize::from(count)), Some(segment));

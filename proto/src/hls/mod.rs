@@ -35,7 +35,7 @@ mod window;
 pub use browser::{BrowserRequest, browser_playlist};
 pub use file::{BlockingReload, FileKind, MediaFile, ReloadError, init_id};
 pub use media::{MediaPlaylist, media_playlist};
-pub use multivariant::{RenditionInfo, multivariant_playlist};
+pub use multivariant::{RenditionInfo, multivariant_playlist, multivariant_playlist_with_aac};
 pub use read::{
     AudioRendition, EncryptionKey, EncryptionMethod, MediaPart, MediaSegment, PlaylistError, PlaylistTracker,
     RemoteMedia, RemoteMultivariant, RemotePlaylist, RemoteVariant, Resource, TrackerAction,

@@ -77,6 +77,12 @@ impl RenditionInfo {
         info
     }
 
+    /// Returns the attributes with AAC-LC in place of any audio.
+    fn with_aac(&self) -> Self {
+        let video = self.codecs.first().filter(|_| self.video.is_some()).cloned();
+        Self { codecs: video.into_iter().chain(["mp4a.40.2".to_owned()]).collect(), ..self.clone() }
+    }
+
     /// Returns the codec family that players support as a whole, such as `mp4a` or `ac-3`, once the codec is known.
     fn family(&self) -> Option<&str> {
         match self.codecs.first()?.as_str() {
@@ -97,6 +103,16 @@ const CAPTIONS: &str = "captions";
 /// A player picks the first variant whose codecs it supports. Audio renditions are therefore grouped by codec, with one
 /// variant per group. If none is AAC, a video-only variant is added.
 pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant: Variant) -> PlaylistTemplate {
+    render(window, renditions, variant, false)
+}
+
+/// Like [`multivariant_playlist`], with a last variant for [`Rendition::Converted`], which need not exist yet. It has
+/// the bandwidth of the largest, so that players choose by order and codec.
+pub fn multivariant_playlist_with_aac(window: &Window, renditions: &[Rendition], variant: Variant) -> PlaylistTemplate {
+    render(window, renditions, variant, true)
+}
+
+fn render(window: &Window, renditions: &[Rendition], variant: Variant, offers_aac: bool) -> PlaylistTemplate {
     let info: Vec<RenditionInfo> = renditions
         .iter()
         .enumerate()
@@ -126,6 +142,7 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
     // Players start with the video rendition, or else the first audio rendition.
     let Some(first) = all().next() else { return text };
     let has_video = matches!(first.rendition, Rendition::Video);
+    let converted = first.info.with_aac();
     let mut choices: Vec<VariantStream<'_>> = Vec::new();
     for group in &groups {
         let mut own = audio.iter().filter(|alternative| alternative.info.family() == Some(group)).peekable();
@@ -137,8 +154,11 @@ pub fn multivariant_playlist(window: &Window, renditions: &[Rendition], variant:
             audio: Some((group, own.map(|alternative| alternative.info).collect())),
         });
     }
-    if choices.is_empty() || has_video && !groups.contains(&AAC) {
+    if choices.is_empty() || has_video && !groups.contains(&AAC) && !offers_aac {
         choices.push(VariantStream { rendition: first.rendition, info: first.info, audio: None });
+    }
+    if offers_aac {
+        choices.push(VariantStream { rendition: Rendition::Converted, info: &converted, audio: None });
     }
     // Give the video-only variant the highest bandwidth, so that no player drops audio to save bandwidth.
     let most = |rate: fn(&RenditionInfo) -> u64| choices.iter().map(|choice| choice.rate(rate)).max().unwrap_or(0);

@@ -27,6 +27,8 @@ pub enum Rendition {
     Video,
     /// A single audio track, by zero-based index.
     Audio(u8),
+    /// Like `Main`, for a stream whose audio was converted: the video track and the first AAC track.
+    Converted,
 }
 
 impl fmt::Display for Rendition {
@@ -35,6 +37,7 @@ impl fmt::Display for Rendition {
         match self {
             Self::Main => f.write_str("main"),
             Self::Video => f.write_str("video1"),
+            Self::Converted => f.write_str("aac"),
             Self::Audio(index) => write!(f, "audio{}", u16::from(*index) + 1),
         }
     }
@@ -47,6 +50,7 @@ impl FromStr for Rendition {
         match name {
             "main" => Ok(Self::Main),
             "video1" => Ok(Self::Video),
+            "aac" => Ok(Self::Converted),
             other => {
                 let number: u8 = other.strip_prefix("audio").and_then(|number| number.parse().ok()).ok_or(())?;
                 // Accept only the canonical name, not `audio01`.
@@ -58,7 +62,7 @@ impl FromStr for Rendition {
 
 impl Variant {
     /// Whether this segment format can carry the codec in a form that players support.
-    pub(super) fn carries(self, codec: &Codec) -> bool {
+    pub fn carries(self, codec: &Codec) -> bool {
         match self {
             Self::Mpegts => {
                 let metadata = matches!(codec, Codec::Opaque(opaque) if opaque.label == "KLV");
@@ -138,6 +142,10 @@ impl Rendition {
         let (video, audio, metadata) = match self {
             Self::Video => (video, None, false),
             Self::Audio(index) => (None, audio(index.into()), false),
+            Self::Converted => {
+                let aac = tracks.iter().find(|(_, track)| matches!(track.codec, Codec::Aac(_)));
+                (video, aac, variant == Variant::Mpegts)
+            }
             Self::Main if variant == Variant::Mpegts => (video, audio(0), true),
             Self::Main => {
                 (video, audio(0).filter(|(_, track)| video.is_none() || muxes_with_video(&track.codec)), false)

@@ -138,8 +138,14 @@ impl Segmenter {
         self.publication = publication;
     }
 
-    /// Processes the next unit of the log.
-    pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
+    /// Processes the marks of a unit that is itself left out, because others replace it.
+    pub fn push_marks(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
+        // On no track, its timestamp does not set the duration of a sample.
+        let unit = Unit { track: TrackId(u8::MAX), ..piece.unit.clone() };
+        self.cut(&SegmenterInput { unit: &unit, ..*piece }, out);
+    }
+
+    fn cut(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
         if let Some(marks) = piece.marks {
             match (marks.segment, marks.part) {
                 (Some(segment), Some(part)) => {
@@ -164,6 +170,11 @@ impl Segmenter {
                 _ => {}
             }
         }
+    }
+
+    /// Processes the next unit of the log.
+    pub fn push(&mut self, piece: &SegmenterInput<'_>, out: &mut Vec<SegmenterEvent>) {
+        self.cut(piece, out);
         // Drop a new epoch's units until its first mark, because nodes may receive different amounts of them.
         if !self.is_in_open_epoch(piece) {
             return;

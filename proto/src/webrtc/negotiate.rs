@@ -130,6 +130,12 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
     agreed
 }
 
+/// Whether a reader's offer has a section and a codec for this track.
+pub fn is_receivable(offer: &RemoteDescription, track: &Track) -> bool {
+    let mut sections = offer.sections.iter().filter(|it| is_wanted(it, it.receives) && is_of(it, track));
+    sections.any(|section| chosen_for(&track.codec, track.clock_rate, &section.payloads).is_some())
+}
+
 /// Negotiates receiving tracks from a publisher.
 pub fn publishing(offer: &RemoteDescription) -> PublishNegotiation {
     let mut agreed = PublishNegotiation { sections: Vec::new(), negotiated: Vec::new() };

@@ -1,4 +1,4 @@
-//! HLS requests between nodes: for a path's window, one segment or one file.
+//! HLS requests between nodes: for a path's window, one segment, one file or converted audio.
 //!
 //! Requests and responses travel over relay connections, which do not interpret them. A response with media consists of
 //! a length, a header of that length, and the bodies that the header lists, in order.
@@ -24,6 +24,10 @@ messages! {
         2 => Segment(SegmentRequest),
         /// Fetches one file.
         3 => File(FileRequest),
+        /// Fetches converted audio from the node that published the original.
+        4 => Audio(AudioRequest),
+        /// Gets an empty response from a node that can convert audio.
+        5 => CanConvert(()),
     }
 }
 
@@ -57,6 +61,54 @@ pub struct FileRequest {
     /// The file name as it appears in playlists.
     pub name: String,
 }
+
+/// A request for the AAC that replaces a range of a path's units.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AudioRequest {
+    /// The stream's path.
+    pub path: PathName,
+    /// The epoch of the units.
+    pub epoch: u64,
+    /// The sequence number of the first unit.
+    pub first: u64,
+    /// The sequence number of the last unit.
+    pub last: u64,
+}
+
+/// The response to an [`AudioRequest`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ConvertedAudio {
+    /// The frames for units before this sequence number are no longer available.
+    pub complete_from: u64,
+    /// The frames, in order.
+    pub frames: Vec<ConvertedFrame>,
+}
+
+/// One frame of converted audio.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ConvertedFrame {
+    /// The sequence number of the unit that completed it.
+    pub source: u64,
+    /// Its timestamp, in ticks of the converted track.
+    pub pts: i64,
+    /// The raw frame.
+    pub data: Vec<u8>,
+}
+
+impl ConvertedAudio {
+    /// Encodes the response.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        to_bytes(self)
+    }
+
+    /// Decodes a response.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        from_bytes(bytes)
+    }
+}
+
+/// Added to a variant's number in requests for the window and segments of [`Rendition::Converted`].
+pub const CONVERTED_VARIANT: u8 = 0x80;
 
 /// Returns a variant's number on the wire. Nodes with different variants cannot share segments.
 pub const fn variant_number(variant: Variant) -> u8 {

@@ -378,6 +378,15 @@ impl Node {
         SocketAddr::from(([127, 0, 0, 1], self.rtmp))
     }
 
+    /// Restarts the node so that WebRTC offers the machine's other addresses. Firefox does not use loopback for media.
+    pub fn offer_all_addresses(&mut self) {
+        let port = self.optional_ports.expect("the node has all protocols").ice;
+        self.variables.push(("WEFT_WEBRTCLOCALUDPADDRESS".into(), format!(":{port}")));
+        self.variables.push(("WEFT_WEBRTCIPSFROMINTERFACES".into(), "yes".into()));
+        self.terminate();
+        self.start();
+    }
+
     /// The HLS address. Requires [`Setup::with_all_protocols`].
     pub fn hls_address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.optional_ports.expect("the node has all protocols").hls))

@@ -9,7 +9,7 @@ pub(super) struct OptionalPorts {
     /// WebRTC signalling.
     pub(super) webrtc: u16,
     /// WebRTC media.
-    ice: u16,
+    pub(super) ice: u16,
     /// RTP. RTCP uses the next port.
     rtp: u16,
 }

@@ -3,6 +3,7 @@
 //! They are one program, so that the harness and its dependencies are linked once. `tests/run` runs them.
 
 mod api;
+mod audio;
 mod auth;
 mod chaos;
 mod cluster;

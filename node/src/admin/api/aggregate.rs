@@ -222,8 +222,8 @@ fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -
     entries
 }
 
-/// Merges several nodes' views of one item. For a path, this is the owner's view plus the readers, relays, standbys
-/// and sent bytes of all nodes. For a session, it is the oldest view with the sent bytes of all.
+/// Merges several nodes' views of one item. For a path, this is the owner's view plus the readers, relays, standbys,
+/// conversions and sent bytes of all nodes. For a session, it is the oldest view with the sent bytes of all.
 fn merge_views(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
     if !is_on_several_nodes(kind) || parts.len() < 2 {
         return parts.into_iter().next().map(|(_, value)| value);
@@ -238,7 +238,8 @@ fn merge_views(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<
         session["outboundBytes"] = sent.into();
         return Some(session);
     }
-    let (mut readers, relays, standbys) = (all("readers"), all("relays"), all("standbys"));
+    let mut readers = all("readers");
+    let optional_lists = ["relays", "standbys", "conversions"].map(|key| (key, all(key)));
     // Nodes take a moment to agree on which of them lists a reader that they share.
     let mut listed = BTreeSet::new();
     readers.retain(|reader| reader["id"].as_str().is_none_or(|id| listed.insert(id.to_owned())));
@@ -250,11 +251,8 @@ fn merge_views(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<
     path["readers"] = readers.into();
     path["outboundBytes"] = sent.into();
     path["bytesSent"] = legacy_sent.into();
-    if !relays.is_empty() {
-        path["relays"] = relays.into();
-    }
-    if !standbys.is_empty() {
-        path["standbys"] = standbys.into();
+    for (key, list) in optional_lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+        path[key] = list.into();
     }
     if takeovers > 0 {
         path["takeovers"] = takeovers.into();

@@ -74,7 +74,9 @@ pub use faults::{
 };
 pub use move_path::{MoveTarget, take_source};
 pub use rows::{PeerRequest, answer};
-pub use shapes::{CodecProps, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef, Timestamp, TrackInfo};
+pub use shapes::{
+    CodecProps, ConversionInfo, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef, Timestamp, TrackInfo,
+};
 pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
 pub use startup::{WaitReason, waiting};
 
@@ -104,7 +106,7 @@ pub struct RouterOptions {
     /// The peers whose data is merged into responses. Without them, responses cover only this node.
     pub others: Option<Arc<dyn PeerNodes>>,
     /// Enables `/cluster/inspect`.
-    pub fabric: Option<weft_cluster::Fabric>,
+    pub services: Option<Arc<crate::serve::session::Services>>,
     /// Enables `/v3/recordings`.
     pub recordings: Option<Archive>,
     /// Enables `/cluster/faults`.
@@ -133,7 +135,7 @@ impl Default for RouterOptions {
             config: None,
             console: None,
             others: None,
-            fabric: None,
+            services: None,
             recordings: None,
             faults: None,
             listeners: Vec::new(),
@@ -151,7 +153,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
         .merge(access.balance.map(balance::routes).unwrap_or_default())
-        .merge(access.fabric.map(|fabric| inspect::routes(fabric, aggregator)).unwrap_or_default())
+        .merge(access.services.map(|services| inspect::routes(services, aggregator)).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.recordings.map(recordings::routes).unwrap_or_default())
         .merge(access.console.clone().map(console::routes).unwrap_or_default())

@@ -75,6 +75,21 @@ pub struct RelayRef {
     pub to: String,
 }
 
+/// Converted audio of a path on one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ConversionInfo {
+    /// The label of the original codec.
+    pub from: &'static str,
+    /// The label of the codec that readers get.
+    pub to: &'static str,
+    /// The name of the node.
+    pub node: String,
+    /// Whether the node converts, as opposed to receiving the result from the owner.
+    pub converting: bool,
+    /// The readers, recorders and forwards that get it from that node.
+    pub readers: usize,
+}
+
 /// A track of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -129,6 +144,8 @@ pub struct PathInfo {
     pub relays: Vec<RelayRef>,
     /// Its standby publishers on this node.
     pub standbys: Vec<StandbyRef>,
+    /// Its converted audio on this node.
+    pub conversions: Vec<ConversionInfo>,
     /// How often a standby has taken over on this node.
     pub takeovers: u64,
     /// Bytes received.
@@ -171,6 +188,8 @@ pub(super) struct PathBody<'a> {
     relays: &'a [RelayRef],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     standbys: &'a [StandbyRef],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    conversions: &'a [ConversionInfo],
     #[serde(skip_serializing_if = "is_zero")]
     takeovers: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -208,6 +227,7 @@ impl Serialize for PathInfo {
             disabled: self.is_disabled,
             relays: &self.relays,
             standbys: &self.standbys,
+            conversions: &self.conversions,
             takeovers: self.takeovers,
             source_error: self.trouble.as_ref().map(|(reason, _)| reason.as_str()),
             source_error_time: self.trouble.as_ref().map(|(_, since)| *since),

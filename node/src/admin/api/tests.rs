@@ -53,6 +53,7 @@ fn a_path() -> PathInfo {
         readers: vec![ReaderRef { kind: "rtspSession", id: "r".into(), node: "a".into() }],
         relays: vec![],
         standbys: vec![],
+        conversions: Vec::new(),
         takeovers: 0,
         inbound_bytes: 10,
         outbound_bytes: 20,

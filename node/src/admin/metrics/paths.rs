@@ -7,6 +7,7 @@ use weft_proto::id::PathName;
 use super::MetricSources;
 use super::filter::{ItemFilter, ScrapeFilter};
 use super::page::{LabelSet, MetricsPage};
+use crate::media::convert::{ConversionStatus, Conversions};
 
 pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &ScrapeFilter) {
     let live = sources.services.fabric.samples();
@@ -27,6 +28,7 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
     }
     if filter.wants_own() {
         write_totals(page, &live);
+        write_conversions(page, &sources.services.conversions);
         let failing = sources.pulled.failing();
         page.gauge("weft_source_failing", "1 for each source that this node tries to pull and cannot.")
             .by("name", failing.iter().map(|name| (name.as_str(), 1)));
@@ -68,6 +70,22 @@ fn write_totals(page: &mut MetricsPage, live: &[(PathName, PathSample)]) {
     let relayed = live.iter().filter(|(_, path)| path.is_relayed).map(|(name, _)| (name.as_str(), 1));
     page.gauge("weft_path_relayed", "1 for each path that comes from another node.").by("name", relayed);
     page.gauge("weft_standbys", "Publishers that wait to take over.").value(sum(|path| path.standbys));
+}
+
+fn write_conversions(page: &mut MetricsPage, conversions: &Conversions) {
+    let all = conversions.status();
+    let mut write = |name, help, value: fn(&ConversionStatus) -> usize| {
+        let mut family = page.gauge(name, help);
+        for ((path, target), status) in &all {
+            family.series(&LabelSet::new([("codec", target.label()), ("name", path.as_str())]), value(status));
+        }
+    };
+    write("weft_audio_conversions", "1 for each path and codec that this node converts audio to.", |it| {
+        it.is_running.into()
+    });
+    write("weft_audio_conversion_readers", "Readers that get converted audio from this node.", |it| it.readers);
+    page.counter("weft_audio_conversion_errors_total", "Audio frames that could not be converted and became silence.")
+        .value(conversions.damaged_frames());
 }
 
 const fn state(path: &PathSample) -> &'static str {

@@ -98,6 +98,28 @@ pub(super) static WEFT: &[Key] = &[
     )
     .shared()
     .served(),
+    key("convertAudio", Bool, "yes", "Convert audio to AAC or Opus for readers that cannot take the original.")
+        .since("0.2.0")
+        .shared()
+        .served(),
+    key(
+        "readerAudio",
+        Choice(&["automatic", "original", "aac", "opus"]),
+        "automatic",
+        "The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it.",
+    )
+    .since("0.2.0")
+    .shared()
+    .served(),
+    key(
+        "recordAudio",
+        Choice(&["original", "aac", "opus"]),
+        "original",
+        "The audio codec of recordings. A change applies when the next recording starts.",
+    )
+    .since("0.2.0")
+    .shared()
+    .served(),
     key("standby", Bool, "no", "A second publisher waits until the active one fails, instead of replacing it.")
         .shared()
         .served(),

@@ -1,6 +1,6 @@
 //! Checks a stream's measurements against what common players can decode. Does no I/O.
 
-use super::{Finding, StreamReport, TrackReport};
+use super::{ConversionReport, Finding, StreamReport, TrackReport};
 
 pub(super) const ALL: &str = "All viewers";
 const REAL_TIME: &str = "Browsers over WebRTC";
@@ -20,7 +20,7 @@ pub(super) fn findings(report: &StreamReport) -> Vec<Finding> {
         found.video_codec(video);
         found.video_settings(video);
     }
-    found.audio(&of_kind("audio").collect::<Vec<_>>());
+    found.audio(&of_kind("audio").collect::<Vec<_>>(), &report.conversions);
     of_kind("video").chain(of_kind("audio")).for_each(|track| found.timing(track));
     if report.clock_leaps > 0 {
         let problem = "the publisher's clock jumps by more than 10 s, which can put audio and video out of sync";
@@ -90,14 +90,16 @@ impl Findings {
     }
 
     /// Audio tracks are checked together, because each player picks one that it can decode.
-    fn audio(&mut self, tracks: &[&TrackReport]) {
+    fn audio(&mut self, tracks: &[&TrackReport], conversions: &[ConversionReport]) {
         let Some(first) = tracks.first() else { return };
         let has = |codecs: &[&str]| tracks.iter().any(|track| codecs.contains(&track.codec.as_str()));
+        let is_converted_to = |codec: &str| conversions.iter().any(|conversion| conversion.to == codec);
         let codec = first.codec.replace("MPEG-4 Audio", "AAC");
-        if !has(&["Opus", "G711", "G722", "LPCM"]) {
+        if !has(&["Opus", "G711", "G722", "LPCM"]) && !is_converted_to("Opus") {
             self.add(REAL_TIME, format!("no audio: WebRTC cannot carry {codec}"), USE_OPUS);
         }
-        if has(&["MPEG-4 Audio"]) {
+        // Over HLS, MP3 is converted only on request.
+        if has(&["MPEG-4 Audio"]) || is_converted_to("MPEG-4 Audio") && !has(&["AC3", "FLAC", "MPEG-1/2 Audio"]) {
             return;
         }
         if has(&["Opus", "FLAC"]) {

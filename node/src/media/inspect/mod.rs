@@ -19,6 +19,8 @@ use weft_cluster::{Fabric, SubscribeError};
 use weft_proto::id::PathName;
 
 use self::meter::StreamMeter;
+use crate::config::audio::AudioTarget;
+use crate::media::convert::Conversions;
 
 /// Default inspection duration, in seconds.
 pub const SECONDS_DEFAULT: u64 = 5;
@@ -38,8 +40,22 @@ pub struct StreamReport {
     pub lost_frames: u64,
     /// Number of times the publisher's clock jumped by more than 10 s. Only the path's owner detects this.
     pub clock_leaps: u64,
+    /// The audio conversions that readers can get.
+    #[serde(default)]
+    pub conversions: Vec<ConversionReport>,
     /// Problems that will affect viewers.
     pub findings: Vec<Finding>,
+}
+
+/// An audio conversion that runs while a reader needs it.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ConversionReport {
+    /// The original codec, named as in the path list.
+    pub from: String,
+    /// The codec that readers get.
+    pub to: String,
+    /// The number of readers that get it now, on all nodes.
+    pub readers: u64,
 }
 
 /// Measurements of one track. Fields that do not apply or could not be measured are null.
@@ -102,7 +118,13 @@ impl StreamReport {
 }
 
 /// Reads a path for `duration`, or longer if needed to see a keyframe interval. Starts an on-demand source.
-pub async fn watch(fabric: &Fabric, path: PathName, duration: Duration) -> Result<StreamReport, SubscribeError> {
+pub async fn watch(
+    fabric: &Fabric,
+    conversions: &Conversions,
+    path: PathName,
+    duration: Duration,
+) -> Result<StreamReport, SubscribeError> {
+    let converts = conversions.settings(&path).is_some();
     let identity = Identity { user: String::new(), address: None };
     let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
     let (join, waker) = (Join { from: Start::Everything, times: Times::True, pace: None }, WorkerWaker::new());
@@ -129,7 +151,13 @@ pub async fn watch(fabric: &Fabric, path: PathName, duration: Duration) -> Resul
         }
         sleep(if has_more { Duration::ZERO } else { POLL_INTERVAL }).await;
     }
-    let report = StreamReport { clock_leaps: leaps() - leaps_before, ..meter.report() };
+    let tracks = stream.tracks().filter(|_| converts);
+    let conversions = AudioTarget::ALL.into_iter().filter_map(|target| {
+        let from = target.source(tracks.as_ref()?)?.1.codec.label().to_owned();
+        Some(ConversionReport { from, to: target.label().to_owned(), readers: 0 })
+    });
+    let report =
+        StreamReport { clock_leaps: leaps() - leaps_before, conversions: conversions.collect(), ..meter.report() };
     Ok(StreamReport { findings: advice::findings(&report), ..report })
 }
 

@@ -74,7 +74,12 @@ fn counts_loss_and_clock_jumps() {
                 publication.flush().unwrap();
             }
         };
-        let report = tokio::join!(watch(&node.services.fabric, cam(), Duration::from_secs(1)), publish).0.unwrap();
+        let report = tokio::join!(
+            watch(&node.services.fabric, &node.services.conversions, cam(), Duration::from_secs(1)),
+            publish
+        )
+        .0
+        .unwrap();
         assert_eq!((report.tracks[0].frames, report.lost_frames, report.clock_leaps), (20, 3, 1));
     });
 }
@@ -105,7 +110,10 @@ fn frames_before_keyframe_are_not_loss() {
             // Let the first keyframe expire, so that the log starts with audio.
             sleep(Duration::from_secs(60)).await;
             publish(1..10).await;
-            let report = tokio::join!(watch(fabric, cam(), Duration::from_secs(1)), publish(10..20)).0.unwrap();
+            let report =
+                tokio::join!(watch(fabric, &node.services.conversions, cam(), Duration::from_secs(1)), publish(10..20))
+                    .0
+                    .unwrap();
             assert_eq!([report.tracks[0].frames, report.tracks[1].frames], [19, 20 - u64::from(keyframe)]);
             assert_eq!(report.lost_frames, 0);
         });

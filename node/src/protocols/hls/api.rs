@@ -12,8 +12,12 @@ use crate::serve::session::registry::{
 };
 
 pub(super) fn muxers(muxers: Arc<Muxers>) -> Collection {
-    let row = |one: Arc<Muxer>| CollectionRow::named(one.path().to_string(), move || muxer(&one));
-    let rows = move || muxers.list().into_iter().map(row).collect();
+    let rows = move || {
+        let mut all = muxers.list();
+        all.sort_by(|a, b| a.path().cmp(b.path()));
+        let of_paths = all.chunk_by(|a, b| a.path() == b.path()).map(<[_]>::to_vec);
+        of_paths.map(|of_path| CollectionRow::named(of_path[0].path().to_string(), move || muxer(&of_path))).collect()
+    };
     Collection::read_only(CollectionKind::by_path("hlsmuxers", "muxer").with_fields(MUXER_FIELDS), "hlsAddress", rows)
 }
 
@@ -37,14 +41,15 @@ const MUXER_FIELDS: RowFields = &[
     (FieldType::Count, "outboundBytes outboundFramesDiscarded bytesSent"),
 ];
 
-fn muxer(muxer: &Muxer) -> Value {
-    let sent = muxer.outbound_bytes();
+/// One row for all muxers of a path, of which there is at least one.
+fn muxer(muxers: &[Arc<Muxer>]) -> Value {
+    let sent: u64 = muxers.iter().map(|muxer| muxer.outbound_bytes()).sum();
     json!({
-        "path": muxer.path().as_str(),
-        "created": rfc3339(muxer.created()),
-        "lastRequest": rfc3339(muxer.last_request()),
+        "path": muxers[0].path().as_str(),
+        "created": muxers.iter().map(|muxer| muxer.created()).min().map(rfc3339),
+        "lastRequest": muxers.iter().map(|muxer| muxer.last_request()).max().map(rfc3339),
         "outboundBytes": sent,
-        "outboundFramesDiscarded": muxer.discarded(),
+        "outboundFramesDiscarded": muxers.iter().map(|muxer| muxer.discarded()).sum::<u64>(),
         "bytesSent": sent,
     })
 }

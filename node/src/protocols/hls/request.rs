@@ -17,10 +17,11 @@ use super::respond::{
     CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
     redirect, refusal,
 };
-use super::segments::{BrowserPlayer, Muxer, MuxerResponse, OpenError};
+use super::segments::{AudioOffer, BrowserPlayer, Muxer, MuxerKey, MuxerResponse, OpenError};
 use super::server::{HlsServer, LocalServer};
 use super::viewer::shown_query;
 use crate::io::telemetry::refusals::RefusedClient;
+use crate::media::egress::reader_start::ClientLibrary;
 use crate::serve::http::{self, Body};
 use crate::serve::session::capacity::{NewViewer, is_redirected};
 
@@ -129,7 +130,8 @@ impl RequestHead {
                 let reload =
                     BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
                 let viewer = self.viewer(server, &path).await?;
-                let muxer = open(local_server, &path).await?;
+                let muxer = open(local_server, &MuxerKey::of(&path, rendition)).await?;
+                viewer.session.requests_playlist(&server.services.conversions, rendition);
                 // Apple's player follows the standard strictly.
                 let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
                 let playlist = made(match self.browser_player() {
@@ -199,13 +201,14 @@ impl RequestHead {
         file: MediaFile,
     ) -> Result<HttpResponse, HttpError> {
         let viewer = self.viewer(&local_server.server, &path).await?;
-        let muxer = open(local_server, &path).await?;
+        let key = MuxerKey::of(&path, file.rendition);
+        let muxer = open(local_server, &key).await?;
         if let FileKind::Part(number) = file.kind {
             viewer.session.requests_part(number);
         }
         let mut found = muxer.file(&file).await;
         if matches!(found, MuxerResponse::NotFound | MuxerResponse::RetryLater)
-            && let Some(rest) = local_server.server.muxers.rest(&path)
+            && let Some(rest) = local_server.server.muxers.rest(&key)
         {
             // It may have been listed before the publisher left.
             found = rest.file(&file).await;
@@ -232,8 +235,19 @@ impl RequestHead {
             None if self.is_cookie_check() => self.new_viewer(server, &path).await?,
             None => return self.check_cookies(server, &path).await,
         };
-        let muxer = open(local_server, &path).await?;
-        let playlist = made(muxer.multivariant().await)?;
+        let offer = server.muxers.offer(&path, &self.query);
+        let key = MuxerKey { path, is_converted: offer == AudioOffer::Converted };
+        let muxer = match open(local_server, &key).await {
+            // The owner does not convert, or only the other muxer's window outlasts the publisher.
+            Err(HttpError::NotFound(_)) if key.is_converted || server.muxers.rest(&key.other()).is_some() => {
+                open(local_server, &key.other()).await?
+            }
+            muxer => muxer?,
+        };
+        // libavformat would download both variants, and show each track twice.
+        let library = ClientLibrary::from_user_agent(self.user_agent.as_deref().unwrap_or_default());
+        let offers_aac = offer == AudioOffer::Both && (viewer.is_cdn || library == ClientLibrary::Other);
+        let playlist = made(muxer.multivariant(offers_aac && !muxer.is_converted()).await)?;
         // A CDN's viewers share their playlists.
         if self.by_script && !viewer.is_cdn {
             viewer.set_joined(muxer.join().await);
@@ -251,10 +265,10 @@ impl RequestHead {
 /// Response header that marks a playlist whose publisher has left.
 const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
 
-async fn open(local_server: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, HttpError> {
-    let muxer = match local_server.server.muxers.find(path) {
+async fn open(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
+    let muxer = match local_server.server.muxers.find(key) {
         Some(muxer) => muxer,
-        None => match (Box::pin(start(local_server, path)).await, local_server.server.muxers.rest(path)) {
+        None => match (Box::pin(start(local_server, key)).await, local_server.server.muxers.rest(key)) {
             (Err(HttpError::NotFound(_)), Some(rest)) => rest,
             (started, _) => started?,
         },
@@ -263,10 +277,11 @@ async fn open(local_server: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Mux
     Ok(muxer)
 }
 
-async fn start(local_server: &Rc<LocalServer>, path: &PathName) -> Result<Arc<Muxer>, HttpError> {
-    let muxer = local_server.server.muxers.open(&local_server.server.services.fabric, &local_server.worker, path).await;
+async fn start(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
+    let muxer = local_server.server.muxers.open(&local_server.worker, key).await;
     muxer.map_err(|error| match error {
         OpenError::Subscribe(error) => refusal(error),
+        OpenError::NotConverted => HttpError::NotFound("the stream has no converted audio"),
         unplayable @ OpenError::Unplayable(_) => HttpError::Bad(unplayable.to_string().into()),
     })
 }

@@ -15,7 +15,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 
 use super::config::{SECTION, Settings};
-use super::segments::{Muxers, WindowResponder};
+use super::segments::{AudioOffer, MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
 use super::token::TokenSigner;
 use super::{api, duplicates, request, token_key};
@@ -63,9 +63,8 @@ impl ProtocolServer for HlsServer {
     }
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
-        let (fabric, muxers) =
-            (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.config.clone())));
-        fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone(), fabric.clone())));
+        let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.clone())));
+        fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone())));
         let (sessions, signer) = (Arc::new(Sessions::new(fabric.clock())), TokenSigner::new(&token_key::random()));
         Ok(Self {
             services,
@@ -156,7 +155,8 @@ async fn remux_always(server: Arc<HlsServer>, worker: Rc<Worker>) {
         for path in
             fabric.list().iter().filter(|path| path.online_since.is_some() || fabric.is_published_here(&path.name))
         {
-            if let Err(error) = muxers.open(fabric, &worker, &path.name).await {
+            let is_converted = muxers.offer(&path.name, "") == AudioOffer::Converted;
+            if let Err(error) = muxers.open(&worker, &MuxerKey { path: path.name.clone(), is_converted }).await {
                 debug!(path = %path.name, "no HLS muxer: {error}");
             }
         }

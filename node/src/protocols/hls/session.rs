@@ -13,10 +13,13 @@ use tracing::info;
 use uuid::Uuid;
 use weft_cluster::Clock;
 use weft_cluster::path::EndReason;
+use weft_proto::hls::Rendition;
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
 use crate::base::limits::{HLS_NEW_VIEWERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
+use crate::config::audio::AudioTarget;
+use crate::media::convert::{ConversionReader, Conversions};
 use crate::serve::session::SessionEnd;
 use crate::serve::session::attending::Attending;
 use crate::serve::session::registry::{SessionCounters, SessionKind, SessionRecord, StopReason};
@@ -45,6 +48,8 @@ pub(super) struct Session {
     next_part: AtomicU64,
     /// Held until the viewer fetches media.
     new_viewer: Mutex<Option<PendingViewerSlot>>,
+    /// Set while the viewer plays converted audio.
+    conversion: Mutex<Option<ConversionReader>>,
 }
 
 /// One slot of an address's quota of viewers that have not fetched media yet.
@@ -70,6 +75,18 @@ impl Session {
     /// Records that the viewer has fetched media, which frees its pending slot.
     pub(super) fn watches(&self) {
         drop(self.new_viewer.lock().take());
+    }
+
+    /// Counts the viewer as a reader of converted audio, or no longer, according to the playlist that it requests.
+    pub(super) fn requests_playlist(&self, conversions: &Arc<Conversions>, rendition: Rendition) {
+        let mut reader = self.conversion.lock();
+        match rendition {
+            Rendition::Converted => {
+                reader
+                    .get_or_insert_with(|| conversions.count_reader(self.attending.stream().path(), AudioTarget::Aac));
+            }
+            _ => *reader = None,
+        }
     }
 
     /// Records a request for a part.
@@ -212,7 +229,14 @@ impl Sessions {
         info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, "reader joined");
         let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
         let seen_micros = AtomicU64::new(self.clock.now().micros());
-        let session = Arc::new(Session { record, attending, next_part: AtomicU64::new(0), seen_micros, new_viewer });
+        let session = Arc::new(Session {
+            record,
+            attending,
+            next_part: AtomicU64::new(0),
+            conversion: Mutex::default(),
+            seen_micros,
+            new_viewer,
+        });
         let mut inner = self.inner.lock();
         inner.networks.extend(session.network().map(|key| (key, id)));
         inner.by_id.insert(id, session.clone());

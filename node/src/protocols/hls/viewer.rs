@@ -13,7 +13,7 @@ use weft_proto::query::parameter;
 
 use super::head::RequestHead;
 use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
-use super::segments::Muxer;
+use super::segments::{Muxer, MuxerKey};
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
 use super::token::{TokenClaims, TokenSubject};
@@ -158,8 +158,9 @@ impl RequestHead {
         left: Arc<Session>,
         back: Result<Arc<Session>, HttpError>,
     ) -> Result<Arc<Session>, HttpError> {
+        let rests = |is_converted| server.muxers.rest(&MuxerKey { path: path.clone(), is_converted }).is_some();
         match back {
-            Err(HttpError::NotFound(_)) if server.muxers.rest(path).is_some() => Ok(left),
+            Err(HttpError::NotFound(_)) if rests(false) || rests(true) => Ok(left),
             back => back,
         }
     }

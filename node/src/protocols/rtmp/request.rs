@@ -2,6 +2,8 @@
 
 use tracing::info;
 use weft_cluster::{PublishError, SubscribeError, Subscription};
+use weft_proto::media::Track;
+use weft_proto::rtmp::tag::codec_support;
 use weft_proto::rtmp::{self, AdobeLogin, ClientCapabilities, Outcome, PendingRequest};
 
 use super::api::PLAIN;
@@ -33,7 +35,8 @@ impl Session {
     /// Accepts or rejects a `play` command.
     pub(super) fn play(&mut self, pending: PendingRequest, path: String, query: String) {
         // Players all identify as Flash, but those based on libavformat or librtmp do not advertise Enhanced RTMP.
-        let library = if self.capabilities().is_enhanced() { ClientLibrary::Other } else { ClientLibrary::Libavformat };
+        let capabilities = self.capabilities();
+        let library = if capabilities.is_enhanced() { ClientLibrary::Other } else { ClientLibrary::Libavformat };
         let join = library.join(&query, None);
         let permit = self.permit(Role::Reader, path.clone(), query);
         let (services, record, worker) = (self.connection.services.clone(), self.record.clone(), self.worker.clone());
@@ -42,7 +45,9 @@ impl Session {
             let permit = permit.await?;
             services.check_capacity()?;
             let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
-            Ok(services.fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?)
+            let subscription = services.fabric.subscribe(permit.path, record.info(), join, worker.gate()).await?;
+            let accepts = |track: &Track| codec_support(&track.codec).is_some_and(|codec| capabilities.takes(codec));
+            Ok(services.conversions.adapt(subscription, &permit.query, accepts).await)
         };
         self.respond_later(pending, Role::Reader, path, work, Self::start_playing);
     }

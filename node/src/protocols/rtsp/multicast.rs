@@ -91,6 +91,7 @@ impl MulticastGroups {
         let join = Join { from: Start::Live, times: Times::True, pace: None };
         let subscription =
             server.services.fabric.subscribe_internal(path.clone(), info, join, local.worker.gate()).await?;
+        let subscription = server.services.conversions.adapt(subscription, "", |_| true).await;
         if let Some(group) = self.find(path) {
             return Ok(group);
         }

@@ -155,6 +155,7 @@ impl Session {
         }
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
+        let conversions = self.connection.services.conversions.clone();
         let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
         let (srtp, clock) = (self.offers_srtp().then(|| self.srtp.clone()), self.connection.services.fabric.clock());
         let work = async move {
@@ -162,6 +163,7 @@ impl Session {
                 Err(refusal) if is_missing_stream(&refusal) => return fallback.ok_or(refusal),
                 readable => readable?,
             };
+            let tracks = conversions.tracks(&permit.path, &permit.query, &tracks);
             if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
                 return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
             }
@@ -209,6 +211,12 @@ impl Session {
                     Arc::new(local.server.services.fabric.attend(permit.path.clone(), info).await?)
                 }
             };
+            let audio_for = |query| local.server.services.conversions.tracks(&permit.path, query, &tracks);
+            if is_multicast && audio_for(&permit.query) != audio_for("") {
+                return Err(Refusal::Unsupported(
+                    "multicast is shared, so use `readerAudio` instead of `?audio=`".into(),
+                ));
+            }
             let joins = is_multicast && index.is_ok();
             let group = if joins { Some(local.server.groups.join(&local, &permit.path).await?) } else { None };
             Ok((permit, index, group, reader_slot))
@@ -312,8 +320,11 @@ impl Session {
         let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
         let join = ClientLibrary::from_user_agent(&status.user_agent).join(&status.query, pace);
         let local = self.local.clone();
-        let work =
-            async move { Ok(local.server.services.fabric.subscribe_at(reader_slot, join, local.worker.gate())?) };
+        let work = async move {
+            let services = &local.server.services;
+            let subscription = services.fabric.subscribe_at(reader_slot, join, local.worker.gate())?;
+            Ok(services.conversions.adapt(subscription, &status.query, |_| true).await)
+        };
         self.reply_later(pending, Role::Reader, status.path, work, Self::start_playing);
     }
 

@@ -92,7 +92,9 @@ impl Session {
         let subscription = async move {
             services.check_capacity()?;
             let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
-            services.fabric.subscribe(permit.path, info, join, worker.gate()).await
+            let subscription = services.fabric.subscribe(permit.path, info, join, worker.gate()).await?;
+            let adapted = services.conversions.adapt(subscription, &permit.query, |track| carries(&track.codec));
+            Ok::<_, SubscribeError>(adapted.await)
         };
         self.accept_at = Some(self.flow.now().after(ACCEPT_ANYWAY_AFTER));
         self.flow.defer(subscription, |session, subscription| {

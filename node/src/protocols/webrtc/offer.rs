@@ -108,7 +108,9 @@ pub(super) async fn read(
     let _demand = local_server.server.services.hooks.demand(&path, &permit.query, &permit.user);
     let join = Join { from: Start::NewestGroup, times: Times::Squeezed, pace: Some(BURST_BYTES_PER_SECOND) };
     let subscribed = fabric.subscribe(path.clone(), record.info(), join, local_server.worker.gate()).await;
-    let subscription = subscribed.map_err(Refusal::from)?;
+    let conversions = &local_server.server.services.conversions;
+    let accepts = |track: &_| negotiate::is_receivable(offer, track);
+    let subscription = conversions.adapt(subscribed.map_err(Refusal::from)?, &permit.query, accepts).await;
     let tracks = subscription.tracks().clone();
     let mut agreed = negotiate::reading(offer, &tracks);
     if agreed.negotiated.is_empty() && agreed.data.is_empty() {

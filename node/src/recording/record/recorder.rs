@@ -20,7 +20,9 @@ use weft_proto::time::WallClock;
 
 use super::metrics::METRICS;
 use super::writer::{SegmentWriter, WriteError};
+use crate::config::audio::AudioChoice;
 use crate::config::record::RecordConfig;
+use crate::media::convert::Conversions;
 
 /// The pause after a failure, as in MediaMTX.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -81,22 +83,25 @@ impl Recorder {
     }
 
     /// Records until the publisher has gone or recording is switched off, and completes the last segment.
-    pub(super) async fn run(mut self, fabric: &Fabric, from: Start) {
+    pub(super) async fn run(mut self, fabric: &Fabric, conversions: &Arc<Conversions>, from: Start) {
         let (waker, mut woken) = (WorkerWaker::new(), Vec::new());
         let identity = Identity { user: String::new(), address: None };
         let info = SessionInfo { kind: "recorder", id: Uuid::new_v4().to_string(), identity };
         let join = Join { from, times: Times::True, pace: None };
-        let mut subscription = match fabric.subscribe_internal(self.path.clone(), info, join, &waker).await {
+        let subscription = match fabric.subscribe_internal(self.path.clone(), info, join, &waker).await {
             Ok(subscription) => subscription,
             // The publisher has already left, or the node is stopping.
             Err(error) => return debug!(path = %self.path, "nothing to record: {error}"),
         };
+        let audio = conversions.settings(&self.path).map_or(AudioChoice::Original, |audio| audio.record);
+        let mut subscription = conversions.apply(subscription, audio, |_| true).await;
         info!(path = %self.path, "recording started");
         let mut updates = self.updates.clone();
         loop {
             // Check this before reading, so that every unit from before the end is read.
             let is_over = updates.has_changed().is_err() || subscription.ended().is_some();
-            let has_more = self.read(&mut subscription).await;
+            let is_converting = is_over && subscription.stream().is_behind_source();
+            let has_more = self.read(&mut subscription).await || is_converting;
             if is_over && !(has_more && self.is_publisher_gone(fabric)) {
                 break;
             }

@@ -23,6 +23,8 @@ use super::writer::{OpenFiles, SegmentWriter};
 use crate::config::Config;
 use crate::config::record::RecordConfig;
 use crate::hooks::Hooks;
+use crate::media::convert::Conversions;
+use crate::serve::session::Services;
 
 /// How long shutdown waits for the disk. Recorders already started to finish when the sessions were closed.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,6 +34,7 @@ pub struct Recorders {
     config: Arc<ArcSwap<Config>>,
     fabric: Fabric,
     hooks: Arc<Hooks>,
+    conversions: Arc<Conversions>,
     thread: ArbiterHandle,
     publishers: Mutex<BTreeMap<PathName, Publisher>>,
     open_files: OpenFiles,
@@ -49,11 +52,13 @@ struct Publisher {
 
 impl Recorders {
     /// Starts recording future publishers. Call it on the control thread.
-    pub fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, hooks: Arc<Hooks>) -> Arc<Self> {
+    pub fn start(services: &Services) -> Arc<Self> {
+        let fabric = &services.fabric;
         let recorders = Arc::new(Self {
-            config,
+            config: services.config.clone(),
             fabric: fabric.clone(),
-            hooks,
+            hooks: services.hooks.clone(),
+            conversions: services.conversions.clone(),
             thread: Arbiter::new().handle(),
             publishers: Mutex::default(),
             open_files: OpenFiles::default(),
@@ -103,8 +108,9 @@ impl Recorders {
                     SegmentWriter::new(path.clone(), self.config.clone(), self.hooks.clone(), self.open_files.clone());
                 let recorder = Recorder::new(path.clone(), publisher.generation, settings, writer);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
+                let conversions = self.conversions.clone();
                 self.thread.spawn(async move {
-                    recorder.run(&fabric, from).await;
+                    recorder.run(&fabric, &conversions, from).await;
                     drop(running);
                 });
                 publisher.recorder = Some(sender);

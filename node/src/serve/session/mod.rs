@@ -32,6 +32,7 @@ use crate::auth::Authenticator;
 use crate::config::Config;
 use crate::hooks::Hooks;
 use crate::io::worker::admission::Admission;
+use crate::media::convert::Conversions;
 use crate::serve::http::HealthProbes;
 
 /// The node-wide services available to every protocol server and its sessions.
@@ -52,4 +53,6 @@ pub struct Services {
     pub probes: HealthProbes,
     /// The load that decides whether new viewers are accepted.
     pub capacity: capacity::NodeCapacity,
+    /// Converts audio for readers that cannot take the original.
+    pub conversions: Arc<Conversions>,
 }

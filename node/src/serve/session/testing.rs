@@ -101,6 +101,7 @@ impl TestNode {
         let services = Services {
             fabric,
             authenticator: backend.clone(),
+            conversions: crate::media::convert::Conversions::new(config.clone(), clock),
             config,
             admission: Arc::default(),
             hooks,

@@ -32,7 +32,8 @@ fn console_works_in_browser() {
     let cameras = Cameras::start();
     let setup = |(name, zone)| {
         let setup = Setup::new(name).in_zone(zone).with_all_protocols().with(USERS);
-        let setup = setup.with_path("door", &format!("source: '{}'", cameras.url("door")));
+        let setup =
+            setup.with_path("aac", "convertAudio: no").with_path("door", &format!("source: '{}'", cameras.url("door")));
         (0..1000).fold(setup, |setup, number| setup.with_path(&format!("many/{number}"), ""))
     };
     let mut cluster = Cluster::with(&[("a", "west"), ("b", "west"), ("c", "east")].map(setup));

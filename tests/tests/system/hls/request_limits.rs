@@ -142,7 +142,7 @@ fn unavailable_content_gets_clear_errors() {
     server.wait_ready("vp8");
     let hls = server.hls_address();
     assert_eq!(get(hls, "/nobody/index.m3u8?cookieCheck=1").status, 404);
-    let unplayable = get(hls, "/vp8/index.m3u8?cookieCheck=1");
+    let unplayable = get(hls, "/vp8/index.m3u8?cookieCheck=1&audio=original");
     assert_eq!(unplayable.status, 400);
     assert!(unplayable.text().contains("VP8, G711"), "{}", unplayable.text());
     for path in ["/", "/favicon.ico", "/cam/nothing.m3u8", "/cam/x_main_seg1.mp4"] {

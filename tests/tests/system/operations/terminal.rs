@@ -56,7 +56,8 @@ fn inspect_by_path_and_url() {
             assert!(video[figure].as_f64().is_some_and(|it| range.contains(&it)), "{stream}: {figure} in {report}");
         }
         let findings = report["findings"].to_string();
-        assert!(findings.contains("-bf 0") && findings.contains("WebRTC cannot carry AAC"), "{stream}: {findings}");
+        assert!(findings.contains("-bf 0") && !findings.contains("AAC"), "{stream}: {findings}");
+        assert_eq!(report["conversions"], json!([{"from": "MPEG-4 Audio", "to": "Opus", "readers": 0}]));
     }
     let (code, text) = weft(a, "inspect live/cam --seconds 1");
     assert!(

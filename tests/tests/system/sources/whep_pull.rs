@@ -85,7 +85,7 @@ fn surround_and_lpcm_audio() {
 #[test]
 fn video_only_stream_is_decodable() {
     let _limit = Deadline::seconds(60);
-    let origin = Server::start();
+    let origin = Server::with("pathDefaults: {convertAudio: no}\n");
     // WebRTC cannot carry AAC, so only the video is pulled.
     let _publisher = ffmpeg::publish(&origin, "cam", 1);
     origin.wait_ready("cam");

@@ -166,7 +166,7 @@ built-in page.
 | Chromium 156, `publisher.js`, a canvas with the time | VP8 | OPUS | at another node: Chromium, page |
 | the same | H264; VP9; AV1 | OPUS | ffmpeg 9 TCP |
 | ffmpeg TCP | H264 | OPUS | Chromium, page |
-| ffmpeg RTMP | H264 | AAC | Chromium, page, and aiortc, without sound |
+| ffmpeg RTMP | H264 | AAC | Chromium, page, and aiortc, with the audio as Opus |
 | ffmpeg 9 TCP | VP8; VP9; AV1 | OPUS | Chromium, page |
 | ffmpeg TCP | – | OPUS; L16; PCMU; PCMA; G722 | Chromium, page |
 | GStreamer TCP | – | MULTIOPUS, six channels | Chromium, page |

@@ -97,7 +97,7 @@ fn canvas_to_canvas_latency_is_low() {
 /// Plays a stream that ffmpeg publishes over another protocol, and checks the note on the page.
 fn check_playback(note: &str, publish: impl FnOnce(&Server)) {
     let _limit = Deadline::seconds(120);
-    let server = Server::start();
+    let server = Server::with("pathDefaults: {convertAudio: no}\n");
     publish(&server);
     server.wait_ready(PATH);
     let reader = Browser::open_webrtc(Role::Read, &reader_page(&server, &[]), &screenshot("webrtc-from-ffmpeg"));
@@ -112,7 +112,7 @@ fn plays_rtsp_stream() {
     check_playback("", |server| publisher = Some(ffmpeg::publish_opus(server, PATH)));
 }
 
-/// Browsers do not support AAC in WebRTC, so the video plays without audio and the page explains why.
+/// Browsers do not support AAC in WebRTC. Without conversion, the video plays without audio and the page explains why.
 #[test]
 fn plays_rtmp_stream() {
     let mut publisher = None;

@@ -89,15 +89,14 @@ fn track_without_media_is_dropped() {
     decoded::wait(&server.rtsp("cam"), 25, 0);
 }
 
-/// The audio is AAC, which WebRTC cannot carry.
 #[test]
-fn aiortc_plays_video_without_aac() {
+fn aiortc_plays_aac_as_opus() {
     let _limit = Deadline::seconds(120);
     let server = Server::start();
     let _publisher = ffmpeg::publish_rtmp(&server, "cam", 25);
     server.wait_ready("cam");
     let reader = Aiortc::read(&server.whep("cam"));
-    reader.wait_for("video frames", 30, |status| status["frames"].as_u64() >= Some(50));
+    reader.wait_played(50, 30);
 }
 
 #[test]

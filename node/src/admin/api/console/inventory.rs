@@ -157,4 +157,5 @@ fn add(path: &mut PathSummary, mut part: PathSummary) {
     path.readers.extend(part.readers);
     path.relays.extend(part.relays);
     path.standbys.extend(part.standbys);
+    part.converted.into_iter().for_each(|(codec, readers)| *path.converted.entry(codec).or_default() += readers);
 }

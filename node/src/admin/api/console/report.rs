@@ -90,6 +90,8 @@ pub(super) struct PathSummary {
     pub(super) relays: Vec<[String; 2]>,
     /// The nodes that have a standby publisher.
     pub(super) standbys: Vec<String>,
+    /// Reader counts of converted audio, by the codec that they get.
+    pub(super) converted: BTreeMap<String, usize>,
 }
 
 /// The fields common to sessions of all protocols.
@@ -207,6 +209,7 @@ impl PathSummary {
             readers: (readers > 0).then(|| (here.to_owned(), readers)).into_iter().collect(),
             relays: path.relays.into_iter().map(|relay| [relay.from, relay.to]).collect(),
             standbys: path.standbys.into_iter().take(1).map(|standby| standby.node).collect(),
+            converted: path.conversions.iter().map(|it| (it.to.to_owned(), it.readers)).collect(),
         }
     }
 

@@ -61,6 +61,10 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
             continue;
         };
         written = Some(edge);
+        // The folder has room for one muxer's files.
+        if !muxers.is_primary(&muxer) && muxers.find(&muxer.key().other()).is_some() {
+            continue;
+        }
         let job = tokio::task::spawn_blocking(move || (mirror.write(&listing), mirror));
         // A panic has been logged.
         let Ok((result, returned)) = job.await else { return };
@@ -71,7 +75,7 @@ pub(super) async fn mirror(muxers: Arc<Muxers>, muxer: Arc<Muxer>, root: PathBuf
         is_failing = result.is_err();
     }
     // A successor takes the folder over.
-    if muxers.find(path).is_none() {
+    if muxers.find(&muxer.key()).or_else(|| muxers.find(&muxer.key().other())).is_none() {
         drop(tokio::task::spawn_blocking(move || mirror.clear()));
     }
 }

@@ -13,13 +13,14 @@ use weft_cluster::stream::{Holder, Stream};
 use weft_proto::hls::{
     BlockingReload, FileLookup, MediaFile, MediaPlaylist, PlaylistEdge, PlaylistTemplate, ReloadDecision, Rendition,
     SegmenterEvent, Variant, Window, WindowSnapshot, media_playlist, multivariant_playlist,
+    multivariant_playlist_with_aac,
 };
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
-use super::MuxerConfig;
 use super::fetch::RemoteFileCache;
 use super::peers::PeerClient;
+use super::{MuxerConfig, MuxerKey};
 use crate::base::limits::{HLS_RELOAD_WAIT_MAX, HLS_WAIT_MIN, HLS_WAITING_MAX};
 
 /// The result of a request to the muxer.
@@ -123,6 +124,16 @@ impl Muxer {
         self.stream.path()
     }
 
+    /// Whether it makes the rendition with converted audio.
+    pub fn is_converted(&self) -> bool {
+        self.renditions.contains(&Rendition::Converted)
+    }
+
+    /// Its key among the node's muxers.
+    pub fn key(&self) -> MuxerKey {
+        MuxerKey { path: self.path().clone(), is_converted: self.is_converted() }
+    }
+
     /// The stream that it reads.
     pub const fn stream(&self) -> &Arc<Stream> {
         &self.stream
@@ -183,9 +194,13 @@ impl Muxer {
         now.since(Now::from_micros(self.last_request_micros.load(Ordering::Relaxed)))
     }
 
-    /// The multivariant playlist, once there is a segment.
-    pub async fn multivariant(&self) -> MuxerResponse<Arc<PlaylistTemplate>> {
+    /// The multivariant playlist, once there is a segment. `offers_aac` adds the converted rendition.
+    pub async fn multivariant(&self, offers_aac: bool) -> MuxerResponse<Arc<PlaylistTemplate>> {
         self.wait(|state| match state.is_ready {
+            true if offers_aac => {
+                let playlist = multivariant_playlist_with_aac(&state.window, &self.renditions, self.variant);
+                Some(MuxerResponse::Here(Arc::new(playlist)))
+            }
             true => Some(MuxerResponse::Here(state.multivariant.clone())),
             false => None,
         })

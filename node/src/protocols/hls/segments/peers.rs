@@ -12,8 +12,11 @@ use weft_cluster::ownership::NodeId;
 use weft_proto::hls::{MediaFile, Rendition, Segment, Variant, WindowSnapshot};
 use weft_proto::id::PathName;
 use weft_proto::wire::window::{
-    HlsRequest, SegmentRequest, WindowRequest, decode_segment, decode_window, file_request, variant_number,
+    CONVERTED_VARIANT, HlsRequest, SegmentRequest, WindowRequest, decode_segment, decode_window, file_request,
+    variant_number,
 };
+
+use super::MuxerKey;
 
 /// Timeout for fetching the other nodes' windows. On a healthy network it takes milliseconds.
 const WINDOW_TIMEOUT: Duration = Duration::from_millis(500);
@@ -39,7 +42,8 @@ const HEAD_BYTES_MAX: usize = 1 << 20;
 pub(super) struct PeerClient {
     fabric: Fabric,
     path: PathName,
-    variant: Variant,
+    /// The number that selects the same muxer on another node.
+    variant: u8,
     segment_bytes_max: usize,
 }
 
@@ -50,13 +54,19 @@ pub(super) struct PeerWindow {
 }
 
 impl PeerClient {
-    pub(super) const fn new(fabric: Fabric, path: PathName, variant: Variant, segment_bytes_max: usize) -> Self {
-        Self { fabric, path, variant, segment_bytes_max }
+    pub(super) fn new(fabric: Fabric, key: &MuxerKey, variant: Variant, segment_bytes_max: usize) -> Self {
+        let variant = variant_number(variant) | if key.is_converted { CONVERTED_VARIANT } else { 0 };
+        Self { fabric, path: key.path.clone(), variant, segment_bytes_max }
+    }
+
+    /// Whether a request with this variant number is for the same muxer.
+    pub(super) const fn has_variant(&self, number: u8) -> bool {
+        self.variant == number
     }
 
     /// Returns the most advanced window among the other nodes. The path's owner starts a muxer if it has none.
     pub(super) async fn window(&self) -> Option<PeerWindow> {
-        let (path, variant) = (self.path.clone(), variant_number(self.variant));
+        let (path, variant) = (self.path.clone(), self.variant);
         let request = HlsRequest::Window(WindowRequest { path, variant, begin: true }).encode();
         let ask = |node| self.fabric.ask(node, request.clone(), WINDOW_TIMEOUT, WINDOW_BYTES_MAX);
         let responses = join_all(self.others().into_iter().map(ask)).await;
@@ -66,6 +76,8 @@ impl PeerClient {
             let last = snapshot.segments.last()?;
             Some((last.mark.number, snapshot.segments.len()))
         };
+        let is_converted = variant & CONVERTED_VARIANT != 0;
+        let windows = windows.filter(|(renditions, _)| renditions.contains(&Rendition::Converted) == is_converted);
         let best = windows.max_by_key(|(_, snapshot)| reach(snapshot));
         best.map(|(renditions, snapshot)| PeerWindow { renditions, snapshot })
     }
@@ -121,7 +133,7 @@ impl PeerClient {
     }
 
     fn segment_request(&self, number: u64) -> Vec<u8> {
-        let (path, variant) = (self.path.clone(), variant_number(self.variant));
+        let (path, variant) = (self.path.clone(), self.variant);
         HlsRequest::Segment(SegmentRequest { path, variant, number }).encode()
     }
 

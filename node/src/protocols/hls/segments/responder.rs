@@ -7,17 +7,19 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::timeout;
-use weft_cluster::Fabric;
+
 use weft_cluster::relay::RequestHandler;
 use weft_proto::hls::MediaFile;
 use weft_proto::id::PathName;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::window::{
-    FileRequest, HlsRequest, SegmentRequest, WindowRequest, encode_segment, encode_window, variant_number,
+    AudioRequest, CONVERTED_VARIANT, FileRequest, HlsRequest, SegmentRequest, WindowRequest, encode_segment,
+    encode_window,
 };
 
-use super::{Muxer, Muxers};
+use super::{Muxer, MuxerKey, Muxers, converted};
 use crate::io::worker::Worker;
+use crate::media::convert;
 
 /// Maximum request size. A request holds a path and a file name.
 const REQUEST_BYTES_MAX: usize = 16 << 10;
@@ -28,13 +30,12 @@ const SEGMENT_WAIT: Duration = Duration::from_millis(300);
 /// Serves a node's windows, segments and files to other nodes.
 pub struct WindowResponder {
     muxers: Arc<Muxers>,
-    fabric: Fabric,
 }
 
 impl WindowResponder {
     /// Creates a responder that serves from `muxers`.
-    pub const fn new(muxers: Arc<Muxers>, fabric: Fabric) -> Self {
-        Self { muxers, fabric }
+    pub const fn new(muxers: Arc<Muxers>) -> Self {
+        Self { muxers }
     }
 }
 
@@ -44,13 +45,15 @@ impl RequestHandler for WindowResponder {
     }
 
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
-        let (muxers, fabric) = (self.muxers.clone(), self.fabric.clone());
+        let muxers = self.muxers.clone();
         async move {
             let frame = WireFrame::read(question, REQUEST_BYTES_MAX).ok()?;
             match HlsRequest::decode(&frame).ok()?? {
-                HlsRequest::Window(request) => window(&muxers, &fabric, request).await,
-                HlsRequest::Segment(request) => segment(&muxers, &fabric, &request).await,
+                HlsRequest::Window(request) => window(&muxers, request).await,
+                HlsRequest::Segment(request) => segment(&muxers, &request).await,
                 HlsRequest::File(request) => file(&muxers, &request),
+                HlsRequest::Audio(request) => audio(&muxers, &request).await,
+                HlsRequest::CanConvert(()) => convert::IS_BUILT_IN.then(Vec::new),
             }
         }
         .boxed_local()
@@ -58,38 +61,48 @@ impl RequestHandler for WindowResponder {
 }
 
 /// Returns the path's muxer, starting one if this node owns the path.
-async fn muxer_of(muxers: &Arc<Muxers>, fabric: &Fabric, path: &PathName) -> Option<Arc<Muxer>> {
-    if let Some(muxer) = muxers.find(path) {
+async fn muxer_of(muxers: &Arc<Muxers>, key: &MuxerKey) -> Option<Arc<Muxer>> {
+    if let Some(muxer) = muxers.find(key) {
         return Some(muxer);
     }
-    if !fabric.is_published_here(path) {
+    if !muxers.services.fabric.is_published_here(&key.path) {
         return None;
     }
-    let muxer = muxers.open(fabric, &Worker::current()?, path).await.ok()?;
+    let muxer = muxers.open(&Worker::current()?, key).await.ok()?;
     muxer.touch();
     Some(muxer)
 }
 
-async fn window(muxers: &Arc<Muxers>, fabric: &Fabric, request: WindowRequest) -> Option<Vec<Bytes>> {
+fn key_of(path: &PathName, variant: u8) -> MuxerKey {
+    MuxerKey { path: path.clone(), is_converted: variant & CONVERTED_VARIANT != 0 }
+}
+
+async fn window(muxers: &Arc<Muxers>, request: WindowRequest) -> Option<Vec<Bytes>> {
     let WindowRequest { path, variant, begin } = request;
     let muxer = match begin {
-        true => muxer_of(muxers, fabric, &path).await?,
-        false => muxers.find(&path)?,
+        true => muxer_of(muxers, &key_of(&path, variant)).await?,
+        false => muxers.find(&key_of(&path, variant))?,
     };
     // The log's backlog yields segments immediately. Without a backlog there is nothing to report yet.
     let _ = timeout(SEGMENT_WAIT, muxer.settled()).await;
-    let snapshot = muxer.snapshot().filter(|_| variant == variant_number(muxer.variant()))?;
+    let snapshot = muxer.snapshot().filter(|_| muxer.peers.has_variant(variant))?;
     Some(vec![encode_window(muxer.renditions(), &snapshot).into()])
 }
 
-async fn segment(muxers: &Arc<Muxers>, fabric: &Fabric, request: &SegmentRequest) -> Option<Vec<Bytes>> {
-    let muxer = muxer_of(muxers, fabric, &request.path).await;
-    let muxer = muxer.filter(|muxer| request.variant == variant_number(muxer.variant()))?;
+async fn segment(muxers: &Arc<Muxers>, request: &SegmentRequest) -> Option<Vec<Bytes>> {
+    let muxer = muxer_of(muxers, &key_of(&request.path, request.variant)).await;
+    let muxer = muxer.filter(|muxer| muxer.peers.has_variant(request.variant))?;
     let _ = timeout(SEGMENT_WAIT, muxer.complete(request.number)).await;
     muxer.with_segment(request.number, encode_segment)
 }
 
 fn file(muxers: &Muxers, request: &FileRequest) -> Option<Vec<Bytes>> {
-    let muxer: Arc<Muxer> = muxers.find(&request.path)?;
-    muxer.file_here(&MediaFile::parse(&request.name)?)
+    let file = MediaFile::parse(&request.name)?;
+    muxers.find(&MuxerKey::of(&request.path, file.rendition))?.file_here(&file)
+}
+
+async fn audio(muxers: &Muxers, request: &AudioRequest) -> Option<Vec<Bytes>> {
+    let stream = muxers.services.fabric.stream(&request.path).filter(|_| convert::IS_BUILT_IN)?;
+    let (audio, _) = converted::convert(&muxers.services, &stream, request).await?;
+    Some(vec![audio.to_bytes().into()])
 }

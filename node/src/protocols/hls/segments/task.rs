@@ -11,10 +11,11 @@ use tracing::{info, warn};
 use weft_cluster::path::EndReason;
 use weft_cluster::stream::Entry;
 use weft_cluster::{Clock, Subscription};
-use weft_proto::hls::{Segmenter, SegmenterInput};
+use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput};
 use weft_proto::media::Marks;
 use weft_proto::media::marks::Zero;
 
+use super::converted::AudioMerger;
 use super::{Muxer, MuxerConfig, Muxers};
 use crate::io::worker::{ReaderWaker, Worker};
 
@@ -23,6 +24,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long viewers wait for the segments that other nodes list. After that, missing ones are listed as gaps.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// With `hlsAlwaysRemux`, how long a muxer that only some viewers need runs without requests.
+const SECONDARY_IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// Runs until the stream ends or the muxer is idle.
 pub(super) async fn run(
@@ -34,12 +38,15 @@ pub(super) async fn run(
     clock: Clock,
 ) {
     let mut segmenter = Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max);
+    let new_merger = || AudioMerger::new(muxers.services.clone(), muxer.stream().clone());
+    let mut merger = muxer.is_converted().then(new_merger);
     let waker = ReaderWaker::new();
     let _waker_registration = worker.listen(subscription.key(), &waker);
     let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
     let begun = clock.now();
     let (why, rests) = loop {
-        feed(&muxer, &mut subscription, &mut segmenter, muxers.uses_capture_time(muxer.path())).await;
+        let uses_capture_time = muxers.uses_capture_time(muxer.path());
+        feed(&muxer, &mut subscription, (&mut segmenter, &mut merger), uses_capture_time).await;
         if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
             muxer.settle();
         }
@@ -52,8 +59,8 @@ pub(super) async fn run(
         if let Some(reason) = subscription.ended() {
             break (reason.as_str(), reason == EndReason::PublisherGone);
         }
-        let idle = |limit| muxer.idle(clock.now()) > limit;
-        if !muxers.runs_always() && config.close_after.is_some_and(idle) {
+        let is_idle = muxer.idle(clock.now()) > config.close_after.unwrap_or(SECONDARY_IDLE_MAX);
+        if is_idle && !(muxers.runs_always() && muxers.is_primary(&muxer)) {
             break ("no more requests", false);
         }
         let _ = tokio::time::timeout(
@@ -63,6 +70,9 @@ pub(super) async fn run(
         .await;
     };
     let mut cuts = Vec::new();
+    if let Some(merger) = &mut merger {
+        merger.finish(&mut segmenter, &mut cuts);
+    }
     segmenter.finish(&mut cuts);
     muxer.take(cuts, 0);
     muxer.end();
@@ -86,7 +96,12 @@ fn once<F: Future<Output = ()> + 'static>(
 }
 
 /// Drains the log in batches, yielding to the worker's other sessions in between.
-async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Segmenter, uses_capture_time: bool) {
+async fn feed(
+    muxer: &Muxer,
+    subscription: &mut Subscription,
+    (segmenter, merger): (&mut Segmenter, &mut Option<AudioMerger>),
+    uses_capture_time: bool,
+) {
     let (mut batch, mut cuts) = (Vec::new(), Vec::new());
     loop {
         let state = subscription.read(&mut batch);
@@ -95,27 +110,44 @@ async fn feed(muxer: &Muxer, subscription: &mut Subscription, segmenter: &mut Se
             warn!(path = %muxer.path(), units = skipped, "HLS muxer was too slow, a segment becomes a gap");
             muxer.lose(skipped);
             segmenter.lost(&mut cuts);
+            merger.iter_mut().for_each(AudioMerger::discard);
         }
-        for delivery in batch.drain(..) {
-            let entry = &*delivery.entry;
-            if entry.missed {
-                segmenter.missed(entry.position.epoch, &mut cuts);
+        let entries = batch.drain(..).map(|delivery| delivery.entry);
+        match merger {
+            Some(merger) => {
+                merger.uses_capture_time = uses_capture_time;
+                Box::pin(merger.push(entries, segmenter, &mut cuts)).await;
             }
-            let piece = SegmenterInput {
-                epoch: entry.position.epoch,
-                unit: &entry.unit,
-                dts_micros: entry.dts_micros,
-                marks: if uses_capture_time { dated_by_publisher(entry) } else { entry.marks },
-                tracks: &entry.tracks,
-            };
-            segmenter.set_publication(entry.publication);
-            segmenter.push(&piece, &mut cuts);
+            None => entries.for_each(|entry| {
+                let input = input_of(&entry, uses_capture_time, segmenter, &mut cuts);
+                segmenter.push(&input, &mut cuts);
+            }),
         }
         muxer.take(std::mem::take(&mut cuts), segmenter.held());
         if !state.more {
             return;
         }
         tokio::task::yield_now().await;
+    }
+}
+
+/// Tells the segmenter what precedes an entry, and returns the entry as its input.
+pub(super) fn input_of<'a>(
+    entry: &'a Entry,
+    uses_capture_time: bool,
+    segmenter: &mut Segmenter,
+    cuts: &mut Vec<SegmenterEvent>,
+) -> SegmenterInput<'a> {
+    if entry.missed {
+        segmenter.missed(entry.position.epoch, cuts);
+    }
+    segmenter.set_publication(entry.publication);
+    SegmenterInput {
+        epoch: entry.position.epoch,
+        unit: &entry.unit,
+        dts_micros: entry.dts_micros,
+        marks: if uses_capture_time { dated_by_publisher(entry) } else { entry.marks },
+        tracks: &entry.tracks,
     }
 }
 
