@@ -13,7 +13,7 @@ use weft_tests::urls::Urls;
 use weft_tests::{tools, wait};
 
 use super::RTSP;
-use super::browsers::{VP8, hear, publish_all, two_nodes};
+use super::browsers::{PATHS, VP8, hear, publish_path, two_nodes};
 
 /// Reads a stream until it is dropped.
 fn read(url: &str) -> Process {
@@ -22,14 +22,14 @@ fn read(url: &str) -> Process {
     Process::start("ffmpeg", ffmpeg)
 }
 
-/// `WEFT_SECONDS` sets the time between the two rounds.
+/// `WEFT_SECONDS` sets the time between the two rounds. Firefox needs a sound device, such as PulseAudio's null sink.
 #[test]
 #[ignore = "takes twelve minutes"]
 fn clicks_stay_with_their_flashes() {
     let seconds = std::env::var("WEFT_SECONDS").map_or(600, |value| value.parse().expect("a number"));
     let _limit = Deadline::seconds(seconds + 900);
     let cluster = two_nodes();
-    let (_publishers, pages) = publish_all(&cluster);
+    let (_publishers, pages): (Vec<_>, Vec<_>) = PATHS.iter().map(|path| publish_path(&cluster, path)).unzip();
     let other = &cluster.nodes[1];
     // The same signal without conversion shows the share of the browser.
     let _opus = signal::publish(&format!("{VP8} -c:a libopus -ar 48000 {RTSP}"), 2, &cluster.nodes[0].rtsp("opus"));
@@ -48,7 +48,7 @@ fn clicks_stay_with_their_flashes() {
             heard.assert_true(url);
         }
         let chromium = pages.iter().chain([&control]).map(|page| ("Chromium", page));
-        for (name, page) in chromium.chain([("Firefox", &pages[1]), ("Firefox", &control)]) {
+        for (name, page) in chromium.chain([&pages[0], &pages[1], &control].map(|page| ("Firefox", page))) {
             let open = if name == "Firefox" { Browser::open_firefox } else { Browser::open_webrtc };
             let browser = open(Role::Listen, page, &screenshot("converted-audio"));
             browser.wait_for("ten clicks", 90, |state| state["heard"]["clicks"].as_u64() >= Some(10));
