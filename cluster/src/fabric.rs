@@ -5,6 +5,7 @@ mod claiming_test;
 mod description;
 mod drain;
 mod ownership_events;
+mod peek;
 mod relays;
 mod samples;
 #[cfg(test)]

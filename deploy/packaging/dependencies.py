@@ -19,6 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 LICENCE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 SOURCE_SUFFIXES = {".rs", ".c", ".h", ".go", ".py", ".sh", ".toml", ".json", ".yml"}
 RULE = "=" * 79
+IJG_CREDIT = "This software is based in part on the work of the Independent JPEG Group."
 
 Crate = dict[str, Any]
 
@@ -58,8 +59,10 @@ def licence_texts(crate: Crate) -> list[str]:
     choices = expression(crate).split(" OR ")
     if "Apache-2.0" in choices:
         return [(ROOT / "LICENSE-APACHE").read_text()]
+    authors = ", ".join(crate["authors"]) or f"the authors of {crate['name']}"
+    if "BSD-2-Clause" in choices:
+        return [f"Copyright (c) {authors}\n\n{Path(__file__).with_name('BSD-2-Clause.txt').read_text()}"]
     if "MIT" in choices:
-        authors = ", ".join(crate["authors"]) or f"the authors of {crate['name']}"
         terms = (ROOT / "LICENSE-MIT").read_text().partition("Permission is hereby")
         return [f"Copyright (c) {authors}\n\n{terms[1]}{terms[2]}"]
     sys.exit(f"{label(crate)} has no licence file, and its licence ({crate['license']}) has no standard text here")
@@ -83,7 +86,7 @@ def licences(crates: list[Crate], target: str) -> str:
     for name, text in runtime_texts(target).items():
         users[text.strip()].add(name)
     sections = ["\n".join([RULE, *sorted(names), RULE, "", text, ""]) for text, names in users.items()]
-    return "\n".join(["Weft contains the following software, under the licences shown.\n", *sections])
+    return "\n".join(["Weft contains the following software, under the licences shown.", f"{IJG_CREDIT}\n", *sections])
 
 
 def component(crate: Crate, checksums: dict[str, str]) -> dict[str, Any]:

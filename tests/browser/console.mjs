@@ -82,7 +82,9 @@ const steps = {
     await sees('.pager', '1–50 of 1,00');
     await press('button', 'Next');
     await sees('.pager', '51–100');
-    assert.equal(await page.$$eval('tbody tr', (rows) => rows.length), 50);
+    assert.equal(await page.$$eval('.tile', (tiles) => tiles.length), 50);
+    await press('button', 'Table');
+    await until(() => document.querySelectorAll('tbody tr').length === 50);
   },
   async 'search 1,000 paths'() {
     await search('777');

@@ -5,6 +5,7 @@ mod cursor;
 mod entry;
 mod log;
 mod relayed;
+mod retained;
 mod splice;
 mod start;
 #[cfg(test)]

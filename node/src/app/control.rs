@@ -24,6 +24,7 @@ use crate::base::limits::HALF_OPEN_API_ADDRESS_MAX;
 use crate::base::sys::{self, machine};
 use crate::config::Config;
 use crate::io::worker::admission::Admission;
+use crate::media::snapshot::Snapshots;
 use crate::recording::record::Archive;
 use crate::serve::http::{self, HttpHandler, HttpOptions};
 use crate::serve::server::{Generation, ServerError, Sockets};
@@ -42,6 +43,7 @@ pub(super) struct ApiBackends {
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
     pub(super) auth: Arc<AuthManager>,
     pub(super) recordings: Archive,
+    pub(super) snapshots: Arc<Snapshots>,
 }
 
 /// The API, serving on the control thread.
@@ -149,6 +151,7 @@ fn serve(
         others: Some(answers.others.clone()),
         fabric: Some(answers.node.fabric.clone()),
         recordings: Some(answers.recordings.clone()),
+        snapshots: answers.snapshots.clone(),
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),

@@ -66,6 +66,7 @@ fn services(config: &Config) -> Arc<Services> {
         admission: Arc::default(),
         faults: None,
         probes: HealthProbes::default(),
+        snapshots: Arc::default(),
         capacity: NodeCapacity::default(),
     })
 }

@@ -20,6 +20,7 @@ use super::offers::{OfferRequest, SourceOffers};
 use crate::admin::acme::{AcmeQuery, AcmeState};
 use crate::admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
 use crate::hooks::Hooks;
+use crate::media::snapshot::SnapshotQuery;
 use crate::serve::server::PeerResponder;
 
 /// Any query. Only the inner value is on the wire, so the inner names must be unique.
@@ -35,6 +36,7 @@ enum PeerQuery {
     Offer(OfferRequest),
     Move(MoveQuery),
     Rebalance(RebalanceRequest),
+    Snapshot(SnapshotQuery),
 }
 
 impl PeerQuery {
@@ -49,6 +51,8 @@ impl PeerQuery {
             Self::Console(_) | Self::History(_) | Self::Auth(AuthPeerRequest::AuthCounters) | Self::Offer(_) => {
                 Some(self)
             }
+            // An edge may read any stream.
+            Self::Snapshot(_) => Some(self),
             // The owner checks that the edge may pull the source.
             Self::Move(MoveQuery::SuspendSource { .. } | MoveQuery::ResumeSource { .. }) => Some(self),
             Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => None,
@@ -99,6 +103,7 @@ pub(super) fn answer(
     cluster: &Cluster,
 ) {
     let (source, auth, balance) = (backends.node.clone(), backends.auth.clone(), backends.balance.clone());
+    let (snapshots, fabric) = (backends.snapshots.clone(), backends.node.fabric.clone());
     let (mut queries, cluster) = (cluster.queries(), cluster.clone());
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -122,6 +127,10 @@ pub(super) fn answer(
                 }
                 Some(PeerQuery::Rebalance(request)) => {
                     reply_later(balance.rebalancer.clone().answer(request), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Snapshot(query)) => {
+                    reply_later(snapshots.clone().answer(fabric.clone(), query), inquiry);
                     continue;
                 }
                 Some(PeerQuery::Api(request)) => api::answer(&*source, request).await,

@@ -130,7 +130,9 @@ impl Node {
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
             recordings,
+            snapshots: services.snapshots.clone(),
         };
+        services.snapshots.clone().start(&cluster);
         let console = super::console::start(&answers, &fabric);
         let (hooks, responders) = (services.hooks.clone(), servers.iter().map(RunningServer::peer_responder).collect());
         peer_queries::answer(&answers, console.clone(), acme.state(), hooks, offers, responders, &cluster);
@@ -218,6 +220,7 @@ fn start_services(
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
+        snapshots: Arc::default(),
         capacity: NodeCapacity::default(),
     };
     (Arc::new(services), auth)

@@ -211,6 +211,28 @@ pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
 /// Plain MP4 headers being built at once. Further ones are queued.
 pub const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
 
+/// Coded pixels in a frame that is decoded for a snapshot. The decoder then needs up to 200 MB.
+pub const SNAPSHOT_PIXELS_MAX: usize = 4096 * 4096;
+
+/// Width and height of such a frame, and of a snapshot.
+pub const SNAPSHOT_SIDE_MAX: usize = 8192;
+
+/// Time after which no further slice of a keyframe is decoded. A crafted frame can repeat its slices a thousand times.
+pub const SNAPSHOT_DECODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Snapshots that are made at once, one thread each, and on no more than half of the cores. Further ones are queued.
+pub const SNAPSHOT_THREADS_MAX: usize = 4;
+
+/// Concurrent requests for snapshots from their paths' owners, with a response of up to 4 MB each. Further ones are
+/// queued.
+pub const SNAPSHOT_QUERIES_MAX: usize = 16;
+
+/// Queued requests for snapshots; more get 503.
+pub const SNAPSHOT_WAITING_MAX: usize = 1024;
+
+/// Decoded keyframes and finished snapshots that are kept: 20 frames of 1080p. The least recently used are dropped.
+pub const SNAPSHOT_CACHE_BYTES_MAX: usize = 64 << 20;
+
 /// Open event streams of the console on one node; more get 503. Each holds one frame.
 pub const CONSOLE_VIEWERS_MAX: usize = 32;
 

@@ -4,4 +4,5 @@ pub mod egress;
 pub mod filler;
 pub mod ingress;
 pub mod inspect;
+pub mod snapshot;
 pub mod srtp;

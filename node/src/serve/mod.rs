@@ -4,3 +4,4 @@ pub mod http;
 pub mod pull;
 pub mod server;
 pub mod session;
+pub mod snapshot;

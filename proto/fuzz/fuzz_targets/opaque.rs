@@ -5,8 +5,8 @@ use arbitrary::Arbitrary;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::media::*;
-use weft_proto::mp4::{TrackRun, durations, fragment, init};
-use weft_proto::opaque::OpaqueAssembler;
+use weft_proto::mp4::{TrackRun, durations, fragment, init, still};
+use weft_proto::opaque::{OpaqueAssembler, newest_keyframe};
 use weft_proto::time::ClockRate;
 
 #[derive(Arbitrary, Debug)]
@@ -36,7 +36,7 @@ fn run(input: Input) {
         clock_rate: ClockRate::new(48_000).expect("not zero"),
     };
     let Some(mut assembler) = OpaqueAssembler::new(&track) else { return };
-    let (mut dts, mut whole) = (0, Vec::new());
+    let (mut dts, mut whole, mut payloads) = (0, Vec::new(), Vec::new());
     for (step, marker, payload) in input.units {
         dts += i64::from(step);
         let unit = Unit {
@@ -50,6 +50,10 @@ fn run(input: Input) {
             payload: Payload::single(Bytes::from(payload)),
         };
         assembler.push(&unit, |unit| whole.push(unit));
+        payloads.push(unit);
+    }
+    if let Some(keyframe) = newest_keyframe(&track, &payloads.iter().collect::<Vec<_>>()) {
+        still(&keyframe.track, &keyframe.unit);
     }
     assert!(whole.iter().all(|unit| !unit.payload.is_empty()));
     let known = assembler.track(&track);

@@ -26,25 +26,48 @@ impl DynamicRange {
     }
 }
 
+/// How decoded samples are meant to be shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PixelFormat {
+    /// The width and height of a pixel, if specified. Neither is zero.
+    pub aspect: Option<(u16, u16)>,
+    /// Samples use all values, rather than 16 to 235 at 8 bits.
+    pub is_full_range: bool,
+    /// `matrix_coefficients` (ITU-T H.273 table 4), if present.
+    pub matrix: Option<u8>,
+}
+
+/// The pixel aspect ratios for `aspect_ratio_idc` 1 to 16 (ITU-T H.264 table E-1).
+#[rustfmt::skip]
+const ASPECTS: [(u16, u16); 16] = [
+    (1, 1), (12, 11), (10, 11), (16, 11), (40, 33), (24, 11), (20, 11), (32, 11),
+    (80, 33), (18, 11), (15, 11), (64, 33), (160, 99), (4, 3), (3, 2), (2, 1),
+];
+
 /// Reads the aspect ratio, overscan, colour and chroma location fields (ITU-T H.264 section E.1.1, H.265 E.2.1).
-pub(super) fn read_range(bits: &mut BitReader<'_>) -> Result<DynamicRange, BitstreamError> {
+pub(super) fn read(bits: &mut BitReader<'_>) -> Result<(DynamicRange, PixelFormat), BitstreamError> {
     const EXTENDED_SAR: u32 = 255;
-    let mut range = DynamicRange::default();
-    if bits.flag()? && bits.bits(8)? == EXTENDED_SAR {
-        bits.skip(32)?;
+    let (mut range, mut pixels) = (DynamicRange::default(), PixelFormat::default());
+    if bits.flag()? {
+        pixels.aspect = match bits.bits(8)? {
+            EXTENDED_SAR => Some((bits.bits(16)? as u16, bits.bits(16)? as u16)).filter(|(a, b)| *a > 0 && *b > 0),
+            number => ASPECTS.get((number as usize).wrapping_sub(1)).copied(),
+        };
     }
     if bits.flag()? {
         bits.skip(1)?;
     }
     if bits.flag()? {
-        bits.skip(4)?;
+        bits.skip(3)?;
+        pixels.is_full_range = bits.flag()?;
         if bits.flag()? {
-            let [_primaries, transfer, _matrix] = [bits.bits(8)?, bits.bits(8)?, bits.bits(8)?];
+            let [_primaries, transfer, matrix] = [bits.bits(8)?, bits.bits(8)?, bits.bits(8)?];
             range = DynamicRange::of_transfer(transfer);
+            pixels.matrix = Some(matrix as u8);
         }
     }
     if bits.flag()? {
         skip_ue(bits, 2)?;
     }
-    Ok(range)
+    Ok((range, pixels))
 }

@@ -29,7 +29,7 @@ pub mod vp8;
 pub mod vp9;
 
 pub use captions::Captions;
-pub use display::DynamicRange;
+pub use display::{DynamicRange, PixelFormat};
 pub use dts::DtsEstimator;
 pub use elementary::{ElementaryStream, ElementaryUnit};
 pub use inspect::{InspectedUnit, Inspector};

@@ -17,6 +17,7 @@ mod read;
 mod recorded;
 mod remux;
 mod sample;
+mod still;
 
 pub use codecs::rfc6381;
 pub use durations::{durations, natural_duration};
@@ -26,6 +27,7 @@ pub use init::{TrackEntry, init, init_of};
 pub use read::{BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
 pub use recorded::{SegmentLink, duration_field, segment_header};
 pub use remux::{file_head, fragment_head};
+pub use still::still;
 
 #[cfg(test)]
 mod tests;

@@ -102,7 +102,7 @@ impl JpegDepacketizer {
 }
 
 /// Whether the track is M-JPEG.
-pub(super) fn is_jpeg(opaque: &OpaqueConfig) -> bool {
+pub fn is_jpeg(opaque: &OpaqueConfig) -> bool {
     opaque.label == LABEL
 }
 

@@ -6,10 +6,13 @@
 mod collector;
 mod huffman;
 mod jpeg;
+mod keyframe;
 mod latm;
 mod video;
 
 pub use collector::PayloadCollector;
+pub use jpeg::is_jpeg;
+pub use keyframe::{AssembledKeyframe, newest_keyframe};
 pub use latm::codec;
 pub use video::{MpegVideoInfo, is_picture, picture, put_frame};
 pub(crate) use video::{begins_keyframe, with_config};

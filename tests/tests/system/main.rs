@@ -14,6 +14,7 @@ mod limits;
 mod metrics;
 mod operations;
 mod recording;
+mod snapshots;
 mod sources;
 mod srt;
 mod streams;

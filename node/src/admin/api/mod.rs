@@ -31,6 +31,7 @@ mod revisions;
 mod rows;
 mod secrets_guard;
 mod shapes;
+mod snapshot;
 mod source;
 mod startup;
 #[cfg(test)]
@@ -55,6 +56,7 @@ use self::openapi::{Routes, Schema, get};
 use crate::auth::{AuthManager, Authenticator};
 use crate::base::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOUT, HTTP_LARGE_BODIES_MAX};
 use crate::config::network::IpRange;
+use crate::media::snapshot::Snapshots;
 use crate::recording::record::Archive;
 
 pub use aggregate::PeerNodes;
@@ -103,8 +105,10 @@ pub struct RouterOptions {
     pub console: Option<Arc<Console>>,
     /// The peers whose data is merged into responses. Without them, responses cover only this node.
     pub others: Option<Arc<dyn PeerNodes>>,
-    /// Enables `/cluster/inspect`.
+    /// Enables `/cluster/inspect` and `/cluster/snapshot`.
     pub fabric: Option<weft_cluster::Fabric>,
+    /// Makes the images of `/cluster/snapshot`.
+    pub snapshots: Arc<Snapshots>,
     /// Enables `/v3/recordings`.
     pub recordings: Option<Archive>,
     /// Enables `/cluster/faults`.
@@ -134,6 +138,7 @@ impl Default for RouterOptions {
             console: None,
             others: None,
             fabric: None,
+            snapshots: Arc::default(),
             recordings: None,
             faults: None,
             listeners: Vec::new(),
@@ -151,6 +156,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
         .merge(access.balance.map(balance::routes).unwrap_or_default())
+        .merge(access.fabric.clone().map(|fabric| snapshot::routes(fabric, access.snapshots)).unwrap_or_default())
         .merge(access.fabric.map(|fabric| inspect::routes(fabric, aggregator)).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
         .merge(access.recordings.map(recordings::routes).unwrap_or_default())

@@ -13,7 +13,7 @@ use axum::http::{HeaderMap, Method, Request};
 
 use super::server::HlsServer;
 use crate::auth::web::LoginPrompt;
-use crate::serve::http;
+use crate::serve::{http, snapshot};
 
 /// The client, target and relevant headers of a request.
 pub(super) struct RequestHead {
@@ -31,6 +31,7 @@ pub(super) struct RequestHead {
     pub(super) login_prompt: LoginPrompt,
     pub(super) user_agent: Option<Box<str>>,
     pub(super) origin: Option<HeaderValue>,
+    pub(super) if_none_match: Option<Box<str>>,
     /// The session token from the cookie.
     pub(super) cookie: Option<Box<str>>,
     /// The client returned the probe cookie.
@@ -58,6 +59,7 @@ impl RequestHead {
             login_prompt: LoginPrompt::of(headers),
             user_agent: text(headers, &USER_AGENT),
             origin: headers.get(ORIGIN).and_then(|origin| HeaderValue::from_bytes(origin.as_bytes()).ok()),
+            if_none_match: snapshot::if_none_match(headers),
             cookie: cookie(headers, "hlsSession").map(Box::from),
             keeps_cookies: cookie(headers, "cookieCheck").is_some(),
             preflight: headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD),

@@ -14,6 +14,7 @@ mod respond;
 mod segments;
 mod server;
 mod session;
+mod snapshot;
 mod source;
 mod token;
 mod token_key;

@@ -23,6 +23,7 @@ use super::viewer::shown_query;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::serve::http::{self, Body};
 use crate::serve::session::capacity::{NewViewer, is_redirected};
+use crate::serve::snapshot::SnapshotFile;
 
 /// The requested resource.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,6 +34,7 @@ enum Route {
     Page(PathName),
     /// The page's script.
     Script(PathName),
+    Snapshot(PathName, SnapshotFile),
     Multivariant(PathName),
     Playlist(PathName, Rendition),
     File(PathName, MediaFile),
@@ -80,6 +82,7 @@ impl Route {
         match file {
             "index.m3u8" => name(folder).map(Self::Multivariant),
             "player.js" => name(folder).map(Self::Script),
+            _ if let Some(file) = SnapshotFile::parse(file) => Ok(Self::Snapshot(name(folder)?, file)),
             _ => match file.rsplit_once('.') {
                 Some((stem, "m3u8")) => {
                     let rendition = stem.strip_suffix("_stream").and_then(|stream| stream.parse().ok());
@@ -120,6 +123,7 @@ impl RequestHead {
                 permit => permit.map(|_| page::page()),
             },
             Route::Script(_) => Ok(page::script()),
+            Route::Snapshot(path, file) => Box::pin(self.snapshot(server, &path, file)).await,
             // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {
                 let response = Box::pin(self.multivariant(local_server, path.clone())).await;
@@ -295,6 +299,9 @@ mod tests {
             ("/cam/front/", Route::Page(name("cam/front"))),
             ("/cam/front/index.m3u8", Route::Multivariant(name("cam/front"))),
             ("/cam/player.js", Route::Script(name("cam"))),
+            ("/cam/snapshot.mp4", Route::Snapshot(name("cam"), SnapshotFile::Mp4)),
+            ("/cam/snapshot.jpg/", Route::Page(name("cam/snapshot.jpg"))),
+            ("/cam/snapshot.jpg/snapshot.jpg", Route::Snapshot(name("cam/snapshot.jpg"), SnapshotFile::Jpeg)),
             ("/cam/main_stream.m3u8", Route::Playlist(name("cam"), Rendition::Main)),
             ("/a/b/audio2_stream.m3u8", Route::Playlist(name("a/b"), Rendition::Audio(1))),
         ] {

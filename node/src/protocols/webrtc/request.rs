@@ -29,6 +29,7 @@ use crate::io::telemetry::refusals::RefusedClient;
 use crate::serve::http::{self, Body};
 use crate::serve::session::capacity::{NewViewer, is_redirected, without_mark};
 use crate::serve::session::permit::{Permit, PermitRequest, Refusal, Role};
+use crate::serve::snapshot::{self, SnapshotFile};
 
 const SDP: &str = "application/sdp";
 
@@ -43,6 +44,8 @@ enum Route {
     Publisher(PathName),
     /// A script.
     Script(Role),
+    /// A snapshot, which is the poster of the player page.
+    Snapshot(PathName, SnapshotFile),
     /// The WHIP or WHEP endpoint.
     Endpoint(PathName, Role),
     /// A session.
@@ -69,6 +72,7 @@ pub(super) struct RequestHead {
     pub(super) id: Uuid,
     /// The ETag of the targeted ICE session.
     if_match: Option<String>,
+    if_none_match: Option<Box<str>>,
     pub(super) user_agent: String,
     /// The client accepts B-frames.
     pub(super) takes_reordered: bool,
@@ -115,6 +119,7 @@ impl Route {
             "whep" => return Ok(Self::Endpoint(name(folder)?, Role::Reader)),
             "whip" => return Ok(Self::Endpoint(name(folder)?, Role::Publisher)),
             "publish" => return Ok(Self::Publisher(name(folder)?)),
+            _ if let Some(file) = SnapshotFile::parse(last) => return Ok(Self::Snapshot(name(folder)?, file)),
             _ => {}
         }
         let role = match folder.rsplit('/').next() {
@@ -145,6 +150,7 @@ impl RequestHead {
             login_prompt: LoginPrompt::of(headers),
             id: Uuid::new_v4(),
             if_match: text(IF_MATCH),
+            if_none_match: snapshot::if_none_match(headers),
             user_agent: text(USER_AGENT).unwrap_or_default(),
             takes_reordered: headers.get(TAKES_REORDERED).is_some_and(|value| value == "1"),
             origin: headers.get(ORIGIN).cloned(),
@@ -186,6 +192,11 @@ impl RequestHead {
             },
             Route::Script(Role::Reader) if is_get => Ok(page::reader_script()),
             Route::Script(Role::Publisher) if is_get => Ok(page::publisher_script()),
+            Route::Snapshot(path, file) if is_get => {
+                let (server, etags) = (&local_server.server, self.if_none_match.as_deref());
+                let permit = self.permit(server, &path, Role::Reader).await?;
+                Ok(server.services.snapshot(permit, &self.query, file, etags).await?)
+            }
             Route::Bare if is_get => Ok(located(StatusCode::FOUND, &http::folder(&self.path, &self.query))),
             Route::Reader(path) if is_get => self.page(&local_server.server, &path, Role::Reader).await,
             Route::Publisher(path) if is_get => self.page(&local_server.server, &path, Role::Publisher).await,

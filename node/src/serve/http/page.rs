@@ -7,11 +7,14 @@ use super::Body;
 
 /// The content security policy: own scripts, inline styles, and connections to any host, for other cluster nodes.
 pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-inline'; connect-src *; \
-     media-src * blob:; img-src 'self' data:; base-uri 'none'; form-action 'none'";
+     media-src * blob:; img-src 'self' data: blob:; base-uri 'none'; form-action 'none'";
 
 /// The player UI and controls, included before each player's own scripts.
-pub const SCREEN: [&str; 3] =
-    [include_str!("page/ways.js"), include_str!("page/controls.js"), include_str!("page/screen.js")];
+pub const SCREEN: [&str; 3] = [
+    include_str!("page/ways.js"),
+    include_str!("page/controls.js"),
+    concat!(include_str!("page/poster.js"), include_str!("page/screen.js")),
+];
 
 /// Builds a page, replacing `{{style}}` with the common style sheet and `{{login}}` with the login form.
 pub fn page(html: &str) -> Body {

@@ -32,6 +32,7 @@ use crate::auth::Authenticator;
 use crate::config::Config;
 use crate::hooks::Hooks;
 use crate::io::worker::admission::Admission;
+use crate::media::snapshot::Snapshots;
 use crate::serve::http::HealthProbes;
 
 /// The node-wide services available to every protocol server and its sessions.
@@ -50,6 +51,8 @@ pub struct Services {
     pub faults: Option<Faults>,
     /// Answers load balancers on the HTTP ports.
     pub probes: HealthProbes,
+    /// Still images of streams.
+    pub snapshots: Arc<Snapshots>,
     /// The load that decides whether new viewers are accepted.
     pub capacity: capacity::NodeCapacity,
 }

@@ -106,6 +106,7 @@ impl TestNode {
             hooks,
             faults: None,
             probes: crate::serve::http::HealthProbes::default(),
+            snapshots: Arc::default(),
             capacity: super::capacity::NodeCapacity::default(),
         };
         Self { services: Arc::new(services), worker: Worker::start(0), backend }

@@ -2,7 +2,7 @@
 
 use crate::bits::BitReader;
 use crate::bitstream::nal::unescape;
-use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, display, skip_ue};
+use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, PixelFormat, display, skip_ue};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
 /// The SPS fields that Weft uses.
@@ -30,6 +30,8 @@ pub struct Sps {
     pub frame_rate: Option<FrameRate>,
     /// Dynamic range, from the VUI.
     pub range: DynamicRange,
+    /// Pixel shape and colour encoding, from the VUI.
+    pub pixels: PixelFormat,
     /// How many frames may precede a frame in decoding order and follow it in output order, if known.
     pub reorder_frames: Option<u8>,
 }
@@ -69,6 +71,7 @@ impl Sps {
             height,
             frame_rate: vui.frame_rate,
             range: vui.range,
+            pixels: vui.pixels,
             reorder_frames: if is_in_order(profile_idc, constraints, poc_type) { Some(0) } else { vui.reorder_frames },
         })
     }
@@ -194,6 +197,7 @@ fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), Bi
 struct Vui {
     frame_rate: Option<FrameRate>,
     range: DynamicRange,
+    pixels: PixelFormat,
     reorder_frames: Option<u8>,
 }
 
@@ -206,7 +210,7 @@ impl Vui {
     }
 
     fn fill(&mut self, bits: &mut BitReader<'_>) -> Result<(), BitstreamError> {
-        self.range = display::read_range(bits)?;
+        (self.range, self.pixels) = display::read(bits)?;
         if bits.flag()? {
             let (tick, scale) = (bits.bits(32)?, bits.bits(32)?);
             let _fixed = bits.flag()?;

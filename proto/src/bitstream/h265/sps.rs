@@ -2,7 +2,7 @@
 
 use crate::bits::{BitReader, EndOfBits};
 use crate::bitstream::nal::unescape;
-use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, display, skip_ue};
+use crate::bitstream::{BitstreamError, DynamicRange, FrameRate, PixelFormat, display, skip_ue};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 
 /// The SPS fields that Weft uses.
@@ -32,6 +32,8 @@ pub struct Sps {
     pub frame_rate: Option<FrameRate>,
     /// Dynamic range, from the VUI.
     pub range: DynamicRange,
+    /// Pixel shape and colour encoding, from the VUI.
+    pub pixels: PixelFormat,
 }
 
 /// The general part of `profile_tier_level` (section 7.3.3).
@@ -121,6 +123,7 @@ impl Sps {
             reorder_pictures,
             frame_rate: vui.frame_rate,
             range: vui.range,
+            pixels: vui.pixels,
         })
     }
 }
@@ -175,6 +178,7 @@ fn read_reorder(bits: &mut BitReader<'_>, sub_layers_minus1: u32) -> Result<u8, 
 struct Vui {
     frame_rate: Option<FrameRate>,
     range: DynamicRange,
+    pixels: PixelFormat,
 }
 
 impl Vui {
@@ -202,7 +206,7 @@ impl Vui {
         if !bits.flag()? {
             return Ok(());
         }
-        self.range = display::read_range(bits)?;
+        (self.range, self.pixels) = display::read(bits)?;
         bits.skip(3)?;
         if bits.flag()? {
             skip_ue(bits, 4)?;

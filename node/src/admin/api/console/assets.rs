@@ -18,12 +18,12 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files!(
     "index.html" "icon.svg" "base.css" "views.css" "actions.js" "api.js" "charts.js" "configuration.js" "details.js"
-    "dom.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "route.js" "topology.js"
+    "dom.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "route.js" "thumbnails.js" "topology.js" "wall.js"
 );
 
 /// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; \
+     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
 /// The listeners that have a player page for each path, the preferred one first.
 const PLAYER_LISTENERS: [&str; 2] = ["webrtcAddress", "hlsAddress"];

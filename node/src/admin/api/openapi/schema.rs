@@ -28,6 +28,8 @@ pub(in crate::admin::api) enum Schema {
     Page(Box<Self>),
     /// Bytes that are not JSON.
     Binary,
+    /// A JPEG image.
+    Jpeg,
     /// Server-sent events whose data has this schema.
     Events(Box<Self>),
 }
@@ -48,6 +50,7 @@ impl Schema {
     pub(super) fn content(&self, components: &mut Map<String, Value>) -> Value {
         let media_type = match self {
             Self::Binary => "application/octet-stream",
+            Self::Jpeg => "image/jpeg",
             Self::Events(_) => "text/event-stream",
             _ => "application/json",
         };
@@ -84,7 +87,7 @@ impl Schema {
                     "missingNodes": {"type": "array", "items": scalar("string")},
                 },
             }),
-            Self::Binary => scalar("binary"),
+            Self::Binary | Self::Jpeg => scalar("binary"),
             Self::Events(data) => data.render(components),
         }
     }

@@ -20,6 +20,7 @@ class PlayerScreen {
     this.video = part('video', 'video');
     this.last = part('last', 'canvas');
     this.controls = new Controls(this.video, () => this.#draw());
+    this.poster = new Poster(this.video, () => this.#draw());
     this.parts = {
       say: part('say', 'p'), more: part('more', 'p'), radio: part('radio', 'div'),
       missing: part('missing', 'aside'), note: part('note', 'p'), ways: part('ways', 'p'), why: part('why', 'button'),
@@ -31,6 +32,7 @@ class PlayerScreen {
     part('close', 'button').addEventListener('click', () => this.#explain(false));
     this.parts.why.addEventListener('click', () => this.#explain(true));
     this.controls.refresh();
+    this.poster.load();
   }
 
   /**
@@ -40,6 +42,7 @@ class PlayerScreen {
   has(offers) {
     this.controls.offers = offers;
     this.#view = offers.picture ? 'picture' : 'sound';
+    if (offers.picture) this.poster.load();
     this.controls.refresh();
   }
 
@@ -116,7 +119,7 @@ class PlayerScreen {
     const [trouble, { video, isHeard }] = [this.#trouble, this.controls];
     const isRadio = this.#view === 'sound';
     const { dataset, classList } = document.body;
-    dataset.view = this.#view;
+    dataset.view = this.#view === 'none' && video.poster ? 'picture' : this.#view;
     dataset.cause = trouble ? trouble.kind : '';
     classList.toggle('moves', trouble ? !trouble.final && !LASTING.has(trouble.kind) : isRadio && isHeard);
     write(say, trouble ? trouble.words : '');

@@ -51,6 +51,9 @@ export function setCredentials(user = '', secret = '') {
 /** @type {(path: string) => Promise<any>} */
 export const get = async (path) => (await request(path, {})).json();
 
+/** @type {(path: string) => Promise<Blob>} */
+export const getBlob = async (path) => (await request(path, {})).blob();
+
 /** @type {(path: string, body?: object, headers?: Record<string, string>) => Promise<any>} */
 export async function post(path, body = {}, headers = {}) {
   return (await request(path, { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json', ...headers } })).json();

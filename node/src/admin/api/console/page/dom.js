@@ -4,7 +4,7 @@
 /** @import { Child } from './types.js' */
 
 const SVG_TAGS = new Set(['svg', 'g', 'path']);
-const HANDLERS = ['onclick', 'oninput', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
+const HANDLERS = ['onclick', 'oninput', 'onchange', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
 
 /**
  * Creates an element. `data-key` identifies it among its siblings; attributes that are `false` are omitted.

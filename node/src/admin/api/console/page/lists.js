@@ -6,6 +6,7 @@ import { kick } from './actions.js';
 import { badge, empty, h } from './dom.js';
 import { age, bitrate, bytes, number, protocol, time } from './format.js';
 import { nodeLink, pathLink, refine, route } from './route.js';
+import { isWall, layoutControls, wall } from './wall.js';
 
 export const PAGE_ROWS = 50;
 
@@ -14,7 +15,7 @@ const TYPING = 150;
 
 let typing = 0;
 
-export const pathsView = listView('Paths', 'Search name, node, state, codec', (frame) => [pathTable(frame, true), frame.pathCount]);
+export const pathsView = listView('Paths', 'Search name, node, state, codec', (frame) => [pathList(frame), frame.pathCount]);
 export const sessionsView = listView('Sessions', 'Search path, address, user, agent', (frame) => [sessionTable(frame), frame.sessionCount]);
 export const eventsView = listView('Events', 'Search events', (frame) => [eventList(frame.events), frame.eventCount]);
 
@@ -49,6 +50,10 @@ export function pathTable({ paths }, isSortable) {
     { title: 'Inbound', kind: 'number', sort: isSortable && 'inbound', cell: rate('inbound') },
     { title: 'Outbound', kind: 'number', sort: isSortable && 'outbound', cell: rate('outbound') },
   ]);
+}
+
+function pathList(/** @type {Frame} */ frame) {
+  return isWall() && frame.paths.length > 0 ? wall(frame.paths) : pathTable(frame, true);
 }
 
 export function sourceOf(/** @type {Path} */ { source, pulled, state }) {
@@ -104,7 +109,7 @@ function listView(section, placeholder, list) {
     return [
       h('div.title', {},
         h('h1', {}, section, path && [' of ', pathLink(path)], node && [' on ', nodeLink(node)]),
-        h('span.badge', {}, number(total)), searchBox(placeholder)),
+        h('span.badge', {}, number(total)), section === 'Paths' && layoutControls(), searchBox(placeholder)),
       section !== 'Events' && gaps(frame).map((text) => text && h('p.alert', { 'data-state': 'warning' }, text)),
       h('section.panel', {}, rows, pager(total)),
     ];

@@ -11,6 +11,7 @@ import { time } from './format.js';
 import { eventsView, pathsView, sessionsView } from './lists.js';
 import { overviewView, problems } from './overview.js';
 import { href, route, toQuery } from './route.js';
+import { updateThumbnails } from './thumbnails.js';
 import { measureTopology } from './topology.js';
 
 const MENU = { overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView };
@@ -90,6 +91,7 @@ function draw() {
   patch(byId('alerts'), alerts());
   patch(main, frame && !isLoading ? view.render(frame) : !failure && empty('Loading…'));
   if (frame && measureTopology()) patch(main, view.render(frame));
+  updateThumbnails();
   // A row loses focus when it moves.
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }

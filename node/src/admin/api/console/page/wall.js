@@ -1,0 +1,53 @@
+// @ts-check
+// The list of paths as a wall of thumbnails.
+
+/** @import { Child, Path } from './types.js' */
+import { badge, h } from './dom.js';
+import { bitrate, count } from './format.js';
+import { href, refine, route } from './route.js';
+import { thumbnailOf } from './thumbnails.js';
+
+const VIDEO = /^(H26[45]|AV1|VP[89]|M-JPEG|MPEG-\S+ Video)/;
+
+const ORDERS = { '': 'By name', readers: 'Most readers', inbound: 'Most inbound', outbound: 'Most outbound' };
+
+/** Why a path in this state has no thumbnail. */
+const REASONS = new Map([['idle', 'Not started'], ['waiting', 'No publisher'], ['failing', 'No signal'], ['unknown', 'No report from its node']]);
+
+export const isWall = () => route().parameters.layout !== 'table';
+
+export const wall = (/** @type {Path[]} */ paths) => h('div.wall', {}, paths.map(tile));
+
+/** The choice between wall and table. The table is sorted by its headings. */
+export function layoutControls() {
+  const { sort = '', offset = 0 } = route().parameters;
+  const onchange = (/** @type {{ target: HTMLSelectElement }} */ { target }) => refine({ sort: target.value });
+  /** @type {(title: string, layout: string) => HTMLElement} */
+  const choice = (title, layout) => h('button', { 'aria-pressed': String(isWall() === !layout), onclick: () => refine({ layout, offset }) }, title);
+  return h('div.layout', {},
+    isWall() && h('select', { 'aria-label': 'Order', onchange },
+      Object.entries(ORDERS).map(([value, title]) => h('option', { value, selected: value === sort }, title))),
+    h('div.switch', {}, choice('Wall', ''), choice('Table', 'table')));
+}
+
+function tile(/** @type {Path} */ path) {
+  const { name, state, node, tracks, error, load } = path;
+  const figures = [node && `Node ${node}`, (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
+  /** @type {(selector: string, text: string) => Child} */
+  const line = (selector, text) => text && h(selector, { title: text }, text);
+  return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
+    preview(path),
+    h('div.about', {},
+      h('div.name', {}, line('strong', name), badge(state)),
+      error ? line('small.problem', error) : line('small', tracks.join(' · ')),
+      line('small', figures.filter(Boolean).join(' · '))));
+}
+
+/** Only live paths are asked for a snapshot. */
+function preview(/** @type {Path} */ { name, state, tracks }) {
+  if (state !== 'live') return h('div.preview', {}, REASONS.get(state));
+  if (!tracks.some((track) => VIDEO.test(track))) return h('div.preview', {}, 'No video');
+  const { url, problem } = thumbnailOf(name) || {};
+  const content = url ? h('img', { src: url, alt: '', decoding: 'sync' }) : problem && h('span', { title: problem }, 'No thumbnail');
+  return h('div.preview', { 'data-thumbnail': name }, content);
+}

@@ -1,0 +1,93 @@
+//! Decodes an H.264 keyframe: progressive, 4:2:0 and 8 bits.
+
+use bytes::Bytes;
+use rusty_h264_decoder::Decoder;
+use weft_proto::bits::BitReader;
+use weft_proto::bitstream::PixelFormat;
+use weft_proto::bitstream::h264::{Sps, nal, nal_type};
+use weft_proto::bitstream::nal::unescape;
+
+use super::{DecodedFrame, SamplePlane, SnapshotError, check_size, incomplete, not_intra};
+
+/// The properties of an SPS that the decoder does not apply.
+struct FrameLayout {
+    /// The decoder crops only at the right and at the bottom.
+    left: usize,
+    top: usize,
+    format: PixelFormat,
+    /// The bytes of the placeholder frames that the decoder may allocate before a frame that is not IDR.
+    placeholder_bytes: usize,
+}
+
+/// Allows 16 placeholders of 1080p.
+const PLACEHOLDER_BYTES_MAX: usize = 64 << 20;
+
+pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame, SnapshotError> {
+    let (mut decoder, mut layouts) = (Decoder::new(), [const { None }; 32]);
+    let (mut sps_of_pps, mut layout_id) = ([0; 256], 0);
+    for unit in units {
+        let Some((header, body)) = unit.split_first() else { continue };
+        match nal_type(*header) {
+            nal::SPS => {
+                let (id, layout) = FrameLayout::parse(&unit)?;
+                *layouts.get_mut(id).ok_or_else(incomplete)? = Some(layout);
+            }
+            nal::PPS => {
+                let [id, sps] = leading_numbers(body)?;
+                *sps_of_pps.get_mut(id).ok_or_else(incomplete)? = sps;
+            }
+            kind @ (nal::IDR | nal::SLICE) => {
+                let [_first_macroblock, slice_type, pps] = leading_numbers(body)?;
+                layout_id = *sps_of_pps.get(pps).ok_or_else(incomplete)?;
+                let layout = layouts.get(layout_id).and_then(Option::as_ref).ok_or_else(incomplete)?;
+                if slice_type % 5 != 2 {
+                    return Err(not_intra());
+                }
+                if kind == nal::SLICE && layout.placeholder_bytes > PLACEHOLDER_BYTES_MAX {
+                    return Err(SnapshotError::undecodable("it needs too many reference frames"));
+                }
+            }
+            _ => continue,
+        }
+        let frame = decoder.decode(&[&[0, 0, 1][..], &unit].concat()).map_err(SnapshotError::undecodable)?;
+        if let (Some(frame), Some(Some(FrameLayout { left, top, format, .. }))) = (frame, layouts.get(layout_id)) {
+            let rectangle = [*left, *top, frame.width.saturating_sub(*left), frame.height.saturating_sub(*top)];
+            let plane = |samples: &[u8], step: usize| {
+                SamplePlane::crop(samples, frame.width / step, rectangle.map(|length| length / step), |sample| sample)
+            };
+            let planes = [plane(&frame.y, 1), plane(&frame.u, 2), plane(&frame.v, 2)];
+            return Ok(DecodedFrame { planes, format: *format });
+        }
+    }
+    Err(incomplete())
+}
+
+impl FrameLayout {
+    /// Checks the frame size of an SPS, and returns its id and layout.
+    fn parse(unit: &[u8]) -> Result<(usize, Self), SnapshotError> {
+        let own = Sps::parse(unit).map_err(SnapshotError::undecodable)?;
+        check_size(own.width as usize, own.height as usize)?;
+        let sps = rusty_h264_decoder::Sps::parse(&unescape(&unit[1..])).map_err(SnapshotError::undecodable)?;
+        check_size(sps.coded_width(), sps.coded_height())?;
+        let placeholders = if sps.gaps_in_frame_num_allowed { sps.max_num_ref_frames as usize } else { 0 };
+        // Each is padded for motion compensation.
+        let padded_pixels = (sps.coded_width() + 128) * (sps.coded_height() + 128);
+        let layout = Self {
+            left: sps.frame_crop_left as usize * 2,
+            top: sps.frame_crop_top as usize * sps.crop_unit_y(),
+            format: own.pixels,
+            placeholder_bytes: placeholders.saturating_mul(padded_pixels * 3 / 2),
+        };
+        Ok((sps.seq_parameter_set_id as usize, layout))
+    }
+}
+
+/// Reads the Exp-Golomb numbers at the start of a PPS or a slice header.
+fn leading_numbers<const N: usize>(body: &[u8]) -> Result<[usize; N], SnapshotError> {
+    let raw = unescape(&body[..body.len().min(32)]);
+    let (mut bits, mut numbers) = (BitReader::new(&raw), [0; N]);
+    for number in &mut numbers {
+        *number = bits.ue().map_err(|_| incomplete())? as usize;
+    }
+    Ok(numbers)
+}

@@ -1,0 +1,56 @@
+//! Turns a keyframe into a snapshot. This blocks, so it runs on a thread of its own.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use weft_proto::id::PathName;
+
+use super::cache::{ItemOrigin, SnapshotCache};
+use super::keyframe::Keyframe;
+use super::{Snapshot, SnapshotError, SnapshotFormat};
+
+/// Makes a snapshot and caches the result.
+pub(super) fn into_cache(
+    cache: &Mutex<SnapshotCache>,
+    path: &PathName,
+    keyframe: &Keyframe,
+    format: SnapshotFormat,
+) -> Result<Snapshot, SnapshotError> {
+    let result = catch_panic(|| file(cache, path, keyframe, format)).map(Snapshot::new);
+    cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
+    result
+}
+
+#[cfg_attr(not(feature = "snapshot-jpeg"), expect(unused_variables, reason = "only decoded keyframes are cached"))]
+fn file(
+    cache: &Mutex<SnapshotCache>,
+    path: &PathName,
+    keyframe: &Keyframe,
+    format: SnapshotFormat,
+) -> Result<Bytes, SnapshotError> {
+    match format {
+        SnapshotFormat::Mp4 => weft_proto::mp4::still(&keyframe.track, &keyframe.unit)
+            .ok_or_else(|| SnapshotError::undecodable("its parameters are missing or invalid")),
+        #[cfg(feature = "snapshot-jpeg")]
+        SnapshotFormat::Jpeg(width) => super::jpeg::render(cache, path, keyframe, width.into()),
+        #[cfg(not(feature = "snapshot-jpeg"))]
+        SnapshotFormat::Jpeg(_) => Err(SnapshotError::NotBuilt),
+    }
+}
+
+/// Reports a decoder's panic as a failure of this keyframe.
+pub(super) fn catch_panic<T>(work: impl FnOnce() -> Result<T, SnapshotError>) -> Result<T, SnapshotError> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(SnapshotError::undecodable("the decoder panicked")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn panic_becomes_an_error() {
+        let result: Result<(), _> = catch_panic(|| panic!("on purpose"));
+        assert_eq!(result.unwrap_err().to_string(), "cannot decode the keyframe: the decoder panicked");
+    }
+}

@@ -1,0 +1,45 @@
+// @ts-check
+// Shows the path's snapshot until the video has a frame of its own.
+
+/** Every viewer asks for the same width, so that the node encodes the image once. */
+const POSTER_WIDTH = 1280;
+
+class Poster {
+  /** Whether to ask for a snapshot: at first, and after a refusal, because the viewer may have logged in since. */
+  #isWanted = true;
+  #abort = new AbortController();
+
+  /**
+   * @param {HTMLVideoElement} video
+   * @param {() => void} shown called when the poster appears
+   */
+  constructor(video, shown) {
+    this.video = video;
+    this.shown = shown;
+    video.addEventListener('playing', () => this.#remove(), { once: true });
+  }
+
+  /** Loads the snapshot. It is fetched by script, because the `poster` attribute cannot send credentials. */
+  async load() {
+    if (!this.#isWanted) return;
+    this.#isWanted = false;
+    const url = beside('snapshot.jpg');
+    url.searchParams.set('width', String(POSTER_WIDTH));
+    try {
+      const response = await fetch(url, { headers: loginHeaders(login.credentials), signal: this.#abort.signal });
+      this.#isWanted = response.status === 401;
+      if (!response.ok) return;
+      this.video.poster = URL.createObjectURL(await response.blob());
+      this.shown();
+    } catch {
+      // The player reports any failure that matters.
+    }
+  }
+
+  /** Otherwise the old snapshot would reappear whenever the player reconnects. */
+  #remove() {
+    this.#abort.abort();
+    URL.revokeObjectURL(this.video.poster);
+    this.video.removeAttribute('poster');
+  }
+}
