@@ -92,7 +92,9 @@ fn other_node_needs_no_relay() {
         assert_eq!((there.status, there.header("etag")), (200, here.header("etag")));
     }
     assert_eq!(get(b.api_address(), "/cluster/snapshot/cam?width=160").header("content-type"), Some("image/jpeg"));
-    assert_eq!(a.ask("/v3/paths/get/cam")["relays"].as_array().map(Vec::len), Some(0));
+    let is_relayed =
+        |path: &str| [a, b].iter().any(|node| node.ask(&format!("/v3/paths/get/{path}"))["relays"].is_array());
+    assert!(!is_relayed("cam"));
     let proxied = http::fetch(b.api_address(), "GET", "/cluster/snapshot/cam", "Via: 1.1 proxy\r\n", 30).unwrap();
     assert_eq!(proxied.status, 401);
 
@@ -103,4 +105,5 @@ fn other_node_needs_no_relay() {
     for node in [b, a] {
         assert_eq!(get_when_live(node.hls_address(), "/door/snapshot.jpg").status, 200);
     }
+    cluster.wait("a relay of the on-demand source", |_| is_relayed("door"));
 }

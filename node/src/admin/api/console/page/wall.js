@@ -33,14 +33,13 @@ export function layoutControls() {
 function tile(/** @type {Path} */ path) {
   const { name, state, node, tracks, error, load } = path;
   const figures = [node && `Node ${node}`, (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
-  /** @type {(selector: string, text: string) => Child} */
-  const line = (selector, text) => text && h(selector, { title: text }, text);
   return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
     preview(path),
     h('div.about', {},
-      h('div.name', {}, line('strong', name), badge(state)),
-      error ? line('small.problem', error) : line('small', tracks.join(' · ')),
-      line('small', figures.filter(Boolean).join(' · '))));
+      h('strong', { title: name }, name),
+      badge(state),
+      error ? h('small.problem', { title: error }, error) : h('small', {}, tracks.join(' · ')),
+      h('small.figures', {}, figures.map((figure) => figure && h('span', {}, figure)))));
 }
 
 /** Only live paths are asked for a snapshot. */
