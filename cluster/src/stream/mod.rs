@@ -6,6 +6,7 @@ mod derived;
 mod entry;
 mod log;
 mod relayed;
+mod retained;
 mod splice;
 mod start;
 #[cfg(test)]

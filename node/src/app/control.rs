@@ -24,6 +24,7 @@ use crate::base::limits::HALF_OPEN_API_ADDRESS_MAX;
 use crate::base::sys::{self, machine};
 use crate::config::Config;
 use crate::io::worker::admission::Admission;
+
 use crate::recording::record::Archive;
 use crate::serve::http::{self, HttpHandler, HttpOptions};
 use crate::serve::server::{Generation, ServerError, Sockets};
@@ -149,6 +150,7 @@ fn serve(
         others: Some(answers.others.clone()),
         services: Some(answers.node.services.clone()),
         recordings: Some(answers.recordings.clone()),
+
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),

@@ -132,6 +132,7 @@ impl Node {
             auth: auth.clone(),
             recordings,
         };
+        services.snapshots.clone().start(&cluster);
         let console = super::console::start(&answers, &fabric);
         let (hooks, responders) = (services.hooks.clone(), servers.iter().map(RunningServer::peer_responder).collect());
         peer_queries::answer(&answers, console.clone(), acme.state(), hooks, offers, responders, &cluster);
@@ -219,6 +220,7 @@ fn start_services(
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
+        snapshots: Arc::default(),
         capacity: NodeCapacity::default(),
         conversions: Conversions::new(policy.config.clone(), clock),
     };

@@ -15,6 +15,7 @@ mod limits;
 mod metrics;
 mod operations;
 mod recording;
+mod snapshots;
 mod sources;
 mod srt;
 mod streams;
