@@ -463,7 +463,7 @@ pathDefaults:
   alwaysAvailableFile: ''
   # Where readers are sent if there is no publisher: `/path` or a URL.
   fallback: ''
-  # Destinations to forward the stream to. (not yet)
+  # Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://` or `whip(s)://`.
   forward: []
 
   ###############################################
@@ -477,6 +477,8 @@ pathDefaults:
   sourceNodes: []
   # Pull the source only while the node is part of a quorum, so that two nodes never pull it at once.
   sourceExclusive: no
+  # Stop forwarding while the node is cut off from its cluster, so that two nodes never forward at once.
+  forwardExclusive: yes
   # How long readers wait for the publisher to come back.
   readerHold: 10s
   # Where RTSP and RTMP readers start: at the latest keyframe, catching up to live, or at the next keyframe.

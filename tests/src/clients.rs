@@ -204,6 +204,16 @@ impl Capture {
         Self { process: Process::start(name, command(folder.path())), client, folder }
     }
 
+    /// Records with ffmpeg, given its input arguments such as `-listen 1 -i URL`.
+    pub fn with_ffmpeg(input: &str) -> Self {
+        Self::start(Client::Ffmpeg, format!("ffmpeg {input}"), |folder| {
+            let mut ffmpeg = Command::new(tools::ffmpeg());
+            ffmpeg.args(QUIET).args(["-analyzeduration", "2M"]).args(input.split(' '));
+            record(&mut ffmpeg, folder);
+            ffmpeg
+        })
+    }
+
     /// Returns the packets recorded so far.
     pub fn recording(&self) -> Recording {
         match self.client {

@@ -191,6 +191,7 @@ fn node_modules_use_only_lower_layers() {
         "hooks",
         "serve::http",
         "serve::pull serve::session",
+        "serve::forward",
         "serve::server",
         &protocols.join(" "),
         "recording::record",

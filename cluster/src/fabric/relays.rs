@@ -30,6 +30,11 @@ impl Fabric {
         }
     }
 
+    /// Whether another node owns the path, so that this node can only relay it.
+    pub fn is_owned_elsewhere(&self, path: &PathName) -> bool {
+        self.inner.directory.is_elsewhere(path)
+    }
+
     /// Returns the number of nodes that this node relays a path to.
     pub fn relays_of(&self, path: &PathName) -> usize {
         self.inner.registry.children_of(path).len()

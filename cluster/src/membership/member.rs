@@ -366,12 +366,14 @@ impl<T: Transport> Member<T> {
         // A node that the others cannot hear is not part of the quorum, even if it hears them.
         let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Alive;
         let is_part = is_heard && self.reaches_quorum(&raft_status, &state, &inner, now);
+        let is_isolated = !is_heard || !self.hears_majority(&raft_status, &state, &inner, now);
         let unseen = inner.heartbeats.unseen(state.members(), now);
         inner.note(&raft_status);
         self.follow(&mut inner, &raft_status, now);
         drop(inner);
         drop(state);
         self.shared.events.quorum(is_part);
+        self.shared.events.isolated(is_isolated);
         self.shared.events.unseen(unseen);
         if let Some((_, beat)) = heartbeats.first() {
             failover::reported(&beat.reports);

@@ -48,6 +48,10 @@ pub trait OwnershipEvents: Send + Sync + 'static {
     /// Reports whether the node has two-way contact with a quorum. Called on every tick.
     fn quorum(&self, _there: bool) {}
 
+    /// Reports whether the node lacks two-way contact with a majority of the voters, which may then give its paths to
+    /// other nodes. Unlike a lack of quorum, an election does not cause this. Called on every tick.
+    fn isolated(&self, _is_isolated: bool) {}
+
     /// Reports the nodes that have gone silent or lost their lifeline. Called on every tick and when a lifeline breaks.
     fn unseen(&self, _nodes: BTreeSet<NodeId>) {}
 

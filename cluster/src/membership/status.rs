@@ -151,13 +151,17 @@ impl<T: Transport> Member<T> {
 
     /// Whether there is a leader and a majority of the voters was heard from recently.
     pub(super) fn reaches_quorum(&self, raft_status: &RaftStatus, state: &State, inner: &Inner, now: Now) -> bool {
+        let takes_part = raft_status.stopped.is_none() && raft_status.stalled.is_none();
+        raft_status.leader.is_some() && takes_part && self.hears_majority(raft_status, state, inner, now)
+    }
+
+    /// Whether a majority of the voters is alive, as seen from this node.
+    pub(super) fn hears_majority(&self, raft_status: &RaftStatus, state: &State, inner: &Inner, now: Now) -> bool {
         let heard = |id: &&NodeId| {
             let member = state.members().get(**id);
             **id == self.shared.id || member.is_some_and(|member| inner.heartbeats.lives(**id, member.incarnation, now))
         };
-        let reach = raft_status.voters.iter().filter(heard).count();
-        let takes_part = raft_status.stopped.is_none() && raft_status.stalled.is_none();
-        raft_status.leader.is_some() && takes_part && reach > raft_status.voters.len() / 2
+        raft_status.voters.iter().filter(heard).count() > raft_status.voters.len() / 2
     }
 }
 

@@ -22,6 +22,7 @@ use crate::admin::api::{
     RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
 use crate::config::PathSource;
+use crate::serve::forward::{ForwardRegistry, ForwardView};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::session::registry::Collection;
@@ -31,6 +32,7 @@ pub(super) struct NodeApi {
     pub(super) fabric: Fabric,
     cluster: Cluster,
     sources: SourceRegistry,
+    forwards: ForwardRegistry,
     policy: Arc<ConfigPolicy>,
     drain: Drain,
     moves: Arc<SourceMoves>,
@@ -49,6 +51,7 @@ impl NodeApi {
         fabric: Fabric,
         cluster: Cluster,
         sources: SourceRegistry,
+        forwards: ForwardRegistry,
         policy: Arc<ConfigPolicy>,
         moves: Arc<SourceMoves>,
         collections: Vec<Collection>,
@@ -58,6 +61,7 @@ impl NodeApi {
             fabric,
             cluster,
             sources,
+            forwards,
             policy,
             drain,
             moves,
@@ -232,6 +236,11 @@ impl ApiSource for NodeApi {
 
     fn configured_paths(&self) -> Vec<String> {
         self.policy.named().iter().map(ToString::to_string).collect()
+    }
+
+    fn idle_forwards(&self, path: &PathName) -> Vec<ForwardView> {
+        let config = self.policy.config.load();
+        config.path(path).map(|(_, config)| self.forwards.idle(path, &config.forward.destinations)).unwrap_or_default()
     }
 
     fn take_source(&self, path: &PathName, is_pinned: bool) -> bool {

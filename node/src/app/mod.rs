@@ -60,6 +60,7 @@ use crate::io::worker::WorkerPool;
 use crate::io::worker::bind::BindError;
 use crate::recording::playback::PlaybackServer;
 use crate::recording::record::Recorders;
+use crate::serve::forward::Forwarder;
 use crate::serve::server::{RunningServer, ServerError};
 
 /// Runs a node until a termination signal arrives. The configuration is reloaded from `source` when it changes.
@@ -129,6 +130,7 @@ struct Node {
     recorders: Arc<Recorders>,
     traces: Traces,
     sources: sources::SourceManager,
+    forwarder: Forwarder,
     hooks: Arc<Hooks>,
     cluster: Cluster,
     /// Fires when the node stops being a member of its cluster.
@@ -184,7 +186,7 @@ impl Node {
             info!(paths, "paths handed over to standbys on other nodes");
         }
         self.hooks.stop_paths();
-        self.sources.stop().await;
+        tokio::join!(self.forwarder.stop(), self.sources.stop());
         self.fabric.shut_down();
         let deadline = tokio::time::Instant::now() + SHUTDOWN_TIMEOUT;
         // Do not wait for relays: they reopen as long as they have readers.

@@ -125,7 +125,7 @@ impl Node {
         self.levels.set(config.log.level);
     }
 
-    /// Passes the new configuration to the authenticator, fabric, hooks, recorders and sources.
+    /// Passes the new configuration to the authenticator, fabric, hooks, recorders, forwards and sources.
     pub(super) fn activate(&mut self, effective: EffectiveConfig) {
         self.auth.reconfigure(&effective.config.auth);
         access::report_change(&self.effective.config, &effective.config);
@@ -133,6 +133,7 @@ impl Node {
         self.fabric.reconfigured();
         self.hooks.reconfigure();
         self.recorders.reconfigure();
+        self.forwarder.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();
         self.configuration.set(effective.clone());

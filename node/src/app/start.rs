@@ -30,6 +30,7 @@ use crate::io::telemetry::traces::Traces;
 use crate::io::worker::WorkerPool;
 use crate::recording::playback::{PlaybackHandler, PlaybackServer};
 use crate::recording::record::{Archive, Recorders};
+use crate::serve::forward::{ForwardRegistry, Forwarder};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, Sockets};
@@ -96,12 +97,16 @@ impl Node {
         let (registry, clients) =
             (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
         let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
+        let (forwards, clients) =
+            (ForwardRegistry::new(fabric.node()), servers.iter().flat_map(RunningServer::forward_clients).collect());
+        let forwarder = Forwarder::start(services.clone(), &pool, clients, forwards.clone(), host.isolation());
         let measured =
             MetricSources::new(&services, &servers, &cluster, relays.clone(), &auth, policy.clone(), registry.clone());
-        let metrics = MetricsServer::start(config, ScrapeHandler::new(measured), metrics_sockets);
+        let metrics =
+            MetricsServer::start(config, ScrapeHandler::new(measured.with(forwards.by_id())), metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);
-        let collections = collections.chain(hooks::collections(&services.hooks)).collect();
+        let collections = collections.chain(hooks::collections(&services.hooks)).chain([forwards.by_path()]).collect();
         let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone());
         let moves =
             moves::SourceMoves::new(cluster.clone(), fabric.clone(), registry.clone(), policy.clone(), offers.clone());
@@ -109,6 +114,7 @@ impl Node {
             fabric.clone(),
             cluster.clone(),
             registry,
+            forwards,
             policy.clone(),
             moves.clone(),
             collections,
@@ -158,6 +164,7 @@ impl Node {
             recorders,
             traces,
             sources,
+            forwarder,
             hooks: services.hooks.clone(),
             cluster,
             ended,

@@ -136,6 +136,9 @@ pub const COMMANDS_WAITING_MAX: usize = 4096;
 /// Size of an `alwaysAvailableFile`, which is held in memory: two minutes at 4 Mbit/s.
 pub const FILLER_FILE_BYTES_MAX: u64 = 64 << 20;
 
+/// Maximum number of destinations in a path's `forward`. Each takes a connection and a copy of the stream's bandwidth.
+pub const FORWARDS_PER_PATH_MAX: usize = 64;
+
 /// Maximum number of `webhooks`.
 pub const WEBHOOKS_MAX: usize = 16;
 

@@ -10,6 +10,7 @@ use super::auth;
 use super::balance::BalanceConfig;
 use super::error::Origin;
 use super::filler::FillerConfig;
+use super::forward::ForwardConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
@@ -208,6 +209,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         record: if has_own_record { Arc::new(RecordConfig::of(&view)) } else { default_record.clone() },
         uses_capture_time: view.bool("useAbsoluteTimestamp"),
         hooks: PathHooks::of(&view),
+        forward: ForwardConfig::of(&view),
         protocol_keys: view.only(sections().flat_map(|section| section.path_keys).chain(keys::INGEST)),
     }
 }

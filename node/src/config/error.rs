@@ -124,10 +124,11 @@ impl std::error::Error for ConfigErrors {}
 /// The maximum number of characters shown of a source line.
 const SHOWN_MAX: usize = 160;
 
-/// Lines with passwords, tokens, `user:password@host` or `turn:user:password:host` are not quoted: errors are logged.
+/// Lines with passwords, tokens, stream keys, `user:password@host` or `turn:user:password:host` are not quoted: errors are logged.
 pub(super) fn may_hold_a_secret(line: &str) -> bool {
     let line = line.to_lowercase();
-    ["pass", "secret", "token", "@", "turn:", "turns:"].iter().any(|word| line.contains(word))
+    let stream_keys = ["dest:", "rtmp://", "rtmps://", "streamid=", "dest\""];
+    ["pass", "secret", "token", "@", "turn:", "turns:"].iter().chain(&stream_keys).any(|word| line.contains(word))
 }
 
 /// Returns `; did you mean …?` with the closest name, or an empty string if none is close.

@@ -53,6 +53,8 @@ pub(crate) fn shown(kind: &Kind, value: &Json) -> Json {
 fn field(name: &str, value: &Json) -> Json {
     match (name, value) {
         ("pass" | "password" | "secret" | "whipBearerToken", Json::String(text)) if !text.is_empty() => REDACTED.into(),
+        ("dest", Json::String(url)) => super::forward_url::redacted(url).shown.into(),
+        ("dest" | "whipBearerToken", Json::Array(_) | Json::Object(_)) => REDACTED.into(),
         ("permissions", Json::Array(permissions)) => {
             let permission = |one: &Json| serde_json::json!({"action": one["action"].as_str().unwrap_or_default(), "path": one["path"].as_str().unwrap_or_default()});
             Json::Array(permissions.iter().map(permission).collect())
@@ -80,7 +82,7 @@ fn without_password(text: &str) -> Option<String> {
 }
 
 /// Redacts the options of an `srt://` URL that hold secrets: the passphrase, and a stream id with more than a path.
-fn without_secret_options(url: &str) -> Option<String> {
+pub(super) fn without_secret_options(url: &str) -> Option<String> {
     let is_plain = |id: &str| {
         ["read:", "publish:"]
             .iter()
@@ -108,14 +110,20 @@ pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> O
     }
     // In a partly changed list, each record takes its secret from the old record that looks the same when redacted.
     let (Kind::Records(_), Json::Array(records), Json::Array(before)) = (kind, written, old) else { return None };
-    let known = |record: &Json| {
+    let known = |(index, record): (usize, &Json)| {
         let looks = |old: &&Json| shown(kind, &Json::Array(vec![(*old).clone()]))[0] == *record;
         if !holds_redacted(record) {
             return Some(record.clone());
         }
+        if record.get("dest").is_some() {
+            // Destinations that differ only in their stream key are told apart by their order, so none may be missing.
+            let count = |records: &[Json]| records.iter().filter(|other| *other == record).count();
+            let is_complete = before.iter().filter(looks).count() == count(records);
+            return before.iter().filter(looks).nth(count(&records[..index])).filter(|_| is_complete).cloned();
+        }
         before.iter().find(looks).cloned().or_else(|| with_password_of_user(record, before))
     };
-    records.iter().map(known).collect::<Option<_>>().map(Json::Array)
+    records.iter().enumerate().map(known).collect::<Option<_>>().map(Json::Array)
 }
 
 /// A user whose other fields have changed keeps the password, if the name had only one.
@@ -282,5 +290,17 @@ mod tests {
         assert_eq!(hidden, "srt://h:1?streamid=<redacted>&latency=200&passphrase=<redacted>");
         assert_eq!(with_secrets(&Kind::Text, &hidden, Some(&url)), Some(url));
         assert_eq!(shown(&Kind::Text, &json!("srt://h:1?streamid=read:a")), "srt://h:1?streamid=read:a");
+    }
+
+    #[test]
+    fn similar_destinations_keep_their_own_keys() {
+        let kind = Kind::Records(&["dest"]);
+        let [one, two, new] = ["rtmp://h/live#one", "rtmp://h/live#two", "srt://h:1"].map(|url| json!({"dest": url}));
+        let kept = json!([one, two]);
+        let seen = shown(&kind, &kept);
+        assert_eq!(seen[0], seen[1]);
+        let added = with_secrets(&kind, &json!([new, seen[0], seen[1]]), Some(&kept));
+        assert_eq!(added, Some(json!([new, one, two])));
+        assert_eq!(with_secrets(&kind, &json!([seen[1]]), Some(&kept)), None, "either could have been removed");
     }
 }

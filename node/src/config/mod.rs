@@ -28,6 +28,8 @@ mod env_lists;
 mod env_tests;
 mod error;
 pub mod filler;
+pub mod forward;
+mod forward_url;
 pub mod hooks;
 mod http_server;
 mod items;

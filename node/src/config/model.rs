@@ -13,6 +13,7 @@ use super::acme::AcmeConfig;
 use super::auth::AuthConfig;
 use super::balance::BalanceConfig;
 use super::filler::FillerConfig;
+use super::forward::ForwardConfig;
 use super::hooks::{HookConfig, HookKind, PathHooks};
 use super::http_server::HttpServerConfig;
 use super::key_set::KeySet;
@@ -264,6 +265,8 @@ pub struct PathConfig {
     pub hooks: PathHooks,
     /// The filler, if `alwaysAvailable` is on.
     pub filler: Option<FillerConfig>,
+    /// `forward` and `forwardExclusive`.
+    pub forward: ForwardConfig,
     /// `sourceRedirect` or `fallback`; see [`Config::redirect`].
     pub redirect: Option<RedirectTarget>,
     /// The path keys of the protocols; a session gets them with its permit.

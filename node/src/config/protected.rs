@@ -1,6 +1,6 @@
 //! Keys that the API changes only for a caller with credentials, never because of the caller's address.
 //!
-//! These keys run a command, name a file, redirect hook events, or could give the caller credentials for the API. The
+//! These keys run a command, name a file, redirect hook events or media, or could give the caller credentials for the API. The
 //! effective values before and after a change are compared, so the route or deprecated name used does not matter.
 
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ const USERS: &str = "authInternalUsers";
 pub fn is_protected(key: &str) -> bool {
     let harmless = ["Exclude", "Duration", "Interval", "Refresh", "Timeout", "CloseAfter"];
     let is_harmless = key == USERS || harmless.iter().any(|end| key.ends_with(end));
-    ["webhook", "acme"].iter().any(|prefix| key.starts_with(prefix))
+    ["webhook", "acme", "forward"].iter().any(|prefix| key.starts_with(prefix))
         || ["runOn", "auth"].iter().any(|prefix| key.starts_with(prefix)) && !is_harmless
         || ["File", "Path", "Dir", "Directory", "ServerKey", "ServerCert"].iter().any(|suffix| key.ends_with(suffix))
 }
@@ -134,6 +134,8 @@ mod tests {
         assert_eq!(changed("{a: {runOnDemandCloseAfter: 1s, runOnDemandStartTimeout: 1s}}"), "");
         assert_eq!(changed("{a: {runOnRead: ''}}"), "paths.a.runOnRead");
         assert_eq!(changed("{b.c: {runOnReady: y}}"), "paths.b.c.runOnAvailable");
+        assert_eq!(changed("{a: {forward: []}}"), "");
+        assert_eq!(changed("{a: {forward: [{dest: 'rtmp://h/live#key'}]}}"), "paths.a.forward");
         assert_eq!(changed("{a: {source: 'unix+mpegts://a.sock'}}"), "paths.a.source");
     }
 }

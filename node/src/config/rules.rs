@@ -27,6 +27,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     sources(layers, config);
     passphrases(layers, config);
     super::filler::check(layers, config);
+    super::forward::check(layers, config);
     super::record::check(layers, config);
     super::redirect::check(layers, config);
     super::hooks::check(layers, config);

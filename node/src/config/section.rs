@@ -28,6 +28,8 @@ pub struct ProtocolSection {
     pub check: fn(&KeySet) -> Vec<Violation>,
     /// The sources that its client pulls.
     pub source: Option<SourceKind>,
+    /// The schemes of the destinations that its client forwards to.
+    pub forward_schemes: &'static [&'static str],
     /// The URLs at which viewers read a path.
     pub viewer_urls: &'static [ViewerUrl],
 }

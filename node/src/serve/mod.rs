@@ -1,5 +1,6 @@
 //! The code that all protocols share.
 
+pub mod forward;
 pub mod http;
 pub mod pull;
 pub mod server;

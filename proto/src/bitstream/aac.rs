@@ -16,6 +16,12 @@ pub const LOW_COMPLEXITY: u8 = 2;
 const SPECTRAL_BAND_REPLICATION: u8 = 5;
 const PARAMETRIC_STEREO: u8 = 29;
 
+/// Returns a silent AAC LC frame of 1,024 samples, in mono or else in stereo. It is valid at any sample rate.
+pub const fn silent_frame(channels: u8) -> &'static [u8] {
+    // A single channel or a channel pair without spectral data, then the end element.
+    if channels == 1 { &[0x01, 0x18, 0x20, 0x07] } else { &[0x21, 0x10, 0x04, 0x60, 0x8c, 0x1c] }
+}
+
 /// A parsed AudioSpecificConfig.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AudioSpecificConfig {

@@ -6,7 +6,7 @@ use crate::sdp;
 use crate::time::ClockRate;
 
 /// Selects an offered format for sending a track and returns it as it appears in the answer.
-pub(super) fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[PayloadParams]) -> Option<PayloadParams> {
+pub fn chosen_for(codec: &Codec, rate: ClockRate, offered: &[PayloadParams]) -> Option<PayloadParams> {
     let named = |name: &str| {
         let name = name.to_owned();
         offered.iter().filter(move |payload| payload.encoding.eq_ignore_ascii_case(&name))

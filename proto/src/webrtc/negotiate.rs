@@ -4,7 +4,8 @@
 //! therefore known before the first packet arrives.
 
 use super::answer::{LocalMedia, LocalSection};
-use super::codecs::{chosen_for, taken_as};
+pub use super::codecs::chosen_for;
+use super::codecs::taken_as;
 use super::description::{ExtMap, MediaSection, PayloadParams, RemoteDescription, SectionKind};
 use crate::media::{Kind, Track, TrackId, Tracks};
 use crate::rtp::extension::{MID, PLAYOUT_DELAY, REPAIRED_RID, RID, TRANSPORT_SEQUENCE};

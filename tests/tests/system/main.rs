@@ -8,6 +8,7 @@ mod chaos;
 mod cluster;
 mod docs;
 mod failover;
+mod forwarding;
 mod hls;
 mod hooks;
 mod limits;

@@ -157,7 +157,7 @@ impl Aggregator {
     }
 
     /// Whether the item could be on a missing node. For a path, only its committed owner counts.
-    fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
+    pub(super) fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
         let owner = || self.others.as_ref().and_then(|others| others.owner(name));
         !missing.is_empty() && (kind != PATHS || owner().is_some_and(|owner| missing.contains(&owner)))
     }

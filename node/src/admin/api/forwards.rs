@@ -1,22 +1,26 @@
-//! `/v3/paths/forward`. This version forwards nothing, so it answers as MediaMTX does for a path without destinations.
+//! `/v3/paths/forward`: a path's destinations, with their state on the node that forwards it.
 
 use axum::Json;
 use axum::extract::{Query, State};
 use serde::Deserialize;
+use serde_json::{Value, json};
 use uuid::Uuid;
+use weft_proto::id::PathName;
 
-use super::aggregate::{Aggregator, MergedPage};
+use super::aggregate::{Aggregator, MergedPage, MissingNodes};
 use super::list::{Page, PageQuery};
 use super::openapi::{Routes, Schema, get};
 use super::rows::PATHS;
 use super::source::ApiError;
+use crate::serve::forward::{FORWARDS_BY_PATH, ForwardView};
 
 pub(super) fn routes() -> Routes<Aggregator> {
     let of_path = |route, summary| get(route, summary).required_query("path", "string");
+    let destinations = of_path("/v3/paths/forward/list", "List a path's destinations");
     let destination = of_path("/v3/paths/forward/get", "One destination of a path").required_query("id", "uuid");
     Routes::default()
-        .route(of_path("/v3/paths/forward/list", "List a path's destinations: none yet").lists(Schema::Object), list)
-        .route(destination.returns(Schema::Object), one)
+        .route(destinations.lists(Schema::of::<ForwardView>()), list)
+        .route(destination.returns(Schema::of::<ForwardView>()), one)
 }
 
 #[derive(Default, Deserialize)]
@@ -31,19 +35,31 @@ async fn list(
     Query(query): Query<ForwardQuery>,
     Query(page): Query<PageQuery>,
 ) -> Result<Json<Page>, ApiError> {
-    find_path(&aggregator, &query.path).await?;
-    Ok(Json(page.window()?.page(MergedPage::default())))
+    let (all, window) = (destinations(&aggregator, &query.path).await?, page.window()?);
+    let (count, (skip, take)) = (all.len(), window.range());
+    let items = all.into_iter().skip(skip).take(take).collect();
+    Ok(Json(window.page(MergedPage { count, items, missing: MissingNodes::new() })))
 }
 
-async fn one(State(aggregator): State<Aggregator>, Query(query): Query<ForwardQuery>) -> Result<(), ApiError> {
-    Uuid::try_parse(&query.id).map_err(|error| ApiError::BadRequest(format!("invalid UUID: {error}")))?;
-    find_path(&aggregator, &query.path).await?;
-    Err(ApiError::NotFound("destination not found".into()))
+async fn one(State(aggregator): State<Aggregator>, Query(query): Query<ForwardQuery>) -> Result<Json<Value>, ApiError> {
+    let id = Uuid::try_parse(&query.id).map_err(|error| ApiError::BadRequest(format!("invalid UUID: {error}")))?;
+    let (all, id) = (destinations(&aggregator, &query.path).await?, id.to_string());
+    all.into_iter().find(|item| item["id"] == id).map(Json).ok_or_else(|| ApiError::not_found(FORWARDS_BY_PATH))
 }
 
-async fn find_path(aggregator: &Aggregator, name: &str) -> Result<(), ApiError> {
+async fn destinations(aggregator: &Aggregator, name: &str) -> Result<Vec<Value>, ApiError> {
     if name.is_empty() {
         return Err(ApiError::BadRequest("the query parameter `path` is missing".into()));
     }
-    aggregator.get(PATHS, name, false).await.map(drop)
+    let path = PathName::new(name).map_err(|_| ApiError::not_found(PATHS))?;
+    let unanswered = match aggregator.get(FORWARDS_BY_PATH, name, false).await {
+        Ok((row, _)) => return Ok(row["items"].as_array().cloned().unwrap_or_default()),
+        Err(error) => error,
+    };
+    // Only the owner forwards, so other nodes that did not respond do not matter.
+    let (_, missing) = aggregator.get(PATHS, name, false).await?;
+    if matches!(unanswered, ApiError::Unavailable(_)) && aggregator.may_be_missing(PATHS, name, &missing) {
+        return Err(unanswered);
+    }
+    Ok(aggregator.source.idle_forwards(&path).iter().map(|view| json!(view)).collect())
 }

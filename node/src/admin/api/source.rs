@@ -7,6 +7,7 @@ use weft_proto::id::PathName;
 
 use super::drain::{DrainCommand, DrainView};
 use super::shapes::{PathInfo, Timestamp};
+use crate::serve::forward::ForwardView;
 use crate::serve::session::registry::{Collection, CollectionKind};
 
 /// A pending result, which may come from another thread.
@@ -76,6 +77,11 @@ pub trait ApiSource: Send + Sync {
 
     /// Describes an active or configured path. A path that is only configured has no node.
     fn path(&self, name: PathName) -> ApiFuture<'_, Option<PathInfo>>;
+
+    /// Describes a path's destinations from its configuration, for when no node forwards it.
+    fn idle_forwards(&self, _path: &PathName) -> Vec<ForwardView> {
+        Vec::new()
+    }
 
     /// Starts pulling the path's source and takes ownership once media arrives. Returns `false` if there is no source.
     /// Rebalancing does not move a pinned source again.

@@ -1,6 +1,6 @@
 //! MediaMTX's query parameters that select a part of the page, such as `type=paths` and `path=cam`.
 
-use super::groups::GROUPS;
+use super::groups::{FORWARDS, GROUPS};
 
 /// The selection that a scrape requests.
 #[derive(Default)]
@@ -39,6 +39,12 @@ impl ScrapeFilter {
         }
         let item = self.items.iter().find(|(name, _)| is_singular(name, group));
         item.map(|(_, value)| ItemFilter::Only(value)).or(self.items.is_empty().then_some(ItemFilter::All))
+    }
+
+    /// Returns the path whose items of a group are requested. Besides the path itself, `path=` selects its forwards.
+    pub(super) fn path_of(&self, group: &str) -> Option<&str> {
+        let applies = group == FORWARDS && self.group.as_ref().is_none_or(|wanted| wanted == group);
+        self.items.iter().find(|(name, _)| applies && name == "path").map(|(_, path)| path.as_str())
     }
 
     /// Whether Weft's own series are requested.

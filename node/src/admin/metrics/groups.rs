@@ -40,10 +40,12 @@ pub(super) const GROUPS: &[SeriesGroup] = &[
     group("rtmps_conns", SESSION, &[BYTES, &[DISCARDED]]),
     group("webrtc_sessions", SESSION, &[BYTES, PACKETS, &[DISCARDED]]),
     group("srt_conns", SESSION, &[LINK, &[DISCARDED]]),
-    // Weft lacks these features. The series match an idle MediaMTX, so that sums over all protocols have a result.
+    group(FORWARDS, &["id", "path", "protocol", "state"], &[&[Figure { suffixes: "outbound_bytes", ..SENT }]]),
+    // Weft lacks this protocol. The series match an idle MediaMTX, so that sums over all protocols have a result.
     group("moq_sessions", SESSION, &[&[figure("inbound_bytes outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
-    group("forward_dests", &[], &[&[figure("outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
 ];
+
+pub(super) const FORWARDS: &str = "forward_dests";
 
 pub(super) const NOT_SERVED: &str = "Always 0: this version lacks the feature.";
 

@@ -77,6 +77,13 @@ impl MetricSources {
         }
     }
 
+    /// Adds a list that belongs to no server.
+    #[must_use]
+    pub fn with(mut self, collection: Collection) -> Self {
+        self.collections.push(collection);
+        self
+    }
+
     async fn write(&self, page: &mut MetricsPage, filter: &ScrapeFilter) {
         let per_session = self.services.config.load().metrics_per_session;
         paths::write(page, self, filter).await;

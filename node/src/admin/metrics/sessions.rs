@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::filter::{ItemFilter, ScrapeFilter};
-use super::groups::{Figure, FigureValue, GROUPS, NOT_SERVED, SeriesGroup};
+use super::groups::{FORWARDS, Figure, FigureValue, GROUPS, NOT_SERVED, SeriesGroup};
 use super::page::{LabelSet, MetricsPage};
 use crate::serve::session::registry::{Collection, CollectionRow, SessionCounters};
 
@@ -14,12 +14,13 @@ pub(super) async fn write(
     per_session: bool,
 ) {
     for group in GROUPS {
-        let Some(wanted) = filter.of(group.name) else { continue };
+        let path = filter.path_of(group.name);
+        let Some(wanted) = filter.of(group.name).or(path.map(|_| ItemFilter::All)) else { continue };
         let list = group.name.replace('_', "");
         let collection = collections.iter().find(|collection| collection.kind.name == list);
         let mut rows = collection.map(|collection| (collection.rows)()).unwrap_or_default();
-        rows.retain(|row| wanted.matches(&row.key.1));
-        if rows.is_empty() && wanted != ItemFilter::All {
+        rows.retain(|row| wanted.matches(&row.key.1) && path.is_none_or(|path| (row.render)()["path"] == path));
+        if rows.is_empty() && (wanted != ItemFilter::All || path.is_some()) {
             continue;
         }
         let count = page.gauge(group.name, if collection.is_some() { "How many are open." } else { NOT_SERVED });
@@ -80,6 +81,10 @@ async fn write_figures(page: &mut MetricsPage, group: &str, figures: &[Figure], 
 
 /// Neither the query nor the user becomes a label: they may hold secrets.
 fn labels(group: &SeriesGroup, row: &CollectionRow) -> LabelSet {
+    if group.name == FORWARDS {
+        let item = (row.render)();
+        return LabelSet::new(group.labels.iter().map(|&label| (label, item[label].as_str().unwrap_or_default())));
+    }
     let record = row.record.as_ref().filter(|_| group.labels.len() > 1);
     let (status, peer) = record.map(|record| (record.status(), record.peer.to_string())).unwrap_or_default();
     LabelSet::new(group.labels.iter().map(|&label| match label {
@@ -94,7 +99,7 @@ fn counters(row: &CollectionRow) -> SessionCounters<u64> {
     if let Some(record) = &row.record {
         return record.counters.snapshot();
     }
-    // A muxer has no session record.
+    // Muxers and forwards have no session record.
     let item = (row.render)();
     let count = |field: &str| item[field].as_u64().unwrap_or(0);
     SessionCounters {

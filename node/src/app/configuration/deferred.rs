@@ -19,12 +19,18 @@ pub(in crate::app) struct DeferredOwnershipEvents {
     agreed: watch::Receiver<u64>,
     in_force: watch::Receiver<u64>,
     deferred: Mutex<Vec<(PathName, Epoch)>>,
+    isolated: watch::Sender<bool>,
 }
 
 impl DeferredOwnershipEvents {
     /// Takes receivers for the committed revision and the applied one.
     pub(in crate::app) fn new(agreed: watch::Receiver<u64>, in_force: watch::Receiver<u64>) -> Self {
-        Self { host: OnceLock::new(), agreed, in_force, deferred: Mutex::default() }
+        Self { host: OnceLock::new(), agreed, in_force, deferred: Mutex::default(), isolated: watch::Sender::default() }
+    }
+
+    /// Watches whether this node is cut off from a majority of the voters.
+    pub(in crate::app) fn isolation(&self) -> watch::Receiver<bool> {
+        self.isolated.subscribe()
     }
 
     pub(in crate::app) fn set(&self, host: Arc<dyn OwnershipEvents>) {
@@ -92,6 +98,10 @@ impl OwnershipEvents for DeferredOwnershipEvents {
 
     fn demanded(&self, path: &PathName) -> bool {
         self.host.get().is_some_and(|host| host.demanded(path))
+    }
+
+    fn isolated(&self, is_isolated: bool) {
+        self.isolated.send_if_modified(|known| std::mem::replace(known, is_isolated) != is_isolated);
     }
 
     fn dial_back(&self, node: NodeId) {

@@ -54,9 +54,10 @@ pub(super) static SOURCE: &[Key] = &[
         "forward",
         Records(&["dest", "destFingerprint", "whipBearerToken"]),
         "[]",
-        "Destinations to forward the stream to.",
+        "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://` or `whip(s)://`.",
     )
-    .shared(),
+    .shared()
+    .since("0.2.0"),
 ];
 
 pub(super) static WEFT: &[Key] = &[
@@ -87,6 +88,14 @@ pub(super) static WEFT: &[Key] = &[
     )
     .shared()
     .served(),
+    key(
+        "forwardExclusive",
+        Bool,
+        "yes",
+        "Stop forwarding while the node is cut off from its cluster, so that two nodes never forward at once.",
+    )
+    .shared()
+    .since("0.2.0"),
     key("readerHold", Duration(0, DAY), "10s", "How long readers wait for the publisher to come back.")
         .shared()
         .served(),

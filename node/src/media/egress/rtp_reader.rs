@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use weft_cluster::stream::{Delivery, Entry};
-use weft_proto::media::{TrackId, Tracks};
+use weft_proto::media::{Track, TrackId, Tracks};
 use weft_proto::rtp::HEADER_BYTES;
 use weft_proto::rtp::rtcp::SenderInfo;
 use weft_proto::time::{ClockRate, NtpTime, WallClock};
@@ -123,6 +123,24 @@ impl RtpReader {
         Self { egress, tracks, joined, generation: 0, map: Vec::new(), reference: None, latest_micros: 0, born }
     }
 
+    /// Creates a reader for the tracks to which `setup` gives a channel and a payload type.
+    pub fn with_setup(
+        egress: Arc<RtpEgress>,
+        joined: &Tracks,
+        born: WallClock,
+        setup: impl Fn(TrackId, &Track) -> Option<(u8, u8)>,
+    ) -> Self {
+        let tracks = joined.iter().zip(egress.rtp_streams_of(joined)).map(|((id, track), rtp_stream)| {
+            let (channel, payload_type) = setup(id, track)?;
+            // The egress may not have seen this publisher's tracks yet. Packets are patched if the guess is wrong.
+            let rtp_stream = rtp_stream.unwrap_or(RtpStream { ssrc: u32::from(id.0) + 1, payload_type, offset: 0 });
+            let rate = track.clock_rate;
+            Some(ReaderTrack { channel, payload_type, rate, rtp_stream, next_sequence: None, packets: 0, octets: 0 })
+        });
+        let tracks = tracks.collect();
+        Self::new(egress, joined.clone(), tracks, born)
+    }
+
     /// The tracks that were set up.
     pub fn tracks(&self) -> impl Iterator<Item = (TrackId, &ReaderTrack)> {
         self.tracks.iter().enumerate().filter_map(|(i, track)| Some((TrackId(i as u8), track.as_ref()?)))
@@ -160,6 +178,8 @@ impl RtpReader {
         if packed.count() == 0 {
             return None;
         }
+        // The offset was a guess if the egress did not know the track when the reader joined.
+        track.rtp_stream.offset = packed.shared.offset;
         let sequence = track.next_sequence.unwrap_or(packed.first_sequence);
         let shift = delivery.pts(track.rate).wrapping_sub(entry.unit.pts) as u32;
         track.next_sequence = Some(sequence.wrapping_add(packed.count()));

@@ -1,5 +1,6 @@
 //! The built-in tracks: an "Offline" slate and silence. `pictures/generate` creates the video files.
 
+use weft_proto::bitstream::aac;
 use weft_proto::media::{Codec, G711Law, Payload, Track, TrackId, Unit};
 use weft_proto::time::ClockRate;
 
@@ -26,9 +27,7 @@ fn silence(codec: &Codec) -> Option<TrackLoop> {
     let (hertz, samples, frame) = match codec {
         // 20 ms of CELT with the silence flag set. The first byte selects mono or stereo.
         Codec::Opus(opus) => (48_000, 960, vec![if opus.channels == 1 { 0xf8 } else { 0xfc }, 0xff, 0xfe]),
-        // A single channel or a channel pair without spectral data, then the end element.
-        Codec::Aac(aac) if aac.channels == 1 => (aac.sample_rate, 1024, vec![0x01, 0x18, 0x20, 0x07]),
-        Codec::Aac(aac) => (aac.sample_rate, 1024, vec![0x21, 0x10, 0x04, 0x60, 0x8c, 0x1c]),
+        Codec::Aac(config) => (config.sample_rate, 1024, aac::silent_frame(config.channels).to_vec()),
         Codec::G711(G711Law::A, layout) => pcm(layout.sample_rate, layout.channels, 0xd5),
         Codec::G711(G711Law::Mu, layout) => pcm(layout.sample_rate, layout.channels, 0xff),
         Codec::Lpcm(lpcm) => pcm(lpcm.sample_rate, lpcm.bit_depth / 8 * lpcm.channels, 0),

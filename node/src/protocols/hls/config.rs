@@ -22,6 +22,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(SourceKind { name: "hlsSource", schemes: &["http", "https"], has_cuts: true, check: no_rules }),
+    forward_schemes: &[],
     viewer_urls: &[ViewerUrl { name: "hls", key: "hlsAddress", scheme: "http", target: "/{path}/index.m3u8" }],
 };
 

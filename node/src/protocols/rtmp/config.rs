@@ -14,6 +14,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check: no_rules,
     source: Some(SourceKind { name: "rtmpSource", schemes: &["rtmp", "rtmps"], has_cuts: false, check: no_rules }),
+    forward_schemes: &["rtmp", "rtmps"],
     viewer_urls: &[
         ViewerUrl { name: "rtmp", key: "rtmpAddress", scheme: "rtmp", target: "/{path}" },
         ViewerUrl { name: "rtmps", key: "rtmpsAddress", scheme: "rtmp", target: "/{path}" },

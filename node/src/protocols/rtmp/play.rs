@@ -67,6 +67,13 @@ pub(super) fn choose(tracks: &Tracks, capabilities: &ClientCapabilities) -> Vec<
     tracks.iter().map(output).collect()
 }
 
+impl FlvTrack {
+    /// The output of a stream's only video or audio track.
+    pub(super) const fn first(track: &Track) -> Self {
+        Self { form: TagFormat::First, rate: track.clock_rate, sent_codec: None, needs_check: true }
+    }
+}
+
 impl Player {
     pub(super) fn new(
         subscription: Subscription,
@@ -114,7 +121,18 @@ impl Player {
         self.reading.subscription.count_sent(sent);
     }
 
-    fn send(&mut self, delivery: &Delivery, write_queue: &mut WriteQueue) -> usize {
+    /// Converts a path time in microseconds to a timestamp of this connection.
+    pub(super) fn timestamp(&self, micros: i64) -> u32 {
+        ((micros + 500).div_euclid(1_000) - self.zero_millis.unwrap_or_default()).max(0) as u32
+    }
+
+    /// Sends each track's configuration again before its next unit, because the client has received another one.
+    pub(super) fn resend_configs(&mut self) {
+        self.outputs.iter_mut().flatten().for_each(|output| (output.sent_codec, output.needs_check) = (None, true));
+    }
+
+    /// Sends one unit. Returns the bytes sent.
+    pub(super) fn send(&mut self, delivery: &Delivery, write_queue: &mut WriteQueue) -> usize {
         let entry = &delivery.entry;
         self.follow(&entry.tracks, entry.generation);
         let Some(output) = self.output_of(entry.unit.track) else { return 0 };

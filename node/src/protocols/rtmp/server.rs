@@ -17,6 +17,7 @@ use crate::auth::RecentMap;
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::Worker;
+use crate::serve::forward::ForwardClient;
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::serve::session::Services;
@@ -74,6 +75,10 @@ impl ProtocolServer for RtmpServer {
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
         Some(self)
     }
 }

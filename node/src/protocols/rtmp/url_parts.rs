@@ -1,4 +1,4 @@
-//! Splits an RTMP source URL into the fields of the `connect` and `play` commands.
+//! Splits an RTMP URL into the fields of the `connect` command, and the key for `play` or `publish`.
 
 use percent_encoding::percent_decode_str;
 use url::Url;
@@ -30,6 +30,16 @@ impl UrlParts {
             }
         };
         Some(Self { tc_url: format!("{}://{host}{port}/{app}", url.scheme()), app, key })
+    }
+
+    /// Parses a forward's destination. Keys are pasted from a platform's page, so the one after `#` is sent unchanged.
+    pub(super) fn of_destination(text: &str) -> Option<(Url, Self)> {
+        let url = Url::parse(text).ok()?;
+        let mut parts = Self::of(&url)?;
+        if let Some((_, key)) = text.split_once('#') {
+            key.clone_into(&mut parts.key);
+        }
+        Some((url, parts))
     }
 
     /// Returns a copy with `more` appended to the query of the app and `tcUrl`.
@@ -78,5 +88,12 @@ mod tests {
         );
         let both = expected("live?x=1&user=me", "rtmp://h/live?x=1&user=me", "cam");
         assert_eq!(of("rtmp://h/live?x=1#cam").with_query("user=me"), both);
+    }
+
+    #[test]
+    fn destination_key_is_unchanged() {
+        let of = |url| UrlParts::of_destination(url).unwrap().1;
+        assert_eq!(of("rtmp://cdn/bvc/#?name=a%2B b&k=#1"), expected("bvc", "rtmp://cdn/bvc", "?name=a%2B b&k=#1"));
+        assert_eq!(of("rtmp://cdn/bvc/?name=a"), expected("bvc", "rtmp://cdn/bvc", "?name=a"));
     }
 }

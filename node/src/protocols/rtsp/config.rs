@@ -14,6 +14,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(source::config::KIND),
+    forward_schemes: &["rtsp", "rtsps"],
     viewer_urls: &[
         ViewerUrl { name: "rtsp", key: "rtspAddress", scheme: "rtsp", target: "/{path}" },
         ViewerUrl { name: "rtsps", key: "rtspsAddress", scheme: "rtsp", target: "/{path}" },

@@ -2,11 +2,13 @@
 //!
 //! `server` holds the state shared by all sessions. `session` runs one connection, and `request` handles its requests.
 //! `record` implements publishing and `play` reading. `api` lists sessions. `source` is the client that pulls cameras.
+//! `forward` publishes to other servers with the same client.
 //! `tunnel` carries a session over HTTP or WebSocket, `keying` exchanges its SRTP keys, and `srtp` holds them.
 
 mod api;
 mod auth;
 mod config;
+mod forward;
 mod keying;
 mod multicast;
 mod play;

@@ -101,7 +101,7 @@ impl Player {
 
     /// Takes the next batch from the log and sends it.
     pub(super) fn pump(&mut self, write_queue: &mut WriteQueue, counters: &SessionCounters) {
-        let mut batch = match self.first.take() {
+        let batch = match self.first.take() {
             Some((batch, resume_at)) => {
                 self.reading.resume_at = resume_at;
                 self.reading.wake();
@@ -109,6 +109,16 @@ impl Player {
             }
             None => self.reading.read(),
         };
+        self.send_batch(batch, write_queue, counters);
+    }
+
+    /// Sends a batch that was read from the log.
+    pub(super) fn send_batch(
+        &mut self,
+        mut batch: Vec<Delivery>,
+        write_queue: &mut WriteQueue,
+        counters: &SessionCounters,
+    ) {
         let mut sent = 0;
         for delivery in batch.drain(..) {
             let Some((id, rewritten)) = self.reader.rewrite(&delivery) else { continue };

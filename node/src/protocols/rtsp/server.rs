@@ -19,6 +19,7 @@ use crate::config::section::ProtocolSection;
 use crate::io::worker::Worker;
 use crate::io::worker::udp::UdpPort;
 use crate::media::egress::rtp::{RtpEgresses, WARM_BYTES};
+use crate::serve::forward::ForwardClient;
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::serve::session::Services;
@@ -107,6 +108,10 @@ impl ProtocolServer for RtspServer {
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
         Some(self)
     }
 }

@@ -48,6 +48,7 @@ const MPEGTS: ProtocolSection = ProtocolSection {
         has_cuts: false,
         check: no_rules,
     }),
+    forward_schemes: &[],
     viewer_urls: &[],
 };
 

@@ -18,6 +18,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check,
     source: Some(SourceKind { name: "srtSource", schemes: &["srt"], has_cuts: false, check: no_rules }),
+    forward_schemes: &["srt"],
     viewer_urls: &[ViewerUrl { name: "srt", key: ADDRESS, scheme: "srt", target: "?streamid=read:{path}" }],
 };
 

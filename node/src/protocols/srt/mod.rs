@@ -2,13 +2,14 @@
 //!
 //! `server` holds the shared state, and `calls` finds the session of a datagram. `session` drives one connection, and
 //! `request` accepts or rejects it. `outlet` sends a connection's datagrams. `api` lists the connections. `source`
-//! pulls from other servers, as a caller or as a listener.
+//! pulls from other servers, as a caller or as a listener, and `forward` calls them to send a stream.
 
 mod api;
 mod budget;
 mod calls;
 mod config;
 mod crypto;
+mod forward;
 mod outlet;
 mod request;
 mod server;

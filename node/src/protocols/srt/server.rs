@@ -21,6 +21,7 @@ use crate::io::telemetry::refusals::RefusedClient;
 use crate::io::worker::Worker;
 use crate::io::worker::udp::UdpPort;
 use crate::media::egress::ts::TsEgresses;
+use crate::serve::forward::ForwardClient;
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::serve::session::Services;
@@ -89,6 +90,10 @@ impl ProtocolServer for SrtServer {
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
         Some(self)
     }
 }

@@ -33,7 +33,7 @@ use crate::serve::pull::{PullContext, SourceEnd, labels};
 use crate::serve::session::SessionTimer;
 
 /// How long each address of a server may take to answer while others are left to try.
-const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A listener lets a new caller replace one that has missed its keep-alives for this long.
 const REPLACE_AFTER: Duration = Duration::from_secs(2);
@@ -61,7 +61,11 @@ async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Inf
     let mut failure = SourceEnd::Server("the host has no address".into());
     while let Some(address) = addresses.next() {
         let any = if address.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
-        let port = match open(if url.is_listener { address } else { SocketAddr::new(any, 0) }, read_buffer_bytes) {
+        let port = match open(
+            "SRT source",
+            if url.is_listener { address } else { SocketAddr::new(any, 0) },
+            read_buffer_bytes,
+        ) {
             Ok(port) => port,
             // A taken port must not move the listener to another address family.
             Err(bind::BindError::Taken { holder, .. }) => return Err(SourceEnd::Server(holder)),
@@ -88,7 +92,7 @@ async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Inf
     Err(failure)
 }
 
-async fn resolve(url: &SrtUrlOptions) -> Result<Vec<SocketAddr>, SourceEnd> {
+pub(super) async fn resolve(url: &SrtUrlOptions) -> Result<Vec<SocketAddr>, SourceEnd> {
     if url.host.is_empty() {
         return Ok(vec![(Ipv6Addr::UNSPECIFIED, url.port).into(), (Ipv4Addr::UNSPECIFIED, url.port).into()]);
     }
@@ -96,8 +100,11 @@ async fn resolve(url: &SrtUrlOptions) -> Result<Vec<SocketAddr>, SourceEnd> {
     Ok(found.map_err(|error| SourceEnd::Connect { host: format!("{}:{}", url.host, url.port), error })?.collect())
 }
 
-fn open(address: SocketAddr, read_buffer_bytes: Option<usize>) -> Result<Rc<UdpPort>, bind::BindError> {
-    let what = "SRT source";
+pub(super) fn open(
+    what: &'static str,
+    address: SocketAddr,
+    read_buffer_bytes: Option<usize>,
+) -> Result<Rc<UdpPort>, bind::BindError> {
     let socket = bind::udp(what, address, 1, read_buffer_bytes, PortSharing::Exclusive)?.pop();
     let port = socket.ok_or_else(|| io::ErrorKind::NotFound.into()).and_then(UdpPort::new);
     port.map(Rc::new).map_err(|error| bind::BindError::Other { what, address, error })

@@ -22,6 +22,7 @@ pub(super) static SECTION: ProtocolSection = ProtocolSection {
     declare,
     check: no_rules,
     source: Some(SourceKind { name: "webRTCSource", schemes: &["whep", "wheps"], has_cuts: false, check: no_rules }),
+    forward_schemes: &["whip", "whips"],
     viewer_urls: &[ViewerUrl { name: "whep", key: "webrtcAddress", scheme: "http", target: "/{path}/whep" }],
 };
 

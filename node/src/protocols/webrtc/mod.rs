@@ -5,7 +5,7 @@
 //! [`play`] sends media with one [`outbound_track`] per track, and [`publish`] receives it. [`mux`] finds a datagram's
 //! session. [`ice_servers`] gathers candidates from STUN and TURN servers, and [`turn_relay`] carries media over TURN.
 //! [`session_request`] takes a `PATCH` or `DELETE` to the session's node.
-//! [`source`] is the client side: streams that this node pulls over WHEP.
+//! [`source`] is the client side: streams that this node pulls over WHEP. [`forward`] uses its parts to send over WHIP.
 
 mod activity;
 mod api;
@@ -13,6 +13,7 @@ mod candidate_pairs;
 mod config;
 mod data_channels;
 mod dtls;
+mod forward;
 mod host_candidates;
 mod ice_servers;
 mod ice_session;

@@ -36,7 +36,7 @@ use crate::serve::session::reading::Reading;
 use crate::serve::session::registry::SessionRecord;
 
 /// Maximum RTP packet size before encryption. Browsers use the same size, and it fits through any tunnel.
-const PACKET_BYTES: usize = 1_200;
+pub(super) const PACKET_BYTES: usize = 1_200;
 
 /// Pacing rate of a reader's initial burst.
 const BURST_BYTES_PER_SECOND: u32 = 8 << 20;

@@ -25,6 +25,7 @@ use crate::config::section::ProtocolSection;
 use crate::io::worker::udp::UdpPort;
 use crate::io::worker::{Worker, WorkerPool};
 use crate::media::egress::rtp::{HISTORY_BYTES, RtpEgresses};
+use crate::serve::forward::ForwardClient;
 use crate::serve::http::{self, Body, HttpHandler, HttpOptions};
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
@@ -128,6 +129,10 @@ impl ProtocolServer for WebrtcServer {
     }
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
         Some(self)
     }
 }

@@ -1,4 +1,4 @@
-//! HTTP for sources, using hyper on top of [`connect`](super::connect).
+//! HTTP for sources and forwards, using hyper on top of a [`Dialer`].
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 use url::{Origin, Url};
 
-use super::{PullContext, SourceEnd, connect, login};
+use super::{Dialer, SourceEnd, login};
 use crate::base::limits::HTTP_HEAD_BYTES_MAX;
 pub use crate::io::client::AGENT;
 use crate::io::worker::tcp::MaybeTlsStream;
@@ -34,9 +34,9 @@ impl Drop for HttpClientConnection {
 
 impl HttpClientConnection {
     /// Connects to a URL's server, with TLS for `https`.
-    pub async fn to(pull: &PullContext, url: &Url) -> Result<Self, SourceEnd> {
+    pub async fn to(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
         let is_encrypted = url.scheme() == "https";
-        let socket = connect(pull, url, if is_encrypted { 443 } else { 80 }, is_encrypted).await?;
+        let socket = dialer.connect(url, if is_encrypted { 443 } else { 80 }, is_encrypted).await?;
         let (local, _) = socket.addresses()?;
         let mut builder = http1::Builder::new();
         builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4);

@@ -22,9 +22,9 @@ use weft_proto::media::Tracks;
 
 use crate::config::SourceConfig;
 use crate::media::ingress::ts::TsIngressError;
-pub use connection::connect;
-pub use registry::{SourceRegistry, SourceStatus, Unreachable};
-pub use retry::run_with_retries;
+pub use connection::Dialer;
+pub use registry::{SourceRegistry, SourceStatus, Unreachable, redact, without_errno};
+pub use retry::{Backoff, RetryLogThrottle, run_with_retries};
 
 /// The context for pulling one path's source.
 pub struct PullContext {
@@ -120,19 +120,24 @@ impl PullContext {
         Ok(publication)
     }
 
+    /// The settings for connecting to the source's server.
+    pub fn dialer(&self) -> Dialer<'_> {
+        Dialer {
+            fingerprint: self.config.fingerprint,
+            fingerprint_key: "sourceFingerprint",
+            timeout: self.read_timeout,
+            stop: &self.stop,
+            status: Some(&self.record),
+        }
+    }
+
     /// Runs a step, failing on the read timeout or when the source is stopped.
     pub async fn step<T, E: From<SourceEnd>>(
         &self,
         what: &'static str,
         step: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        tokio::select! {
-            biased;
-            () = self.stop.cancelled() => Err(SourceEnd::Stopped.into()),
-            done = tokio::time::timeout(self.read_timeout, step) => {
-                done.unwrap_or_else(|_| Err(SourceEnd::TimedOut(what).into()))
-            }
-        }
+        self.dialer().step(what, step).await
     }
 }
 

@@ -205,7 +205,7 @@ fn without_secrets(text: &str, url: &str) -> String {
 }
 
 /// Redacts a secret only where it is a whole word, so that the password "1" does not mangle "401".
-fn redact(text: &str, secret: &str) -> String {
+pub fn redact(text: &str, secret: &str) -> String {
     if secret.is_empty() {
         return text.to_owned();
     }
@@ -223,7 +223,7 @@ fn redact(text: &str, secret: &str) -> String {
 }
 
 /// Removes the error number, such as " (os error 111)".
-fn without_errno(text: &str) -> String {
+pub fn without_errno(text: &str) -> String {
     match text.split_once(" (os error ") {
         Some((before, rest)) => before.to_owned() + rest.split_once(')').map_or("", |(_, after)| after),
         None => text.to_owned(),

@@ -81,11 +81,11 @@ const fn is_final(end: &SourceEnd) -> bool {
     )
 }
 
-/// Throttles a source's failure messages. Performs no I/O.
+/// Throttles the failure messages of a source or forward. Performs no I/O.
 ///
 /// An offline camera would produce 17,000 lines a day, so each reason is logged at most once an hour.
 #[derive(Debug, Default)]
-pub(super) struct RetryLogThrottle {
+pub struct RetryLogThrottle {
     /// Each reason and when it was last logged.
     reasons: Vec<(String, Instant)>,
     /// A failure has been logged, but no recovery yet.
@@ -104,7 +104,7 @@ const FLAP_WINDOW: Duration = Duration::from_secs(60);
 
 impl RetryLogThrottle {
     /// Whether to log this failure.
-    fn should_log_failure(&mut self, reason: &str, now: Instant) -> bool {
+    pub fn should_log_failure(&mut self, reason: &str, now: Instant) -> bool {
         if self.healthy_since.take().is_some_and(|since| now - since >= FLAP_WINDOW) {
             self.reasons.clear();
         }
@@ -118,7 +118,7 @@ impl RetryLogThrottle {
     }
 
     /// Records a recovery and returns whether to log it.
-    fn should_log_recovery(&mut self, now: Instant) -> bool {
+    pub fn should_log_recovery(&mut self, now: Instant) -> bool {
         self.healthy_since = Some(now);
         core::mem::take(&mut self.is_failing)
     }
@@ -126,7 +126,7 @@ impl RetryLogThrottle {
 
 /// How long to wait between attempts. Pure.
 #[derive(Debug, Default)]
-struct Backoff {
+pub struct Backoff {
     failures: u32,
 }
 
@@ -141,7 +141,7 @@ const BACKOFF_RESET: Duration = Duration::from_secs(10);
 
 impl Backoff {
     /// Returns the delay after an attempt of the given duration.
-    fn next(&mut self, lasted: Duration) -> Duration {
+    pub fn next(&mut self, lasted: Duration) -> Duration {
         if lasted >= BACKOFF_RESET {
             self.failures = 0;
         }

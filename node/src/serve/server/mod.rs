@@ -33,6 +33,7 @@ use crate::config::section::ProtocolSection;
 use crate::config::value::Address;
 use crate::io::worker::bind::BindError;
 use crate::io::worker::{Worker, WorkerPool};
+use crate::serve::forward::ForwardClient;
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::session::Services;
 use crate::serve::session::registry::Collection;
@@ -70,6 +71,11 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
 
     /// The client for the sources that its section declares.
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        None
+    }
+
+    /// The client for the destinations that its section declares.
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
         None
     }
 }

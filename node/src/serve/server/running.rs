@@ -10,6 +10,7 @@ use super::{Generation, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::config::Config;
 use crate::config::section::{ProtocolSection, SourceKind};
 use crate::io::worker::WorkerPool;
+use crate::serve::forward::ForwardClient;
 use crate::serve::session::Services;
 use crate::serve::session::registry::Collection;
 
@@ -106,6 +107,11 @@ impl RunningServer {
     pub fn client(&self) -> Option<(&'static str, Arc<dyn ProtocolClient>)> {
         Some((self.section.source.as_ref()?.name, self.server.clone().client()?))
     }
+
+    /// Returns each scheme that this protocol forwards to, with its client.
+    pub fn forward_clients(&self) -> impl Iterator<Item = (&'static str, Arc<dyn ForwardClient>)> {
+        self.section.forward_schemes.iter().filter_map(|scheme| Some((*scheme, self.server.clone().forward_client()?)))
+    }
 }
 
 /// [`ProtocolServer`] as a trait object.
@@ -116,6 +122,7 @@ trait AnyServer {
     fn collections(&self) -> Vec<Collection>;
     fn peer_responder(self: Arc<Self>) -> PeerResponder;
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>>;
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>>;
 }
 
 impl<S: ProtocolServer> AnyServer for S {
@@ -145,5 +152,9 @@ impl<S: ProtocolServer> AnyServer for S {
 
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
         ProtocolServer::client(self)
+    }
+
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
+        ProtocolServer::forward_client(self)
     }
 }

@@ -147,6 +147,8 @@ impl ClientMachine {
                 self.state = State::Starting(id);
                 self.begin(id, out);
             }
+            // Servers that lack `releaseStream` or `FCPublish` refuse them, and accept the stream all the same.
+            ("_error", State::Creating) if self.publish && response.transaction != transaction::CREATE => {}
             ("_error", State::Connecting | State::Creating | State::Starting(_)) => out.push(ended(response)),
             ("onStatus", _) => self.status(response, out),
             _ => {}

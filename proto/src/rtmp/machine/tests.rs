@@ -230,3 +230,15 @@ fn client_and_server_interoperate() {
         assert!(server.client().unwrap().capabilities.multitrack);
     }
 }
+
+#[test]
+fn publisher_ignores_refused_release_stream() {
+    let mut client = ClientMachine::new("live", "rtmp://h/live", "cam", true, false);
+    let mut ends_at = |name, transaction| {
+        let mut events = Vec::new();
+        client.message(message(command(0, name, transaction, &[Value::Null])), &mut events).unwrap();
+        events.iter().any(|event| matches!(event, ClientEvent::Ended { .. }))
+    };
+    assert!(!ends_at("_result", 1.0) && !ends_at("_error", 0.0));
+    assert!(ends_at("_error", 2.0), "createStream is needed");
+}

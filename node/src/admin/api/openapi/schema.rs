@@ -18,8 +18,6 @@ pub(in crate::admin::api) enum Schema {
     Row(CollectionKind),
     /// Keys of the configuration.
     Keys(KeyLevelSchema),
-    /// Any object.
-    Object,
     /// An array.
     List(Box<Self>),
     /// One item, or an array.
@@ -69,7 +67,6 @@ impl Schema {
             }
             Self::Row(kind) => named(kind.name.trim_end_matches('s').to_owned(), row(kind)),
             Self::Keys(level) => named(format!("{level:?}"), level.schema()),
-            Self::Object => json!({"type": "object"}),
             Self::List(item) => json!({"type": "array", "items": item.render(components)}),
             Self::OneOrList(item) => {
                 json!({"oneOf": [item.render(components), Self::List(item.clone()).render(components)]})

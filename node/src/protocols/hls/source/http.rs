@@ -139,7 +139,7 @@ impl Client {
             debug!(path = %pull.path, "keep-alive connection was closed");
         }
         self.connection = None;
-        let connection = self.connection.insert(HttpClientConnection::to(pull, url).await?);
+        let connection = self.connection.insert(HttpClientConnection::to(pull.dialer(), url).await?);
         let request = self.session.request(url, range)?;
         connection.sender.send_request(request).await.map_err(broken)
     }

@@ -76,9 +76,9 @@ fn offers_srtp(session: &SessionDescription) -> bool {
 }
 
 /// One connection with its session.
-pub(super) struct Client {
-    pub(super) machine: ClientMachine,
-    pub(super) link: ServerLink,
+pub(in crate::protocols::rtsp) struct Client {
+    pub(in crate::protocols::rtsp) machine: ClientMachine,
+    pub(in crate::protocols::rtsp) link: ServerLink,
     /// Whether the tracks are set up with SRTP.
     pub(super) uses_srtp: bool,
     pub(super) srtp: SrtpTracks,
@@ -92,7 +92,7 @@ pub(super) struct Client {
 }
 
 impl Client {
-    fn new(url: &Url, link: ServerLink) -> Self {
+    pub(in crate::protocols::rtsp) fn new(url: &Url, link: ServerLink) -> Self {
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         Self {
             machine: ClientMachine::new(url.as_str(), nonce).with_agent(AGENT),
@@ -144,19 +144,19 @@ impl Client {
     }
 
     /// The next keep-alive deadline: half the session timeout from now.
-    pub(super) fn keep_alive_at(&self) -> Instant {
+    pub(in crate::protocols::rtsp) fn keep_alive_at(&self) -> Instant {
         let every = self.machine.session_timeout().max(Duration::from_secs(2)) / 2;
         Instant::now() + every.min(KEEP_ALIVE_INTERVAL_MAX)
     }
 
-    pub(super) fn send(&mut self, request: &Request) {
+    pub(in crate::protocols::rtsp) fn send(&mut self, request: &Request) {
         let mut bytes = Vec::new();
         request.write(&mut bytes);
         self.link.send(bytes);
     }
 
     /// Sends a request, authenticating if challenged. Any unsuccessful status is an error.
-    pub(super) async fn ask(&mut self, request: Request) -> Result<Response, AttemptError> {
+    pub(in crate::protocols::rtsp) async fn ask(&mut self, request: Request) -> Result<Response, AttemptError> {
         self.send(&request);
         loop {
             while let Some(incoming) = self.next()? {
@@ -181,17 +181,17 @@ impl Client {
         }
     }
 
-    pub(super) fn next(&mut self) -> Result<Option<RtspMessage>, SourceEnd> {
+    pub(in crate::protocols::rtsp) fn next(&mut self) -> Result<Option<RtspMessage>, SourceEnd> {
         self.reader.next().map_err(|error| SourceEnd::Server(format!("the server does not speak RTSP: {error}")))
     }
 
     /// Writes queued data until some input has been read.
-    pub(super) async fn exchange(&mut self) -> Result<(), SourceEnd> {
+    pub(in crate::protocols::rtsp) async fn exchange(&mut self) -> Result<(), SourceEnd> {
         self.link.exchange(self.reader.buffer()).await
     }
 
     /// Responds to a server request. Servers may disconnect if ignored (RFC 2326 section 10).
-    pub(super) fn answer(&mut self, request: &Request) {
+    pub(in crate::protocols::rtsp) fn answer(&mut self, request: &Request) {
         let status = match request.method {
             Method::Other(_) => StatusCode::NOT_IMPLEMENTED,
             _ => StatusCode::OK,

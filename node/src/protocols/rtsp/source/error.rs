@@ -9,8 +9,8 @@ use crate::serve::pull::SourceEnd;
 
 /// Why an attempt ended.
 #[derive(Debug)]
-pub(super) struct AttemptError {
-    pub(super) end: SourceEnd,
+pub(in crate::protocols::rtsp) struct AttemptError {
+    pub(in crate::protocols::rtsp) end: SourceEnd,
     /// The status of the final response.
     pub(super) status: Option<StatusCode>,
     /// The redirect target.

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
+use tokio::io::AsyncWrite;
 use url::{Position, Url};
 use uuid::Uuid;
 use weft_proto::rtsp::Method;
@@ -18,7 +19,7 @@ use super::super::session::random_u32;
 use crate::base::limits::PUBLISHER_CHUNK_BYTES;
 use crate::io::worker::tcp::{MaybeTlsStream, WriteQueue};
 use crate::serve::pull::http::AGENT;
-use crate::serve::pull::{PullContext, SourceEnd, connect, login};
+use crate::serve::pull::{Dialer, PullContext, SourceEnd, login};
 
 /// The tunnel that a source's scheme names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub(super) enum TunnelKind {
 }
 
 /// Carries RTSP messages to and from the server.
-pub(super) struct ServerLink {
+pub(in crate::protocols::rtsp) struct ServerLink {
     socket: MaybeTlsStream,
     /// The second connection of an HTTP tunnel, which takes all output.
     post: Option<MaybeTlsStream>,
@@ -58,7 +59,7 @@ impl ServerLink {
     /// Connects, and opens the source's tunnel if it has one.
     pub(super) async fn open(pull: &PullContext, url: &Url) -> Result<Self, SourceEnd> {
         match TunnelKind::of(pull) {
-            None => Self::connect(pull, url).await,
+            None => Self::connect(pull.dialer(), url).await,
             Some(TunnelKind::WebSocket) => {
                 let (mut link, _) =
                     Self::tunnel(pull, url, &TunnelRequest::websocket(Uuid::new_v4().into_bytes())).await?;
@@ -70,7 +71,7 @@ impl ServerLink {
             Some(TunnelKind::Http) => {
                 let cookie = Uuid::new_v4().simple().to_string();
                 let (mut link, challenge) = Self::tunnel(pull, url, &TunnelRequest::Get(cookie.clone())).await?;
-                link.post = Some(Self::connect(pull, url).await?.socket);
+                link.post = Some(Self::connect(pull.dialer(), url).await?.socket);
                 link.send(http_request(url, &TunnelRequest::Post(cookie), challenge.as_ref().map(|it| (it, 2))));
                 link.write_queue.set_framing(|message, queue| queue.push_back(encode_post(&message).into()));
                 Ok(link)
@@ -88,10 +89,15 @@ impl ServerLink {
         self.write_queue.push(message.into());
     }
 
+    /// The connection that takes the output, and its queue.
+    pub(in crate::protocols::rtsp) fn output(&mut self) -> (&mut (dyn AsyncWrite + Unpin), &mut WriteQueue) {
+        (self.post.as_mut().unwrap_or(&mut self.socket).writer(), &mut self.write_queue)
+    }
+
     /// Writes all queued messages.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
-        let writer = self.post.as_mut().unwrap_or(&mut self.socket).writer();
-        poll_fn(|cx| self.write_queue.poll_drain(writer, cx)).await
+        let (writer, write_queue) = self.output();
+        poll_fn(|cx| write_queue.poll_drain(writer, cx)).await
     }
 
     /// Writes queued messages until some input has been appended to `out`. Cancel-safe.
@@ -106,9 +112,10 @@ impl ServerLink {
         }
     }
 
-    async fn connect(pull: &PullContext, url: &Url) -> Result<Self, SourceEnd> {
+    /// Connects without a tunnel.
+    pub(in crate::protocols::rtsp) async fn connect(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
         let encrypted = url.scheme() == "rtsps";
-        let socket = connect(pull, url, if encrypted { 322 } else { 554 }, encrypted).await?;
+        let socket = dialer.connect(url, if encrypted { 322 } else { 554 }, encrypted).await?;
         Ok(Self { socket, post: None, websocket: None, input: BytesMut::new(), write_queue: WriteQueue::default() })
     }
 
@@ -120,7 +127,7 @@ impl ServerLink {
     ) -> Result<(Self, Option<Challenge>), SourceEnd> {
         let mut challenge = None;
         loop {
-            let (mut link, mut scanned) = (Self::connect(pull, url).await?, 0);
+            let (mut link, mut scanned) = (Self::connect(pull.dialer(), url).await?, 0);
             link.send(http_request(url, request, challenge.as_ref().map(|it| (it, 1))));
             let head = loop {
                 link.read(None).await?;

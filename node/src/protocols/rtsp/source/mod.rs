@@ -5,11 +5,11 @@
 //! other camera bugs but supports only plain TCP. `rtspClient` selects one; by default retina is tried after a protocol error,
 //! and the source remembers what worked. Both pass packets to [`ingest`], which treats them like a publisher's.
 
-mod client;
+pub(super) mod client;
 pub(super) mod config;
-mod error;
+pub(super) mod error;
 mod ingest;
-mod link;
+pub(super) mod link;
 mod multicast;
 mod play;
 mod retina_session;

@@ -1,11 +1,15 @@
-//! The codecs that a source offers (those that `proto` parses), with their feedback types and header extensions.
+//! The codecs that a source or forward offers (those that `proto` parses), with their feedback types and header extensions.
 
 use rtc::rtp_transceiver::rtp_sender::{
     RTCPFeedback, RTCRtpCodec, RTCRtpCodecParameters, RTCRtpHeaderExtensionCapability, RtpCodecKind,
 };
 use webrtc::error::Error;
 use webrtc::peer_connection::MediaEngine;
+use weft_proto::media::Codec;
 use weft_proto::rtp::extension::{MID, TRANSPORT_SEQUENCE};
+use weft_proto::time::ClockRate;
+use weft_proto::webrtc::description::PayloadParams;
+use weft_proto::webrtc::negotiate::chosen_for;
 
 /// Name and parameters. Several H.264 profiles are listed for servers that match on them. Each is also offered with
 /// RTX.
@@ -54,6 +58,29 @@ const AUDIO: [(u8, &str, u32, u16, &str); 22] = [
 
 /// The first video payload type. Each codec takes two: one for media and the next for RTX.
 const VIDEO_TYPES: u8 = 96;
+
+/// The format in which a track is sent; `None` if WebRTC cannot carry it.
+pub(in crate::protocols::webrtc) fn format_of(codec: &Codec) -> Option<PayloadParams> {
+    // Every server takes the first H.264 profile, and decoders follow the stream's own.
+    let video = (0u8..).zip(VIDEO).filter(|(place, (name, _))| *place == 0 || *name != "H264");
+    let video = video.map(|(place, (name, fmtp))| (VIDEO_TYPES + 2 * place, name, 90_000, 0, fmtp));
+    let format = |(payload_type, name, clock_rate, channels, fmtp): (u8, &str, u32, u16, &str)| PayloadParams {
+        payload_type,
+        encoding: name.to_owned(),
+        clock_rate,
+        channels: channels as u8,
+        // Stereo is added if the track has it.
+        fmtp: if matches!(codec, Codec::Opus(_)) { String::new() } else { fmtp.to_owned() },
+        feedback: Vec::new(),
+    };
+    // Only the formats of these codecs depend on the clock rate.
+    let rate = match codec {
+        Codec::G711(_, layout) => ClockRate::new(layout.sample_rate)?,
+        Codec::Lpcm(lpcm) => ClockRate::new(lpcm.sample_rate)?,
+        _ => ClockRate::VIDEO,
+    };
+    chosen_for(codec, rate, &video.chain(AUDIO).map(format).collect::<Vec<_>>())
+}
 
 /// A media engine with all offered codecs.
 pub(super) fn offered() -> Result<MediaEngine, Error> {

@@ -1,5 +1,5 @@
-//! WHEP signaling for a source (draft-ietf-wish-whep): fetches the ICE servers, posts the offer and deletes the
-//! session.
+//! Signaling for a WHEP source (draft-ietf-wish-whep) or a WHIP forward (RFC 9725): fetches the ICE servers, posts the
+//! offer and deletes the session.
 
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -16,7 +16,7 @@ use weft_proto::webrtc::description::DESCRIPTION_BYTES_MAX;
 
 use crate::protocols::webrtc::TAKES_REORDERED;
 use crate::serve::pull::http::{AGENT, HttpClientConnection, basic, broken, host, secret};
-use crate::serve::pull::{PullContext, SourceEnd};
+use crate::serve::pull::{Dialer, SourceEnd};
 use weft_proto::webrtc::link::{self, IceServer};
 
 /// Maximum number of redirects, the same as in MediaMTX's Go client.
@@ -25,37 +25,36 @@ const REDIRECTS_MAX: usize = 10;
 /// Maximum number of ICE servers to use. Each is queried from every local address.
 const ICE_SERVERS_MAX: usize = 8;
 
-/// The HTTP client of one source.
-pub(super) struct SignalingClient<'a> {
-    pull: &'a PullContext,
+/// The HTTP client of one source or forward.
+pub(in crate::protocols::webrtc) struct SignalingClient<'a> {
+    dialer: Dialer<'a>,
     /// The origin that the credentials are for, and the `Authorization` value.
     login: Option<(Origin, HeaderValue)>,
     connection: Option<HttpClientConnection>,
 }
 
 /// The server's response to an offer.
-pub(super) struct OfferResponse {
+pub(in crate::protocols::webrtc) struct OfferResponse {
     /// The SDP answer.
-    pub(super) sdp: Bytes,
+    pub(in crate::protocols::webrtc) sdp: Bytes,
     /// The session URL, used to delete it.
-    pub(super) resource: Option<Url>,
+    pub(in crate::protocols::webrtc) resource: Option<Url>,
 }
 
 impl<'a> SignalingClient<'a> {
-    /// Creates a client for this source URL.
-    pub(super) fn of(pull: &'a PullContext, url: &Url) -> Self {
-        let token = &pull.config.protocol_keys.text("whepBearerToken");
+    /// Creates a client for this URL. A token, unless it is empty, takes the place of the password.
+    pub(in crate::protocols::webrtc) fn new(dialer: Dialer<'a>, url: &Url, token: &str) -> Self {
         let login = if token.is_empty() { basic(url) } else { secret(&format!("Bearer {token}")) };
-        Self { pull, login: login.map(|login| (url.origin(), login)), connection: None }
+        Self { dialer, login: login.map(|login| (url.origin(), login)), connection: None }
     }
 
     /// This node's address on the connection to the server.
-    pub(super) fn local(&self) -> Option<IpAddr> {
+    pub(in crate::protocols::webrtc) fn local(&self) -> Option<IpAddr> {
         self.connection.as_ref().map(|connection| connection.local)
     }
 
     /// Fetches the ICE servers that the server advertises, if any (RFC 9725 section 4.6).
-    pub(super) async fn ice_servers(&mut self, url: &Url) -> Result<Vec<IceServer>, SourceEnd> {
+    pub(in crate::protocols::webrtc) async fn ice_servers(&mut self, url: &Url) -> Result<Vec<IceServer>, SourceEnd> {
         let asked = self.follow(&Method::OPTIONS, url, "").await?.0;
         let links = asked.headers().get_all(LINK).iter().filter_map(|value| value.to_str().ok());
         let servers = links.flat_map(link::ice_servers).take(ICE_SERVERS_MAX).collect();
@@ -64,7 +63,11 @@ impl<'a> SignalingClient<'a> {
     }
 
     /// Offers a session.
-    pub(super) async fn offer(&mut self, url: &Url, sdp: &str) -> Result<OfferResponse, SourceEnd> {
+    pub(in crate::protocols::webrtc) async fn offer(
+        &mut self,
+        url: &Url,
+        sdp: &str,
+    ) -> Result<OfferResponse, SourceEnd> {
         let (response, url) = self.follow(&Method::POST, url, sdp).await?;
         if !response.status().is_success() {
             return Err(self.refused(response).await);
@@ -76,9 +79,9 @@ impl<'a> SignalingClient<'a> {
     }
 
     /// Ends a session.
-    pub(super) async fn end(&mut self, resource: &Url) {
+    pub(in crate::protocols::webrtc) async fn end(&mut self, resource: &Url) {
         if let Err(end) = self.ask(&Method::DELETE, resource, "").await {
-            debug!(path = %self.pull.path, "cannot delete the WHEP session on the server: {end}");
+            debug!("cannot delete the WebRTC session on the server: {end}");
         }
     }
 
@@ -86,8 +89,8 @@ impl<'a> SignalingClient<'a> {
     async fn follow(&mut self, method: &Method, url: &Url, body: &str) -> Result<(Response<Incoming>, Url), SourceEnd> {
         let mut url = url.clone();
         for _ in 0..=REDIRECTS_MAX {
-            let (pull, asked) = (self.pull, self.ask(method, &url, body));
-            let response = pull.step("no answer from the server", asked).await?;
+            let (dialer, asked) = (self.dialer, self.ask(method, &url, body));
+            let response = dialer.step("no answer from the server", asked).await?;
             let location = response.headers().get(LOCATION);
             let (true, Some(location)) = (response.status().is_redirection(), location) else {
                 return Ok((response, url));
@@ -118,7 +121,7 @@ impl<'a> SignalingClient<'a> {
             }
         }
         let request = self.request(method, url, body)?;
-        let connection = self.connection.insert(HttpClientConnection::to(self.pull, url).await?);
+        let connection = self.connection.insert(HttpClientConnection::to(self.dialer, url).await?);
         connection.sender.send_request(request).await.map_err(broken)
     }
 
@@ -150,7 +153,7 @@ impl<'a> SignalingClient<'a> {
             }
             Ok(all.freeze())
         };
-        self.pull.step("the server stopped in the middle of a response", read).await
+        self.dialer.step("the server stopped in the middle of a response", read).await
     }
 
     async fn refused(&mut self, response: Response<Incoming>) -> SourceEnd {

@@ -17,7 +17,7 @@ use weft_proto::webrtc::negotiate::{PublishTrack, receiving};
 use super::super::activity::tracks_of;
 use super::super::publish::Publisher;
 use super::super::session::REPORT_INTERVAL;
-use super::peer::WhepPeer;
+use super::peer::ClientPeer;
 use crate::serve::pull::{PullContext, SourceEnd, labels};
 use crate::serve::session::registry::SessionCounters;
 
@@ -36,7 +36,7 @@ pub(super) struct GatheredTracks {
 /// Waits for media on every track in the answer. Tracks that stay silent are left out.
 pub(super) async fn gather(
     pull: &PullContext,
-    peer: &mut WhepPeer,
+    peer: &mut ClientPeer,
     answer: &RemoteDescription,
 ) -> Result<GatheredTracks, SourceEnd> {
     let wanted = answer.sections.iter().filter(|section| section.sends && !section.payloads.is_empty()).count();
@@ -79,7 +79,7 @@ fn payload_type(packet: &[u8]) -> Option<u8> {
 /// Publishes the media until the source ends, and returns the reason.
 pub(super) async fn publish(
     pull: &PullContext,
-    peer: &mut WhepPeer,
+    peer: &mut ClientPeer,
     gathered: GatheredTracks,
 ) -> Result<Infallible, SourceEnd> {
     let GatheredTracks { negotiated, mut held } = gathered;
@@ -107,7 +107,7 @@ impl WhepIngest {
     async fn run(
         &mut self,
         pull: &PullContext,
-        peer: &mut WhepPeer,
+        peer: &mut ClientPeer,
         mut received: Vec<Bytes>,
     ) -> Result<Infallible, SourceEnd> {
         let clock = pull.fabric.clock();

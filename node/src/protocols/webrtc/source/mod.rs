@@ -4,21 +4,21 @@
 //! codecs, and [`ingest`] publishes the media. Everything runs on one worker. The connection has its own task there,
 //! and passes its packets over a bounded channel.
 
-mod codecs;
-mod http;
+pub(super) mod codecs;
+pub(super) mod http;
 mod ingest;
-mod peer;
+pub(super) mod peer;
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use tracing::debug;
 use url::Url;
-use weft_proto::webrtc::description;
+use weft_proto::webrtc::description::{self, RemoteDescription};
 
 use self::http::{OfferResponse, SignalingClient};
-use self::peer::WhepPeer;
-use crate::serve::pull::{PullContext, SourceEnd};
+use self::peer::ClientPeer;
+use crate::serve::pull::{Dialer, PullContext, SourceEnd};
 
 /// Timeout for each teardown step.
 const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(300);
@@ -33,9 +33,9 @@ pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
 
 async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
     let url = over_http(&pull.url)?;
-    let mut server = SignalingClient::of(pull, &url);
+    let mut server = SignalingClient::new(pull.dialer(), &url, &pull.config.protocol_keys.text("whepBearerToken"));
     let ice_servers = server.ice_servers(&url).await?;
-    let mut peer = WhepPeer::new(server.local(), ice_servers).await.map_err(failed)?;
+    let mut peer = ClientPeer::receiving(server.local(), ice_servers).await.map_err(failed)?;
     let gather_timeout = pull.config.protocol_keys.duration("whepSTUNGatherTimeout");
     let offer = tokio::select! {
         biased;
@@ -53,34 +53,39 @@ async fn run(pull: &PullContext) -> Result<Infallible, SourceEnd> {
 }
 
 /// Runs the session once the answer has arrived.
-async fn session(pull: &PullContext, peer: &mut WhepPeer, sdp: &[u8]) -> Result<Infallible, SourceEnd> {
-    let answer = description::parse(sdp).map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
-    let text = String::from_utf8_lossy(sdp).into_owned();
-    peer.answer(text).await.map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
-    let connected = tokio::select! {
-        biased;
-        () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
-        connected = tokio::time::timeout(pull.config.protocol_keys.duration("whepHandshakeTimeout"), peer.connected()) => connected,
-    };
-    match connected {
-        Ok(true) => {}
-        Ok(false) => return Err(SourceEnd::Server("the ICE or DTLS handshake with the server failed".into())),
-        Err(_) => return Err(SourceEnd::TimedOut("ICE did not reach the server's UDP port")),
-    }
+async fn session(pull: &PullContext, peer: &mut ClientPeer, sdp: &[u8]) -> Result<Infallible, SourceEnd> {
+    let timeout = pull.config.protocol_keys.duration("whepHandshakeTimeout");
+    let answer = connect(Dialer { timeout, ..pull.dialer() }, peer, sdp).await?;
     debug!(path = %pull.path, "WebRTC source connected");
     let gathered = ingest::gather(pull, peer, &answer).await?;
     ingest::publish(pull, peer, gathered).await
 }
 
-/// Maps `whep://` to `http://` and `wheps://` to `https://`.
-fn over_http(url: &str) -> Result<Url, SourceEnd> {
-    let plain = url.strip_prefix("whep://").map(|rest| format!("http://{rest}"));
-    let url = plain.or_else(|| url.strip_prefix("wheps://").map(|rest| format!("https://{rest}"))).unwrap_or_default();
-    Url::parse(&url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))
+/// Applies the server's answer and waits for the handshake.
+pub(super) async fn connect(
+    dialer: Dialer<'_>,
+    peer: &mut ClientPeer,
+    sdp: &[u8],
+) -> Result<RemoteDescription, SourceEnd> {
+    let answer = description::parse(sdp).map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
+    let text = String::from_utf8_lossy(sdp).into_owned();
+    peer.answer(text).await.map_err(|error| SourceEnd::Server(format!("the server's answer: {error}")))?;
+    let connected = async {
+        let failed = || SourceEnd::Server("the ICE or DTLS handshake with the server failed".into());
+        peer.connected().await.then_some(answer).ok_or_else(failed)
+    };
+    dialer.step("ICE did not reach the server's UDP port", connected).await
+}
+
+/// Maps `whep://` and `whip://` to `http://`, and `wheps://` and `whips://` to `https://`.
+pub(super) fn over_http(url: &str) -> Result<Url, SourceEnd> {
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let scheme = if scheme.ends_with('s') { "https" } else { "http" };
+    Url::parse(&format!("{scheme}://{rest}")).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "`map_err` passes it by value")]
-fn failed(error: webrtc::error::Error) -> SourceEnd {
+pub(super) fn failed(error: webrtc::error::Error) -> SourceEnd {
     SourceEnd::Server(format!("cannot create the SDP offer: {error}"))
 }
 

@@ -1,6 +1,6 @@
 //! A minimal wrapper around the `webrtc` crate's peer connection: ICE, DTLS, and packets in both directions.
 //!
-//! The crate's interceptors are not used. A [`PacketTap`] captures raw RTP and RTCP instead, so that
+//! Of the crate's interceptors, only a sender's retransmissions are used. A [`PacketTap`] captures raw RTP and RTCP, so that
 //! [`publish`](super::super::publish) handles loss, retransmission, clocks and reports as it does for a publisher.
 
 use std::collections::VecDeque;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use rtc::ice::mdns::MulticastDnsMode;
-use rtc::interceptor::{Interceptor, Packet, Slot, StreamInfo, TaggedPacket};
+use rtc::interceptor::{Interceptor, NackResponderBuilder, Packet, Slot, StreamInfo, TaggedPacket};
 use rtc::rtcp::raw_packet::RawPacket;
 use rtc::rtp_transceiver::rtp_sender::RtpCodecKind;
 use rtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit};
@@ -18,10 +18,11 @@ use rtc::sansio::Protocol;
 use rtc::shared::marshal::Marshal;
 use tokio::sync::{mpsc, watch};
 use webrtc::error::Error;
+use webrtc::media_stream::track_local::TrackLocal;
 use webrtc::media_stream::track_remote::TrackRemote;
 use webrtc::peer_connection::{
-    PeerConnection, PeerConnectionBuilder, PeerConnectionEventHandler, RTCConfigurationBuilder, RTCIceGatheringState,
-    RTCIceServer, RTCPeerConnectionState, RTCSessionDescription, Registry, SettingEngineBuilder,
+    MediaEngine, PeerConnection, PeerConnectionBuilder, PeerConnectionEventHandler, RTCConfigurationBuilder,
+    RTCIceGatheringState, RTCIceServer, RTCPeerConnectionState, RTCSessionDescription, Registry, SettingEngineBuilder,
 };
 
 use super::codecs;
@@ -29,6 +30,9 @@ use weft_proto::webrtc::link::IceServer;
 
 /// Packets queued for the source's task: one second at 20 Mbit/s. Further ones are dropped, as by a full socket.
 const WAITING_MAX: usize = 2048;
+
+/// Packets kept for retransmission: one second at 20 Mbit/s.
+const RETAINED_PACKETS: u16 = 2048;
 
 /// Maximum packets per batch, so that timers can run in between.
 const BATCH_MAX: usize = 256;
@@ -43,8 +47,8 @@ const ICE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Keep-alive interval on the selected candidate pair.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// One peer connection. Dropping it does not notify the server.
-pub(super) struct WhepPeer {
+/// One peer connection. Dropping it closes it in the background.
+pub(in crate::protocols::webrtc) struct ClientPeer {
     connection: Arc<dyn PeerConnection>,
     /// Any track that has started. RTCP for all tracks is sent through it.
     track: watch::Receiver<Option<Arc<dyn TrackRemote>>>,
@@ -53,9 +57,40 @@ pub(super) struct WhepPeer {
     incoming: mpsc::Receiver<Bytes>,
 }
 
-impl WhepPeer {
+impl ClientPeer {
     /// Creates a connection that receives one video and one audio track. `local` is the address used for signaling.
-    pub(super) async fn new(local: Option<IpAddr>, servers: Vec<IceServer>) -> Result<Self, Error> {
+    pub(in crate::protocols::webrtc) async fn receiving(
+        local: Option<IpAddr>,
+        servers: Vec<IceServer>,
+    ) -> Result<Self, Error> {
+        let peer = Self::new(local, servers, codecs::offered()?, Registry::new()).await?;
+        for kind in [RtpCodecKind::Video, RtpCodecKind::Audio] {
+            peer.connection.add_transceiver_from_kind(kind, one_way(RTCRtpTransceiverDirection::Recvonly)).await?;
+        }
+        Ok(peer)
+    }
+
+    /// Creates a connection that sends these tracks, and retransmits their packets on request.
+    pub(in crate::protocols::webrtc) async fn sending(
+        local: Option<IpAddr>,
+        servers: Vec<IceServer>,
+        codecs: MediaEngine,
+        tracks: impl Iterator<Item = Arc<dyn TrackLocal>>,
+    ) -> Result<Self, Error> {
+        let responder = NackResponderBuilder::new().with_size(RETAINED_PACKETS).build();
+        let peer = Self::new(local, servers, codecs, Registry::new().with(Slot::NackResponder, responder)).await?;
+        for track in tracks {
+            peer.connection.add_transceiver_from_track(track, one_way(RTCRtpTransceiverDirection::Sendonly)).await?;
+        }
+        Ok(peer)
+    }
+
+    async fn new(
+        local: Option<IpAddr>,
+        servers: Vec<IceServer>,
+        codecs: MediaEngine,
+        interceptors: Registry,
+    ) -> Result<Self, Error> {
         let (state_sender, state) = watch::channel(RTCPeerConnectionState::New);
         let (gathered, is_gathered) = watch::channel(false);
         let (track_sender, track) = watch::channel(None);
@@ -71,26 +106,19 @@ impl WhepPeer {
             .build();
         let connection = PeerConnectionBuilder::new()
             .with_configuration(RTCConfigurationBuilder::new().with_ice_servers(servers.collect()).build())
-            .with_media_engine(codecs::offered()?)
+            .with_media_engine(codecs)
             .with_setting_engine(settings)
-            .with_interceptor_registry(Registry::new().with(Slot::SenderReport, PacketTap::new(tap)))
+            .with_interceptor_registry(interceptors.with(Slot::SenderReport, PacketTap::new(tap)))
             .with_handler(Arc::new(PeerEventHandler { state: state_sender, gathered, track_sender }))
             .with_udp_addrs(addresses(local))
             .build()
             .await?;
         let connection: Arc<dyn PeerConnection> = Arc::new(connection);
-        for kind in [RtpCodecKind::Video, RtpCodecKind::Audio] {
-            let init = RTCRtpTransceiverInit {
-                direction: RTCRtpTransceiverDirection::Recvonly,
-                ..RTCRtpTransceiverInit::default()
-            };
-            connection.add_transceiver_from_kind(kind, Some(init)).await?;
-        }
         Ok(Self { connection, track, state, is_gathered, incoming })
     }
 
     /// Creates the offer, with the candidates gathered before the timeout.
-    pub(super) async fn offer(&mut self, within: Duration) -> Result<String, Error> {
+    pub(in crate::protocols::webrtc) async fn offer(&mut self, within: Duration) -> Result<String, Error> {
         let offer = self.connection.create_offer(None).await?;
         self.connection.set_local_description(offer).await?;
         // If a STUN server does not respond, the other candidates may still work.
@@ -100,12 +128,12 @@ impl WhepPeer {
     }
 
     /// Applies the server's answer.
-    pub(super) async fn answer(&self, sdp: String) -> Result<(), Error> {
+    pub(in crate::protocols::webrtc) async fn answer(&self, sdp: String) -> Result<(), Error> {
         self.connection.set_remote_description(RTCSessionDescription::answer(sdp)?).await
     }
 
     /// Waits for the handshake; false if it fails.
-    pub(super) async fn connected(&mut self) -> bool {
+    pub(in crate::protocols::webrtc) async fn connected(&mut self) -> bool {
         use RTCPeerConnectionState::{Closed, Connected, Failed};
         let decided = self.state.wait_for(|state| matches!(state, Connected | Failed | Closed)).await;
         decided.is_ok_and(|state| *state == Connected)
@@ -119,7 +147,7 @@ impl WhepPeer {
     }
 
     /// Waits for RTP and RTCP packets and appends them; false once the connection has ended. Cancel safe.
-    pub(super) async fn receive(&mut self, received: &mut Vec<Bytes>) -> bool {
+    pub(in crate::protocols::webrtc) async fn receive(&mut self, received: &mut Vec<Bytes>) -> bool {
         tokio::select! {
             biased;
             taken = self.incoming.recv_many(received, BATCH_MAX) => taken > 0,
@@ -128,7 +156,7 @@ impl WhepPeer {
     }
 
     /// Sends RTCP.
-    pub(super) async fn send(&self, packets: Vec<Bytes>) {
+    pub(in crate::protocols::webrtc) async fn send(&self, packets: Vec<Bytes>) {
         let Some(track) = self.track.borrow().clone() else { return };
         for packet in packets {
             // A closed connection is detected elsewhere.
@@ -137,10 +165,24 @@ impl WhepPeer {
     }
 
     /// Closes the connection and notifies the server.
-    pub(super) async fn close(&self) {
+    pub(in crate::protocols::webrtc) async fn close(&self) {
         // The connection ends even if this fails.
         let _ = self.connection.close().await;
     }
+}
+
+impl Drop for ClientPeer {
+    fn drop(&mut self) {
+        // The connection's task and sockets would outlive an attempt that fails or is cancelled.
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let connection = self.connection.clone();
+            runtime.spawn(async move { connection.close().await });
+        }
+    }
+}
+
+fn one_way(direction: RTCRtpTransceiverDirection) -> Option<RTCRtpTransceiverInit> {
+    Some(RTCRtpTransceiverInit { direction, ..RTCRtpTransceiverInit::default() })
 }
 
 /// Local addresses for media: the one used for signaling and those of all interfaces. The OS picks the ports.
