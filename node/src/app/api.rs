@@ -23,11 +23,10 @@ use crate::admin::api::{
 };
 use crate::config::PathSource;
 use crate::config::audio::AudioTarget;
-
-use crate::serve::session::Services;
-
+use crate::serve::forward::{ForwardRegistry, ForwardView};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
+use crate::serve::session::Services;
 use crate::serve::session::registry::Collection;
 
 /// This node's [`ApiSource`].
@@ -36,6 +35,7 @@ pub(super) struct NodeApi {
     pub(super) services: Arc<Services>,
     cluster: Cluster,
     sources: SourceRegistry,
+    forwards: ForwardRegistry,
     policy: Arc<ConfigPolicy>,
     drain: Drain,
     moves: Arc<SourceMoves>,
@@ -54,6 +54,7 @@ impl NodeApi {
         services: &Arc<Services>,
         cluster: Cluster,
         sources: SourceRegistry,
+        forwards: ForwardRegistry,
         policy: Arc<ConfigPolicy>,
         moves: Arc<SourceMoves>,
         collections: Vec<Collection>,
@@ -64,6 +65,7 @@ impl NodeApi {
             services: services.clone(),
             cluster,
             sources,
+            forwards,
             policy,
             drain,
             moves,
@@ -255,6 +257,11 @@ impl ApiSource for NodeApi {
 
     fn configured_paths(&self) -> Vec<String> {
         self.policy.named().iter().map(ToString::to_string).collect()
+    }
+
+    fn idle_forwards(&self, path: &PathName) -> Vec<ForwardView> {
+        let config = self.policy.config.load();
+        config.path(path).map(|(_, config)| self.forwards.idle(path, &config.forward.destinations)).unwrap_or_default()
     }
 
     fn take_source(&self, path: &PathName, is_pinned: bool) -> bool {
