@@ -42,7 +42,7 @@ impl SessionDescription {
 }
 
 /// Builds a track from a payload type and its `rtpmap` and `fmtp` values.
-pub(crate) fn track_of(kind: Kind, payload_type: u8, rtpmap: &str, fmtp: Option<&str>) -> Track {
+pub fn track_of(kind: Kind, payload_type: u8, rtpmap: &str, fmtp: Option<&str>) -> Track {
     let media = match kind {
         Kind::Video => "video",
         Kind::Audio => "audio",

@@ -16,6 +16,7 @@ use weft_proto::media::{Kind, TrackId, Tracks};
 
 use super::status::ForwardStatus;
 use super::{ForwardClient, ForwardEnd};
+use crate::config::audio::AudioChoice;
 use crate::config::forward::Destination;
 use crate::config::{Config, parse_fingerprint};
 use crate::io::worker::Worker;
@@ -42,6 +43,8 @@ pub struct ForwardContext {
     pub(super) stop: CancellationToken,
     pub(super) status: Arc<ForwardStatus>,
     pub(super) client: Arc<dyn ForwardClient>,
+    /// The audio that the path asks for.
+    pub(super) audio: AudioChoice,
     /// The last track list that was found compatible; `None` before the first unit.
     pub(super) checked: RefCell<Option<Tracks>>,
 }
@@ -112,7 +115,9 @@ impl ForwardContext {
         if checked.as_ref().is_some_and(|checked| checked.is_same_list(current)) {
             return Ok(());
         }
-        if has_new_track(&*self.client, joined, current) {
+        let needs_conversion = self.audio.target(current, |track| self.client.accepts_audio(&track.codec)).is_some();
+        // At first, this is the stream that the subscription began with. Its conversion may have been impossible.
+        if needs_conversion && checked.is_some() || has_new_track(&*self.client, joined, current) {
             return Err(ForwardEnd::Fabric(EndReason::TracksChanged));
         }
         if checked.replace(current.clone()).is_none() {

@@ -84,6 +84,10 @@ impl ForwardTask {
             Err(SubscribeError::NoStream) => return ForwardEnd::Fabric(EndReason::PublisherGone),
             Err(error) => return ForwardEnd::Server(format!("cannot read the path: {error}")),
         };
+        let conversions = &self.services.conversions;
+        let audio = conversions.choice(&self.status.path, "");
+        let subscription =
+            conversions.apply(subscription, audio, |track| self.client.accepts_audio(&track.codec)).await;
         let tracks = select_tracks(&*self.client, subscription.tracks());
         if tracks.is_empty() {
             let labels = labels(subscription.tracks());
@@ -102,6 +106,7 @@ impl ForwardTask {
             stop: self.stop.clone(),
             status: self.status.clone(),
             client: self.client.clone(),
+            audio,
             checked: RefCell::default(),
         };
         self.client.forward(&forward, subscription).await

@@ -1,6 +1,7 @@
 //! Forwarding to other servers.
 
 mod changes;
+mod converted;
 mod failover;
 mod receivers;
 mod sink;

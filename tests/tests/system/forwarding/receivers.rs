@@ -63,8 +63,10 @@ fn another_weft() {
     let whip = pinned(format!("whips://{}/whip/whip", receiver.webrtc_address()), ", whipBearerToken: 'ann:s3cret'");
     let silent = pinned(receiver.rtmp("a/silent?user=ann&pass=s3cret"), "");
     let aac = aac.map(|url| pinned(url, "")).join(", ");
-    let server =
-        Server::with_paths("", &format!("  aac: {{forward: [{aac}]}}\n  opus: {{forward: [{whip}, {silent}]}}\n"));
+    let server = Server::with_paths(
+        "",
+        &format!("  aac: {{forward: [{aac}]}}\n  opus: {{convertAudio: no, forward: [{whip}, {silent}]}}\n"),
+    );
     let _publishers = [("aac", H264_AAC), ("opus", H264_OPUS)]
         .map(|(path, media)| Client::Ffmpeg.publish(&server, Transport::Tcp, path, media));
 
