@@ -218,6 +218,7 @@ pub const SNAPSHOT_PIXELS_MAX: usize = 4096 * 4096;
 pub const SNAPSHOT_SIDE_MAX: usize = 8192;
 
 /// Time after which no further slice of a keyframe is decoded. A crafted frame can repeat its slices a thousand times.
+#[cfg(feature = "snapshot-jpeg")]
 pub const SNAPSHOT_DECODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Snapshots that are made at once, one thread each, and on no more than half of the cores. Further ones are queued.
