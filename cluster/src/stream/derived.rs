@@ -264,12 +264,12 @@ mod tests {
         let mut derivation = Derivation::new(&source);
         for n in 0..500 {
             let frame = unit(0, n * 3600, n % 70 == 0, 10);
-            source.push(generation, &mut vec![frame], at(n as u64 * 40)).unwrap();
+            source.push(generation, &mut vec![frame], at(n as u64)).unwrap();
             if n == 0 {
                 derivation.step(at(0), &mut DoubleAudio);
             }
         }
-        while derivation.step(at(20_000), &mut DoubleAudio) {}
+        while derivation.step(at(500), &mut DoubleAudio) {}
         let entries = derivation.output().derived_between(position(1), position(500)).unwrap().entries;
         assert_eq!((entries[0].0, entries.len()), (position(420), 80));
     }
