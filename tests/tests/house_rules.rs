@@ -186,6 +186,7 @@ fn node_modules_use_only_lower_layers() {
         "config",
         "io::client",
         "io::telemetry io::worker",
+        "media::convert",
         "media::egress media::filler media::ingress media::inspect media::snapshot media::srtp",
         "auth",
         "hooks",
