@@ -80,7 +80,9 @@ impl HeardSignal {
         let millis = |sample: usize| sample as f64 * 1000.0 / RATE as f64;
         let offset = |click: &usize| {
             let all = flashes.iter().map(|flash| millis(*click) - *flash as f64);
-            all.min_by(|a, b| a.abs().total_cmp(&b.abs())).filter(|_| millis(*click) + 100.0 < brightness.len() as f64)
+            // The file may begin or end between a click and its flash. Audio can also begin before the first keyframe.
+            let seen = *flashes.first()? as f64 - 500.0..brightness.len() as f64 - 100.0;
+            all.min_by(|a, b| a.abs().total_cmp(&b.abs())).filter(|_| seen.contains(&millis(*click)))
         };
         let quiet = clicks.iter().rev().find_map(|click| samples.get(click + RATE / 5..click + RATE * 7 / 10));
         let quiet = quiet.unwrap_or_else(|| panic!("{}: no click in {} samples", file.display(), samples.len()));
