@@ -59,6 +59,8 @@ fn changes_commit_on_full_disks() {
             assert_eq!(patched.status, 200, "{}", patched.body);
         }
         assert!(cluster.nodes.iter().all(|node| node.ask_ready() == 200));
-        assert!(node.log().contains("of its reserve are left"), "{}", node.log());
+        wait::until("the warning about the reserve", 20, || {
+            node.log().contains("of its reserve are left").then_some(())
+        });
     }
 }
