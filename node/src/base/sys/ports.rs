@@ -41,9 +41,20 @@ pub fn port_owner(address: SocketAddr, proto: IpProtocol) -> Option<PortOwner> {
 /// Returns the message of [`taken`] if another process holds this address or an overlapping one. It only reads the
 /// kernel's tables, so it also detects a shared port.
 pub fn taken_by_another(address: SocketAddr, proto: IpProtocol) -> Option<String> {
-    let mut others = conflicting_sockets(address, proto);
-    others.retain(|socket| !holds(std::process::id(), &[*socket]));
+    let others = foreign(|| conflicting_sockets(address, proto));
     (!others.is_empty()).then(|| in_use_message(address, proto, find(&others)))
+}
+
+/// Returns the listed sockets that belong to other processes.
+fn foreign(mut list: impl FnMut() -> Vec<u64>) -> Vec<u64> {
+    let mut others = list();
+    others.retain(|socket| !holds(std::process::id(), &[*socket]));
+    if !others.is_empty() {
+        // This process may have closed one of its own since the first listing.
+        let remaining = list();
+        others.retain(|socket| remaining.contains(socket));
+    }
+    others
 }
 
 /// Whether sockets bound to these addresses on the same port conflict. The IPv6 wildcard also covers IPv4.
@@ -119,5 +130,17 @@ mod tests {
     fn own_sockets_are_not_foreign() {
         let own = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         assert_eq!(taken_by_another(own.local_addr().unwrap(), IpProtocol::Tcp), None);
+    }
+
+    #[test]
+    fn socket_closed_during_the_scan_is_not_foreign() {
+        let mut own = std::net::UdpSocket::bind("127.0.0.1:0").ok();
+        let address = own.as_ref().unwrap().local_addr().unwrap();
+        let list_and_close = || {
+            let sockets = conflicting_sockets(address, IpProtocol::Udp);
+            assert!(own.take().is_none() || !sockets.is_empty());
+            sockets
+        };
+        assert!(foreign(list_and_close).is_empty());
     }
 }
