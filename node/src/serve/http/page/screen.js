@@ -10,6 +10,8 @@ class PlayerScreen {
   #view = 'none';
   /** @type {Trouble | null} */
   #trouble = Trouble.of('connecting');
+  /** Media is arriving, so the message goes once there is a frame to show. */
+  #isWell = false;
   #hasPlayed = false;
   /** @type {string[]} */
   #leftOut = [];
@@ -31,6 +33,8 @@ class PlayerScreen {
     if ('mediaSession' in navigator) navigator.mediaSession.metadata = new MediaMetadata({ title: name });
     part('close', 'button').addEventListener('click', () => this.#explain(false));
     this.parts.why.addEventListener('click', () => this.#explain(true));
+    // A video track that joins a playing audio track brings no second `loadeddata`.
+    for (const event of ['loadeddata', 'canplay', 'timeupdate']) this.video.addEventListener(event, () => this.#clear());
     this.controls.refresh();
     this.poster.load();
   }
@@ -53,6 +57,7 @@ class PlayerScreen {
   tell(trouble) {
     // Keep the earlier, more specific message when the connection then ends.
     if (!trouble.words || (trouble.kind === 'ended' && this.#trouble)) return;
+    this.#isWell = false;
     if (trouble.codecs.length) this.leaveOut(trouble.codecs);
     this.keepFrame();
     this.#trouble = trouble.kind === 'nobody' && this.#hasPlayed ? Trouble.of('away') : trouble;
@@ -61,12 +66,13 @@ class PlayerScreen {
 
   /** Clears the message once playback is running. */
   well() {
-    if (!this.#trouble) return;
-    if (this.#view === 'picture' && this.video.readyState < 2) {
-      // Wait for the first new frame.
-      this.video.addEventListener('loadeddata', () => this.well(), { once: true });
-      return;
-    }
+    this.#isWell = true;
+    this.#clear();
+  }
+
+  #clear() {
+    const awaitsFrame = this.#view === 'picture' && this.video.readyState < 2;
+    if (!this.#isWell || !this.#trouble || awaitsFrame) return;
     this.#trouble = null;
     this.#hasPlayed = true;
     this.#draw();
