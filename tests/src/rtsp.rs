@@ -1,5 +1,6 @@
 //! A minimal, unbuffered RTSP reader over TCP that records when each unit arrives.
 
+mod background;
 mod udp;
 
 use std::collections::VecDeque;
@@ -16,6 +17,7 @@ use weft_proto::rtsp::{Channels, LowerTransport, MessageReader, Method, Request,
 use weft_proto::sdp;
 use weft_proto::time::{ClockRate, Now};
 
+pub use self::background::BackgroundPlayer;
 pub use self::udp::UdpPlayer;
 
 /// A connection that speaks RTSP.

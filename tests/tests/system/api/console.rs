@@ -122,7 +122,7 @@ fn relayed_path_not_live_after_owner_dies() {
     let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", "readerHold: 60s")));
     let _publisher = cluster.publish(2, "cam");
     cluster.wait_owner("cam", Some("c"));
-    let _reader = Player::start(cluster.nodes[0].rtsp_address(), &cluster.nodes[0].rtsp("cam"));
+    let _reader = Player::start(cluster.nodes[0].rtsp_address(), &cluster.nodes[0].rtsp("cam")).in_background();
     // Watching on b leaves a without viewers. Once b has three points with the path, a has copied one.
     let live_points = |frame: &Value| {
         frame["history"].as_array().map_or(0, |all| all.iter().filter(|load| load["paths"] == 1).count())

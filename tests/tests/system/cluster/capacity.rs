@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::publisher::Publisher;
-use weft_tests::rtsp::Player;
+use weft_tests::rtsp::{BackgroundPlayer, Player};
 use weft_tests::server::Server;
 use weft_tests::{decoded, rtmp, srt, wait};
 
@@ -47,8 +47,8 @@ fn redirects_to(node: &Node, path: &str) -> [String; 3] {
     ]
 }
 
-fn play(node: &Node, target: &str) -> Player {
-    Player::start(node.rtsp_address(), &format!("rtsp://{}/{target}", node.rtsp_address()))
+fn play(node: &Node, target: &str) -> BackgroundPlayer {
+    Player::start(node.rtsp_address(), &format!("rtsp://{}/{target}", node.rtsp_address())).in_background()
 }
 
 fn set(node: &Node, keys: &Value) {
@@ -112,7 +112,7 @@ fn full_node_refuses_every_protocol() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("capacityReaders: 1");
     let _publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();
-    let first = Player::start(server.rtsp_address(), &server.rtsp("cam"));
+    let first = Player::start(server.rtsp_address(), &server.rtsp("cam")).in_background();
     let answers = || first_requests([server.rtsp_address(), server.hls_address(), server.webrtc_address()], "cam", "");
     assert_eq!(answers(), ["453", "503", "503"]);
     let mut reader = rtmp::Connection::open(server.rtmp_address(), "cam", false, None).unwrap();

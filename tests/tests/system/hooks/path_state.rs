@@ -21,7 +21,7 @@ fn failed_demand_is_retried_for_new_readers() {
         let mut connection = rtsp::Connection::open(server.rtsp_address(), &server.rtsp("cam"), None).unwrap();
         connection.ask(|client| client.describe()).unwrap();
     };
-    let _stays = rtsp::Player::start(server.rtsp_address(), &server.rtsp("cam"));
+    let _stays = rtsp::Player::start(server.rtsp_address(), &server.rtsp("cam")).in_background();
     std::fs::write(&away, "").unwrap();
     terminate(&notes.wait("start", 0));
 

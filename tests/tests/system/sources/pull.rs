@@ -287,6 +287,6 @@ fn on_demand_source_restarts_after_hls_viewers() {
     let id = viewers["items"][0]["id"].as_str().expect("a viewer");
     http::post(api, &format!("/v3/hlssessions/kick/{id}")).expect("a response");
     camera.wait_readers("cam", 0);
-    let _player = Player::start(node.rtsp_address(), &node.rtsp("cam"));
+    let _player = Player::start(node.rtsp_address(), &node.rtsp("cam")).in_background();
     camera.wait_readers("cam", 1);
 }
