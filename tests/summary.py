@@ -18,6 +18,9 @@ SYSTEM = "weft-tests::system"
 # More failures than this are not flakiness, and retrying them one by one would take longer than the run itself.
 RETRIES_MAX = 20
 
+# How much of a panic's first line the report repeats.
+CAUSE_LENGTH_MAX = 300
+
 # The markers defined in tests/src/failure.rs.
 TIMING = "[timing]"
 FATAL = "[fatal]"
@@ -49,12 +52,17 @@ def read(run, attempt):
     }
 
 
+def causes(result):
+    """The first line of each panic that is not an echo of another."""
+    return [message for message in PANIC.findall(result.output) if not ECHO.search(message)]
+
+
 def may_retry(test, result):
     """Whether this is a whole-system test that failed only because of timing."""
     if test[0] != SYSTEM or result.passed or FATAL in result.output:
         return False
-    causes = [message for message in PANIC.findall(result.output) if not ECHO.search(message)]
-    return bool(causes) and all(cause.startswith(TIMING) for cause in causes)
+    found = causes(result)
+    return bool(found) and all(cause.startswith(TIMING) for cause in found)
 
 
 def retry(run):
@@ -94,7 +102,9 @@ def report(run, target, total):
             folder, again = Path(target, "failed", test[1]), second.get(test)
             keep_logs(folder, result, again)
             is_flaky = may_retry(test, result) and again and again.passed
-            (flaky if is_flaky else failed).append(f"{' '.join(test)}\n        logs: {folder}")
+            # A CI service may keep only the end of the output, and none of the files.
+            why = [cause[:CAUSE_LENGTH_MAX] for attempt in (result, again) if attempt for cause in causes(attempt)[:2]]
+            (flaky if is_flaky else failed).append("\n        ".join([" ".join(test), *why, f"logs: {folder}"]))
     for label, found in ("FLAKY ", flaky), ("FAILED", failed):
         for what in found:
             print(f"{label}  {what}")

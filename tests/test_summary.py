@@ -21,6 +21,11 @@ PASSED = None
 
 def judge(first, second=(), program=summary.SYSTEM):
     """The retried tests and the exit code, given each test's output in the first and the second try."""
+    return summarize(first, second, program)[:2]
+
+
+def summarize(first, second, program):
+    """Like `judge`, followed by the printed text."""
     with tempfile.TemporaryDirectory() as folder:
         run = Path(folder)
         (run / "stages").write_text("tests\t1\t0\n")
@@ -35,7 +40,7 @@ def judge(first, second=(), program=summary.SYSTEM):
         with contextlib.redirect_stdout(io.StringIO()) as printed, contextlib.redirect_stderr(io.StringIO()):
             summary.retry(run)
             retried = re.findall(r"test\(=(\w+)\)", printed.getvalue())
-            return retried, summary.report(run, folder, 1)
+            return retried, summary.report(run, folder, 1), printed.getvalue()
 
 
 class Judging(unittest.TestCase):
@@ -73,6 +78,10 @@ class Judging(unittest.TestCase):
 
     def test_mass_failures_are_not_retried(self):
         self.assertEqual(judge([SLOW] * (summary.RETRIES_MAX + 1)), ([], 1))
+
+    def test_report_names_the_cause_of_each_try(self):
+        printed = summarize([SLOW], [panic("no route\nthe logs")], summary.SYSTEM)[2]
+        self.assertRegex(printed, r"FAILED .* t0\n +\[timing\] waited 21s .*\n +no route\n +logs: ")
 
     def test_marks_match_the_harness(self):
         harness = Path(__file__).with_name("src").joinpath("failure.rs").read_text()
