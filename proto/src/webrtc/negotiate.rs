@@ -105,6 +105,10 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
     let mut left: Vec<TrackId> = tracks.iter().map(|(id, _)| id).collect();
     let mut agreed =
         ReadNegotiation { sections: Vec::new(), negotiated: Vec::new(), left_out: Vec::new(), data: Vec::new() };
+    // A limit on the playout delay applies to video alone, which could then not wait for late audio.
+    let has_audio = tracks.iter().any(|(_, track)| track.kind() == Kind::Audio && is_receivable(offer, track));
+    let extensions: &[&str] =
+        if has_audio { &[TRANSPORT_SEQUENCE, MID] } else { &[TRANSPORT_SEQUENCE, MID, PLAYOUT_DELAY] };
     for (index, section) in offer.sections.iter().enumerate() {
         let found = is_wanted(section, section.receives).then(|| {
             left.iter().enumerate().find_map(|(at, id)| {
@@ -114,7 +118,7 @@ pub fn reading(offer: &RemoteDescription, tracks: &Tracks) -> ReadNegotiation {
         });
         let mut media = found.flatten().map(|(at, track, payload)| {
             left.remove(at);
-            let (media, format) = agree(section, payload, &[TRANSPORT_SEQUENCE, MID, PLAYOUT_DELAY]);
+            let (media, format) = agree(section, payload, extensions);
             agreed.negotiated.push(ReadTrack { track, section: index, format });
             LocalMedia { sends: true, ..media }
         });

@@ -60,6 +60,17 @@ fn reader_tracks_use_offered_payload_types() {
 }
 
 #[test]
+fn playout_delay_is_limited_only_without_audio() {
+    let video = format!("{VIDEO}a=extmap:5 {PLAYOUT_DELAY}\r\n");
+    let id = |sections: &[&str], audio| {
+        read(sections, vec![h264(0x64), audio]).negotiated[0].format.extensions.playout_delay
+    };
+    assert_eq!(id(&[&video, AUDIO], opus(2)), None);
+    assert_eq!(id(&[&video, AUDIO], aac()), Some(5));
+    assert_eq!(id(&[&video], opus(2)), Some(5));
+}
+
+#[test]
 fn h264_needs_matching_mode_not_profile() {
     let agreed = read(&[VIDEO], vec![h264(0x4d)]);
     assert_eq!(agreed.negotiated[0].format.payload_type, 99);

@@ -28,7 +28,7 @@ const SENT_NUMBERS_MAX: u64 = 1 << 14;
 const KEPT_BYTES_MAX: usize = 1 << 20;
 const KEPT_UNITS_FORGOTTEN: usize = 10;
 
-/// Maximum playout delay. The player should show each frame as soon as it can, and never fall far behind.
+/// Maximum playout delay of video without audio. The player should show each frame as soon as it can, and never fall far behind.
 const PLAYOUT_DELAY_MAX: Duration = Duration::from_millis(300);
 
 /// An outgoing track.
