@@ -33,7 +33,7 @@ fn script(own: &[&'static str]) -> HttpResponse {
 /// For embedding.
 pub(super) fn reader_script() -> HttpResponse {
     let [ways, controls, screen] = SCREEN;
-    script(&[ways, controls, screen, SESSION, include_str!("page/reader.js")])
+    script(&[ways, controls, screen, SESSION, include_str!("page/lip_sync.js"), include_str!("page/reader.js")])
 }
 
 /// For embedding.

@@ -227,6 +227,7 @@ function runPlayerPage() {
     },
   });
   window.reader = connect();
+  keepLipSync(() => window.reader.connection, () => controls.isHeard);
 }
 
 if (IS_PAGE) runPlayerPage();
