@@ -1,14 +1,13 @@
 // Measures the test signal in a page's video element: a steady tone, and a click with a flash every second.
 
-/** Runs in the page. Defines `window.heard()`, which returns the medians of recent measurements. */
+/** Runs in the page. Defines `window.heard()`, which returns the number of clicks and the medians of recent measurements. */
 export function listen() {
   const video = document.querySelector('video');
   const audio = new AudioContext();
   const analyser = new AnalyserNode(audio, { fftSize: 8192 });
   const samples = new Float32Array(analyser.fftSize);
-  const [pitches, levels, clicks, flashes] = [[], [], [], []];
+  const [pitches, levels, clicks] = [[], [], []];
   const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1] ?? null;
-  const note = (times, at) => at - (times.at(-1) ?? -Infinity) > 500 && times.push(at);
 
   let source = null;
   const connect = () => {
@@ -21,9 +20,8 @@ export function listen() {
   setInterval(() => {
     if (!source && video.currentTime > 0) connect();
     analyser.getFloatTimeDomainData(samples);
-    const loud = samples.findIndex((sample) => Math.abs(sample) > 0.3);
-    if (loud >= 0) {
-      note(clicks, performance.now() - ((samples.length - loud) * 1000) / audio.sampleRate);
+    if (samples.some((sample) => Math.abs(sample) > 0.3)) {
+      if (Date.now() - (clicks.at(-1) ?? 0) > 500) clicks.push(Date.now());
       return;
     }
     // Rising edges, with hysteresis against noise.
@@ -38,16 +36,25 @@ export function listen() {
     levels.push(Math.sqrt((2 * samples.reduce((sum, sample) => sum + sample * sample, 0)) / samples.length));
   }, 50);
 
+  window.heard = () => ({ pitch: median(pitches.slice(-40)), level: median(levels.slice(-40)), clicks: clicks.length });
+}
+
+/** Runs in the page. Collects in `window.flashes` the dates at which flashes appear. */
+export function watchFlashes() {
+  const video = document.querySelector('video');
   const context = Object.assign(document.createElement('canvas'), { width: 1, height: 1 }).getContext('2d', { willReadFrequently: true });
+  window.flashes = [];
   const look = (_, frame) => {
     video.requestVideoFrameCallback(look);
     context.drawImage(video, 0, 0, 1, 1);
-    if (context.getImageData(0, 0, 1, 1).data[1] > 128) note(flashes, frame.expectedDisplayTime);
+    const at = Date.now() + frame.expectedDisplayTime - performance.now();
+    if (context.getImageData(0, 0, 1, 1).data[1] > 128 && at - (window.flashes.at(-1) ?? 0) > 500) window.flashes.push(at);
   };
   video.requestVideoFrameCallback(look);
+}
 
-  window.heard = () => {
-    const offsets = flashes.slice(-10).flatMap((flash) => clicks.map((click) => click - flash).filter((offset) => Math.abs(offset) < 500));
-    return { pitch: median(pitches.slice(-40)), level: median(levels.slice(-40)), clicks: clicks.length, offset: median(offsets) };
-  };
+/** The number of clicks, and how many milliseconds each of the last ten came after its flash. */
+export function pairUp(clicks, flashes) {
+  const offsets = flashes.flatMap((flash) => clicks.map((click) => Math.round(click - flash)).filter((offset) => Math.abs(offset) < 500));
+  return { clicks: clicks.length, offsets: offsets.slice(-10) };
 }

@@ -3,7 +3,8 @@
 //
 //     node webrtc.mjs read URL SCREENSHOT         plays; SIGUSR1 takes a screenshot, SIGUSR2 resets the longest gap; with
 //                                                 WEFT_PROXY=1 the page is behind a proxy with a path prefix
-//     node webrtc.mjs listen URL SCREENSHOT       plays, also on the HLS page, and measures the tone, clicks and flashes
+//     node webrtc.mjs listen URL SCREENSHOT       plays, also on the HLS page, and measures the tone
+//     node webrtc.mjs sync URL SCREENSHOT         plays, also on the HLS page, and times clicks at a sound device against flashes
 //     node webrtc.mjs publish URL SCREENSHOT      clicks Publish on the publisher page, using the fake camera and microphone
 //     node webrtc.mjs clock URL SCREENSHOT        publishes timestamped frames and a tone from a script, in VP8 or the codec
 //                                                 in WEFT_VIDEO_CODEC
@@ -15,13 +16,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import puppeteer from 'puppeteer-core';
-import { listen } from './listen.mjs';
+import { listen, pairUp, watchFlashes } from './listen.mjs';
 import { behindProxy } from './proxy.mjs';
+import { startSoundDevice } from './sound_device.mjs';
 
 const [role, url, screenshot] = process.argv.slice(2);
 const [width, height] = (process.env.WEFT_VIEWPORT || '640x480').split('x').map(Number);
 const isFirefox = process.env.WEFT_BROWSER === 'firefox';
 const profile = mkdtempSync(join(tmpdir(), isFirefox ? 'weft-firefox-' : 'weft-chromium-'));
+const device = role === 'sync' ? await startSoundDevice(profile) : null;
 const firefox = {
   browser: 'firefox',
   executablePath: process.env.WEFT_FIREFOX || '/usr/bin/firefox-esr',
@@ -30,19 +33,20 @@ const firefox = {
     'media.navigator.permission.disabled': true,
     'media.autoplay.default': 0,
     'media.autoplay.blocking_policy': 0,
-    'media.volume_scale': '0.0',
+    'media.volume_scale': device ? '1.0' : '0.0',
   },
 };
 const chromium = {
   executablePath: process.env.WEFT_CHROMIUM || '/usr/bin/chromium',
   args: [
     '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
-    '--disable-component-update', '--disable-sync', '--autoplay-policy=no-user-gesture-required', '--mute-audio',
+    '--disable-component-update', '--disable-sync', '--autoplay-policy=no-user-gesture-required',
     '--use-fake-device-for-media-stream', '--use-fake-ui-for-media-stream',
   ],
 };
 const browser = await puppeteer.launch({
   ...(isFirefox ? firefox : chromium),
+  ...(device && { env: device.env, ignoreDefaultArgs: ['--mute-audio'] }),
   headless: true,
   userDataDir: profile,
   handleSIGINT: false,
@@ -52,7 +56,8 @@ const browser = await puppeteer.launch({
 
 const end = async () => {
   await browser.close().catch(() => {});
-  rmSync(profile, { recursive: true, force: true });
+  device?.stop();
+  rmSync(profile, { recursive: true, force: true, maxRetries: 3 });
   process.exit(0);
 };
 process.on('SIGINT', end);
@@ -188,7 +193,10 @@ async function state() {
     // In milliseconds: the time since the last frame, the longest gap between frames, and the median capture-to-display delay.
     age: window.lastFrame ? performance.now() - window.lastFrame : null,
     gap: window.gap || 0,
+    // How many milliseconds the video is ahead of the audio.
+    skew: picture.estimatedPlayoutTimestamp - sound.estimatedPlayoutTimestamp,
     heard: window.heard ? window.heard() : null,
+    flashes: window.flashes?.slice(-12),
     latency: sorted.length ? sorted[sorted.length >> 1] : null,
   };
 }
@@ -198,9 +206,11 @@ if (role === 'clock') await page.evaluate(publishClock, BARS, process.env.WEFT_V
 if (role === 'layers') await page.evaluate(publishLayers);
 if (role === 'read') await page.evaluate(readClock, BARS);
 if (role === 'listen') await page.evaluate(listen);
+if (role === 'sync') await page.evaluate(watchFlashes);
 
 for (;;) {
   const said = await page.evaluate(state).catch((error) => ({ error: error.message }));
+  if (said.flashes) said.heard = pairUp(device.clicks, said.flashes);
   console.log(JSON.stringify(said));
   await new Promise((done) => setTimeout(done, 100));
 }

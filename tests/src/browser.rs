@@ -24,6 +24,8 @@ pub enum Role {
     Read,
     /// Plays the stream, and measures the [test signal](crate::signal) in it. Also works on the HLS page.
     Listen,
+    /// Plays the test signal on a virtual sound device, and times its clicks against its flashes. Needs PulseAudio.
+    Sync,
     /// Clicks the publish button and shares the browser's camera and microphone.
     Publish,
     /// Publishes a tone and video that encodes the current time.
@@ -38,6 +40,7 @@ impl Role {
         match self {
             Self::Read => "read",
             Self::Listen => "listen",
+            Self::Sync => "sync",
             Self::Publish => "publish",
             Self::Clock => "clock",
             Self::Layers => "layers",

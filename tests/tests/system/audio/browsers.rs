@@ -11,7 +11,7 @@ use weft_tests::urls::Urls;
 use super::{RTSP, publish};
 
 /// Firefox has no H.264 for WebRTC unless it has downloaded a plugin.
-pub(super) const VP8: &str = "-c:v libvpx -deadline realtime -cpu-used 8 -lag-in-frames 0 -g 25";
+const VP8: &str = "-c:v libvpx -threads 1 -deadline realtime -cpu-used 8 -lag-in-frames 0 -g 25";
 
 /// AAC by RTMP and by RTSP, and G.711.
 pub(super) const PATHS: [&str; 3] = ["live/rtmp", "live/rtsp", "live/g711"];
@@ -41,13 +41,18 @@ pub(super) fn publish_path(cluster: &Cluster, path: &str) -> (Process, String) {
     (publisher, format!("{server}/{path}/?muted=false"))
 }
 
-/// Waits until the page has played the right tone and some clicks, and returns the measurements.
-pub(super) fn hear(browser: &Browser) -> Value {
+/// Waits until the page has played the right tone and some clicks.
+fn hear(browser: &Browser) {
     let is_heard = |heard: &Value| {
         let tone = heard["pitch"].as_f64().zip(heard["level"].as_f64());
         heard["clicks"].as_u64() >= Some(3) && tone.is_some_and(|(pitch, level)| is_tone(pitch, level))
     };
-    browser.wait_for("the tone and its clicks", 90, |state| is_heard(&state["heard"]))["heard"].take()
+    browser.wait_for("the tone and its clicks", 90, |state| is_heard(&state["heard"]));
+}
+
+/// Waits until the browser plays both tracks of the same moment. Over RTSP, ffmpeg's AAC is over half a second late.
+fn wait_in_step(browser: &Browser) {
+    browser.wait_for("lip sync", 90, |state| state["skew"].as_f64().is_some_and(|skew| skew.abs() <= 40.0));
 }
 
 #[test]
@@ -56,7 +61,11 @@ fn chromium_hears_aac_over_webrtc_and_g711_over_hls() {
     let cluster = two_nodes();
     for path in PATHS {
         let (_publisher, page) = publish_path(&cluster, path);
-        hear(&Browser::open_webrtc(Role::Listen, &page, &screenshot("converted-audio")));
+        let browser = Browser::open_webrtc(Role::Listen, &page, &screenshot("converted-audio"));
+        hear(&browser);
+        if path == "live/rtsp" {
+            wait_in_step(&browser);
+        }
     }
 }
 

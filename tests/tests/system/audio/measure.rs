@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use serde_json::Value;
 use weft_tests::browser::{Browser, Role, screenshot};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::print_figure;
@@ -13,7 +14,7 @@ use weft_tests::urls::Urls;
 use weft_tests::{tools, wait};
 
 use super::RTSP;
-use super::browsers::{PATHS, VP8, hear, publish_path, two_nodes};
+use super::browsers::{PATHS, publish_path, two_nodes};
 
 /// Reads a stream until it is dropped.
 fn read(url: &str) -> Process {
@@ -22,22 +23,38 @@ fn read(url: &str) -> Process {
     Process::start("ffmpeg", ffmpeg)
 }
 
-/// `WEFT_SECONDS` sets the time between the two rounds. Firefox needs a sound device, such as PulseAudio's null sink.
+/// Lets a browser settle for ten clicks. Prints how many milliseconds the next ten came after their flashes, and returns
+/// the median.
+fn median_offset(what: &str, browser: &Browser) -> i64 {
+    let clicks = |state: &Value| state["heard"]["clicks"].as_u64();
+    let before = clicks(&browser.wait_for("a click", 90, |state| clicks(state) > Some(0))).unwrap();
+    let state = browser.wait_for("twenty clicks", 90, |state| clicks(state) >= Some(before + 20));
+    let mut offsets: Vec<i64> = serde_json::from_value(state["heard"]["offsets"].clone()).unwrap();
+    print_figure(&format!("{what}: {offsets:?}"));
+    offsets.sort_unstable();
+    *offsets.get(offsets.len() / 2).unwrap_or_else(|| panic!("{what}: no click is near a flash: {state}"))
+}
+
+/// `WEFT_SECONDS` sets the time between the two rounds. It needs PulseAudio.
 #[test]
-#[ignore = "takes twelve minutes"]
+#[ignore = "takes a quarter of an hour"]
 fn clicks_stay_with_their_flashes() {
     let seconds = std::env::var("WEFT_SECONDS").map_or(600, |value| value.parse().expect("a number"));
     let _limit = Deadline::seconds(seconds + 900);
     let cluster = two_nodes();
     let (_publishers, pages): (Vec<_>, Vec<_>) = PATHS.iter().map(|path| publish_path(&cluster, path)).unzip();
     let other = &cluster.nodes[1];
-    // The same signal without conversion shows the share of the browser.
-    let _opus = signal::publish(&format!("{VP8} -c:a libopus -ar 48000 {RTSP}"), 2, &cluster.nodes[0].rtsp("opus"));
-    let control = format!("{}/opus/?muted=false", other.webrtc());
     // These readers keep the same conversions running throughout.
     let urls = [other.rtsp("live/rtmp?audio=opus"), other.rtsp("live/rtsp?audio=opus"), other.hls("live/g711")];
     let _readers = [&urls[0], &urls[1], &cluster.nodes[0].rtsp("live/g711?audio=aac")].map(|url| read(url));
     let folder = tempfile::tempdir().unwrap();
+    let picture = screenshot("converted-audio");
+    let open = |name, page: usize| {
+        let open = if name == "Firefox" { Browser::open_firefox } else { Browser::open_webrtc };
+        open(Role::Sync, &pages[page], &picture)
+    };
+    let lasting = [("Chromium", 0), ("Firefox", 1)].map(|(name, page)| (name, page, open(name, page)));
+    let mut medians = Vec::new();
     for pause in [0, seconds] {
         std::thread::sleep(Duration::from_secs(pause));
         for url in &urls {
@@ -47,14 +64,14 @@ fn clicks_stay_with_their_flashes() {
             print_figure(&format!("after {pause} s, ffmpeg, {url}: {heard:.3?}"));
             heard.assert_true(url);
         }
-        let chromium = pages.iter().chain([&control]).map(|page| ("Chromium", page));
-        for (name, page) in chromium.chain([&pages[0], &pages[1], &control].map(|page| ("Firefox", page))) {
-            let open = if name == "Firefox" { Browser::open_firefox } else { Browser::open_webrtc };
-            let browser = open(Role::Listen, page, &screenshot("converted-audio"));
-            browser.wait_for("ten clicks", 90, |state| state["heard"]["clicks"].as_u64() >= Some(10));
-            print_figure(&format!("after {pause} s, {name}, {page}: {}", hear(&browser)));
+        for (name, page, browser) in &lasting {
+            medians.push(median_offset(&format!("after {pause} s, {name} since the start, {}", PATHS[*page]), browser));
+        }
+        for (name, page) in [("Chromium", 1), ("Chromium", 2), ("Firefox", 0)] {
+            medians.push(median_offset(&format!("after {pause} s, {name}, {}", PATHS[page]), &open(name, page)));
         }
     }
+    assert!(medians.iter().all(|offset| offset.abs() <= 40), "{medians:?}");
     assert!(cluster.nodes.iter().all(|node| !node.log().contains("audio conversion stopped")));
 }
 
