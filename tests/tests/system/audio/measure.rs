@@ -53,10 +53,14 @@ fn clicks_stay_with_their_flashes() {
         let open = if name == "Firefox" { Browser::open_firefox } else { Browser::open_webrtc };
         open(Role::Sync, &pages[page], &picture)
     };
-    let lasting = [("Chromium", 0), ("Firefox", 1)].map(|(name, page)| (name, page, open(name, page)));
     let mut medians = Vec::new();
     for pause in [0, seconds] {
-        std::thread::sleep(Duration::from_secs(pause));
+        // Two cores keep only one browser in time.
+        if pause > 0 {
+            let lasting = open("Firefox", 1);
+            std::thread::sleep(Duration::from_secs(pause));
+            medians.push(median_offset(&format!("Firefox, open for {pause} s, {}", PATHS[1]), &lasting));
+        }
         for url in &urls {
             let file = folder.path().join("capture.nut");
             assert!(signal::capture(url, &file).wait(60).success());
@@ -64,10 +68,8 @@ fn clicks_stay_with_their_flashes() {
             print_figure(&format!("after {pause} s, ffmpeg, {url}: {heard:.3?}"));
             heard.assert_true(url);
         }
-        for (name, page, browser) in &lasting {
-            medians.push(median_offset(&format!("after {pause} s, {name} since the start, {}", PATHS[*page]), browser));
-        }
-        for (name, page) in [("Chromium", 1), ("Chromium", 2), ("Firefox", 0)] {
+        // Firefox cannot show the H.264 of the other paths over WebRTC.
+        for (name, page) in [("Chromium", 0), ("Chromium", 1), ("Chromium", 2), ("Firefox", 1)] {
             medians.push(median_offset(&format!("after {pause} s, {name}, {}", PATHS[page]), &open(name, page)));
         }
     }
