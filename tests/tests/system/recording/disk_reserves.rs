@@ -46,7 +46,9 @@ fn changes_commit_on_full_disks() {
     for setups in [&trio[..], &[Setup::new("alone").on_small_disk(16).with("mode: standalone")]] {
         let cluster = Cluster::with(setups);
         let node = &cluster.nodes[0];
-        for number in 0..15 {
+        let is_warned = || node.log().contains("of its reserve are left");
+        // The log file may have free pages for the first changes.
+        for number in (0..1000).take_while(|number| *number < 15 || !is_warned()) {
             // The other program takes all space that becomes free.
             cluster.nodes.iter().for_each(|node| node.fill_free_space());
             let path = json!({"fallback": format!("/{}", "x".repeat(200))});
@@ -59,8 +61,6 @@ fn changes_commit_on_full_disks() {
             assert_eq!(patched.status, 200, "{}", patched.body);
         }
         assert!(cluster.nodes.iter().all(|node| node.ask_ready() == 200));
-        wait::until("the warning about the reserve", 20, || {
-            node.log().contains("of its reserve are left").then_some(())
-        });
+        assert!(is_warned(), "{}", node.log());
     }
 }
