@@ -11,7 +11,7 @@ use weft_tests::urls::Urls;
 use super::{RTSP, publish};
 
 /// Firefox has no H.264 for WebRTC unless it has downloaded a plugin.
-const VP8: &str = "-c:v libvpx -threads 1 -deadline realtime -cpu-used 8 -lag-in-frames 0 -g 25";
+pub(super) const VP8: &str = "-c:v libvpx -threads 1 -deadline realtime -cpu-used 8 -lag-in-frames 0 -g 25";
 
 /// AAC by RTMP and by RTSP, and G.711.
 pub(super) const PATHS: [&str; 3] = ["live/rtmp", "live/rtsp", "live/g711"];

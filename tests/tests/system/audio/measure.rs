@@ -14,7 +14,7 @@ use weft_tests::urls::Urls;
 use weft_tests::{tools, wait};
 
 use super::RTSP;
-use super::browsers::{PATHS, publish_path, two_nodes};
+use super::browsers::{PATHS, VP8, publish_path, two_nodes};
 
 /// Reads a stream until it is dropped.
 fn read(url: &str) -> Process {
@@ -57,9 +57,13 @@ fn clicks_stay_with_their_flashes() {
     for pause in [0, seconds] {
         // Two cores keep only one browser in time.
         if pause > 0 {
-            let lasting = open("Firefox", 1);
+            // One frame per packet, as cameras send it. Firefox misjudges the delay of bundled audio in a long session.
+            let options = format!("{VP8} -c:a aac -ar 48000 -muxdelay 0 {RTSP}");
+            let _camera = signal::publish(&options, 1, &cluster.nodes[0].rtsp("camera"));
+            let lasting =
+                Browser::open_firefox(Role::Sync, &format!("{}/camera/?muted=false", other.webrtc()), &picture);
             std::thread::sleep(Duration::from_secs(pause));
-            medians.push(median_offset(&format!("Firefox, open for {pause} s, {}", PATHS[1]), &lasting));
+            medians.push(median_offset(&format!("Firefox, open for {pause} s"), &lasting));
         }
         for url in &urls {
             let file = folder.path().join("capture.nut");
