@@ -2,6 +2,7 @@
 
 mod dates;
 mod disk_reserves;
+mod events;
 mod files;
 mod full_disk;
 mod index;
