@@ -14,6 +14,7 @@
 //! | `events`, `protection` | Clips on request, with their pre-roll; marks that keep segments from being deleted |
 //! | `index`, `search` | Find segments by their names, for one template and for the configuration |
 //! | `segment_file` | Reads one segment |
+//! | `verify` | Checks one segment |
 //! | `store`, `lists` | Serve requests for this node's files |
 //! | `archive` | Queries any node, for the API and for playback |
 //! | `paging`, `read_ahead` | Fetch long lists in pages; pipeline downloads |
@@ -35,6 +36,7 @@ mod space;
 mod store;
 #[cfg(test)]
 mod tests;
+mod verify;
 mod writer;
 mod zone;
 
