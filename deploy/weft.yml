@@ -505,6 +505,8 @@ pathDefaults:
   recordPath: './recordings/%path/%Y-%m-%d_%H-%M-%S-%f'
   # Format of the files.
   recordFormat: fmp4
+  # The users that may read new files, on Linux.
+  recordReadableBy: owner
   # Duration of a part: the most that is lost in a crash.
   recordPartDuration: 1s
   # A part that reaches this size ends early.

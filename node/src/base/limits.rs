@@ -197,6 +197,9 @@ pub const RECORDING_READS_MAX: usize = 16;
 /// Maximum size of one read from a recording, and of the fragment headers that are fetched together.
 pub const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
 
+/// Files kept open for running downloads. Beyond that, the one that was read longest ago is closed.
+pub const RECORDING_HELD_FILES_MAX: usize = 128;
+
 /// Size of a peer's response about its recordings: the start times of 1.8 million segments.
 pub const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
 
@@ -204,9 +207,12 @@ pub const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
 /// file system.
 pub const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;
 
-/// Concurrent downloads from the playback server; more get 503. Each holds three reads, and a plain MP4 also holds
+/// Concurrent downloads from the playback server; more get 503. Each holds five reads, and a plain MP4 also holds
 /// its header of up to 20 MB.
 pub const PLAYBACK_DOWNLOADS_MAX: usize = 64;
+
+/// Gaps named in the header `Weft-Gaps`. They take 2.9 KB, and proxies commonly allow 4 KB for all headers.
+pub const PLAYBACK_HEADER_GAPS_MAX: usize = 50;
 
 /// Samples in a plain MP4 download: 3.6 hours at 30 fps with AAC. They take 56 MB until the header is built.
 pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;

@@ -13,6 +13,7 @@ use super::model::Config;
 use super::rules::report;
 use super::section::Violation;
 use super::value::Budget;
+use crate::base::sys::ReadAccess;
 
 /// A path's recording settings. They also locate existing recordings while `record` is off.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +24,8 @@ pub struct RecordConfig {
     pub template: Result<FileTemplate, TemplateError>,
     /// The format and the sizes of segments and parts.
     pub options: RecordingOptions,
+    /// `recordReadableBy`.
+    pub access: ReadAccess,
     /// `recordDeleteAfter`; `None` is never.
     pub delete_after: Option<Duration>,
     /// The `recordDeleteAfter` that has no effect until `recordDeleteWhenOff` is set.
@@ -68,6 +71,11 @@ impl RecordConfig {
                 part_duration: keys.duration("recordPartDuration"),
                 part_bytes_max: usize::try_from(keys.size("recordMaxPartSize")).unwrap_or(usize::MAX),
                 segment_duration: keys.duration("recordSegmentDuration"),
+            },
+            access: match keys.text("recordReadableBy").as_str() {
+                "group" => ReadAccess::Group,
+                "all" => ReadAccess::All,
+                _ => ReadAccess::Owner,
             },
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
             ignored_delete_after: Some(after).filter(|_| !deletes),

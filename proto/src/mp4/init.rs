@@ -36,8 +36,11 @@ pub(super) struct TrackTables {
 /// The movie timescale: milliseconds.
 pub(super) const MOVIE_RATE: ClockRate = ClockRate::new(1000).unwrap();
 
-/// The content of a fragmented file's `ftyp`.
-pub(super) const BRANDS: &[u8] = b"iso6\0\0\0\x01iso6cmfcmp41";
+/// The content of `ftyp` for a live stream.
+const BRANDS: &[u8] = b"iso6\0\0\0\x01iso6cmfcmp41";
+
+/// The same for a file that may have several tracks, which CMAF does not allow.
+pub(super) const MUXED_BRANDS: &[u8] = b"iso6\0\0\0\x01iso6isommp41";
 
 /// The identity matrix of `mvhd` and `tkhd`.
 const MATRIX: [u32; 9] = [0x1_0000, 0, 0, 0, 0x1_0000, 0, 0, 0, 0x4000_0000];
@@ -50,35 +53,51 @@ impl TrackEntry {
         let size = entry::size(&track.codec).unwrap_or_default();
         Some(Self { rate: track.clock_rate, is_video: track.kind() == Kind::Video, size, sample_entry })
     }
+
+    /// Whether the samples of `other` can be decoded with this description. That holds across new parameters for the
+    /// video codecs whose keyframes repeat them.
+    pub fn describes(&self, other: &Self) -> bool {
+        const SELF_DESCRIBING: [&[u8]; 7] = [b"avc1", b"avc3", b"hvc1", b"hev1", b"av01", b"vp08", b"vp09"];
+        let kind = self.sample_entry.get(4..8).filter(|kind| SELF_DESCRIBING.contains(kind));
+        self == other || (self.rate == other.rate && kind.is_some() && kind == other.sample_entry.get(4..8))
+    }
 }
 
 /// Writes the initialisation segment, numbering the tracks from 1. Returns `None` if there are no tracks, or if a
 /// track's parameters are unknown or unsupported.
 pub fn init<'a>(tracks: impl IntoIterator<Item = &'a Track>) -> Option<Bytes> {
     let tracks: Vec<TrackEntry> = tracks.into_iter().map(TrackEntry::of).collect::<Option<_>>()?;
-    (!tracks.is_empty()).then(|| init_of(&tracks))
+    (!tracks.is_empty()).then(|| init_with(BRANDS, &tracks, None, |_| {}))
 }
 
-/// Like [`init`], for existing track entries.
-pub fn init_of(tracks: &[TrackEntry]) -> Bytes {
-    init_with(tracks, |_| {})
+/// Like [`init`], for recorded tracks and the duration of all fragments, if that is known.
+pub fn init_of(tracks: &[TrackEntry], duration_micros: Option<i64>) -> Bytes {
+    init_with(MUXED_BRANDS, tracks, duration_micros, |_| {})
 }
 
 /// Like [`init_of`], with extra boxes at the end of `moov`.
-pub(super) fn init_with(tracks: &[TrackEntry], more: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+pub(super) fn init_with(
+    brands: &[u8],
+    tracks: &[TrackEntry],
+    duration_micros: Option<i64>,
+    more: impl FnOnce(&mut Vec<u8>),
+) -> Bytes {
     let mut tables = TrackTables::default();
     put_full(&mut tables.samples, b"stts", 0, 0, |out| out.put_u32(0));
     put_full(&mut tables.samples, b"stsc", 0, 0, |out| out.put_u32(0));
     put_full(&mut tables.samples, b"stsz", 0, 0, |out| out.put_u64(0));
     put_full(&mut tables.samples, b"stco", 0, 0, |out| out.put_u32(0));
     let mut out = Vec::with_capacity(1024);
-    put_box(&mut out, b"ftyp", |out| out.put_slice(BRANDS));
+    put_box(&mut out, b"ftyp", |out| out.put_slice(brands));
     put_box(&mut out, b"moov", |out| {
         put_movie_header(out, 0);
         for (number, track) in (1..).zip(tracks) {
             put_track(out, number, track, &tables);
         }
         put_box(out, b"mvex", |out| {
+            if let Some(micros) = duration_micros {
+                put_full(out, b"mehd", 0, 0, |out| out.put_u32(movie_ticks(micros)));
+            }
             for (number, _) in (1u32..).zip(tracks) {
                 put_full(out, b"trex", 0, 0, |out| {
                     out.put_u32(number);

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use bytes::{BufMut, Bytes};
 
 use super::boxes::{put_box, put_full};
-use super::init::{BRANDS, TrackEntry, init_with, movie_ticks};
+use super::init::{MUXED_BRANDS, TrackEntry, init_with, movie_ticks};
 
 /// Links consecutive segments. This is MediaMTX's `mtxi` box, so each server can play the other's recordings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -28,7 +28,7 @@ impl SegmentLink {
 
 /// Writes the header of a recorded file. The duration is zero until [`duration_field`] overwrites it.
 pub fn segment_header(tracks: &[TrackEntry], link: &SegmentLink) -> Bytes {
-    init_with(tracks, |out| {
+    init_with(MUXED_BRANDS, tracks, None, |out| {
         put_box(out, b"udta", |out| {
             put_full(out, b"mtxi", 0, 0, |out| {
                 out.put_slice(&link.stream);
@@ -43,6 +43,6 @@ pub fn segment_header(tracks: &[TrackEntry], link: &SegmentLink) -> Bytes {
 /// Returns the offset of the duration in a [`segment_header`], and the bytes to write there.
 pub fn duration_field(micros: i64) -> (u64, [u8; 4]) {
     // Skips `ftyp`, the headers of `moov` and `mvhd`, the version, two dates and the timescale.
-    const OFFSET: usize = 8 + BRANDS.len() + 2 * 8 + 4 * 4;
+    const OFFSET: usize = 8 + MUXED_BRANDS.len() + 2 * 8 + 4 * 4;
     (OFFSET as u64, movie_ticks(micros).to_be_bytes())
 }

@@ -81,12 +81,14 @@ fn rows(samples: &[&Sample]) -> impl Iterator<Item = RunRow> {
 fn tables(track: &TrackEntry, samples: &[&Sample], chunks: &[Chunk]) -> Option<TrackTables> {
     let first = samples.first()?.dts;
     let end = samples.iter().map(|sample| sample.pts + i64::from(sample.duration)).max()?;
-    let [delay, movie_duration] = [first, end].map(|ticks| movie_ticks(track.rate.to_micros(ticks)));
+    // With B-frames, the first frame is shown later than it is decoded. An edit must not begin before it.
+    let shown = samples.iter().map(|sample| sample.pts).min()?.max(0);
+    let [delay, movie_duration] = [shown, end].map(|ticks| movie_ticks(track.rate.to_micros(ticks)));
     let media_duration = rows(samples).map(|row| u64::from(row.duration)).sum();
     let mut tables = TrackTables { movie_duration, media_duration, ..TrackTables::default() };
 
     // ISO/IEC 14496-12 section 8.6.6: a media time of -1 is an empty edit, which delays the track.
-    let hidden = i32::try_from(first.saturating_neg().max(0)).unwrap_or(i32::MAX);
+    let hidden = i32::try_from(shown.saturating_sub(first).max(0)).unwrap_or(i32::MAX);
     let edits = (delay > 0).then_some((delay, -1)).into_iter().chain([(movie_duration.saturating_sub(delay), hidden)]);
     put_box(&mut tables.edits, b"edts", |out| {
         put_table(out, b"elst", 0, edits.map(|(duration, from)| [duration, from.cast_unsigned(), 0x1_0000]));

@@ -1,7 +1,7 @@
 //! Selects the samples of a span that cover an interval, with timestamps relative to its start.
 //!
 //! An interval rarely starts at a keyframe. The frames since the previous keyframe are its *pre-roll*, which is decoded
-//! but not shown.
+//! but not shown. If the next frame is far away, as on a still screen, the last of them is shown from the start.
 
 use super::TRACK_LAG_MICROS_MAX;
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
@@ -46,8 +46,18 @@ struct ClipTrack {
     preroll: Vec<ClipSample>,
     /// The decode time of the last selected sample.
     last_dts: Option<i64>,
+    /// The latest presentation time of a selected sample.
+    last_pts: i64,
+    /// The same at the start of this run. Its frames are shown after that.
+    pts_floor: i64,
+    /// The decode time at which the next run takes over.
+    run_end: i64,
+    awaits_keyframe: bool,
     has_ended: bool,
 }
+
+/// If the first frame comes later than this, the frame before the start is shown until then.
+const STILL_MICROS_MIN: i64 = 100_000;
 
 /// Timestamps more than a year from the clip's start are corrupt. Within that range, tick arithmetic cannot overflow.
 const DISTANCE_MICROS_MAX: i64 = 366 * 86_400_000_000;
@@ -60,9 +70,14 @@ impl Clip {
             is_video: entry.is_video,
             preroll: Vec::new(),
             last_dts: None,
+            last_pts: i64::MIN,
+            pts_floor: i64::MIN,
+            run_end: i64::MAX,
+            awaits_keyframe: true,
             has_ended: false,
         };
-        let (tracks, duration_micros) = (tracks.iter().map(track).collect(), duration_micros.min(DISTANCE_MICROS_MAX));
+        let (tracks, duration_micros) =
+            (tracks.iter().map(track).collect(), duration_micros.clamp(0, DISTANCE_MICROS_MAX));
         Self { tracks, duration_micros, squeezes_preroll: false, is_past_end: false, preroll_bytes: 0 }
     }
 
@@ -71,20 +86,38 @@ impl Clip {
         Self { squeezes_preroll: true, ..Self::plain(tracks, duration_micros) }
     }
 
+    /// Announces the segments of another recorder. `next` has the first samples of the run after it, if there is one,
+    /// and that run's position in the clip. Each track ends where that run continues it.
+    pub fn begin_run(&mut self, next: Option<(&[Sample], i64)>) {
+        for (index, track) in self.tracks.iter_mut().enumerate() {
+            (track.pts_floor, track.awaits_keyframe) = (track.last_pts, true);
+            track.run_end = next.map_or(i64::MAX, |(samples, shift_micros)| {
+                let first = samples.iter().find(|sample| sample.track == index).map_or(0, |sample| sample.dts);
+                first.saturating_add(track.ticks(shift_micros))
+            });
+        }
+    }
+
     /// Returns the samples to send from the next fragment, by track. Its segment starts `shift_micros` after the clip.
     pub fn select(&mut self, segment: usize, shift_micros: i64, samples: Vec<Sample>) -> Vec<ClipSample> {
-        let mut selected = Vec::new();
-        let shift_micros = shift_micros.clamp(-DISTANCE_MICROS_MAX, DISTANCE_MICROS_MAX);
+        let (mut selected, mut is_past_start) = (Vec::new(), false);
         for mut sample in samples {
             let Some(track) = self.tracks.get_mut(sample.track) else { continue };
-            let shift = track.rate.from_micros(shift_micros);
+            let shift = track.ticks(shift_micros);
             (sample.dts, sample.pts) = (sample.dts.saturating_add(shift), sample.pts.saturating_add(shift));
-            if sample.dts >= track.rate.from_micros(self.duration_micros) {
+            if sample.dts >= track.run_end {
+                continue;
+            }
+            is_past_start |= sample.dts >= track.ticks(TRACK_LAG_MICROS_MAX);
+            if sample.dts >= track.ticks(self.duration_micros) {
                 track.has_ended = true;
                 self.is_past_end |= sample.dts >= track.rate.from_micros(self.duration_micros + TRACK_LAG_MICROS_MAX);
-            } else if !track.has_ended && sample.dts >= track.rate.from_micros(-DISTANCE_MICROS_MAX) {
+            } else if !track.has_ended && sample.dts >= track.ticks(-DISTANCE_MICROS_MAX) {
                 self.take(ClipSample { segment, sample }, &mut selected);
             }
+        }
+        if is_past_start {
+            selected.append(&mut self.release_stills(TRACK_LAG_MICROS_MAX));
         }
         selected.sort_by_key(|selected| selected.sample.track);
         selected
@@ -95,12 +128,31 @@ impl Clip {
         self.is_past_end || self.tracks.iter().all(|track| track.has_ended)
     }
 
+    /// Returns the remaining samples after the last fragment: the pre-roll of video without a frame in the interval.
+    pub fn finish(&mut self) -> Vec<ClipSample> {
+        self.release_stills(self.duration_micros)
+    }
+
+    fn release_stills(&mut self, until_micros: i64) -> Vec<ClipSample> {
+        let mut selected = Vec::new();
+        for track in &mut self.tracks {
+            let until = track.ticks(until_micros.min(self.duration_micros));
+            track.release_preroll(Some(until), self.squeezes_preroll, &mut selected);
+        }
+        selected
+    }
+
     fn take(&mut self, mut next: ClipSample, selected: &mut Vec<ClipSample>) {
         let (track, sample) = (&mut self.tracks[next.sample.track], &mut next.sample);
+        if track.is_video && track.awaits_keyframe && !sample.is_sync {
+            return;
+        }
+        track.awaits_keyframe = false;
         if track.last_dts.is_none() {
+            let still_until = Some(sample.dts).filter(|dts| *dts > track.ticks(STILL_MICROS_MIN));
             let is_too_long = track.preroll.len() >= MP4_SAMPLES_MAX
                 || self.preroll_bytes + sample.size as usize > RECORDING_PART_BYTES_MAX;
-            if sample.is_sync || is_too_long {
+            if (sample.is_sync && still_until.is_none()) || is_too_long {
                 self.preroll_bytes -= track.preroll.drain(..).map(|hidden| hidden.sample.size as usize).sum::<usize>();
             }
             if track.is_video && !sample.is_sync && track.preroll.is_empty() {
@@ -113,17 +165,40 @@ impl Clip {
                 }
                 return;
             }
-            if self.squeezes_preroll {
-                squeeze(&mut track.preroll);
-            }
-            track.last_dts = track.preroll.last().map(|hidden| hidden.sample.dts);
-            selected.append(&mut track.preroll);
+            track.release_preroll(still_until, self.squeezes_preroll, selected);
         }
         if let Some(last) = track.last_dts.filter(|last| sample.dts <= *last) {
             (sample.dts, sample.pts) = (last + 1, sample.pts.max(last + 1));
         }
-        track.last_dts = Some(sample.dts);
+        if sample.pts <= track.pts_floor {
+            track.pts_floor += 1;
+            sample.pts = track.pts_floor;
+        }
+        (track.last_dts, track.last_pts) = (Some(sample.dts), track.last_pts.max(sample.pts));
         selected.push(next);
+    }
+}
+
+impl ClipTrack {
+    fn ticks(&self, micros: i64) -> i64 {
+        self.rate.from_micros(micros.clamp(-DISTANCE_MICROS_MAX, DISTANCE_MICROS_MAX))
+    }
+
+    /// Selects the pre-roll. With `still_until`, its newest frame is shown from zero up to that time.
+    fn release_preroll(&mut self, still_until: Option<i64>, squeezes: bool, selected: &mut Vec<ClipSample>) {
+        let Some(newest) = self.preroll.iter().map(|hidden| hidden.sample.pts).max() else { return };
+        if squeezes {
+            squeeze(&mut self.preroll);
+        } else if still_until.is_some() && newest < 0 {
+            for ClipSample { sample, .. } in &mut self.preroll {
+                (sample.dts, sample.pts) = (sample.dts - newest, sample.pts - newest);
+            }
+        }
+        if let Some((ClipSample { sample, .. }, until)) = self.preroll.last_mut().zip(still_until) {
+            sample.duration = u32::try_from((until - sample.dts).max(1)).unwrap_or(u32::MAX);
+        }
+        self.last_dts = self.preroll.last().map(|hidden| hidden.sample.dts);
+        selected.append(&mut self.preroll);
     }
 }
 

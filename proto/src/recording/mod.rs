@@ -7,12 +7,13 @@
 //! | `dates` | Dates units by their arrival |
 //! | `segmenter` | Cuts units into segments and parts |
 //! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
-//! | `span` | Groups segments that continue each other |
+//! | `run`, `span` | Group the segments of one recorder; join the runs of all recorders |
 //! | `clip` | Selects the samples of an interval |
 
 mod clip;
 mod dates;
 mod input;
+mod run;
 mod segment;
 mod segmenter;
 mod span;
@@ -23,9 +24,10 @@ mod windows_names;
 
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use dates::{Arrival, DateQueue};
+pub use run::{Run, SegmentSummary, runs};
 pub use segment::RecordingFormat;
 pub use segmenter::{RecordingEvent, RecordingOptions, RecordingSegmenter};
-pub use span::{SegmentSummary, Span, first_span, spans};
+pub use span::{GapPolicy, PlacedSegment, Span, spans};
 pub use template::{FileTemplate, NamedSegment, SearchRoot, TemplateError};
 pub use windows_names::windows_name;
 

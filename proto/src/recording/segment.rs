@@ -47,7 +47,8 @@ pub(super) struct SegmentMuxer {
     pub(super) zero: WallClock,
     parts: u32,
     end_micros: i64,
-    ts_muxer: Option<TsMuxer>,
+    /// The previous segment's muxer until the first part, so that the continuity counters carry on.
+    pub(super) ts_muxer: Option<TsMuxer>,
 }
 
 impl SegmentMuxer {
@@ -91,7 +92,10 @@ impl SegmentMuxer {
                     mp4::segment_header(&entries, &link)
                 }
                 RecordingFormat::Mpegts => {
-                    self.ts_muxer = TsMuxer::new(tracks());
+                    let previous = core::mem::replace(&mut self.ts_muxer, TsMuxer::new(tracks()));
+                    if let Some((muxer, previous)) = self.ts_muxer.as_mut().zip(previous) {
+                        muxer.continue_from(&previous);
+                    }
                     Bytes::new()
                 }
             };

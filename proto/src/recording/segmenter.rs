@@ -296,12 +296,13 @@ impl RecordingSegmenter {
 
     /// Writes the late frames to the open segment, ends it, and continues with the next one.
     fn switch_segments(&mut self, out: &mut Vec<RecordingEvent>) {
-        let Some(next) = self.next.take() else { return };
+        let Some(mut next) = self.next.take() else { return };
         let (cut_micros, frames) = (next.start_micros, self.take_pending());
         let is_late = |frame: &Unit| self.inputs[usize::from(frame.track.0)].micros(frame) < cut_micros;
         let (late, rest): (Vec<Unit>, Vec<Unit>) = frames.into_iter().partition(is_late);
         self.hold_in_parts(late, out);
         self.end_part(None, out);
+        next.ts_muxer = self.open.as_mut().and_then(|open| open.ts_muxer.take());
         if let Some(ended) = self.open.replace(next) {
             ended.end(Some(cut_micros), out);
         }

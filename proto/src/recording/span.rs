@@ -1,97 +1,115 @@
-//! Spans: runs of segments that can be played as one file.
+//! Spans: the runs of all recorders of a path, joined into stretches that play as one file.
+//!
+//! Where two runs overlap, the later one takes over at its start, because it begins with a keyframe.
 
-use core::cmp::Reverse;
+use core::ops::Range;
 
-use bincode::{Decode, Encode};
+use super::run::{Run, SegmentSummary, runs};
 
-use super::TRACK_LAG_MICROS_MAX;
-use crate::mp4::SegmentLink;
-
-/// The metadata that playback needs before it reads a segment's samples.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SegmentSummary {
-    /// The file name, as the template produces it.
-    pub file: String,
-    /// The start, in Unix time.
-    pub start_micros: i64,
-    /// The duration so far.
-    pub duration_micros: i64,
-    /// The link to its neighbours. Files from older MediaMTX versions have none.
-    pub link: Option<SegmentLink>,
-    /// See [`Movie::tracks_checksum`](crate::mp4::Movie::tracks_checksum).
-    pub tracks_checksum: u32,
+/// How a span treats time without footage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapPolicy {
+    /// A short gap keeps its time, and a longer one ends the span.
+    Stop,
+    /// Gaps of any length are cut out.
+    Skip,
 }
 
-/// Consecutive segments, limited to a requested interval.
+/// Runs that follow each other without overlap.
 #[derive(Debug)]
 pub struct Span<'a, T> {
-    /// The segments just before `segments`. If the video lagged, they hold the first audio of the span.
-    pub lead_in: &'a [T],
-    /// At least one segment, in order.
-    pub segments: &'a [T],
-    /// The start, in Unix time.
-    pub start_micros: i64,
-    /// The end, in Unix time.
-    pub end_micros: i64,
+    /// At least one.
+    runs: Vec<Run<'a, T>>,
+    policy: GapPolicy,
 }
 
-/// Unlinked segments continue each other if the gap or overlap is at most this.
-const MEET_MICROS: u64 = 1_000_000;
+/// A segment's position in the clip of a span.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlacedSegment<T> {
+    /// The segment.
+    pub segment: T,
+    /// Its time zero relative to the clip's.
+    pub shift_micros: i64,
+    /// Whether it is the first of its run.
+    pub begins_run: bool,
+}
 
-/// Linked segments continue each other unless the date jumps by more than this between them. Drift stays below it.
-const LINKED_MEET_MICROS: u64 = 5_000_000;
+/// The longest gap inside a span: a failover or a quick reconnect, and the wait for the next keyframe.
+const BRIDGED_GAP_MICROS: i64 = 3_000_000;
 
-impl SegmentSummary {
-    /// The order that [`spans`] expects. It keeps the segments of a run together even if the dates of two runs overlap.
-    pub fn sort_key(&self) -> impl Ord + use<> {
-        (self.link.map(|link| (link.stream, link.number)), self.start_micros)
+impl<T: AsRef<SegmentSummary>> Span<'_, T> {
+    /// Its start and end, in Unix time.
+    pub fn interval(&self) -> Range<i64> {
+        self.runs[0].start_micros..self.runs[self.runs.len() - 1].end_micros
     }
 
-    /// The end, in Unix time.
-    pub const fn end_micros(&self) -> i64 {
-        self.start_micros.saturating_add(self.duration_micros)
+    /// The intervals inside it that have no footage.
+    pub fn gaps(&self) -> impl Iterator<Item = Range<i64>> {
+        self.runs.windows(2).map(|pair| pair[0].end_micros..pair[1].start_micros).filter(|gap| !gap.is_empty())
     }
 
-    /// The offset from `first` in the same span. Prefers the stream's timeline, because the wall clock drifts from it.
-    pub fn micros_after(&self, first: &Self) -> i64 {
-        match self.link.zip(first.link) {
-            Some((own, first)) => own.dts_micros.saturating_sub(first.dts_micros),
-            None => self.start_micros.saturating_sub(first.start_micros),
-        }
+    /// The segment that contains its start.
+    pub fn first(&self) -> &T {
+        &self.runs[0].segments[0]
     }
 
-    fn continues(&self, previous: &Self) -> bool {
-        let gap_micros = self.start_micros.abs_diff(previous.end_micros());
-        self.tracks_checksum == previous.tracks_checksum
-            && match (&self.link, &previous.link) {
-                (Some(link), Some(previous)) => link.follows(previous) && gap_micros <= LINKED_MEET_MICROS,
-                (None, None) => gap_micros <= MEET_MICROS,
-                _ => false,
+    /// Returns its segments in reading order, and the duration of the clip.
+    pub fn layout(&self) -> (Vec<PlacedSegment<T>>, i64)
+    where
+        T: Clone,
+    {
+        let (mut placed, mut position) = (Vec::new(), 0i64);
+        let mut previous_end = self.runs[0].start_micros;
+        for run in &self.runs {
+            if self.policy == GapPolicy::Stop {
+                position = position.saturating_add(run.start_micros.saturating_sub(previous_end));
             }
+            // Dates drift, so they only position the segments that contain the run's start and end.
+            let (first, last) = (run.first(), run.last());
+            let shift = position.saturating_add(first.start_micros.saturating_sub(run.start_micros));
+            let shift_of = |summary: &SegmentSummary| shift.saturating_add(summary.micros_after(first));
+            placed.extend(run.lead_in.iter().chain(run.segments).enumerate().map(|(index, segment)| PlacedSegment {
+                segment: segment.clone(),
+                shift_micros: shift_of(segment.as_ref()),
+                begins_run: index == 0,
+            }));
+            position = shift_of(last).saturating_add(run.end_micros.saturating_sub(last.start_micros));
+            previous_end = run.end_micros;
+        }
+        (placed, position)
     }
 }
 
-/// Returns the spans between two times, oldest first. `segments` must be sorted by [`SegmentSummary::sort_key`].
-pub fn spans<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micros: i64) -> Vec<Span<'_, T>> {
-    let span = |run| {
-        let run: &[T] = run;
-        let first = run.iter().position(|segment| segment.as_ref().end_micros() > from_micros)?;
-        let last = run.iter().rposition(|segment| segment.as_ref().start_micros < to_micros)?;
-        let segments = run.get(first..=last)?;
-        let start_micros = segments.first()?.as_ref().start_micros.max(from_micros);
-        let end_micros = segments.last()?.as_ref().end_micros().min(to_micros);
-        let lead_in_from = start_micros.saturating_sub(TRACK_LAG_MICROS_MAX);
-        let lead_in = &run[run[..first].partition_point(|it| it.as_ref().end_micros() <= lead_in_from)..first];
-        (start_micros < end_micros).then_some(Span { lead_in, segments, start_micros, end_micros })
-    };
-    let runs = segments.chunk_by(|previous, next| next.as_ref().continues(previous.as_ref()));
-    let mut spans: Vec<_> = runs.filter_map(span).collect();
-    spans.sort_by_key(|span| span.start_micros);
+/// Returns the spans in an interval, oldest first. `segments` must be sorted by [`SegmentSummary::sort_key`].
+/// `can_join` decides whether the tracks of two segments fit into one file.
+pub fn spans<'a, T: AsRef<SegmentSummary>>(
+    segments: &'a [T],
+    interval: &Range<i64>,
+    policy: GapPolicy,
+    can_join: impl Fn(&SegmentSummary, &SegmentSummary) -> bool,
+) -> Vec<Span<'a, T>> {
+    let mut spans: Vec<Span<'a, T>> = Vec::new();
+    for run in runs(segments, interval, &can_join) {
+        if let Some(span) = spans.last_mut()
+            && let Some(previous) = span.runs.last_mut()
+            // A recorder never repeats footage. Its runs are separated by a jump of the date, or by a lost file.
+            && (policy == GapPolicy::Skip || !is_same_recorder(previous.last(), run.first()))
+        {
+            if run.end_micros <= previous.end_micros {
+                continue;
+            }
+            previous.truncate(run.start_micros);
+            let is_near = run.start_micros.saturating_sub(previous.end_micros) <= BRIDGED_GAP_MICROS;
+            if (is_near || policy == GapPolicy::Skip) && can_join(previous.last(), run.first()) {
+                span.runs.push(run);
+                continue;
+            }
+        }
+        spans.push(Span { runs: vec![run], policy });
+    }
     spans
 }
 
-/// Returns the first span of an interval. If the spans of two publishers overlap there, returns the one that ends
-/// later.
-pub fn first_span<T: AsRef<SegmentSummary>>(segments: &[T], from_micros: i64, to_micros: i64) -> Option<Span<'_, T>> {
-    spans(segments, from_micros, to_micros).into_iter().min_by_key(|span| (span.start_micros, Reverse(span.end_micros)))
+fn is_same_recorder(one: &SegmentSummary, other: &SegmentSummary) -> bool {
+    one.link.zip(other.link).is_some_and(|(one, other)| one.stream == other.stream)
 }

@@ -13,6 +13,7 @@ use crate::mp4::{self, BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
 use crate::time::{ClockRate, WallClock};
 use crate::ts::TsDemuxer;
 
+mod timeline;
 mod timing;
 
 const ZERO: WallClock = WallClock::from_unix_micros(1_800_000_000_000_000);
@@ -122,6 +123,7 @@ fn select(mut clip: Clip, files: &[File], start_micros: i64) -> Vec<Vec<ClipSamp
         }
     }
     assert!(clip.is_complete());
+    batches.push(clip.finish());
     batches.retain(|batch| !batch.is_empty());
     batches
 }
@@ -191,6 +193,14 @@ fn mpegts_omits_unsupported_tracks() {
 }
 
 #[test]
+fn mpegts_counters_continue_across_segments() {
+    let files = record(RecordingOptions { format: RecordingFormat::Mpegts, ..OPTIONS }, &units(7, 0), |_| tracks());
+    let joined = Bytes::from_iter(files.iter().flat_map(|file| file.bytes.clone()));
+    assert_eq!(files.len(), 4);
+    assert!(crate::ts::TsRenumberer::default().pass(joined.clone()) == joined);
+}
+
+#[test]
 fn mpeg4_in_mpegts_starts_with_headers() {
     const HEADERS: [u8; 5] = [0, 0, 1, 0xb0, 1];
     let (label, fmtp) = ("MPEG-4 Video", Some("config=000001B001".to_owned()));
@@ -230,7 +240,7 @@ fn clip_hides_preroll_in_both_formats() {
     assert!(shown.iter().map(|unit| unit.pts).eq((-10..25).map(|n| n * 3600)));
 
     let mut demuxer = Mp4Demuxer::new();
-    demuxer.push(&mp4::init_of(&entries)).unwrap();
+    demuxer.push(&mp4::init_of(&entries, None)).unwrap();
     for (sequence, batch) in (1..).zip(select(Clip::fragmented(&entries, 1_000_000), &files, 1_400_000)) {
         demuxer
             .push(&[mp4::fragment_head(sequence, &entries, &batch).to_vec(), media(&files, &batch)].concat())
@@ -239,31 +249,6 @@ fn clip_hides_preroll_in_both_formats() {
     let squeezed = video_frames(demuxer);
     assert!(squeezed.iter().map(|unit| unit.pts).eq((0..=10).chain((1..25).map(|n| n * 3600))));
     assert!(squeezed.iter().map(|unit| &unit.payload).eq(shown.iter().map(|unit| &unit.payload)));
-}
-
-#[test]
-fn spans_end_at_gaps() {
-    let segment = |stream, number, start_micros| SegmentSummary {
-        file: String::new(),
-        start_micros,
-        duration_micros: 10,
-        link: Some(mp4::SegmentLink { stream: [stream; 16], number, dts_micros: 0, wall_micros: 0 }),
-        tracks_checksum: 0,
-    };
-    let segments = [segment(1, 0, 0), segment(1, 1, 10), segment(1, 3, 30), segment(2, 4, 40)];
-    let found = |from, to| -> Vec<_> {
-        spans(&segments, from, to)
-            .iter()
-            .map(|span| (span.start_micros, span.end_micros, span.segments.len()))
-            .collect()
-    };
-    assert_eq!(found(i64::MIN, i64::MAX), [(0, 20, 2), (30, 40, 1), (40, 50, 1)]);
-    assert_eq!(found(12, 35), [(12, 20, 1), (30, 35, 1)]);
-    assert_eq!(found(20, 30), []);
-    assert_eq!(found(15, 5), []);
-
-    let overlapping = [segment(1, 0, 0), segment(2, 0, 8)];
-    assert_eq!([7, 8].map(|from| first_span(&overlapping, from, 99).unwrap().end_micros), [10, 18]);
 }
 
 proptest! {

@@ -11,12 +11,14 @@ mod demux;
 mod latm;
 mod packet;
 mod renumber;
+mod start;
 mod tables;
 mod writer;
 
 pub use demux::{DemuxedUnit, PackedAudioDemuxer, TsDemuxer};
 pub use packet::PACKET_BYTES;
 pub use renumber::TsRenumberer;
+pub use start::PesStart;
 pub use writer::{TsContinuity, TsMuxer, carries, segment};
 
 #[cfg(test)]

@@ -14,11 +14,13 @@ use crate::probe::clock::now_ns;
 /// The newest media may not be on the disk yet.
 const UNWRITTEN_SECONDS: f64 = 3.0;
 
-/// An item of `/list`: a stretch without a gap.
+/// An item of `/list`, or one of the short gaps in it.
 #[derive(Deserialize)]
 struct RecordedStretch {
     start: String,
     duration: f64,
+    #[serde(default)]
+    gaps: Vec<RecordedStretch>,
 }
 
 /// Notes the longest hole since the method began, if a probe asks for it.
@@ -46,11 +48,21 @@ fn stretches(run: &Run, path: &str) -> Result<Vec<Range<f64>>> {
     let playback = node.playback.as_ref().ok_or("the playback server is off")?;
     let mut recorded = Vec::new();
     for item in playback.get::<Vec<RecordedStretch>>(&format!("/list?path={path}"))? {
-        let start = seconds(item.start.parse::<Timestamp>().map_err(|error| error.to_string())?);
-        recorded.push(start..start + item.duration);
+        let mut rest = interval(&item)?;
+        for gap in &item.gaps {
+            let gap = interval(gap)?;
+            recorded.push(rest.start..gap.start);
+            rest.start = gap.end;
+        }
+        recorded.push(rest);
     }
     recorded.sort_by(|one, other| one.start.total_cmp(&other.start));
     Ok(recorded)
+}
+
+fn interval(item: &RecordedStretch) -> Result<Range<f64>> {
+    let start = seconds(item.start.parse::<Timestamp>().map_err(|error| error.to_string())?);
+    Ok(start..start + item.duration)
 }
 
 fn seconds(time: Timestamp) -> f64 {

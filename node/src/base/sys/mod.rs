@@ -19,3 +19,15 @@ pub use self::os::{
 };
 #[cfg(windows)]
 use self::windows as os;
+
+/// The users that may read a new file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReadAccess {
+    /// The node's user.
+    #[default]
+    Owner,
+    /// Also the node's group.
+    Group,
+    /// All users.
+    All,
+}

@@ -156,6 +156,14 @@ pub(super) static RECORD: &[Key] = &[
     .shared()
     .served(),
     key("recordFormat", Choice(&["fmp4", "mpegts"]), "fmp4", "Format of the files.").shared().served(),
+    key(
+        "recordReadableBy",
+        Choice(&["owner", "group", "all"]),
+        "owner",
+        "The users that may read new files, on Linux.",
+    )
+    .shared()
+    .since("0.2.0"),
     key("recordPartDuration", Duration(1, DAY), "1s", "Duration of a part: the most that is lost in a crash.")
         .shared()
         .served(),

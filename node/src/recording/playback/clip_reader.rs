@@ -1,30 +1,36 @@
 //! Walks through the fragments of a span, and finds the samples of an interval in them.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 
-use bytes::Bytes;
 use tracing::warn;
-use weft_proto::mp4::{Movie, TrackEntry};
-use weft_proto::recording::{Clip, ClipSample, Span};
+use weft_proto::mp4::{Movie, Sample, TrackEntry};
+use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
 use weft_proto::wire::recording::StoredFragment;
 
-use super::query::DownloadFormat;
+use super::body::MediaFiles;
+use super::timeline::read_movie;
 use crate::recording::record::{Archive, ArchiveError, LocatedSegment};
+
+/// The fragments that are searched for the first sample of each track of a run.
+const RUN_START_FRAGMENTS_MAX: usize = 64;
 
 /// The samples of one download.
 pub(super) struct ClipReader {
     archive: Archive,
-    segments: Vec<LocatedSegment>,
-    /// The start of the first segment relative to the clip's start: zero or negative.
-    shift_micros: i64,
+    segments: Vec<PlacedSegment<LocatedSegment>>,
+    /// The tracks at the start. They describe the samples of all segments.
+    pub(super) tracks: Vec<TrackEntry>,
+    pub(super) duration_micros: i64,
     clip: Clip,
-    cursor: SegmentCursor,
+    /// The number of segments that have been opened.
+    opened: usize,
+    cursor: Option<SegmentCursor>,
 }
 
 /// The read position in one segment.
-struct SegmentCursor {
-    index: usize,
+pub(super) struct SegmentCursor {
+    archive: Archive,
+    segment: LocatedSegment,
     movie: Movie,
     fragments: VecDeque<StoredFragment>,
     /// The offset of the next fragments, or `None` at the end.
@@ -32,80 +38,92 @@ struct SegmentCursor {
 }
 
 impl ClipReader {
-    /// Reads `span` from its start. `end_micros` may be after its end, because an open segment keeps growing.
+    /// Reads `span` from its start, into the kind of clip that `new_clip` creates.
     pub(super) async fn open(
-        archive: Archive,
+        archive: &Archive,
         span: &Span<'_, LocatedSegment>,
-        end_micros: i64,
-        format: DownloadFormat,
+        new_clip: fn(&[TrackEntry], i64) -> Clip,
     ) -> Result<Self, ArchiveError> {
-        let segments = [span.lead_in, span.segments].concat();
-        let cursor = SegmentCursor::open(&archive, &segments, 0).await?;
-        let duration_micros = end_micros.saturating_sub(span.start_micros);
-        let clip = match format {
-            DownloadFormat::Fmp4 => Clip::fragmented(&cursor.movie.tracks, duration_micros),
-            DownloadFormat::Mp4 => Clip::plain(&cursor.movie.tracks, duration_micros),
-        };
-        // Dates drift, so the clip is positioned by the date of the segment that contains its start.
-        let anchor = &span.segments[0].summary;
-        let shift_micros =
-            (anchor.start_micros - span.start_micros).saturating_sub(anchor.micros_after(&segments[0].summary));
-        Ok(Self { archive, segments, shift_micros, clip, cursor })
+        let (tracks, (segments, duration_micros)) = (read_movie(archive, span.first()).await?.tracks, span.layout());
+        let clip = new_clip(&tracks, duration_micros);
+        Ok(Self { archive: archive.clone(), segments, tracks, duration_micros, clip, opened: 0, cursor: None })
     }
 
-    /// The tracks, which are the same in all segments of a span.
-    pub(super) fn tracks(&self) -> &[TrackEntry] {
-        &self.cursor.movie.tracks
+    /// The segments that [`ClipSample::segment`] refers to.
+    pub(super) fn files(&self) -> MediaFiles {
+        MediaFiles::new(&self.archive, self.segments.iter().map(|placed| placed.segment.clone()))
     }
 
-    /// The samples of the next fragment that has any; `None` at the end. A damaged fragment ends its segment.
+    /// The samples of the next fragment that has any; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<ClipSample>>, ArchiveError> {
         while !self.clip.is_complete() {
-            let Some(StoredFragment { offset, moof, data }) = self.next_fragment().await? else { break };
-            let summary = &self.segments[self.cursor.index].summary;
-            let samples = self.cursor.movie.samples(&moof, offset, &data).unwrap_or_else(|error| {
-                warn!(file = summary.file, offset, "a recording is damaged, and its rest is left out: {error}");
-                (self.cursor.fragments, self.cursor.offset) = (VecDeque::new(), None);
-                Vec::new()
-            });
-            let shift_micros = self.shift_micros.saturating_add(summary.micros_after(&self.segments[0].summary));
-            let selected = self.clip.select(self.cursor.index, shift_micros, samples);
+            let Some(samples) = self.next_fragment().await? else { break };
+            let index = self.opened - 1;
+            let selected = self.clip.select(index, self.segments[index].shift_micros, samples);
             if !selected.is_empty() {
                 return Ok(Some(selected));
             }
         }
-        Ok(None)
+        Ok(Some(self.clip.finish()).filter(|rest| !rest.is_empty()))
     }
 
-    /// Bytes of the segment that a [`ClipSample`] names.
-    pub(super) async fn read(&self, segment: usize, range: Range<u64>) -> Result<Bytes, ArchiveError> {
-        Ok(self.archive.read(&self.segments[segment], range).await?.into())
-    }
-
-    async fn next_fragment(&mut self) -> Result<Option<StoredFragment>, ArchiveError> {
+    async fn next_fragment(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
         loop {
-            let cursor = &mut self.cursor;
-            if let Some(fragment) = cursor.fragments.pop_front() {
-                return Ok(Some(fragment));
+            if let Some(cursor) = &mut self.cursor
+                && let Some(samples) = cursor.next().await?
+            {
+                return Ok(Some(samples));
             }
-            match cursor.offset {
-                Some(offset) => {
-                    cursor.fragments = self.archive.fragments(&self.segments[cursor.index], offset).await?.into();
-                    cursor.offset = cursor.fragments.back().map(|last| last.data.end);
+            let Some((placed, later)) = self.segments[self.opened..].split_first() else { return Ok(None) };
+            if placed.begins_run {
+                match later.iter().find(|next| next.begins_run) {
+                    Some(next) => {
+                        let first = SegmentCursor::open(&self.archive, &next.segment).await?.first_samples().await?;
+                        self.clip.begin_run(Some((&first, next.shift_micros)));
+                    }
+                    None => self.clip.begin_run(None),
                 }
-                None if cursor.index + 1 == self.segments.len() => return Ok(None),
-                None => *cursor = SegmentCursor::open(&self.archive, &self.segments, cursor.index + 1).await?,
             }
+            self.cursor = Some(SegmentCursor::open(&self.archive, &placed.segment).await?);
+            self.opened += 1;
         }
     }
 }
 
 impl SegmentCursor {
-    async fn open(archive: &Archive, segments: &[LocatedSegment], index: usize) -> Result<Self, ArchiveError> {
-        let summary = &segments[index].summary;
-        let movie = Movie::parse(&archive.header(&segments[index]).await?).ok();
-        let movie = movie.filter(|movie| movie.tracks_checksum() == summary.tracks_checksum);
-        let movie = movie.ok_or_else(|| ArchiveError::Failed(format!("{} has been replaced", summary.file)))?;
-        Ok(Self { index, movie, fragments: VecDeque::new(), offset: Some(0) })
+    pub(super) async fn open(archive: &Archive, segment: &LocatedSegment) -> Result<Self, ArchiveError> {
+        let (movie, fragments) = (read_movie(archive, segment).await?, VecDeque::new());
+        Ok(Self { archive: archive.clone(), segment: segment.clone(), movie, fragments, offset: Some(0) })
+    }
+
+    /// The samples of the next fragment; `None` at the end. A damaged fragment ends the segment.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
+        if let Some(offset) = self.offset.filter(|_| self.fragments.is_empty()) {
+            self.fragments = self.archive.fragments(&self.segment, offset).await?.into();
+            self.offset = self.fragments.back().map(|last| last.data.end);
+        }
+        let Some(StoredFragment { offset, moof, data }) = self.fragments.pop_front() else { return Ok(None) };
+        let samples = self.movie.samples(&moof, offset, &data).inspect_err(|error| {
+            let file = &self.segment.summary.file;
+            warn!(file, offset, "a recording is damaged, and its rest is left out: {error}");
+            (self.fragments, self.offset) = (VecDeque::new(), None);
+        });
+        Ok(samples.ok())
+    }
+
+    /// The first sample of each track that begins soon.
+    async fn first_samples(mut self) -> Result<Vec<Sample>, ArchiveError> {
+        let mut first: Vec<Sample> = Vec::new();
+        for _ in 0..RUN_START_FRAGMENTS_MAX {
+            for sample in self.next().await?.unwrap_or_default() {
+                if first.iter().all(|known| known.track != sample.track) {
+                    first.push(sample);
+                }
+            }
+            if first.len() == self.movie.tracks.len() {
+                break;
+            }
+        }
+        Ok(first)
     }
 }

@@ -7,15 +7,19 @@
 //! |---|---|
 //! | `request` | Routes a request and checks its permission |
 //! | `query`, `error` | Parse the parameters; report errors |
-//! | `list` | `GET /list` |
-//! | `download`, `clip_reader` | `GET /get`: writes the file; finds its samples |
+//! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
+//! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
+//! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
 
+mod body;
 mod clip_reader;
-mod download;
 mod error;
+mod fragmented;
 mod list;
+mod plain;
 mod query;
 mod request;
+mod timeline;
 
 pub use self::request::PlaybackHandler;
 use crate::serve::server::ThreadedServer;

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use weft_proto::query::query_value;
+use weft_proto::recording::GapPolicy;
 use weft_proto::time::parse_iso8601;
 
 use super::error::PlaybackError;
@@ -39,6 +40,15 @@ pub(super) fn download_format(query: &str) -> Result<DownloadFormat, PlaybackErr
         "" | "fmp4" => Ok(DownloadFormat::Fmp4),
         "mp4" => Ok(DownloadFormat::Mp4),
         _ => Err(PlaybackError::BadRequest("invalid format: expected fmp4 or mp4".into())),
+    }
+}
+
+/// `gaps` of `/list` and `/get`.
+pub(super) fn gap_policy(query: &str) -> Result<GapPolicy, PlaybackError> {
+    match query_value(query, "gaps").unwrap_or_default().as_str() {
+        "" | "stop" => Ok(GapPolicy::Stop),
+        "skip" => Ok(GapPolicy::Skip),
+        _ => Err(PlaybackError::BadRequest("invalid gaps: expected stop or skip".into())),
     }
 }
 

@@ -18,18 +18,19 @@ use tracing::warn;
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::query_value;
-use weft_proto::recording::{RecordingFormat, first_span, spans};
+use weft_proto::recording::{GapPolicy, RecordingFormat};
 
-use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
-use super::{download, list, query};
+use super::query::DownloadFormat;
+use super::timeline::{EXPOSED_HEADERS, Timeline, interval_headers};
+use super::{fragmented, list, plain, query};
 use crate::auth::{Action, Credentials};
 use crate::config::Config;
 use crate::config::network::IpRange;
 use crate::config::section::Declaration;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::io::worker::admission::Admission;
-use crate::recording::record::{Archive, Gathered, LocatedSegment};
+use crate::recording::record::Archive;
 use crate::serve::http::{self, HttpHandler};
 use crate::serve::server::ThreadedHandler;
 use crate::serve::session::Services;
@@ -83,7 +84,11 @@ impl HttpHandler for PlaybackHandler {
             error.into_response()
         });
         let origin = request.head.headers.get(header::ORIGIN);
-        http::finish(response.headers_mut(), &request.config.playback.allow_origins, origin);
+        if http::finish(response.headers_mut(), &request.config.playback.allow_origins, origin) {
+            response
+                .headers_mut()
+                .insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
+        }
         response
     }
 }
@@ -114,24 +119,29 @@ impl PlaybackHandler {
 
     async fn list(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
         let Permit { path, .. } = self.permit(request).await?;
-        let interval = query::list_interval(request.query())?;
-        let Gathered { found, missing } = self.segments(request, &path, &interval).await?;
-        let spans = spans(&found, interval.start, interval.end);
+        let (interval, policy) = (query::list_interval(request.query())?, query::gap_policy(request.query())?);
+        let timeline = self.timeline(request, &path, interval).await?;
+        let spans = timeline.spans(policy);
         if spans.is_empty() {
-            return Err(PlaybackError::not_found(&missing));
+            return Err(PlaybackError::not_found(&timeline.missing));
         }
-        Ok(naming(&missing, Json(list::entries(&spans, &request.base_url(), &path)).into_response()))
+        let more = Vec::from_iter((policy == GapPolicy::Skip).then_some(("gaps", "skip")));
+        Ok(naming(&timeline.missing, Json(list::entries(&spans, &request.base_url(), &path, &more)).into_response()))
     }
 
     async fn get(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
         let permit = self.permit(request).await?;
         let (interval, format) = (query::download_interval(request.query())?, query::download_format(request.query())?);
-        let Gathered { found, missing } = self.segments(request, &permit.path, &interval).await?;
-        // As in MediaMTX, a download ends at the first gap.
-        let span =
-            first_span(&found, interval.start, interval.end).ok_or_else(|| PlaybackError::not_found(&missing))?;
-        let reader = ClipReader::open(self.archive.clone(), &span, interval.end, format).await?;
-        Ok(naming(&missing, download::start(reader, format, permit).await?))
+        let policy = query::gap_policy(request.query())?;
+        let timeline = self.timeline(request, &permit.path, interval).await?;
+        let spans = timeline.spans(policy);
+        let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
+        let mut response = match format {
+            DownloadFormat::Fmp4 => fragmented::respond(&self.archive, span, permit).await?,
+            DownloadFormat::Mp4 => plain::respond(&self.archive, span, permit).await?,
+        };
+        response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
+        Ok(naming(&timeline.missing, response))
     }
 
     async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
@@ -157,14 +167,14 @@ impl PlaybackHandler {
         })
     }
 
-    async fn segments(
+    async fn timeline(
         &self,
         request: &PlaybackRequest,
         path: &PathName,
-        interval: &Range<i64>,
-    ) -> Result<Gathered<Vec<LocatedSegment>>, PlaybackError> {
+        interval: Range<i64>,
+    ) -> Result<Timeline, PlaybackError> {
         match request.config.path(path).map(|(_, config)| config.record.options.format) {
-            Some(RecordingFormat::Fmp4) => Ok(self.archive.segments(path, interval.clone()).await?),
+            Some(RecordingFormat::Fmp4) => Ok(Timeline::load(&self.archive, path, interval).await?),
             Some(RecordingFormat::Mpegts) => {
                 Err(PlaybackError::BadRequest("MPEG-TS recordings cannot be played: set `recordFormat: fmp4`".into()))
             }

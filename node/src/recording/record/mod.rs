@@ -8,6 +8,8 @@
 //! | `recorders` | Starts and stops a recorder for each publisher of this node |
 //! | `recorder` | Reads one publisher's units from the log, and cuts them |
 //! | `writer` | Creates, appends to and closes its files |
+//! | `recovery` | Completes the files that a killed node left open |
+//! | `held_files`, `transport_file` | Keep the files of downloads open; read MPEG-TS files |
 //! | `cleaner` | `recordDeleteAfter` |
 //! | `space` | `recordMinFree` and `recordWhenFull` |
 //! | `zone` | Finds the true start of a segment whose name is in local time |
@@ -17,15 +19,18 @@
 
 mod archive;
 mod cleaner;
+mod held_files;
 pub mod metrics;
 mod recorder;
 mod recorders;
+mod recovery;
 mod search;
 mod segment_file;
 mod space;
 mod store;
 #[cfg(test)]
 mod tests;
+mod transport_file;
 mod writer;
 mod zone;
 

@@ -53,6 +53,7 @@ struct Publisher {
 impl Recorders {
     /// Starts recording future publishers. Call it on the control thread.
     pub fn start(services: &Services) -> Arc<Self> {
+        super::recovery::start(&services.config.load().data_dir, services.hooks.clone());
         let fabric = &services.fabric;
         let recorders = Arc::new(Self {
             config: services.config.clone(),

@@ -3,12 +3,15 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
 use weft_proto::mp4::{BoxHeader, Movie};
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::recording::StoredFragment;
 
+use super::held_files::{self, SharedFile};
 use super::search::FoundSegment;
 use super::writer::NAME_ATTEMPTS;
 use crate::base::limits::RECORDING_READ_BYTES_MAX;
@@ -18,7 +21,7 @@ const OTHER_BOXES_MAX: usize = 16;
 
 /// An open segment file, limited to the length that it had when it was opened.
 pub(super) struct SegmentReader {
-    file: File,
+    file: SharedFile,
     length: u64,
 }
 
@@ -30,8 +33,21 @@ struct StoredBox {
 
 impl SegmentReader {
     pub(super) fn open(name: &str) -> io::Result<Self> {
-        let file = File::open(name)?;
-        Ok(Self { length: file.metadata()?.len(), file })
+        Self::of(Arc::new(Mutex::new(File::open(name)?)))
+    }
+
+    /// Opens a file for a download, which can finish even if the file is deleted meanwhile.
+    pub(super) fn open_held(name: &str) -> io::Result<Self> {
+        Self::of(held_files::open(name)?)
+    }
+
+    fn of(file: SharedFile) -> io::Result<Self> {
+        let length = file.lock().metadata()?.len();
+        Ok(Self { file, length })
+    }
+
+    pub(super) const fn length(&self) -> u64 {
+        self.length
     }
 
     /// Describes a segment. One that was not completed is measured by its fragments.
@@ -39,7 +55,7 @@ impl SegmentReader {
         let mut reader = Self::open(&file)?;
         let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
         let duration_micros = match movie.duration_micros {
-            0 => reader.measure(&mut movie)?,
+            0 => reader.measure(&mut movie)?.1,
             known => known,
         };
         // A name may lack the fraction of a second, and may have been shifted to avoid a collision.
@@ -82,22 +98,32 @@ impl SegmentReader {
     /// Reads exactly this range. The caller limits its size.
     pub(super) fn read(&mut self, range: &Range<u64>) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
-        self.file.seek(SeekFrom::Start(range.start))?;
-        self.file.read_exact(&mut bytes)?;
+        let mut file = self.file.lock();
+        file.seek(SeekFrom::Start(range.start))?;
+        file.read_exact(&mut bytes)?;
         Ok(bytes)
     }
 
-    fn measure(&mut self, movie: &mut Movie) -> io::Result<i64> {
-        let (mut offset, mut end_micros) = (0, 0);
+    /// Returns the offset and the time at which the undamaged fragments end.
+    pub(super) fn measure(&mut self, movie: &mut Movie) -> io::Result<(u64, i64)> {
+        let (mut end, mut end_micros) = (0, 0);
         loop {
-            let fragments = self.fragments(offset)?;
-            let Some(last) = fragments.last() else { return Ok(end_micros) };
-            offset = last.data.end;
+            let fragments = self.fragments(end)?;
+            if fragments.is_empty() {
+                return Ok((end, end_micros));
+            }
             for StoredFragment { offset, moof, data } in &fragments {
-                let Ok(samples) = movie.samples(moof, *offset, data) else { return Ok(end_micros) };
+                let Ok(samples) = movie.samples(moof, *offset, data) else { return Ok((end, end_micros)) };
                 end_micros = samples.iter().map(|sample| movie.end_micros(sample)).fold(end_micros, i64::max);
+                end = data.end;
             }
         }
+    }
+
+    /// Whether the rest of the file is empty, or the beginning of one fragment.
+    pub(super) fn is_unfinished_fragment(&mut self, offset: u64) -> io::Result<bool> {
+        let head = self.read(&(offset..self.length.min(offset + 8)))?;
+        Ok(head.get(4..8).is_none_or(|kind| kind == b"moof") && self.fragments(offset)?.is_empty())
     }
 
     /// Finds a box that is small enough to be read.

@@ -146,5 +146,5 @@ fn summaries(config: &Config, path: &PathName, interval: &Range<i64>) -> io::Res
 fn open(config: &Config, SegmentFile { path, name }: &SegmentFile) -> io::Result<SegmentReader> {
     let named = search::template_of(config, path).and_then(|template| template.parse(name, Some(path), |_| 0));
     named.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "not a recording of this path"))?;
-    SegmentReader::open(name)
+    SegmentReader::open_held(name)
 }

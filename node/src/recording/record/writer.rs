@@ -18,8 +18,9 @@ use weft_proto::recording::{FileTemplate, RecordingEvent};
 use weft_proto::time::WallClock;
 
 use super::metrics::METRICS;
+use super::recovery::OpenMarker;
 use super::space::SpaceGuard;
-use crate::base::sys::{self, file_names};
+use crate::base::sys::{self, ReadAccess, file_names};
 use crate::config::Config;
 use crate::hooks::Hooks;
 
@@ -52,6 +53,7 @@ pub(super) enum WriteError {
 /// Writes the files of one path, one after the other.
 pub(super) struct SegmentWriter {
     path: PathName,
+    config: Arc<ArcSwap<Config>>,
     hooks: Arc<Hooks>,
     open_files: OpenFiles,
     space: SpaceGuard,
@@ -67,12 +69,14 @@ struct OpenSegment {
     length: u64,
     /// The duration of the complete parts, or `None` before the first.
     duration_micros: Option<i64>,
+    /// Exists from the first part on.
+    marker: Option<OpenMarker>,
 }
 
 impl SegmentWriter {
     pub(super) fn new(path: PathName, config: Arc<ArcSwap<Config>>, hooks: Arc<Hooks>, open_files: OpenFiles) -> Self {
-        let space = SpaceGuard::new(path.clone(), config, open_files.clone());
-        Self { path, hooks, open_files, space, open: None }
+        let space = SpaceGuard::new(path.clone(), config.clone(), open_files.clone());
+        Self { path, config, hooks, open_files, space, open: None }
     }
 
     /// Whether the open segment should end early because it takes too much of the disk.
@@ -94,6 +98,7 @@ impl SegmentWriter {
     }
 
     fn begin(&mut self, template: &FileTemplate, start: WallClock, header: &[u8]) -> Result<(), WriteError> {
+        let access = self.config.load().path(&self.path).map(|(_, path)| path.record.access).unwrap_or_default();
         let mut attempt = 0;
         let (name, file) = loop {
             let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
@@ -103,7 +108,7 @@ impl SegmentWriter {
             // The cleaner may remove a folder between its creation and the file's.
             let is_transient =
                 |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
-            match create(Path::new(&template.root(None).folder), Path::new(&name)) {
+            match create(Path::new(&template.root(None).folder), Path::new(&name), access) {
                 Ok(file) => break (name, file),
                 Err(error) if is_transient(&error) && attempt < NAME_ATTEMPTS => {}
                 Err(error) => return Err(WriteError::Io { file: name, error }),
@@ -111,7 +116,8 @@ impl SegmentWriter {
         };
         self.open_files.lock().insert(name.clone());
         METRICS.open_segments.inc();
-        let open = OpenSegment { name, file, has_header: !header.is_empty(), length: 0, duration_micros: None };
+        let open =
+            OpenSegment { name, file, has_header: !header.is_empty(), length: 0, duration_micros: None, marker: None };
         self.open.insert(open).append(header)
     }
 
@@ -123,6 +129,7 @@ impl SegmentWriter {
         self.space.admit(&open.name, bytes.len() as u64)?;
         open.append(bytes)?;
         if open.duration_micros.replace(duration_micros).is_none() {
+            open.marker = OpenMarker::create(&self.config.load().data_dir, &self.path, &open.name);
             debug!(path = %self.path, file = open.name, "segment created");
             self.hooks.segment_created(&self.path, &file_names::native(&open.name));
         }
@@ -142,8 +149,8 @@ impl SegmentWriter {
         if let Err(error) = closed {
             debug!(path = %self.path, file = open.name, "cannot complete a segment: {error}");
         }
-        let OpenSegment { name, file, .. } = open;
-        drop(file);
+        let OpenSegment { name, file, marker, .. } = open;
+        drop((file, marker));
         self.open_files.lock().remove(&name);
         METRICS.open_segments.dec();
         if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
@@ -179,20 +186,25 @@ impl OpenSegment {
             self.file.set_len(self.length)?;
         }
         if self.has_header {
-            let (offset, duration) = mp4::duration_field(duration_micros);
-            self.file.seek(SeekFrom::Start(offset))?;
-            self.file.write_all(&duration)?;
+            complete_mp4(&mut self.file, duration_micros)?;
         }
         Ok(())
     }
 }
 
-fn create(root: &Path, file: &Path) -> io::Result<File> {
+/// Fills in the duration of a file that ends with a whole part.
+pub(super) fn complete_mp4(file: &mut File, duration_micros: i64) -> io::Result<()> {
+    let (offset, duration) = mp4::duration_field(duration_micros);
+    file.seek(SeekFrom::Start(offset))?;
+    file.write_all(&duration)
+}
+
+fn create(root: &Path, file: &Path, access: ReadAccess) -> io::Result<File> {
     if let Some(folder) = file.parent() {
-        sys::fs::create_private_folders(folder)?;
+        sys::fs::create_folders(folder, access)?;
         file_names::check_case(root, folder)?;
     }
-    sys::fs::private_file().create_new(true).open(file)
+    sys::fs::file_for(access).create_new(true).open(file)
 }
 
 fn advice(error: &io::Error) -> &'static str {

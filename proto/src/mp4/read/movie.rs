@@ -63,7 +63,7 @@ impl Movie {
         self.tracks.get(sample.track).map_or(0, |track| track.rate.to_micros(sample.dts + i64::from(sample.duration)))
     }
 
-    /// Returns a checksum of the track descriptions. Files with equal checksums can be concatenated.
+    /// Returns a checksum of the track descriptions. It changes with the codec parameters.
     pub fn tracks_checksum(&self) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         for track in &self.tracks {

@@ -16,7 +16,8 @@ fn summaries(files: &[File]) -> Vec<SegmentSummary> {
 }
 
 fn span_times(segments: &[SegmentSummary]) -> Vec<(i64, i64)> {
-    spans(segments, i64::MIN, i64::MAX).iter().map(|span| (span.start_micros, span.end_micros)).collect()
+    let spans = spans(segments, &(i64::MIN..i64::MAX), GapPolicy::Stop, |_, _| true);
+    spans.iter().map(|span| (span.interval().start, span.interval().end)).collect()
 }
 
 /// Records 8 s. From 2.5 s on, the date is off by `step_micros`.
@@ -75,8 +76,8 @@ fn lead_in_holds_early_audio() {
     let files = record(OPTIONS, &units(20, -2 * SECOND), |_| tracks());
     let (summaries, entries) = (summaries(&files), index(&files[0].bytes).unwrap().0.tracks);
     let start = files[7].start_micros;
-    let span = first_span(&summaries, start, start + 3 * SECOND).unwrap();
-    let read = &files[7 - span.lead_in.len()..7 + span.segments.len()];
+    let run = runs(&summaries, &(start..start + 3 * SECOND), |_, _| true).remove(0);
+    let read = &files[7 - run.lead_in.len()..7 + run.segments.len()];
     let samples = select(Clip::plain(&entries, 3 * SECOND), read, start).concat();
     let counts = [0, 1].map(|track| samples.iter().filter(|it| it.sample.track == track).count());
     assert!(counts[0] == 75 && (140..=141).contains(&counts[1]), "{counts:?}");

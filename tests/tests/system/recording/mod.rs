@@ -3,10 +3,13 @@
 mod dates;
 mod disk_reserves;
 mod files;
+pub(crate) mod footage;
 mod full_disk;
 mod ownership;
 mod playback;
+mod recovery;
 mod retention;
+mod timeline;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -49,13 +49,14 @@ fn the_owner_records_and_any_node_serves() {
     }
 
     let clip = folders[0].with_file_name("clip.mp4");
-    let spans = wait_spans(playback, "cam", 2, 1.0);
-    assert_eq!(spans.len(), 2, "{spans:?}");
-    for (span, format) in spans.iter().zip(["fmp4", "mp4"]) {
-        download(&format!("{}&format={format}", span["url"].as_str().unwrap()), &clip);
-        assert!(decode(&clip) >= 25);
-        assert_unbroken(std::slice::from_ref(&clip));
+    let spans = wait_spans(playback, "cam&gaps=skip", 1, 1.0);
+    assert_eq!(spans.len(), 1, "{spans:?}");
+    let of_second: usize = files(&folders[1]).iter().map(|file| decode(file)).sum();
+    for format in ["fmp4", "mp4"] {
+        download(&format!("{}&format={format}", spans[0]["url"].as_str().unwrap()), &clip);
+        assert!(decode(&clip) > of_second, "{format}");
     }
+    folders[..2].iter().for_each(|folder| assert_unbroken(&files(folder)[..2]));
 
     let segments = |recording: &Value| recording["segments"].as_array().unwrap().len();
     let recording = cluster.nodes[2].ask("/v3/recordings/get/cam");

@@ -4,10 +4,12 @@ use std::fs::{DirBuilder, File, Metadata, OpenOptions};
 use std::io;
 #[cfg(test)]
 pub use std::os::unix::fs::symlink;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 pub use weft_cluster::sys::replace_file;
+
+use crate::base::sys::ReadAccess;
 
 /// Whether file names follow the rules of Windows; see [`file_names`](crate::base::sys::file_names).
 pub const HAS_WINDOWS_NAMES: bool = false;
@@ -19,9 +21,20 @@ pub fn private_file() -> OpenOptions {
     options
 }
 
-/// Creates a folder and its parents, accessible only to owner and group.
-pub fn create_private_folders(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o750).create(folder)
+/// Options to write a file that these users may read, as far as the umask allows.
+pub fn file_for(access: ReadAccess) -> OpenOptions {
+    let mut options = private_file();
+    options.mode(match access {
+        ReadAccess::Owner => 0o600,
+        ReadAccess::Group => 0o640,
+        ReadAccess::All => 0o644,
+    });
+    options
+}
+
+/// Creates a folder and its parents for files that these users may read.
+pub fn create_folders(folder: &Path, access: ReadAccess) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(if access == ReadAccess::All { 0o755 } else { 0o750 }).create(folder)
 }
 
 /// Whether `path` still names this open file.

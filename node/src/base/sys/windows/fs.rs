@@ -14,6 +14,7 @@ use windows_sys::Win32::Storage::FileSystem::{
     GetFileInformationByHandle, GetFileInformationByHandleEx,
 };
 
+use crate::base::sys::ReadAccess;
 use crate::base::sys::service::ServiceLayout;
 
 /// Whether file names follow the rules of Windows; see [`file_names`](crate::base::sys::file_names).
@@ -26,8 +27,13 @@ pub fn private_file() -> OpenOptions {
     options
 }
 
+/// Options to write a file. Its folder's permissions decide who may read it.
+pub fn file_for(_: ReadAccess) -> OpenOptions {
+    private_file()
+}
+
 /// Creates a folder and its parents, which inherit their permissions.
-pub fn create_private_folders(folder: &Path) -> io::Result<()> {
+pub fn create_folders(folder: &Path, _: ReadAccess) -> io::Result<()> {
     std::fs::create_dir_all(folder)
 }
 

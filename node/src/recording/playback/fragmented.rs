@@ -1,0 +1,53 @@
+//! The response to `GET /get` with `format=fmp4`: fragments that are generated while the client downloads them.
+
+use axum::response::{IntoResponse as _, Response};
+use futures_util::{TryStreamExt as _, stream};
+use hyper::header::{ACCEPT_RANGES, CONTENT_TYPE};
+use weft_proto::mp4::{self, TrackEntry};
+use weft_proto::recording::{Clip, ClipSample, Span, file_ranges};
+
+use super::body::{DownloadSlot, Piece};
+use super::clip_reader::ClipReader;
+use super::error::PlaybackError;
+use crate::recording::record::{Archive, ArchiveError, LocatedSegment};
+use crate::serve::session::permit::Permit;
+
+/// The samples that are looked up before their media is read: about a minute of video with audio.
+const LOOKAHEAD_SAMPLES: usize = 4096;
+
+/// Finds the first samples, and returns a response that streams the span.
+pub(super) async fn respond(
+    archive: &Archive,
+    span: &Span<'_, LocatedSegment>,
+    permit: Permit,
+) -> Result<Response, PlaybackError> {
+    let slot = DownloadSlot::take()?;
+    let mut reader = ClipReader::open(archive, span, Clip::fragmented).await?;
+    let samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
+    let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks, Some(reader.duration_micros)))];
+    first.extend(fragment(1, &reader.tracks, &samples));
+    let files = reader.files();
+    let content = stream::try_unfold((reader, 1, first), |(mut reader, mut sequence, mut pieces)| async move {
+        look_ahead(&mut reader, &mut sequence, &mut pieces).await?;
+        Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (reader, sequence, Vec::new()))))
+    });
+    let body = slot.stream(permit, content.map_ok(move |pieces| files.clone().read(pieces)).try_flatten());
+    Ok(([(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")], body).into_response())
+}
+
+/// Returns the boxes and the media of one fragment. `samples` must be sorted by track.
+pub(super) fn fragment(sequence: u32, tracks: &[TrackEntry], samples: &[ClipSample]) -> Vec<Piece> {
+    let head = Piece::Generated(mp4::fragment_head(sequence, tracks, samples));
+    [head].into_iter().chain(file_ranges(samples).into_iter().map(Piece::Stored)).collect()
+}
+
+async fn look_ahead(reader: &mut ClipReader, sequence: &mut u32, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
+    let mut count = 0;
+    while count < LOOKAHEAD_SAMPLES
+        && let Some(samples) = reader.next().await?
+    {
+        (*sequence, count) = (sequence.wrapping_add(1), count + samples.len());
+        pieces.extend(fragment(*sequence, &reader.tracks, &samples));
+    }
+    Ok(())
+}

@@ -1,0 +1,53 @@
+//! Reads a recorded MPEG-TS file, which has no header and no index. The file may be growing or truncated. Blocks.
+
+use std::io;
+use std::ops::Range;
+
+use weft_proto::ts::{PACKET_BYTES, PesStart};
+
+use super::segment_file::SegmentReader;
+
+const PACKET: u64 = PACKET_BYTES as u64;
+
+/// The size of one read.
+const BLOCK_BYTES: u64 = 512 * PACKET;
+
+/// The most that is searched for a timestamp at either end of a file: 12 MB, which is more than any frame.
+const SEARCHED_BLOCKS_MAX: u64 = 128;
+
+/// The assumed duration of the last frame, which the format does not store.
+const LAST_FRAME_MICROS: i64 = 20_000;
+
+impl SegmentReader {
+    /// Whether the file begins with the sync byte of a transport packet. An MP4 file begins with zero.
+    pub(super) fn is_transport_stream(&mut self) -> io::Result<bool> {
+        Ok(self.length() > 0 && self.read(&(0..1))? == [0x47])
+    }
+
+    /// The time from the first to the last timestamp, or zero if there is none.
+    pub(super) fn transport_duration_micros(&mut self) -> io::Result<i64> {
+        let end = self.packets_end();
+        let blocks = || (0..SEARCHED_BLOCKS_MAX).map(|block| block * BLOCK_BYTES).take_while(|skipped| *skipped < end);
+        let head = self.first_starts(blocks().map(|skipped| skipped..end.min(skipped + BLOCK_BYTES)))?;
+        let tail =
+            self.first_starts(blocks().map(|skipped| (end - skipped).saturating_sub(BLOCK_BYTES)..end - skipped))?;
+        let last = head.first().and_then(|first| tail.iter().map(|start| start.micros_after(*first)).max());
+        Ok(last.map_or(0, |last| last.max(0) + LAST_FRAME_MICROS))
+    }
+
+    /// The end of the last whole packet.
+    pub(super) const fn packets_end(&self) -> u64 {
+        self.length() / PACKET * PACKET
+    }
+
+    /// Returns the PES starts of the first block that has any.
+    fn first_starts(&mut self, blocks: impl Iterator<Item = Range<u64>>) -> io::Result<Vec<PesStart>> {
+        for block in blocks {
+            let starts: Vec<_> = self.read(&block)?.as_chunks().0.iter().filter_map(PesStart::parse).collect();
+            if !starts.is_empty() {
+                return Ok(starts);
+            }
+        }
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,40 @@
+//! Reads the start of a PES packet from a single transport packet, to find positions in a file without demuxing it.
+
+use super::PACKET_BYTES;
+
+/// The first transport packet of a PES packet with a timestamp.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PesStart {
+    /// The decode time in 90 kHz ticks, modulo 2^33.
+    pub dts: i64,
+    /// Whether it is video at which decoding can start.
+    pub is_keyframe: bool,
+}
+
+impl PesStart {
+    /// Returns `None` for any other packet.
+    pub fn parse(packet: &[u8; PACKET_BYTES]) -> Option<Self> {
+        let (starts, is_adapted) = (packet[1] & 0x40 != 0, packet[3] & 0x20 != 0);
+        if packet[0] != 0x47 || !starts {
+            return None;
+        }
+        let field_bytes = if is_adapted { 1 + usize::from(packet[4]) } else { 0 };
+        let [0, 0, 1, stream_id, _, _, _, flags, _, fields @ ..] = packet.get(4 + field_bytes..)? else { return None };
+        // Section 2.4.3.7: the DTS follows the PTS, and is omitted if they are equal.
+        let field = match flags >> 6 {
+            2 => fields,
+            3 => fields.get(5..)?,
+            _ => return None,
+        };
+        let [a, b, c, d, e] = field.first_chunk::<5>()?.map(i64::from);
+        let dts = (a >> 1 & 7) << 30 | b << 22 | (c >> 1) << 15 | d << 7 | e >> 1;
+        Some(Self { dts, is_keyframe: stream_id & 0xf0 == 0xe0 && field_bytes > 1 && packet[5] & 0x40 != 0 })
+    }
+
+    /// The time since `first`. Timestamps wrap after 26.5 hours, and another track may be up to a minute earlier.
+    pub const fn micros_after(self, first: Self) -> i64 {
+        const EARLY_TICKS_MAX: i64 = 60 * 90_000;
+        let ticks = (self.dts - first.dts + EARLY_TICKS_MAX).rem_euclid(1 << 33) - EARLY_TICKS_MAX;
+        crate::time::ClockRate::VIDEO.to_micros(ticks)
+    }
+}

@@ -1,0 +1,142 @@
+//! Prepares recordings without waiting for a publisher: ffmpeg encodes a clip, and the recorder's segmenter cuts it.
+
+use std::fs;
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use weft_proto::id::PathName;
+use weft_proto::media::{Kind, TrackId, Tracks, Unit};
+use weft_proto::mp4::{self, Mp4Demuxer};
+use weft_proto::recording::{FileTemplate, RecordingEvent, RecordingFormat, RecordingOptions, RecordingSegmenter};
+use weft_proto::time::WallClock;
+use weft_tests::clients::packets;
+use weft_tests::media::QUIET;
+use weft_tests::server::Server;
+use weft_tests::tools;
+
+use super::playback_address;
+
+/// The date of timestamp zero: 2026-01-01T00:00:00Z.
+const ZERO: WallClock = WallClock::from_unix_micros(1_767_225_600_000_000);
+
+/// The `recordPath` of prepared files. Without `record`, nothing deletes them.
+pub(crate) const RECORD_PATH: &str = "recordings/%path/%s-%f";
+
+/// Video at 25 fps with a keyframe each second, and AAC.
+#[derive(Clone)]
+pub(crate) struct Footage(Vec<(Unit, Tracks)>);
+
+impl Footage {
+    pub(crate) fn new(seconds: u32) -> Self {
+        Self::encoded(seconds, "")
+    }
+
+    /// `options` override the encoders' settings.
+    pub(super) fn encoded(seconds: u32, options: &str) -> Self {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let arguments = format!(
+            "-f lavfi -i testsrc2=size=160x120:rate=25 -f lavfi -i anoisesrc=seed=7:sample_rate=48000 -t {seconds} \
+             -c:v libx264 -preset ultrafast -pix_fmt yuv420p -g 25 -threads 1 -c:a aac -aac_coder fast -b:a 32k \
+             -use_editlist 0 {options} -f mp4"
+        );
+        tools::run(Command::new(tools::ffmpeg()).args(QUIET).args(arguments.split_whitespace()).arg(file.path()));
+        let mut demuxer = Mp4Demuxer::of_file(&fs::read(file.path()).unwrap()).unwrap();
+        let units: Vec<Unit> = std::iter::from_fn(|| demuxer.take()).map(|taken| taken.unit).collect();
+        let tracks = Tracks::new(demuxer.tracks().flatten().collect()).unwrap();
+        // The muxer stretches the first frames to hide the audio encoder's delay.
+        let mut counts = [0, 0];
+        let retimed = units.into_iter().map(|unit| {
+            let count = &mut counts[usize::from(unit.track.0)];
+            let step = if unit.track == TrackId(0) { 3600 } else { 1024 };
+            let (dts, delay) = (*count * step, (unit.pts - unit.dts) / step * step);
+            *count += 1;
+            (Unit { dts, pts: dts + delay, ..unit }, tracks.clone())
+        });
+        let mut units: Vec<_> = retimed.collect();
+        units.sort_by_key(micros);
+        Self(units).during(0..seconds.into())
+    }
+
+    /// The units in an interval of seconds. They keep their timestamps.
+    pub(super) fn during(&self, seconds: Range<i64>) -> Self {
+        Self(self.0.iter().filter(|unit| seconds.contains(&micros(unit).div_euclid(1_000_000))).cloned().collect())
+    }
+
+    pub(super) fn then(mut self, later: Self) -> Self {
+        self.0.extend(later.0);
+        self
+    }
+
+    pub(super) fn without_video(mut self) -> Self {
+        self.0.retain(|(unit, _)| unit.track != TrackId(0));
+        self
+    }
+
+    /// Writes the path `cam` below a node's folder as one recorder would, in MP4 segments of 3 s.
+    pub(crate) fn record(&self, folder: &Path) -> Vec<PathBuf> {
+        self.record_as(folder, "cam", RecordingFormat::Fmp4)
+    }
+
+    pub(crate) fn record_as(&self, folder: &Path, path: &str, format: RecordingFormat) -> Vec<PathBuf> {
+        let (part_duration, segment_duration) = (Duration::from_millis(400), Duration::from_secs(3));
+        let options = RecordingOptions { format, part_duration, part_bytes_max: 1 << 20, segment_duration };
+        let stream = i128::from(micros(&self.0[0])).to_be_bytes();
+        let (mut segmenter, mut events) = (RecordingSegmenter::new(options, stream), Vec::new());
+        self.0.iter().for_each(|(unit, tracks)| segmenter.push(unit, tracks, ZERO, &mut events));
+        segmenter.finish(&mut events);
+        let template = FileTemplate::new(RECORD_PATH, format.extension()).unwrap();
+        let (mut files, mut content) = (Vec::new(), Vec::new());
+        for event in events {
+            match event {
+                RecordingEvent::Begin { start, header } => {
+                    files.push(folder.join(template.format(&PathName::new(path).unwrap(), start, 0)));
+                    content = header.into();
+                }
+                RecordingEvent::Part { bytes, .. } => content.write_all(&bytes).unwrap(),
+                RecordingEvent::End { duration_micros } => {
+                    if format == RecordingFormat::Fmp4 {
+                        let (offset, field) = mp4::duration_field(duration_micros);
+                        content[offset as usize..][..field.len()].copy_from_slice(&field);
+                    }
+                    let file = files.last().unwrap();
+                    fs::create_dir_all(file.parent().unwrap()).unwrap();
+                    fs::write(file, &content).unwrap();
+                }
+            }
+        }
+        files
+    }
+
+    /// Asserts that a file or a playlist has exactly these frames.
+    #[track_caller]
+    pub(super) fn assert_in(&self, input: impl AsRef<Path>) {
+        // Compare only the ends, because containers prefix frames differently.
+        let end = |bytes: &[u8]| bytes[bytes.len().saturating_sub(4)..].to_vec();
+        for (track, kind) in [(0, Kind::Video), (1, Kind::Audio)] {
+            let units = self.0.iter().filter(|(unit, _)| unit.track == TrackId(track));
+            let expected: Vec<_> =
+                units.map(|(unit, _)| end(&unit.payload.frames().last().unwrap().slices().concat())).collect();
+            let found: Vec<_> = packets(input.as_ref(), kind).iter().map(|packet| end(&packet.data)).collect();
+            assert!(found == expected, "{kind:?}: {} frames instead of {}, or other ones", found.len(), expected.len());
+        }
+    }
+}
+
+fn micros((unit, tracks): &(Unit, Tracks)) -> i64 {
+    tracks.get(unit.track).unwrap().clock_rate.to_micros(unit.dts)
+}
+
+/// The date of a timestamp in the first minute, as the server writes it.
+pub(crate) fn date(second: u32) -> String {
+    format!("2026-01-01T00:00:{second:02}Z")
+}
+
+/// Starts a node that serves prepared files. `path_keys` is empty or ends with a comma.
+pub(super) fn serve(path_keys: &str) -> (Server, SocketAddr) {
+    let (playback, keys) = playback_address();
+    (Server::with(&format!("{keys}pathDefaults: {{{path_keys} recordPath: '{RECORD_PATH}'}}")), playback)
+}
