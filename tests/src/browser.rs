@@ -84,6 +84,11 @@ impl Browser {
         Self::start(&script, screenshot)
     }
 
+    /// Opens a URL in a plain video element, seeks to a time in seconds, and plays from there.
+    pub fn seek_in(url: &str, seconds: f64, screenshot: &Path) -> Self {
+        Self::start(&["seek.mjs", url, &seconds.to_string()], screenshot)
+    }
+
     /// Starts or restarts the players.
     pub fn open_players(&self) {
         let opened = |state: &Value| state["opened"].as_u64();

@@ -217,6 +217,9 @@ pub const PLAYBACK_HEADER_GAPS_MAX: usize = 50;
 /// Samples in a plain MP4 download: 3.6 hours at 30 fps with AAC. They take 56 MB until the header is built.
 pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
 
+/// Layouts of plain MP4 files that are kept for further range requests. Beyond that, the oldest is dropped.
+pub const PLAYBACK_PLANS_BYTES_MAX: usize = 64 << 20;
+
 /// Plain MP4 headers being built at once. Further ones are queued.
 pub const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
 

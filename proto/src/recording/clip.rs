@@ -128,6 +128,14 @@ impl Clip {
         self.is_past_end || self.tracks.iter().all(|track| track.has_ended)
     }
 
+    /// The time up to which all tracks have been selected, if more fragments are still being written. A clip that ends
+    /// there is complete.
+    pub fn settled_micros(&self) -> i64 {
+        let reached = self.tracks.iter().map(|track| track.last_dts.map_or(0, |dts| track.rate.to_micros(dts)));
+        let (slowest, fastest) = (reached.clone().min().unwrap_or(0), reached.max().unwrap_or(0));
+        slowest.max(fastest - TRACK_LAG_MICROS_MAX)
+    }
+
     /// Returns the remaining samples after the last fragment: the pre-roll of video without a frame in the interval.
     pub fn finish(&mut self) -> Vec<ClipSample> {
         self.release_stills(self.duration_micros)

@@ -9,7 +9,9 @@
 //! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
 //! | `run`, `span` | Group the segments of one recorder; join the runs of all recorders |
 //! | `clip` | Selects the samples of an interval |
+//! | `byte_range` | Parses the `Range` header of a download |
 
+mod byte_range;
 mod clip;
 mod dates;
 mod input;
@@ -22,6 +24,7 @@ mod template;
 mod tests;
 mod windows_names;
 
+pub use byte_range::RequestedRange;
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use dates::{Arrival, DateQueue};
 pub use run::{Run, SegmentSummary, runs};

@@ -229,6 +229,28 @@ fn duration_field_is_overwritten() {
 }
 
 #[test]
+fn index_points_at_keyframes() {
+    let file = record(OPTIONS, &units(2, 0), |_| tracks()).remove(0).bytes;
+    let box_length = |at: usize| BoxHeader::parse(&file[at..]).unwrap().unwrap().length as usize;
+    let after_pair = |at: usize| at + box_length(at) + box_length(at + box_length(at));
+    let mut parts = vec![after_pair(0)];
+    let mut fragments = mp4::FragmentIndex::of_header(&file[..parts[0]]).unwrap();
+    while let Some(&at) = parts.last().filter(|at| **at < file.len()) {
+        fragments.add_part(at as u64, &file[at..after_pair(at)]);
+        parts.push(after_pair(at));
+    }
+    let mfra = fragments.to_bytes();
+    let row = |pts: u64, part: usize, sample: u32| {
+        [&pts.to_be_bytes()[..], &(parts[part] as u64).to_be_bytes(), &[1, 1], &sample.to_be_bytes()].concat()
+    };
+    // The second keyframe is the sixth frame of the third part.
+    let video = [&b"tfra\x01\0\0\0\0\0\0\x01\0\0\0\x03\0\0\0\x02"[..], &row(0, 0, 1), &row(90_000, 2, 6)].concat();
+    assert_eq!(mfra[12..][..video.len()], video);
+    assert!(mfra.ends_with(&[&b"mfro\0\0\0\0"[..], &(mfra.len() as u32).to_be_bytes()].concat()));
+    assert_eq!(index(&[&file[..], &mfra].concat()).unwrap().1.len(), parts.len() - 1);
+}
+
+#[test]
 fn clip_hides_preroll_in_both_formats() {
     let files = record(OPTIONS, &units(5, 0), |_| tracks());
     let entries = index(&files[0].bytes).unwrap().0.tracks;

@@ -49,6 +49,14 @@ impl ClipReader {
         Ok(Self { archive: archive.clone(), segments, tracks, duration_micros, clip, opened: 0, cursor: None })
     }
 
+    /// After the last sample: the date up to which a recording that is still growing will not change. `None` if that
+    /// holds for the whole clip.
+    pub(super) fn settled_date(&self) -> Option<i64> {
+        let settled = self.clip.settled_micros();
+        let placed = self.segments.iter().rfind(|placed| placed.shift_micros <= settled)?;
+        (!self.clip.is_complete()).then(|| placed.segment.summary.start_micros + (settled - placed.shift_micros))
+    }
+
     /// The segments that [`ClipSample::segment`] refers to.
     pub(super) fn files(&self) -> MediaFiles {
         MediaFiles::new(&self.archive, self.segments.iter().map(|placed| placed.segment.clone()))

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use hyper::StatusCode;
-use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
+use hyper::header::{ALLOW, CONTENT_RANGE, HeaderValue, RETRY_AFTER};
 use serde_json::json;
 
 use crate::auth::AuthError;
@@ -31,6 +31,8 @@ pub(super) enum PlaybackError {
     NodesMissing(String),
     #[error("the interval has more than {PLAYBACK_MP4_SAMPLES_MAX} frames: shorten `duration`, or use `format=fmp4`")]
     TooLong,
+    #[error("the range is outside the file, which has {0} bytes")]
+    OutOfRange(u64),
     #[error("too many downloads at a time: try again")]
     Busy,
     /// The cause names files, so it is only logged.
@@ -55,12 +57,17 @@ impl IntoResponse for PlaybackError {
             Self::BadRequest(_) | Self::TooLong => (StatusCode::BAD_REQUEST, None),
             Self::Auth(error) => error.http_status(),
             Self::Off | Self::NoRoute | Self::NoSegments => (StatusCode::NOT_FOUND, None),
-            Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, OPTIONS"))),
+            Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, HEAD, OPTIONS"))),
+            Self::OutOfRange(_) => (StatusCode::RANGE_NOT_SATISFIABLE, None),
             Self::NodesMissing(_) | Self::Busy | Self::Archive(_) => {
                 (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1")))
             }
         };
-        let mut response = (status, Json(json!({"status": "error", "error": self.to_string()}))).into_response();
+        let range = match self {
+            Self::OutOfRange(length) => Some([(CONTENT_RANGE, format!("bytes */{length}"))]),
+            _ => None,
+        };
+        let mut response = (status, range, Json(json!({"status": "error", "error": self.to_string()}))).into_response();
         response.headers_mut().extend(header.map(|(name, value)| (name, HeaderValue::from_static(value))));
         response
     }

@@ -1,6 +1,8 @@
 //! The response to `GET /get` with `format=fmp4`: fragments that are generated while the client downloads them.
 
+use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use futures_util::{TryStreamExt as _, stream};
 use hyper::header::{ACCEPT_RANGES, CONTENT_TYPE};
 use weft_proto::mp4::{self, TrackEntry};
@@ -9,6 +11,7 @@ use weft_proto::recording::{Clip, ClipSample, Span, file_ranges};
 use super::body::{DownloadSlot, Piece};
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
+use super::request::PlaybackRequest;
 use crate::recording::record::{Archive, ArchiveError, LocatedSegment};
 use crate::serve::session::permit::Permit;
 
@@ -19,11 +22,17 @@ const LOOKAHEAD_SAMPLES: usize = 4096;
 pub(super) async fn respond(
     archive: &Archive,
     span: &Span<'_, LocatedSegment>,
+    request: &PlaybackRequest,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take()?;
     let mut reader = ClipReader::open(archive, span, Clip::fragmented).await?;
     let samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
+    let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
+    if request.is_head() {
+        // A stream has no length, whereas an empty body would be announced as one of zero bytes.
+        return Ok((headers, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response());
+    }
     let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks, Some(reader.duration_micros)))];
     first.extend(fragment(1, &reader.tracks, &samples));
     let files = reader.files();
@@ -32,7 +41,7 @@ pub(super) async fn respond(
         Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (reader, sequence, Vec::new()))))
     });
     let body = slot.stream(permit, content.map_ok(move |pieces| files.clone().read(pieces)).try_flatten());
-    Ok(([(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")], body).into_response())
+    Ok((headers, body).into_response())
 }
 
 /// Returns the boxes and the media of one fragment. `samples` must be sorted by track.

@@ -9,6 +9,7 @@
 //! | `query`, `error` | Parse the parameters; report errors |
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
+//! | `plan` | Lays out a plain MP4, so that any range of it can be served |
 //! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
 
 mod body;
@@ -17,6 +18,7 @@ mod error;
 mod fragmented;
 mod list;
 mod plain;
+mod plan;
 mod query;
 mod request;
 mod timeline;

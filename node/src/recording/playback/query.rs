@@ -8,6 +8,7 @@ use weft_proto::recording::GapPolicy;
 use weft_proto::time::parse_iso8601;
 
 use super::error::PlaybackError;
+use super::timeline::date;
 use crate::config::value::parse_duration;
 
 /// The kind of file that is downloaded.
@@ -32,6 +33,13 @@ pub(super) fn download_interval(query: &str) -> Result<Range<i64>, PlaybackError
     let duration = text.parse().map_or_else(|_| parse_duration(&text), |secs| Duration::try_from_secs_f64(secs).ok());
     let duration = duration.ok_or_else(|| PlaybackError::BadRequest("invalid duration: expected seconds".into()))?;
     Ok(start..start.saturating_add(i64::try_from((duration.as_nanos() + 500) / 1000).unwrap_or(i64::MAX)))
+}
+
+/// Returns the query of `/get` for another interval.
+pub(super) fn with_interval(query: &str, interval: &Range<i64>) -> String {
+    let others = query.split('&').filter(|pair| !pair.starts_with("start=") && !pair.starts_with("duration="));
+    let seconds = (interval.end - interval.start) as f64 / 1e6;
+    format!("{}&start={}&duration={seconds}", others.collect::<Vec<_>>().join("&"), date(interval.start))
 }
 
 /// `format` of `/get`.

@@ -44,7 +44,7 @@ pub struct PlaybackHandler {
 }
 
 /// A request and the configuration at its arrival.
-struct PlaybackRequest {
+pub(super) struct PlaybackRequest {
     head: Parts,
     peer: SocketAddr,
     secure: bool,
@@ -105,13 +105,13 @@ impl PlaybackHandler {
             _ if !request.config.playback.enabled => Err(PlaybackError::Off),
             (&Method::OPTIONS, _) => {
                 let allowed = [
-                    (header::ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET"),
-                    (header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization"),
+                    (header::ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, HEAD"),
+                    (header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Range, If-Range"),
                 ];
                 Ok((StatusCode::NO_CONTENT, allowed).into_response())
             }
-            (&Method::GET, "/list") => self.list(request).await,
-            (&Method::GET, "/get") => self.get(request).await,
+            (&Method::GET | &Method::HEAD, "/list") => self.list(request).await,
+            (&Method::GET | &Method::HEAD, "/get") => self.get(request).await,
             (_, "/list" | "/get") => Err(PlaybackError::WrongMethod),
             _ => Err(PlaybackError::NoRoute),
         }
@@ -137,8 +137,8 @@ impl PlaybackHandler {
         let spans = timeline.spans(policy);
         let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
         let mut response = match format {
-            DownloadFormat::Fmp4 => fragmented::respond(&self.archive, span, permit).await?,
-            DownloadFormat::Mp4 => plain::respond(&self.archive, span, permit).await?,
+            DownloadFormat::Fmp4 => fragmented::respond(&self.archive, span, request, permit).await?,
+            DownloadFormat::Mp4 => plain::respond(&self.archive, span, request, permit).await?,
         };
         response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
         Ok(naming(&timeline.missing, response))
@@ -184,11 +184,15 @@ impl PlaybackHandler {
 }
 
 impl PlaybackRequest {
-    fn query(&self) -> &str {
+    pub(super) fn is_head(&self) -> bool {
+        self.head.method == Method::HEAD
+    }
+
+    pub(super) fn query(&self) -> &str {
         self.head.uri.query().unwrap_or_default()
     }
 
-    fn header(&self, name: impl AsHeaderName) -> &str {
+    pub(super) fn header(&self, name: impl AsHeaderName) -> &str {
         self.head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 

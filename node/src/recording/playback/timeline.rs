@@ -14,7 +14,8 @@ use crate::base::limits::PLAYBACK_HEADER_GAPS_MAX;
 use crate::recording::record::{Archive, ArchiveError, Gathered, LocatedSegment};
 
 /// The response headers that scripts on other origins may read.
-pub(super) const EXPOSED_HEADERS: &str = "Weft-Start, Weft-End, Weft-Gaps, Weft-Gap-Count, Weft-Missing-Nodes";
+pub(super) const EXPOSED_HEADERS: &str =
+    "Weft-Start, Weft-End, Weft-Gaps, Weft-Gap-Count, Weft-Missing-Nodes, Accept-Ranges, Content-Range, ETag";
 
 const HEADER_READS_AT_ONCE: usize = 4;
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 use weft_proto::id::PathName;
-use weft_proto::mp4::Movie;
+use weft_proto::mp4::{FragmentIndex, Movie};
 
 use super::segment_file::SegmentReader;
 use super::writer::complete_mp4;
@@ -70,7 +70,7 @@ fn recover(marker: &OpenMarker, hooks: &Hooks) {
     }
 }
 
-/// Drops a partly written part and fills in the header. Returns the duration.
+/// Drops a partly written part and adds the duration and the index. Returns the duration.
 fn complete(name: &str) -> io::Result<i64> {
     let mut reader = SegmentReader::open(name)?;
     let mut file = File::options().write(true).open(name)?;
@@ -79,17 +79,19 @@ fn complete(name: &str) -> io::Result<i64> {
         file.set_len(reader.packets_end())?;
         reader.transport_duration_micros()?
     } else {
-        let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
+        let header = reader.header()?;
+        let parse = || Movie::parse(&header).map_err(io::Error::other);
+        let (mut movie, mut index) = (parse()?, FragmentIndex::new(parse()?));
         if movie.duration_micros > 0 {
             return Ok(movie.duration_micros);
         }
-        let (end, duration_micros) = reader.measure(&mut movie)?;
+        let (end, duration_micros) = reader.measure(&mut movie, |offset, samples| index.add(offset, samples))?;
         // The header counts milliseconds. Rounding up keeps all that was listed before.
         let duration_micros = (duration_micros + 999) / 1000 * 1000;
         // Other damage is left as it is, because tools may recover what follows it.
         if duration_micros > 0 && reader.is_unfinished_fragment(end)? {
             file.set_len(end)?;
-            complete_mp4(&mut file, duration_micros)?;
+            complete_mp4(&mut file, duration_micros, &index)?;
         }
         duration_micros
     };

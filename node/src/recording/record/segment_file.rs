@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
-use weft_proto::mp4::{BoxHeader, Movie};
+use weft_proto::mp4::{BoxHeader, Movie, Sample};
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::recording::StoredFragment;
 
@@ -55,7 +55,7 @@ impl SegmentReader {
         let mut reader = Self::open(&file)?;
         let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
         let duration_micros = match movie.duration_micros {
-            0 => reader.measure(&mut movie)?.1,
+            0 => reader.measure(&mut movie, |_, _| {})?.1,
             known => known,
         };
         // A name may lack the fraction of a second, and may have been shifted to avoid a collision.
@@ -104,8 +104,13 @@ impl SegmentReader {
         Ok(bytes)
     }
 
-    /// Returns the offset and the time at which the undamaged fragments end.
-    pub(super) fn measure(&mut self, movie: &mut Movie) -> io::Result<(u64, i64)> {
+    /// Returns the offset and the time at which the undamaged fragments end. `visit` gets the offset and the samples of
+    /// each.
+    pub(super) fn measure(
+        &mut self,
+        movie: &mut Movie,
+        mut visit: impl FnMut(u64, &[Sample]),
+    ) -> io::Result<(u64, i64)> {
         let (mut end, mut end_micros) = (0, 0);
         loop {
             let fragments = self.fragments(end)?;
@@ -116,6 +121,7 @@ impl SegmentReader {
                 let Ok(samples) = movie.samples(moof, *offset, data) else { return Ok((end, end_micros)) };
                 end_micros = samples.iter().map(|sample| movie.end_micros(sample)).fold(end_micros, i64::max);
                 end = data.end;
+                visit(*offset, &samples);
             }
         }
     }

@@ -13,7 +13,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tracing::debug;
 use weft_proto::id::PathName;
-use weft_proto::mp4;
+use weft_proto::mp4::{self, FragmentIndex};
 use weft_proto::recording::{FileTemplate, RecordingEvent};
 use weft_proto::time::WallClock;
 
@@ -63,8 +63,8 @@ pub(super) struct SegmentWriter {
 struct OpenSegment {
     name: String,
     file: File,
-    /// A transport stream has no header, and so no duration to fill in.
-    has_header: bool,
+    /// `None` for a transport stream, which has neither an index nor a duration to fill in.
+    index: Option<FragmentIndex>,
     /// The length up to the end of the last complete part.
     length: u64,
     /// The duration of the complete parts, or `None` before the first.
@@ -116,8 +116,14 @@ impl SegmentWriter {
         };
         self.open_files.lock().insert(name.clone());
         METRICS.open_segments.inc();
-        let open =
-            OpenSegment { name, file, has_header: !header.is_empty(), length: 0, duration_micros: None, marker: None };
+        let open = OpenSegment {
+            name,
+            file,
+            index: FragmentIndex::of_header(header),
+            length: 0,
+            duration_micros: None,
+            marker: None,
+        };
         self.open.insert(open).append(header)
     }
 
@@ -127,7 +133,11 @@ impl SegmentWriter {
             return Err(WriteError::Deleted { file: open.name.clone() });
         }
         self.space.admit(&open.name, bytes.len() as u64)?;
+        let offset = open.length;
         open.append(bytes)?;
+        if let Some(index) = &mut open.index {
+            index.add_part(offset, bytes);
+        }
         if open.duration_micros.replace(duration_micros).is_none() {
             open.marker = OpenMarker::create(&self.config.load().data_dir, &self.path, &open.name);
             debug!(path = %self.path, file = open.name, "segment created");
@@ -180,23 +190,26 @@ impl OpenSegment {
         sys::fs::is_deleted(&self.file)
     }
 
-    /// Truncates the remains of a failed write, and fills in the duration.
+    /// Truncates the remains of a failed write, and adds the duration and the index.
     fn complete(&mut self, duration_micros: i64) -> io::Result<()> {
         if self.file.stream_position()? > self.length {
             self.file.set_len(self.length)?;
         }
-        if self.has_header {
-            complete_mp4(&mut self.file, duration_micros)?;
+        if let Some(index) = &self.index {
+            complete_mp4(&mut self.file, duration_micros, index)?;
         }
         Ok(())
     }
 }
 
-/// Fills in the duration of a file that ends with a whole part.
-pub(super) fn complete_mp4(file: &mut File, duration_micros: i64) -> io::Result<()> {
+/// Fills in the duration of a file that ends with a whole part, and appends its index.
+pub(super) fn complete_mp4(file: &mut File, duration_micros: i64, index: &FragmentIndex) -> io::Result<()> {
     let (offset, duration) = mp4::duration_field(duration_micros);
     file.seek(SeekFrom::Start(offset))?;
-    file.write_all(&duration)
+    file.write_all(&duration)?;
+    let length = file.seek(SeekFrom::End(0))?;
+    // On a full disk the file stays valid without an index.
+    file.write_all(&index.to_bytes()).or_else(|error| file.set_len(length).and(Err(error)))
 }
 
 fn create(root: &Path, file: &Path, access: ReadAccess) -> io::Result<File> {

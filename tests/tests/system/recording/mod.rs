@@ -9,6 +9,7 @@ mod ownership;
 mod playback;
 mod recovery;
 mod retention;
+mod seeking;
 mod timeline;
 
 use std::net::SocketAddr;

@@ -38,6 +38,7 @@ fn open_segments_are_completed_after_a_kill() {
         assert_eq!(server.folder().join(name), *file);
         assert!((seconds.parse::<f64>().unwrap() - decode(file) as f64 / 25.0).abs() < 1.0, "{note}");
     }
+    assert!(fs::read(&own).unwrap().rchunks(16).next().unwrap().starts_with(b"\0\0\0\x10mfro"));
     wait::until("no marker", 20, || files(&server.folder().join("data/open-segments")).is_empty().then_some(()));
     assert!(fs::read(&foreign).unwrap() == foreign_bytes);
     // The umask of the test applies to both files.
