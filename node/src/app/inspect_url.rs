@@ -20,6 +20,7 @@ use crate::serve::http::HealthProbes;
 use crate::serve::pull::{PullContext, SourceRegistry};
 use crate::serve::session::Services;
 use crate::serve::session::capacity::NodeCapacity;
+use crate::serve::session::token::TokenSigner;
 
 /// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
 pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
@@ -69,6 +70,7 @@ fn services(config: &Config) -> Arc<Services> {
         faults: None,
         probes: HealthProbes::default(),
         snapshots: Arc::default(),
+        signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),
     })
 }

@@ -35,8 +35,9 @@ use crate::serve::forward::{ForwardRegistry, Forwarder};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, Sockets};
-use crate::serve::session::Services;
 use crate::serve::session::capacity::NodeCapacity;
+use crate::serve::session::token::TokenSigner;
+use crate::serve::session::{Services, token_key};
 
 impl Node {
     pub(super) async fn start(
@@ -90,6 +91,7 @@ impl Node {
         let recordings = Archive::start(policy.config.clone(), &fabric, &cluster);
         let playback = PlaybackHandler::new(services.clone(), recordings.clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
+        actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));
         let servers = PROTOCOLS
             .iter()
             .zip(sockets)
@@ -228,6 +230,7 @@ fn start_services(
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
         snapshots: Arc::default(),
+        signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),
         conversions: Conversions::new(policy.config.clone(), clock),
     };

@@ -220,6 +220,15 @@ pub const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
 /// Layouts of plain MP4 files that are kept for further range requests. Beyond that, the oldest is dropped.
 pub const PLAYBACK_PLANS_BYTES_MAX: usize = 64 << 20;
 
+/// Size of a playlist of recordings: about a day in chunks of 2 s. A longer one is refused.
+pub const PLAYBACK_PLAYLIST_BYTES_MAX: usize = 16 << 20;
+
+/// The remembered chunks of recorded files: 12 to 24 days of one path. Beyond that, files are scanned again.
+pub const PLAYBACK_SCANS_BYTES_MAX: usize = 32 << 20;
+
+/// Playlist sessions that the authentication endpoint is rechecking or has revoked; more get 503.
+pub const PLAYBACK_RECHECKED_SESSIONS_MAX: usize = 10_000;
+
 /// Plain MP4 headers being built at once. Further ones are queued.
 pub const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
 

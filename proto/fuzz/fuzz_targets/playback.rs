@@ -2,11 +2,14 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weft_proto::recording::RequestedRange;
+use weft_proto::recording::{Chunk, RequestedRange};
 
 fuzz_target!(|input: (u64, &str)| {
     let (length, text) = input;
     if let RequestedRange::Part(range) = RequestedRange::parse(text, length) {
         assert!(range.start < range.end && range.end <= length);
+    }
+    if let Some(chunk) = Chunk::parse(text) {
+        assert_eq!(Chunk::parse(&chunk.to_string()), Some(chunk));
     }
 });

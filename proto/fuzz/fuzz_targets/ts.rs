@@ -2,12 +2,13 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weft_proto::ts::{PACKET_BYTES, PackedAudioDemuxer, PesStart, TsDemuxer};
+use weft_proto::ts::{PACKET_BYTES, PackedAudioDemuxer, PesStart, TsDemuxer, leading_tables, seek_points};
 
 fuzz_target!(|input: (u16, bool, &[u8])| {
     let (chunk_size, tables, bytes) = input;
     let starts: Vec<_> = bytes.as_chunks().0.iter().filter_map(PesStart::parse).collect();
     assert!(starts.iter().all(|start| start.micros_after(starts[0]) >= -60_000_000));
+    assert!(seek_points(bytes.as_chunks().0).all(|index| index >= leading_tables(bytes.as_chunks().0).len()));
     let mut demuxer = TsDemuxer::for_program((chunk_size % 3 == 0).then_some(1));
     // Valid tables that list every stream type save the fuzzer from having to guess CRCs.
     if tables {

@@ -9,12 +9,15 @@
 //! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
 //! | `run`, `span` | Group the segments of one recorder; join the runs of all recorders |
 //! | `clip` | Selects the samples of an interval |
+//! | `chunk`, `playlist` | Cut files into the chunks of an HLS playlist; list those of an interval |
 //! | `byte_range` | Parses the `Range` header of a download |
 
 mod byte_range;
+mod chunk;
 mod clip;
 mod dates;
 mod input;
+mod playlist;
 mod run;
 mod segment;
 mod segmenter;
@@ -25,8 +28,10 @@ mod tests;
 mod windows_names;
 
 pub use byte_range::RequestedRange;
+pub use chunk::{Chunk, ChunkIndex};
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
 pub use dates::{Arrival, DateQueue};
+pub use playlist::RecordedPlaylist;
 pub use run::{Run, SegmentSummary, runs};
 pub use segment::RecordingFormat;
 pub use segmenter::{RecordingEvent, RecordingOptions, RecordingSegmenter};

@@ -13,6 +13,7 @@ use crate::mp4::{self, BoxHeader, Movie, Mp4Demuxer, Mp4Error, Sample};
 use crate::time::{ClockRate, WallClock};
 use crate::ts::TsDemuxer;
 
+mod chunks;
 mod timeline;
 mod timing;
 

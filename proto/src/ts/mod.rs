@@ -18,7 +18,7 @@ mod writer;
 pub use demux::{DemuxedUnit, PackedAudioDemuxer, TsDemuxer};
 pub use packet::PACKET_BYTES;
 pub use renumber::TsRenumberer;
-pub use start::PesStart;
+pub use start::{PesStart, leading_tables, seek_points, tables_checksum};
 pub use writer::{TsContinuity, TsMuxer, carries, segment};
 
 #[cfg(test)]

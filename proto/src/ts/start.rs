@@ -38,3 +38,24 @@ impl PesStart {
         crate::time::ClockRate::VIDEO.to_micros(ticks)
     }
 }
+
+/// Returns the indexes of the packets at which a file can be cut: keyframes, and PES packets that follow the tables.
+/// The first packet is only context.
+pub fn seek_points(packets: &[[u8; PACKET_BYTES]]) -> impl Iterator<Item = usize> {
+    let is_table = |packet: &[u8; PACKET_BYTES]| packet[1] & 0x40 != 0 && PesStart::parse(packet).is_none();
+    (1..packets.len()).filter(move |index| {
+        PesStart::parse(&packets[*index]).is_some_and(|start| start.is_keyframe || is_table(&packets[index - 1]))
+    })
+}
+
+/// Returns the packets before the first PES packet, which in a recorded file are the PAT and the PMT.
+pub fn leading_tables(packets: &[[u8; PACKET_BYTES]]) -> &[[u8; PACKET_BYTES]] {
+    &packets[..packets.iter().position(|packet| PesStart::parse(packet).is_some()).unwrap_or(0)]
+}
+
+/// Returns a checksum of tables that ignores their continuity counters.
+pub fn tables_checksum(tables: &[[u8; PACKET_BYTES]]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    tables.iter().for_each(|packet| hasher.update(&packet[4..]));
+    hasher.finalize()
+}

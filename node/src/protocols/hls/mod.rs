@@ -16,8 +16,6 @@ mod server;
 mod session;
 mod snapshot;
 mod source;
-mod token;
-mod token_key;
 mod viewer;
 
 pub use server::HlsServer;

@@ -170,8 +170,9 @@ impl RequestHead {
     async fn leave(&self, server: &HlsServer) -> Result<HttpResponse, HttpError> {
         let Route::Multivariant(path) = Route::of(&self.path)? else { return Err(HttpError::Method) };
         if let Some((token, _)) = self.token() {
-            server.signer.ready().await;
-            if let Some(claims) = server.signer.check(token, self.peer.ip(), path.as_str(), SystemTime::now()) {
+            server.services.signer.ready().await;
+            if let Some(claims) = server.services.signer.check(token, self.peer.ip(), path.as_str(), SystemTime::now())
+            {
                 server.sessions.leave(&claims.subject.id);
             }
         }

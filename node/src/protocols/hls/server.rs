@@ -17,8 +17,7 @@ use weft_cluster::ownership::NodeId;
 use super::config::{SECTION, Settings};
 use super::segments::{AudioOffer, MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
-use super::token::TokenSigner;
-use super::{api, duplicates, request, token_key};
+use super::{api, duplicates, request};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::{Worker, WorkerPool};
@@ -42,7 +41,6 @@ pub struct HlsServer {
     pub(super) muxers: Arc<Muxers>,
     /// The viewers.
     pub(super) sessions: Arc<Sessions>,
-    pub(super) signer: TokenSigner,
     /// This node's id.
     pub(super) node: OnceLock<NodeId>,
 }
@@ -65,15 +63,8 @@ impl ProtocolServer for HlsServer {
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.clone())));
         fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone())));
-        let (sessions, signer) = (Arc::new(Sessions::new(fabric.clock())), TokenSigner::new(&token_key::random()));
-        Ok(Self {
-            services,
-            settings: ArcSwap::from_pointee(settings),
-            muxers,
-            sessions,
-            signer,
-            node: OnceLock::new(),
-        })
+        let sessions = Arc::new(Sessions::new(fabric.clock()));
+        Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, node: OnceLock::new() })
     }
 
     /// Running muxers keep their old settings.
@@ -102,7 +93,6 @@ impl ProtocolServer for HlsServer {
     fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &WorkerPool) {
         self.node.get_or_init(|| cluster.id());
         actix_rt::spawn(duplicates::mark(self.clone(), cluster.clone()));
-        actix_rt::spawn(token_key::share(self.clone(), cluster.clone()));
         actix_rt::spawn(async move {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;

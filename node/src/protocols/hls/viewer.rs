@@ -16,12 +16,12 @@ use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
 use super::segments::{Muxer, MuxerKey};
 use super::server::HlsServer;
 use super::session::{Details, KIND, Session, SessionLookup};
-use super::token::{TokenClaims, TokenSubject};
-use crate::auth::{AuthError, Credentials, Grant, constant_time_eq};
+use crate::auth::{Action, AuthError, Credentials, Grant, constant_time_eq};
 use crate::serve::http::Body;
 use crate::serve::session::attending::Attending;
 use crate::serve::session::permit::{Permit, PermitRequest, Role};
 use crate::serve::session::registry::SessionRecord;
+use crate::serve::session::token::{TokenClaims, TokenSubject};
 
 const PLAYLIST: &str = "application/vnd.apple.mpegurl";
 
@@ -66,10 +66,13 @@ impl RequestHead {
     }
 
     async fn new_token(&self, server: &HlsServer, id: Uuid, permit: &Permit) -> String {
-        server.signer.ready().await;
-        let subject =
-            TokenSubject { id, user: permit.user.clone(), sealed_grant: server.signer.seal(id, permit.grant()) };
-        server.signer.token(&subject, self.peer.ip(), permit.path.as_str(), SystemTime::now())
+        server.services.signer.ready().await;
+        let subject = TokenSubject {
+            id,
+            user: permit.user.clone(),
+            sealed_grant: server.services.signer.seal(id, permit.grant()),
+        };
+        server.services.signer.token(&subject, self.peer.ip(), permit.path.as_str(), SystemTime::now())
     }
 
     /// Whether this request has followed the redirect of [`Self::check_cookies`].
@@ -111,10 +114,10 @@ impl RequestHead {
             return Box::pin(self.network(server, path)).await;
         }
         let (token, by_cookie) = self.token().ok_or(SESSION_OVER)?;
-        Box::pin(server.signer.ready()).await;
+        Box::pin(server.services.signer.ready()).await;
         let (address, now) = (self.peer.ip(), SystemTime::now());
         let TokenClaims { subject, is_expired, needs_renewal } =
-            server.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
+            server.services.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
         let session = match server.sessions.find(&subject.id) {
             SessionLookup::Here(session) if session.record.peer.ip() == address => session,
             // The address has changed, and the permission may be limited to certain networks.
@@ -129,7 +132,8 @@ impl RequestHead {
             SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
         };
         let renews = needs_renewal && (by_cookie || renews_uris);
-        let token = if renews { server.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
+        let token =
+            if renews { server.services.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
         let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
         Ok(Viewer::new(session, token, by_cookie || gets_cookie, renews || gets_cookie))
     }
@@ -167,9 +171,9 @@ impl RequestHead {
 
     /// Restores the permit for a token, if the permission is still valid.
     fn resume(&self, server: &HlsServer, path: &PathName, subject: &TokenSubject) -> Result<Permit, HttpError> {
-        let grant = server.signer.unseal(subject).ok_or(SESSION_OVER)?;
+        let grant = server.services.signer.unseal(subject).ok_or(SESSION_OVER)?;
         let permit = server.services.unchecked_permit(path.clone(), &self.query, &subject.user);
-        server.services.resume_permit(permit, grant, self.peer.ip()).map_err(HttpError::Auth)
+        server.services.resume_permit(Action::Read, permit, grant, self.peer.ip()).map_err(HttpError::Auth)
     }
 
     /// [`Self::attend`] for a client authenticated by a token or the CDN secret. Boxed because few requests need it.

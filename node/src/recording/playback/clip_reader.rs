@@ -28,7 +28,7 @@ pub(super) struct ClipReader {
 }
 
 /// The read position in one segment.
-pub(super) struct SegmentCursor {
+struct SegmentCursor {
     archive: Archive,
     segment: LocatedSegment,
     movie: Movie,
@@ -99,13 +99,13 @@ impl ClipReader {
 }
 
 impl SegmentCursor {
-    pub(super) async fn open(archive: &Archive, segment: &LocatedSegment) -> Result<Self, ArchiveError> {
+    async fn open(archive: &Archive, segment: &LocatedSegment) -> Result<Self, ArchiveError> {
         let (movie, fragments) = (read_movie(archive, segment).await?, VecDeque::new());
         Ok(Self { archive: archive.clone(), segment: segment.clone(), movie, fragments, offset: Some(0) })
     }
 
     /// The samples of the next fragment; `None` at the end. A damaged fragment ends the segment.
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
+    async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
         if let Some(offset) = self.offset.filter(|_| self.fragments.is_empty()) {
             self.fragments = self.archive.fragments(&self.segment, offset).await?.into();
             self.offset = self.fragments.back().map(|last| last.data.end);

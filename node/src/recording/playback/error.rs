@@ -31,6 +31,8 @@ pub(super) enum PlaybackError {
     NodesMissing(String),
     #[error("the interval has more than {PLAYBACK_MP4_SAMPLES_MAX} frames: shorten `duration`, or use `format=fmp4`")]
     TooLong,
+    #[error("the playlist would be too long: shorten `duration`, or choose a later `start`")]
+    PlaylistTooLong,
     #[error("the range is outside the file, which has {0} bytes")]
     OutOfRange(u64),
     #[error("too many downloads at a time: try again")]
@@ -54,7 +56,7 @@ impl PlaybackError {
 impl IntoResponse for PlaybackError {
     fn into_response(self) -> Response {
         let (status, header) = match &self {
-            Self::BadRequest(_) | Self::TooLong => (StatusCode::BAD_REQUEST, None),
+            Self::BadRequest(_) | Self::TooLong | Self::PlaylistTooLong => (StatusCode::BAD_REQUEST, None),
             Self::Auth(error) => error.http_status(),
             Self::Off | Self::NoRoute | Self::NoSegments => (StatusCode::NOT_FOUND, None),
             Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, HEAD, OPTIONS"))),

@@ -10,17 +10,23 @@
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
 //! | `plan` | Lays out a plain MP4, so that any range of it can be served |
+//! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
+//! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
 //! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
 
 mod body;
+mod chunk;
 mod clip_reader;
 mod error;
 mod fragmented;
 mod list;
 mod plain;
 mod plan;
+mod playlist;
 mod query;
 mod request;
+mod scan;
+mod session;
 mod timeline;
 
 pub use self::request::PlaybackHandler;

@@ -18,6 +18,8 @@ pub(super) enum DownloadFormat {
     Fmp4,
     /// Plain MP4 with sample tables.
     Mp4,
+    /// An HLS playlist.
+    Playlist,
 }
 
 /// `start` and `end` of `/list`; either may be left out.
@@ -35,6 +37,14 @@ pub(super) fn download_interval(query: &str) -> Result<Range<i64>, PlaybackError
     Ok(start..start.saturating_add(i64::try_from((duration.as_nanos() + 500) / 1000).unwrap_or(i64::MAX)))
 }
 
+/// The same for a playlist, which has no end without `duration`.
+pub(super) fn playlist_interval(query: &str) -> Result<Range<i64>, PlaybackError> {
+    match query_value(query, "duration").filter(|text| !text.is_empty()) {
+        Some(_) => download_interval(query),
+        None => Ok(time(query, "start")?.ok_or_else(|| invalid_time("start"))?..i64::MAX),
+    }
+}
+
 /// Returns the query of `/get` for another interval.
 pub(super) fn with_interval(query: &str, interval: &Range<i64>) -> String {
     let others = query.split('&').filter(|pair| !pair.starts_with("start=") && !pair.starts_with("duration="));
@@ -47,7 +57,8 @@ pub(super) fn download_format(query: &str) -> Result<DownloadFormat, PlaybackErr
     match query_value(query, "format").unwrap_or_default().as_str() {
         "" | "fmp4" => Ok(DownloadFormat::Fmp4),
         "mp4" => Ok(DownloadFormat::Mp4),
-        _ => Err(PlaybackError::BadRequest("invalid format: expected fmp4 or mp4".into())),
+        "hls" => Ok(DownloadFormat::Playlist),
+        _ => Err(PlaybackError::BadRequest("invalid format: expected fmp4, mp4 or hls".into())),
     }
 }
 

@@ -1,8 +1,6 @@
 //! Routes a request, checks its permission, and adds the common response headers.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -20,13 +18,17 @@ use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 use weft_proto::recording::{GapPolicy, RecordingFormat};
 
+use super::chunk::{self, ChunkContent};
 use super::error::PlaybackError;
+use super::playlist::{self, PlaylistKind};
 use super::query::DownloadFormat;
-use super::timeline::{EXPOSED_HEADERS, Timeline, interval_headers};
+use super::session::PlaylistSession;
+use super::timeline::{EXPOSED_HEADERS, Timeline, interval_headers, name_missing};
 use super::{fragmented, list, plain, query};
 use crate::auth::{Action, Credentials};
 use crate::config::Config;
 use crate::config::network::IpRange;
+use crate::config::record::RecordConfig;
 use crate::config::section::Declaration;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::io::worker::admission::Admission;
@@ -110,8 +112,15 @@ impl PlaybackHandler {
                 ];
                 Ok((StatusCode::NO_CONTENT, allowed).into_response())
             }
-            (&Method::GET | &Method::HEAD, "/list") => self.list(request).await,
-            (&Method::GET | &Method::HEAD, "/get") => self.get(request).await,
+            (&Method::GET | &Method::HEAD, route) => match route {
+                "/list" => self.list(request).await,
+                "/get" => self.get(request).await,
+                "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
+                "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
+                "/chunk.mp4" => self.chunk(request, ChunkContent::Fragments).await,
+                "/chunk.ts" => self.chunk(request, ChunkContent::Packets).await,
+                _ => Err(PlaybackError::NoRoute),
+            },
             (_, "/list" | "/get") => Err(PlaybackError::WrongMethod),
             _ => Err(PlaybackError::NoRoute),
         }
@@ -120,28 +129,63 @@ impl PlaybackHandler {
     async fn list(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
         let Permit { path, .. } = self.permit(request).await?;
         let (interval, policy) = (query::list_interval(request.query())?, query::gap_policy(request.query())?);
-        let timeline = self.timeline(request, &path, interval).await?;
+        let format = request.record_config(&path)?.options.format;
+        let timeline = Timeline::load(&self.archive, &path, interval).await?;
         let spans = timeline.spans(policy);
         if spans.is_empty() {
             return Err(PlaybackError::not_found(&timeline.missing));
         }
-        let more = Vec::from_iter((policy == GapPolicy::Skip).then_some(("gaps", "skip")));
-        Ok(naming(&timeline.missing, Json(list::entries(&spans, &request.base_url(), &path, &more)).into_response()))
+        let more = match format {
+            RecordingFormat::Mpegts => Some(("format", "hls")),
+            RecordingFormat::Fmp4 => (policy == GapPolicy::Skip).then_some(("gaps", "skip")),
+        };
+        let entries = list::entries(&spans, &request.base_url(), &path, more.as_slice());
+        Ok(name_missing(&timeline.missing, Json(entries).into_response()))
     }
 
     async fn get(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
         let permit = self.permit(request).await?;
-        let (interval, format) = (query::download_interval(request.query())?, query::download_format(request.query())?);
-        let policy = query::gap_policy(request.query())?;
-        let timeline = self.timeline(request, &permit.path, interval).await?;
+        let (format, policy) = (query::download_format(request.query())?, query::gap_policy(request.query())?);
+        if format == DownloadFormat::Playlist {
+            let interval = query::playlist_interval(request.query())?;
+            let session = PlaylistSession::open(&self.services, permit, interval, request.client().ip()).await;
+            return self.playlist(request, session, PlaylistKind::Multivariant).await;
+        }
+        let interval = query::download_interval(request.query())?;
+        if request.record_config(&permit.path)?.options.format == RecordingFormat::Mpegts {
+            let message = "MPEG-TS recordings are not served as MP4: use `format=hls`, or set `recordFormat: fmp4`";
+            return Err(PlaybackError::BadRequest(message.into()));
+        }
+        let timeline = Timeline::load(&self.archive, &permit.path, interval).await?;
         let spans = timeline.spans(policy);
         let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
-        let mut response = match format {
-            DownloadFormat::Fmp4 => fragmented::respond(&self.archive, span, request, permit).await?,
-            DownloadFormat::Mp4 => plain::respond(&self.archive, span, request, permit).await?,
+        let mut response = if format == DownloadFormat::Mp4 {
+            plain::respond(&self.archive, span, request, permit).await?
+        } else {
+            fragmented::respond(&self.archive, span, request, permit).await?
         };
         response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
-        Ok(naming(&timeline.missing, response))
+        Ok(name_missing(&timeline.missing, response))
+    }
+
+    async fn playlist(
+        &self,
+        request: &PlaybackRequest,
+        session: PlaylistSession<'_>,
+        kind: PlaylistKind,
+    ) -> Result<Response, PlaybackError> {
+        let config = request.record_config(&session.permit.path)?;
+        playlist::respond(&self.archive, session, &config, kind).await
+    }
+
+    async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
+        let session = self.session(request).await?;
+        let chunk = session.chunk(request.query())?;
+        chunk::respond(&self.archive, &chunk, content, session.permit).await
+    }
+
+    async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
+        PlaylistSession::resume(&self.services, request.query(), request.client().ip()).await
     }
 
     async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
@@ -166,21 +210,6 @@ impl PlaybackHandler {
             other => PlaybackError::BadRequest(format!("invalid path name: {other}")),
         })
     }
-
-    async fn timeline(
-        &self,
-        request: &PlaybackRequest,
-        path: &PathName,
-        interval: Range<i64>,
-    ) -> Result<Timeline, PlaybackError> {
-        match request.config.path(path).map(|(_, config)| config.record.options.format) {
-            Some(RecordingFormat::Fmp4) => Ok(Timeline::load(&self.archive, path, interval).await?),
-            Some(RecordingFormat::Mpegts) => {
-                Err(PlaybackError::BadRequest("MPEG-TS recordings cannot be played: set `recordFormat: fmp4`".into()))
-            }
-            None => Err(PlaybackError::BadRequest(format!("path '{path}' is not configured"))),
-        }
-    }
 }
 
 impl PlaybackRequest {
@@ -194,6 +223,11 @@ impl PlaybackRequest {
 
     pub(super) fn header(&self, name: impl AsHeaderName) -> &str {
         self.head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+    }
+
+    fn record_config(&self, path: &PathName) -> Result<Arc<RecordConfig>, PlaybackError> {
+        let config = self.config.path(path).map(|(_, config)| config.record.clone());
+        config.ok_or_else(|| PlaybackError::BadRequest(format!("path '{path}' is not configured")))
     }
 
     fn client(&self) -> SocketAddr {
@@ -214,13 +248,4 @@ impl PlaybackRequest {
         let host = self.head.uri.authority().map_or_else(|| self.header(header::HOST), Authority::as_str);
         format!("{scheme}://{host}{}", http::prefix(&self.head.headers))
     }
-}
-
-/// Adds a header that names the nodes whose recordings may be missing, as the API does.
-fn naming(missing: &BTreeSet<String>, mut response: Response) -> Response {
-    let labels = HeaderValue::from_str(&Vec::from_iter(missing.clone()).join(","));
-    if let Some(labels) = labels.ok().filter(|labels| !labels.is_empty()) {
-        response.headers_mut().insert("weft-missing-nodes", labels);
-    }
-    response
 }

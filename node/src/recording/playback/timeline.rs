@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use axum::response::Response;
 use futures_util::{StreamExt as _, stream};
 use hyper::header::{HeaderMap, HeaderValue};
 use weft_proto::id::PathName;
@@ -89,4 +90,13 @@ pub(super) fn interval_headers(interval: &Range<i64>, gaps: impl Iterator<Item =
         }
     }
     headers
+}
+
+/// Adds a header that names the nodes whose recordings may be missing, as the API does.
+pub(super) fn name_missing(missing: &BTreeSet<String>, mut response: Response) -> Response {
+    let labels = HeaderValue::from_str(&Vec::from_iter(missing.clone()).join(","));
+    if let Some(labels) = labels.ok().filter(|labels| !labels.is_empty()) {
+        response.headers_mut().insert("weft-missing-nodes", labels);
+    }
+    response
 }

@@ -1,4 +1,6 @@
 //! Reads a recorded MP4 file up to its last complete fragment. The file may be growing, truncated or damaged. Blocks.
+//!
+//! MPEG-TS files answer the same requests; see [`super::transport_file`].
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
@@ -53,6 +55,9 @@ impl SegmentReader {
     /// Describes a segment. One that was not completed is measured by its fragments.
     pub(super) fn summarize(FoundSegment { start, file, .. }: FoundSegment) -> io::Result<SegmentSummary> {
         let mut reader = Self::open(&file)?;
+        if reader.is_transport_stream()? {
+            return reader.summarize_transport(file, start.unix_micros());
+        }
         let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
         let duration_micros = match movie.duration_micros {
             0 => reader.measure(&mut movie, |_, _| {})?.1,
@@ -75,14 +80,20 @@ impl SegmentReader {
         Some(Movie::parse(&self.header().ok()?).ok()?.link?.wall_micros)
     }
 
-    /// The content of `moov`.
+    /// The content of `moov`, or the tables of a transport stream.
     pub(super) fn header(&mut self) -> io::Result<Vec<u8>> {
+        if self.is_transport_stream()? {
+            return self.transport_tables();
+        }
         let moov = self.find_header(b"moov", 0)?;
         self.read(&moov.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it has no MP4 header"))?.content)
     }
 
     /// Returns the next fragments from `offset`, or none at the end.
     pub(super) fn fragments(&mut self, mut offset: u64) -> io::Result<Vec<StoredFragment>> {
+        if self.is_transport_stream()? {
+            return self.seek_points(offset);
+        }
         let (mut fragments, mut bytes) = (Vec::new(), 0);
         while bytes < RECORDING_READ_BYTES_MAX
             && let Some(moof) = self.find_header(b"moof", offset)?

@@ -3,7 +3,9 @@
 use std::io;
 use std::ops::Range;
 
-use weft_proto::ts::{PACKET_BYTES, PesStart};
+use weft_proto::recording::SegmentSummary;
+use weft_proto::ts::{self, PACKET_BYTES, PesStart};
+use weft_proto::wire::recording::StoredFragment;
 
 use super::segment_file::SegmentReader;
 
@@ -12,8 +14,11 @@ const PACKET: u64 = PACKET_BYTES as u64;
 /// The size of one read.
 const BLOCK_BYTES: u64 = 512 * PACKET;
 
-/// The most that is searched for a timestamp at either end of a file: 12 MB, which is more than any frame.
+/// The most that is searched at once: 12 MB, which is more than any frame.
 const SEARCHED_BLOCKS_MAX: u64 = 128;
+
+/// The most that the tables at the start of a file take.
+const TABLES_BYTES_MAX: u64 = 16 * PACKET;
 
 /// The assumed duration of the last frame, which the format does not store.
 const LAST_FRAME_MICROS: i64 = 20_000;
@@ -33,6 +38,38 @@ impl SegmentReader {
             self.first_starts(blocks().map(|skipped| (end - skipped).saturating_sub(BLOCK_BYTES)..end - skipped))?;
         let last = head.first().and_then(|first| tail.iter().map(|start| start.micros_after(*first)).max());
         Ok(last.map_or(0, |last| last.max(0) + LAST_FRAME_MICROS))
+    }
+
+    /// Describes the file, which is dated by its name.
+    pub(super) fn summarize_transport(&mut self, file: String, start_micros: i64) -> io::Result<SegmentSummary> {
+        let tracks_checksum = ts::tables_checksum(self.transport_tables()?.as_chunks().0);
+        let duration_micros = self.transport_duration_micros()?;
+        Ok(SegmentSummary { file, start_micros, duration_micros, link: None, tracks_checksum })
+    }
+
+    /// The packets of the PAT and the PMT.
+    pub(super) fn transport_tables(&mut self) -> io::Result<Vec<u8>> {
+        let head = self.read(&(0..self.packets_end().min(TABLES_BYTES_MAX)))?;
+        Ok(ts::leading_tables(head.as_chunks().0).concat())
+    }
+
+    /// Returns the next seek points from `offset`, each as a fragment whose `moof` is its packet. A last fragment
+    /// without a packet ends where the search stopped. Returns none at the end of the file.
+    pub(super) fn seek_points(&mut self, offset: u64) -> io::Result<Vec<StoredFragment>> {
+        let offset = offset / PACKET * PACKET;
+        let end = self.packets_end().min(offset.saturating_add(SEARCHED_BLOCKS_MAX * BLOCK_BYTES));
+        let mut points = Vec::new();
+        for start in (offset..end).step_by(BLOCK_BYTES as usize) {
+            let context = start.saturating_sub(PACKET);
+            let block = self.read(&(context..end.min(start + BLOCK_BYTES)))?;
+            let packets = block.as_chunks().0;
+            points.extend(ts::seek_points(packets).map(|index| {
+                let offset = context + index as u64 * PACKET;
+                StoredFragment { offset, moof: packets[index].to_vec(), data: offset..offset + PACKET }
+            }));
+        }
+        points.extend((offset < end).then(|| StoredFragment { offset: end, moof: Vec::new(), data: end..end }));
+        Ok(points)
     }
 
     /// The end of the last whole packet.

@@ -2,6 +2,7 @@
 //!
 //! - [`record`]: the session as the API lists it, and the one way to stop it;
 //! - [`permit`]: whether a client may publish or read; [`capacity`]: whether the node can take a viewer;
+//! - [`token`]: the proof of an earlier permit, for HTTP clients; [`token_key`]: its key in a cluster;
 //! - [`reading`]: a cursor in a stream's log; or [`attending`]: a viewer of shared output;
 //! - [`stream_loop`]: the event loop for TCP and TLS; or [`datagram_loop`]: the one for UDP.
 //!
@@ -19,6 +20,8 @@ pub mod stream_loop;
 #[cfg(test)]
 pub(crate) mod testing;
 mod timer;
+pub mod token;
+pub mod token_key;
 
 use std::sync::Arc;
 
@@ -58,4 +61,6 @@ pub struct Services {
     pub capacity: capacity::NodeCapacity,
     /// Converts audio for readers that cannot take the original.
     pub conversions: Arc<Conversions>,
+    /// Issues and verifies session tokens.
+    pub signer: token::TokenSigner,
 }

@@ -137,8 +137,14 @@ impl Services {
     }
 
     /// Attaches a reader's permit to an earlier decision, which the client has proved with a signed token.
-    pub fn resume_permit(&self, permit: Permit, grant: Grant, address: IpAddr) -> Result<Permit, AuthError> {
-        let access = Access { action: Action::Read, path: Some(&permit.path), address };
+    pub fn resume_permit(
+        &self,
+        action: Action,
+        permit: Permit,
+        grant: Grant,
+        address: IpAddr,
+    ) -> Result<Permit, AuthError> {
+        let access = Access { action, path: Some(&permit.path), address };
         let lease = self.authenticator.resume(grant, &access).ok_or(AuthError::SessionOver)?;
         Ok(Permit { lease: Some(lease), ..permit })
     }

@@ -108,6 +108,7 @@ impl TestNode {
             faults: None,
             probes: crate::serve::http::HealthProbes::default(),
             snapshots: Arc::default(),
+            signer: super::token::TokenSigner::default(),
             capacity: super::capacity::NodeCapacity::default(),
         };
         Self { services: Arc::new(services), worker: Worker::start(0), backend }

@@ -7,6 +7,7 @@ pub(crate) mod footage;
 mod full_disk;
 mod ownership;
 mod playback;
+pub(crate) mod playlists;
 mod recovery;
 mod retention;
 mod seeking;

@@ -8,7 +8,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{Entry, TokenSigningKey};
 use weft_proto::wire::ROAMING_LEVEL;
 
-use super::HlsServer;
+use super::Services;
 
 /// Timeout for one proposal of the key.
 const SIGNING_KEY_WAIT: Duration = Duration::from_secs(2);
@@ -21,19 +21,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the cluster's key installed, and enables roaming tokens once all nodes support them. The key changes when an
 /// edge is removed.
-pub(super) async fn share(server: Arc<HlsServer>, cluster: Cluster) {
+pub async fn share(services: Arc<Services>, cluster: Cluster) {
     let mut installed = None;
     loop {
         let key = agree(&cluster).await;
         if installed.replace(key) != Some(key) {
-            server.signer.share(&key.0);
+            services.signer.share(&key.0);
         }
         let may_have_old_nodes = {
             let state = cluster.state().read();
             state.members().iter().len() > 1 && state.level() < ROAMING_LEVEL
         };
         if !may_have_old_nodes {
-            server.signer.roam();
+            services.signer.roam();
         }
         if cluster.identity().is_none() {
             return;
@@ -53,7 +53,7 @@ async fn agree(cluster: &Cluster) -> TokenSigningKey {
         if !cluster.is_edge()
             && let Err(error) = cluster.propose(seal, SIGNING_KEY_WAIT).await
         {
-            debug!(%error, "the cluster's key for HLS session tokens is not available yet");
+            debug!(%error, "the cluster's key for session tokens is not available yet");
         }
         // This node applies the committed entry a moment later.
         tokio::time::sleep(SIGNING_KEY_RETRY).await;

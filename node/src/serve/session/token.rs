@@ -34,10 +34,10 @@ const ID_BYTES: usize = 16;
 const EXPIRY_BYTES: usize = 4;
 
 /// Lifetime of a token. Active viewers get a new one before it expires.
-const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+pub const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Issues and verifies tokens with the cluster's shared key, or with a node-local key until the shared one is known.
-pub(super) struct TokenSigner {
+pub struct TokenSigner {
     own: Key,
     shared: ArcSwapOption<Key>,
     /// Notified when the shared key is set.
@@ -50,23 +50,23 @@ pub(super) struct TokenSigner {
 
 /// The viewer that a token was issued to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TokenSubject {
+pub struct TokenSubject {
     /// The session.
-    pub(super) id: Uuid,
+    pub id: Uuid,
     /// The authenticated user, or empty if anonymous.
-    pub(super) user: String,
+    pub user: String,
     /// The encrypted grant; see [`TokenSigner::seal`].
-    pub(super) sealed_grant: String,
+    pub sealed_grant: String,
 }
 
 /// The contents of a verified token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TokenClaims {
-    pub(super) subject: TokenSubject,
+pub struct TokenClaims {
+    pub subject: TokenSubject,
     /// The token has expired and is only accepted for a session that is still active.
-    pub(super) is_expired: bool,
+    pub is_expired: bool,
     /// The token should be renewed.
-    pub(super) needs_renewal: bool,
+    pub needs_renewal: bool,
 }
 
 /// How long viewers wait for the shared key. Given a quorum, it is available shortly after the node starts.
@@ -78,9 +78,15 @@ impl std::fmt::Debug for TokenSigner {
     }
 }
 
+impl Default for TokenSigner {
+    /// Creates a signer with a random node-local key.
+    fn default() -> Self {
+        Self::new(&super::token_key::random())
+    }
+}
+
 impl TokenSigner {
-    /// Creates a signer with a node-local key.
-    pub(super) fn new(key: &[u8; 32]) -> Self {
+    fn new(key: &[u8; 32]) -> Self {
         Self {
             own: Key::new(HMAC_SHA256, key),
             shared: ArcSwapOption::empty(),
@@ -102,7 +108,7 @@ impl TokenSigner {
     }
 
     /// Waits for the shared key. If that times out, new tokens are only valid on this node.
-    pub(super) async fn ready(&self) {
+    pub async fn ready(&self) {
         let changed = self.changed.notified();
         if self.shared.load().is_none()
             && !self.is_late.load(Ordering::Relaxed)
@@ -113,7 +119,7 @@ impl TokenSigner {
     }
 
     /// Issues a token for a client at `address`.
-    pub(super) fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
+    pub fn token(&self, subject: &TokenSubject, address: IpAddr, path: &str, now: SystemTime) -> String {
         let shared = self.shared.load();
         let (key, path) = (shared.as_deref().unwrap_or(&self.own), &*scope(path, &subject.sealed_grant));
         let signed = match self.roams.load(Ordering::Relaxed) {
@@ -124,7 +130,7 @@ impl TokenSigner {
     }
 
     /// Encrypts a grant for one session. Anonymous viewers get an empty string, so older nodes accept their tokens.
-    pub(super) fn seal(&self, id: Uuid, grant: &Grant) -> String {
+    pub fn seal(&self, id: Uuid, grant: &Grant) -> String {
         let sealed = || {
             let (key, mut bytes) =
                 (sealing_key(self.shared.load().as_deref().unwrap_or(&self.own), id)?, serde_json::to_vec(grant).ok()?);
@@ -135,7 +141,7 @@ impl TokenSigner {
     }
 
     /// The grant, if it was sealed for this session.
-    pub(super) fn unseal(&self, subject: &TokenSubject) -> Option<Grant> {
+    pub fn unseal(&self, subject: &TokenSubject) -> Option<Grant> {
         if subject.sealed_grant.is_empty() {
             return Some(Grant::Anonymous);
         }
@@ -148,8 +154,20 @@ impl TokenSigner {
         })
     }
 
+    /// Signs a value that the client of a session must send back unchanged.
+    pub fn sign(&self, id: Uuid, value: &str) -> String {
+        signature(self.shared.load().as_deref().unwrap_or(&self.own), id, value)
+    }
+
+    /// Whether [`Self::sign`] returned `shown` for this session and value.
+    pub fn is_signed(&self, id: Uuid, value: &str, shown: &str) -> bool {
+        let is_by = |key| constant_time_eq(signature(key, id, value).as_bytes(), shown.as_bytes());
+        let shared = self.shared.load();
+        shared.as_deref().is_some_and(is_by) || is_by(&self.own)
+    }
+
     /// Verifies a token for this path, and for this address if it is address-bound, and returns its claims.
-    pub(super) fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<TokenClaims> {
+    pub fn check(&self, token: &str, address: IpAddr, path: &str, now: SystemTime) -> Option<TokenClaims> {
         let (token, sealed) = token.split_once('.').unwrap_or((token, ""));
         let (bytes, sealed_grant, path) = (from_hex(token)?, sealed.to_owned(), &*scope(path, sealed));
         let id = Uuid::from_bytes(*bytes.first_chunk()?);
@@ -202,6 +220,11 @@ fn roaming(key: &Key, subject: &TokenSubject, expiry: u32, path: &str) -> String
     let length = (user.len() as u32).to_be_bytes();
     let proof = proof(key, &[id, MARK, &expiry, &length, user, path.as_bytes()]);
     hex(&[id, &expiry, user, &proof])
+}
+
+/// The domain separator keeps it apart from tokens and from the sealing key.
+fn signature(key: &Key, id: Uuid, value: &str) -> String {
+    URL_SAFE_NO_PAD.encode(proof(key, &[id.as_bytes(), b"\0value\0", value.as_bytes()]))
 }
 
 /// Derives a per-session key, so that a grant cannot be moved to another session.
