@@ -149,6 +149,11 @@ impl Server {
     pub fn kill_and_start(&mut self) {
         self.process.signal(Signal::Kill);
         self.process.wait(10);
+        self.start_again();
+    }
+
+    /// Starts a server that has ended, with the same folder and ports.
+    pub fn start_again(&mut self) {
         let configuration = std::fs::read_to_string(self.folder().join("weft.yml")).expect("read the configuration");
         self.process = launch(self.folder(), &configuration);
         assert!(self.is_up(), "the server did not start again; it said:\n{}", self.process.log());

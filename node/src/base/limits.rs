@@ -203,6 +203,20 @@ pub const RECORDING_HELD_FILES_MAX: usize = 128;
 /// Size of a peer's response about its recordings: the start times of 1.8 million segments.
 pub const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
 
+/// Items in one page of a node's recordings: segments with details, and bare start times. Each page is about 1 MB.
+pub const RECORDING_PAGE_SEGMENTS_MAX: usize = 5000;
+/// See [`RECORDING_PAGE_SEGMENTS_MAX`].
+pub const RECORDING_PAGE_STARTS_MAX: usize = 100_000;
+
+/// Size of all pages of one node's list: about 2 million segments with details. Beyond it the node counts as missing.
+pub const RECORDING_LIST_BYTES_MAX: usize = 256 << 20;
+
+/// Folders in the index of recordings, of about 1 KB each. Further ones are read for each query.
+pub const RECORDING_INDEX_FOLDERS_MAX: usize = 200_000;
+
+/// Remembered segment headers, of about 350 bytes each. The least recently used half is dropped.
+pub const RECORDING_SUMMARIES_MAX: usize = 100_000;
+
 /// Folder entries visited by one search for recordings. It stops a search whose `recordPath` starts at the root of a
 /// file system.
 pub const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;

@@ -7,6 +7,7 @@ use libfuzzer_sys::fuzz_target;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::hello::HelloMessage;
 use weft_proto::wire::join::{JoinMessage, JoinResponse};
+use weft_proto::wire::recording::{RecordingRequest, RecordingResponse};
 use weft_proto::wire::relay::{ToChild, ToParent};
 use weft_proto::wire::window::HlsRequest;
 use weft_proto::wire::{BadBody, WireFrame};
@@ -15,9 +16,9 @@ fuzz_target!(|input: (u8, u16, Vec<u8>)| {
     let (family, kind, bytes) = input;
     let bytes = Bytes::from(bytes);
     // Try the bytes both as a complete frame and as the body of a frame with a valid header.
-    let frames = [WireFrame::read(bytes.clone(), 1 << 20).ok(), Some(WireFrame { kind: kind % 40, body: bytes })];
+    let frames = [WireFrame::read(bytes.clone(), 1 << 20).ok(), Some(WireFrame { kind: kind % 96, body: bytes })];
     for frame in frames.into_iter().flatten() {
-        match family % 9 {
+        match family % 11 {
             0 => read_back(&frame, ControlRequest::decode, ControlRequest::encode),
             1 => read_back(&frame, ControlResponse::decode, ControlResponse::encode),
             2 => read_back(&frame, Signal::decode, Signal::encode),
@@ -26,6 +27,8 @@ fuzz_target!(|input: (u8, u16, Vec<u8>)| {
             5 => read_back(&frame, ToParent::decode, ToParent::encode),
             6 => read_back(&frame, ToChild::decode, ToChild::encode),
             7 => read_back(&frame, HlsRequest::decode, HlsRequest::encode),
+            8 => read_back(&frame, RecordingRequest::decode, RecordingRequest::encode),
+            9 => read_back(&frame, RecordingResponse::decode, RecordingResponse::encode),
             _ => read_back(&frame, JoinResponse::decode, JoinResponse::encode),
         }
     }

@@ -4,6 +4,7 @@
 //! one with the surrounding text, and the template has no `..` after its first variable.
 
 use core::fmt::Write as _;
+use core::ops::Range;
 use std::borrow::Cow;
 
 use super::windows_names::{path_of_windows_name, windows_name, windows_template};
@@ -67,6 +68,9 @@ const NUMBERS: [(char, usize); 8] = [('Y', 4), ('m', 2), ('d', 2), ('H', 2), ('M
 
 /// Linux's `PATH_MAX`. It also bounds the recursion of matching.
 const TEMPLATE_BYTES_MAX: usize = 4096;
+
+/// A name's time differs from the true one by less than this, in any pair of time zones.
+const ZONE_SLACK_MICROS: i64 = 48 * 3_600_000_000;
 
 /// The variables matched so far.
 #[derive(Clone, Copy, Default)]
@@ -165,6 +169,22 @@ impl FileTemplate {
         SearchRoot { depth: path.map(|_| slashes - folder.matches('/').count()), folder }
     }
 
+    /// Returns an interval that contains the start of every segment of `path` in or below `folder`, which ends with a
+    /// slash. Returns `None` if the folder cannot have any.
+    pub fn folder_times(&self, folder: &str, path: &PathName) -> Option<Range<i64>> {
+        let (spelled, mut rest, mut found) = (self.spell(path), folder, Captures::default());
+        for token in &self.tokens {
+            rest = match known_text(token, Some(&spelled)) {
+                _ if rest.is_empty() => break,
+                Some(text) if text.starts_with(rest) => "",
+                Some(text) => rest.strip_prefix(text)?,
+                None => capture_time(token, rest, &mut found)?,
+            };
+        }
+        let times = found.times().map(|times| times.start - ZONE_SLACK_MICROS..times.end + ZONE_SLACK_MICROS);
+        rest.is_empty().then(|| times.unwrap_or(i64::MIN..i64::MAX))
+    }
+
     /// Whether names show local time without a zone, so that their meaning depends on the reader's time zone.
     pub fn is_local_time(&self) -> bool {
         let is_unix_time = |token: &NameToken| matches!(token, NameToken::Number(at) if NUMBERS[*at].0 == 's');
@@ -179,6 +199,23 @@ impl FileTemplate {
 
     fn spell<'a>(&self, path: &'a PathName) -> Cow<'a, str> {
         if self.is_windows { windows_name(path) } else { path.as_str().into() }
+    }
+}
+
+impl Captures<'_> {
+    /// The times that the leading variables leave possible, if they are read as UTC.
+    fn times(&self) -> Option<Range<i64>> {
+        let [year, month, day, .., unix] = self.numbers;
+        if let Some(seconds) = unix {
+            return Some(seconds * 1_000_000..(seconds + 1) * 1_000_000);
+        }
+        let (month, day, days) = match (month, day) {
+            (Some(month), Some(day)) => (month, day, 1),
+            (Some(month), None) => (month, 1, 31),
+            (None, _) => (1, 1, 366),
+        };
+        let first = CivilTime { year: year?, month, day, hour: 0, minute: 0, second: 0, micros: 0 }.as_utc()?;
+        Some(first.unix_micros()..first.unix_micros() + days * 86_400_000_000)
     }
 }
 
@@ -228,20 +265,23 @@ fn capture<'a>(tokens: &[NameToken], mut name: &'a str, mut found: Captures<'a>)
                 };
                 return (1..name.len()).filter_map(|length| name.split_at_checked(length)).find_map(with_path);
             }
-            (NameToken::Zone, _) => {
-                let (zone, rest) = name.split_at_checked(if name.starts_with('Z') { 1 } else { 5 })?;
-                found.zone_minutes = Some(zone_minutes(zone)?);
-                rest
-            }
-            (NameToken::Number(at), _) => {
-                let (digits, rest) = name.split_at_checked(NUMBERS[*at].1)?;
-                let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
-                found.numbers[*at] = Some(digits.parse().ok().filter(|_| is_number)?);
-                rest
-            }
+            (NameToken::Zone | NameToken::Number(_), _) => capture_time(token, name, &mut found)?,
         };
     }
     name.is_empty().then_some(found)
+}
+
+/// Matches a number or else the zone at the start of `name`, and returns the remainder.
+fn capture_time<'a>(token: &NameToken, name: &'a str, found: &mut Captures<'_>) -> Option<&'a str> {
+    if let NameToken::Number(at) = token {
+        let (digits, rest) = name.split_at_checked(NUMBERS[*at].1)?;
+        let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
+        found.numbers[*at] = Some(digits.parse().ok().filter(|_| is_number)?);
+        return Some(rest);
+    }
+    let (zone, rest) = name.split_at_checked(if name.starts_with('Z') { 1 } else { 5 })?;
+    found.zone_minutes = Some(zone_minutes(zone)?);
+    Some(rest)
 }
 
 #[cfg(test)]
@@ -297,6 +337,23 @@ mod tests {
         assert_eq!(root("./r/%path/%s", Some("a/b")), ("./r/a/b/".into(), Some(0)));
         assert_eq!(root("/r/%Y/%path/%s", Some("a/b")), ("/r/".into(), Some(3)));
         assert_eq!(root("x%path-%s", None), (String::new(), None));
+    }
+
+    #[test]
+    fn folders_narrow_the_time() {
+        let days = |text, folder| {
+            let times = template(text).folder_times(folder, &path("a/b"))?;
+            assert!(times.contains(&START.unix_micros()), "{folder}");
+            Some(times.end.saturating_sub(times.start) / 86_400_000_000)
+        };
+        let by_day = "r/%Y/%m/%d/%path/%H%M%S";
+        let folders = ["r/2026/", "r/2026/11/", "r/2026/11/27/", "r/2026/11/27/a/", "r/2026/11/27/a/b/"];
+        assert_eq!(folders.map(|folder| days(by_day, folder)), [370, 35, 5, 5, 5].map(Some));
+        for other in ["r/lost+found/", "r/2026/11/27/c/", "r/2026/11/27/a/b/c/", "r/20261/"] {
+            assert_eq!(days(by_day, other), None, "{other}");
+        }
+        assert!(days("r/%d/%path/%s", "r/27/").unwrap() > 100_000);
+        assert_eq!(days("%path/%s%z/x", "a/b/1795765236Z/"), Some(4));
     }
 
     #[test]

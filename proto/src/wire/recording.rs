@@ -11,6 +11,9 @@ use super::messages;
 use crate::id::PathName;
 use crate::recording::SegmentSummary;
 
+/// The size of a [`RecordingRequest::Block`].
+pub const BLOCK_BYTES: u64 = 256 << 10;
+
 messages! {
     /// A request about the receiver's recordings.
     RecordingRequest {
@@ -28,6 +31,14 @@ messages! {
         37 => Fragments((SegmentFile, u64)),
         /// Reads exactly this byte range of a segment.
         38 => Bytes((SegmentFile, Range<u64>)),
+        /// Like `Starts`, one page from the cursor on.
+        64 => StartsPage((StartsCursor, PathName)),
+        /// Like `Summaries`, one page from the cursor on. The first request has none.
+        65 => SummariesPage((PathName, Range<i64>, Option<i64>)),
+        /// Lists about this many of the segments that start in an interval.
+        66 => Segments((PathName, Range<i64>, u32)),
+        /// Reads [`BLOCK_BYTES`] from this offset, or fewer at the end of the file.
+        67 => Block((SegmentFile, u64)),
     }
 }
 
@@ -48,7 +59,72 @@ messages! {
         53 => Fragments(Vec<StoredFragment>),
         /// Response to `Header` and `Bytes`.
         54 => Bytes(Vec<u8>),
+        /// Response to `StartsPage`, with the next cursor unless the list is complete. Any page may be empty.
+        80 => StartsPage((Vec<(PathName, Vec<i64>)>, Option<StartsCursor>)),
+        /// Response to `SummariesPage`, with the next cursor.
+        81 => SummariesPage((Vec<SegmentSummary>, Option<i64>)),
+        /// Response to `Segments`, with the start from which the list continues.
+        82 => Segments((Vec<ListedSegment>, Option<i64>)),
+        /// Response to `Block`, with the length of the file.
+        83 => Block((Vec<u8>, u64)),
     }
+}
+
+impl RecordingRequest {
+    /// Returns the request for the page after `response`, or `None` if the answer is complete.
+    pub fn next_page(&self, response: &RecordingResponse) -> Option<Self> {
+        match (self, response) {
+            (Self::StartsPage((_, last)), RecordingResponse::StartsPage((_, Some(next)))) => {
+                Some(Self::StartsPage((next.clone(), last.clone())))
+            }
+            (Self::SummariesPage((path, interval, _)), RecordingResponse::SummariesPage((_, Some(next)))) => {
+                Some(Self::SummariesPage((path.clone(), interval.clone(), Some(*next))))
+            }
+            // One page is wanted, but the node ran out of time before it had any segment.
+            (Self::Segments((path, starts, limit)), RecordingResponse::Segments((none, Some(next))))
+                if none.is_empty() =>
+            {
+                Some(Self::Segments((path.clone(), *next..starts.end, *limit)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the request that asks an older node for all pages of this one at once.
+    pub fn without_pages(&self) -> Option<Self> {
+        match self {
+            Self::StartsPage((first, last)) => Some(Self::Starts((first.path.clone(), last.clone()))),
+            Self::SummariesPage((path, interval, _)) => Some(Self::Summaries((path.clone(), interval.clone()))),
+            _ => None,
+        }
+    }
+}
+
+/// A position in the list of all paths' segments.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StartsCursor {
+    /// The first path.
+    pub path: PathName,
+    /// The earliest start in that path.
+    pub from_micros: i64,
+}
+
+impl StartsCursor {
+    /// The position before a path's first segment.
+    pub const fn at(path: PathName) -> Self {
+        Self { path, from_micros: i64::MIN }
+    }
+}
+
+/// A segment as the API lists it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ListedSegment {
+    /// As in the response to `Starts`.
+    pub start_micros: i64,
+    /// `None` if the file cannot be played.
+    pub duration_micros: Option<i64>,
+    /// The length of the file.
+    pub bytes: u64,
 }
 
 /// A segment file on the receiving node, which only opens it if the name matches the path's `recordPath`.
@@ -102,6 +178,33 @@ mod tests {
             RecordingResponse::Fragments(vec![StoredFragment { offset: 1, moof: vec![2], data: 3..4 }]),
             RecordingResponse::Bytes(vec![1, 2]),
         ];
+        assert_golden("recordings.bin", &round_trip(requests, responses));
+    }
+
+    #[test]
+    fn paged_messages_match_golden_bytes() {
+        let path = PathName::new("cam").unwrap();
+        let cursor = StartsCursor { path: path.clone(), from_micros: 1 };
+        let requests = [
+            RecordingRequest::StartsPage((cursor.clone(), path.clone())),
+            RecordingRequest::SummariesPage((path.clone(), 1..2, Some(3))),
+            RecordingRequest::Segments((path.clone(), 1..2, 3)),
+            RecordingRequest::Block((SegmentFile { path: path.clone(), name: "r/cam/1.mp4".into() }, 3)),
+        ];
+        let segment = ListedSegment { start_micros: 1, duration_micros: Some(2), bytes: 3 };
+        let responses = [
+            RecordingResponse::StartsPage((vec![(path, vec![1])], Some(cursor))),
+            RecordingResponse::SummariesPage((Vec::new(), Some(4))),
+            RecordingResponse::Segments((vec![segment], Some(4))),
+            RecordingResponse::Block((vec![1, 2], 3)),
+        ];
+        assert_golden("recording-pages.bin", &round_trip(requests, responses));
+    }
+
+    fn round_trip<const N: usize, const M: usize>(
+        requests: [RecordingRequest; N],
+        responses: [RecordingResponse; M],
+    ) -> Vec<u8> {
         let mut written = Vec::new();
         for request in requests {
             let bytes = request.encode();
@@ -114,6 +217,6 @@ mod tests {
             assert_eq!(RecordingResponse::decode(&frame(&bytes)), Ok(Some(response)));
             written.extend(bytes);
         }
-        assert_golden("recordings.bin", &written);
+        written
     }
 }

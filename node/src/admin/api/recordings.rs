@@ -1,6 +1,7 @@
 //! `/v3/recordings`: the recorded segments of all nodes.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use axum::Json;
@@ -20,20 +21,34 @@ use super::source::{ApiError, ApiSource};
 use super::v3::{ScopeQuery, with_missing_nodes};
 use super::{OK, OkBody};
 use crate::base::clock::from_unix_micros;
+use crate::base::limits::RECORDING_PAGE_SEGMENTS_MAX;
 use crate::recording::record::{Archive, ArchiveError, ArchiveScope, Gathered};
+
+/// The default `limit` of a page of segments.
+const SEGMENTS_PER_PAGE: u32 = 1000;
 
 pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
     let recording = Schema::of::<RecordingView>;
-    let [lists, gets, deletes] = [
+    let [lists, gets, pages, deletes] = [
         get("/v3/recordings/list", "List the paths that have recordings").lists(recording()),
         get("/v3/recordings/get/{*name}", "The segments of a path").returns(recording()),
+        get("/v3/recordings/segments/{*name}", "The segments of a path that start in an interval, in pages")
+            .query("start", "date-time", "The earliest start, or `next` of the previous page")
+            .query("end", "date-time", "Segments start before this time")
+            .query("limit", "integer", "The most segments in the page: 1000 by default, and at most 5000")
+            .returns(Schema::of::<SegmentPageView>()),
         delete("/v3/recordings/deletesegment", "Delete a segment")
             .required_query("path", "string")
             .required_query("start", "date-time")
             .returns(Schema::of::<OkBody>()),
     ]
     .map(|operation: Operation| operation.query("local", "boolean", "Query only this node"));
-    Routes::default().route(lists, list).route(gets, one).route(deletes, delete_segment).with_state(archive)
+    Routes::default()
+        .route(lists, list)
+        .route(gets, one)
+        .route(pages, segments)
+        .route(deletes, delete_segment)
+        .with_state(archive)
 }
 
 #[derive(Serialize, ToSchema)]
@@ -45,6 +60,37 @@ struct RecordingView {
 #[derive(Serialize, ToSchema)]
 struct RecordingSegmentView {
     start: Timestamp,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct SegmentPageView {
+    items: Vec<SegmentDetailsView>,
+    /// The `start` of the next page; null on the last one.
+    next: Option<Timestamp>,
+    /// The nodes that did not answer.
+    missing_nodes: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct SegmentDetailsView {
+    start: Timestamp,
+    /// In seconds; null if the playback server cannot read the file.
+    duration: Option<f64>,
+    bytes: u64,
+    /// The nodes that have the file.
+    nodes: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct IntervalQuery {
+    start: Option<String>,
+    end: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct LimitQuery {
+    limit: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -78,15 +124,35 @@ async fn one(
     Ok(with_missing_nodes(&missing, Json(RecordingView::new(&path, found.remove(&path))).into_response()))
 }
 
+async fn segments(
+    State(archive): State<Archive>,
+    Path(name): Path<String>,
+    Query(interval): Query<IntervalQuery>,
+    Query(LimitQuery { limit }): Query<LimitQuery>,
+    Query(query): Query<ScopeQuery>,
+) -> Result<Response, ApiError> {
+    let (path, starts) = (configured(&archive, &name)?, interval.parse()?);
+    let limit = limit.map_or(SEGMENTS_PER_PAGE, |limit| limit.clamp(1, RECORDING_PAGE_SEGMENTS_MAX as u64) as u32);
+    let Gathered { found, missing } = archive.list(scope(query.is_local()), &path, starts, limit).await?;
+    let items = found.segments.into_iter().map(|(segment, nodes)| SegmentDetailsView {
+        start: timestamp(segment.start_micros),
+        duration: segment.duration_micros.map(|micros| micros as f64 / 1e6),
+        bytes: segment.bytes,
+        nodes,
+    });
+    let missing_nodes = missing.iter().cloned().collect();
+    let page = SegmentPageView { items: items.collect(), next: found.next.map(timestamp), missing_nodes };
+    Ok(with_missing_nodes(&missing, Json(page).into_response()))
+}
+
 async fn delete_segment(
     State(archive): State<Archive>,
     Query(segment): Query<SegmentQuery>,
     Query(query): Query<ScopeQuery>,
 ) -> Result<Json<OkBody>, ApiError> {
     let path = configured(&archive, &segment.path)?;
-    let start = parse_iso8601(&segment.start)
-        .ok_or_else(|| ApiError::BadRequest("invalid 'start' parameter: expected a time in RFC 3339".into()))?;
-    match archive.delete(scope(query.is_local()), &path, start.unix_micros()).await? {
+    let start = time("start", &segment.start)?;
+    match archive.delete(scope(query.is_local()), &path, start).await? {
         Gathered { found: true, .. } => Ok(Json(OK)),
         // 400, as in MediaMTX.
         Gathered { missing, .. } if missing.is_empty() => Err(ApiError::BadRequest("there is no such segment".into())),
@@ -105,13 +171,31 @@ fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
     Ok(path)
 }
 
+/// Parses the parameter `name` as Unix microseconds.
+fn time(name: &str, text: &str) -> Result<i64, ApiError> {
+    let invalid = || ApiError::BadRequest(format!("invalid '{name}' parameter: expected a time in RFC 3339"));
+    Ok(parse_iso8601(text).ok_or_else(invalid)?.unix_micros())
+}
+
+fn timestamp(micros: i64) -> Timestamp {
+    Timestamp(from_unix_micros(micros))
+}
+
 const fn scope(is_local: bool) -> ArchiveScope {
     if is_local { ArchiveScope::Local } else { ArchiveScope::Cluster }
 }
 
+impl IntervalQuery {
+    /// Either end may be open.
+    fn parse(&self) -> Result<Range<i64>, ApiError> {
+        let start = self.start.as_ref().map_or(Ok(i64::MIN), |text| time("start", text))?;
+        Ok(start..self.end.as_ref().map_or(Ok(i64::MAX), |text| time("end", text))?)
+    }
+}
+
 impl RecordingView {
     fn new(path: &PathName, starts: Option<BTreeSet<i64>>) -> Self {
-        let segment = |micros| RecordingSegmentView { start: Timestamp(from_unix_micros(micros)) };
+        let segment = |micros| RecordingSegmentView { start: timestamp(micros) };
         Self { name: path.to_string(), segments: starts.into_iter().flatten().map(segment).collect() }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
@@ -16,14 +17,18 @@ use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
 use weft_proto::id::PathName;
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::WireFrame;
-use weft_proto::wire::recording::{RecordingRequest, RecordingResponse, SegmentFile, StoredFragment};
+use weft_proto::wire::recording::{
+    ListedSegment, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor, StoredFragment,
+};
 
+use super::paging::all_pages;
+use super::read_ahead::{AskNode, ReadAhead};
 use super::store::Store;
 use crate::base::limits::RECORDING_ANSWER_BYTES_MAX;
 use crate::config::Config;
 
 /// The timeout for a request to another node. It is longer than for other API lists because the node searches its disk.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
 #[derive(Clone)]
@@ -58,6 +63,17 @@ pub struct LocatedSegment {
     pub summary: SegmentSummary,
     path: PathName,
     node: NodeId,
+    /// For a segment of another node: the reader of that node's segments in this result, and the index in it.
+    read_ahead: Option<(Arc<ReadAhead>, usize)>,
+}
+
+/// One page of a path's segments.
+#[derive(Debug, Default)]
+pub struct SegmentList {
+    /// Oldest first, each with the labels of the nodes that have it.
+    pub segments: Vec<(ListedSegment, Vec<String>)>,
+    /// The start from which the list continues, or `None` if it is complete.
+    pub next: Option<i64>,
 }
 
 /// A failed request to a node.
@@ -102,11 +118,36 @@ impl Archive {
         last: &PathName,
     ) -> Result<Gathered<BTreeMap<PathName, BTreeSet<i64>>>, ArchiveError> {
         let merge = |all: &mut BTreeMap<_, BTreeSet<_>>, _, response| {
-            if let RecordingResponse::Starts(paths) = response {
+            if let RecordingResponse::Starts(paths) | RecordingResponse::StartsPage((paths, _)) = response {
                 paths.into_iter().for_each(|(path, starts)| all.entry(path).or_default().extend(starts));
             }
         };
-        self.gather(scope, RecordingRequest::Starts((first.clone(), last.clone())), merge).await
+        self.gather(scope, RecordingRequest::StartsPage((StartsCursor::at(first.clone()), last.clone())), merge).await
+    }
+
+    /// Returns up to `limit` segments that start in an interval. A page may be shorter although more follow.
+    pub async fn list(
+        &self,
+        scope: ArchiveScope,
+        path: &PathName,
+        starts: Range<i64>,
+        limit: u32,
+    ) -> Result<Gathered<SegmentList>, ArchiveError> {
+        let mut by_start: BTreeMap<i64, (ListedSegment, Vec<String>)> = BTreeMap::new();
+        let merge = |list: &mut SegmentList, node, response| {
+            let RecordingResponse::Segments((segments, next)) = response else { return };
+            list.next = list.next.into_iter().chain(next).min();
+            let label = self.label(node);
+            for segment in segments {
+                by_start.entry(segment.start_micros).or_insert((segment, Vec::new())).1.push(label.clone());
+            }
+        };
+        let mut list = self.gather(scope, RecordingRequest::Segments((path.clone(), starts, limit)), merge).await?;
+        // The page ends where the first node's does, because that node's later segments are unknown.
+        let next = list.found.next.into_iter().chain(by_start.keys().nth(limit as usize).copied()).min();
+        let segments = by_start.into_values().take_while(|(it, _)| next.is_none_or(|next| it.start_micros < next));
+        list.found = SegmentList { segments: segments.collect(), next };
+        Ok(list)
     }
 
     /// Deletes a segment on every node that has it. Returns whether it existed.
@@ -127,20 +168,28 @@ impl Archive {
         interval: Range<i64>,
     ) -> Result<Gathered<Vec<LocatedSegment>>, ArchiveError> {
         let merge = |all: &mut Vec<_>, node, response| {
-            if let RecordingResponse::Summaries(summaries) = response {
-                all.extend(summaries.into_iter().map(|summary| LocatedSegment { summary, path: path.clone(), node }));
+            if let RecordingResponse::Summaries(summaries) | RecordingResponse::SummariesPage((summaries, _)) = response
+            {
+                let locate = |summary| LocatedSegment { summary, path: path.clone(), node, read_ahead: None };
+                all.extend(summaries.into_iter().map(locate));
             }
         };
-        let mut all =
-            self.gather(ArchiveScope::Cluster, RecordingRequest::Summaries((path.clone(), interval)), merge).await?;
+        let request = RecordingRequest::SummariesPage((path.clone(), interval, None));
+        let mut all = self.gather(ArchiveScope::Cluster, request, merge).await?;
         // The sort is stable, and this node's segments come first.
         all.found.sort_by_key(|segment| segment.summary.sort_key());
         all.found.dedup_by_key(|segment| (segment.summary.start_micros, segment.summary.link));
+        self.add_read_ahead(&mut all.found);
         Ok(all)
     }
 
     /// The content of a segment's `moov`.
     pub async fn header(&self, segment: &LocatedSegment) -> Result<Vec<u8>, ArchiveError> {
+        if let Some((read_ahead, index)) = &segment.read_ahead
+            && let Some(header) = read_ahead.header(*index).await
+        {
+            return Ok(header);
+        }
         match self.ask(segment.node, RecordingRequest::Header(segment.file())).await? {
             RecordingResponse::Bytes(bytes) => Ok(bytes),
             _ => Err(ArchiveError::NoAnswer),
@@ -149,6 +198,11 @@ impl Archive {
 
     /// Returns a segment's next fragments from `offset`, or none at its end.
     pub async fn fragments(&self, segment: &LocatedSegment, offset: u64) -> Result<Vec<StoredFragment>, ArchiveError> {
+        if let Some((read_ahead, index)) = &segment.read_ahead
+            && let Some(fragments) = read_ahead.fragments(*index, offset).await
+        {
+            return Ok(fragments);
+        }
         match self.ask(segment.node, RecordingRequest::Fragments((segment.file(), offset))).await? {
             RecordingResponse::Fragments(fragments) => Ok(fragments),
             _ => Err(ArchiveError::NoAnswer),
@@ -157,6 +211,11 @@ impl Archive {
 
     /// Bytes of a segment, at most [`RECORDING_READ_BYTES_MAX`](crate::base::limits::RECORDING_READ_BYTES_MAX).
     pub async fn read(&self, segment: &LocatedSegment, range: Range<u64>) -> Result<Vec<u8>, ArchiveError> {
+        if let Some((read_ahead, index)) = &segment.read_ahead
+            && let Some(bytes) = read_ahead.read(*index, &range).await
+        {
+            return Ok(bytes);
+        }
         let length = range.end - range.start;
         match self.ask(segment.node, RecordingRequest::Bytes((segment.file(), range))).await? {
             RecordingResponse::Bytes(bytes) if bytes.len() as u64 == length => Ok(bytes),
@@ -164,7 +223,26 @@ impl Archive {
         }
     }
 
-    /// Fails only if every node fails, and then returns this node's error.
+    /// Gives the segments of each other node one reader, which expects them to be read in this order.
+    fn add_read_ahead(&self, segments: &mut [LocatedSegment]) {
+        let mut by_node: BTreeMap<NodeId, Vec<&mut LocatedSegment>> = BTreeMap::new();
+        for segment in segments.iter_mut().filter(|segment| segment.node != self.cluster.id()) {
+            by_node.entry(segment.node).or_default().push(segment);
+        }
+        for (node, segments) in by_node {
+            let archive = self.clone();
+            let ask: AskNode = Arc::new(move |request| {
+                let archive = archive.clone();
+                async move { archive.ask(node, request).await.ok() }.boxed()
+            });
+            let read_ahead = Arc::new(ReadAhead::new(ask, segments.iter().map(|segment| segment.file()).collect()));
+            for (index, segment) in segments.into_iter().enumerate() {
+                segment.read_ahead = Some((read_ahead.clone(), index));
+            }
+        }
+    }
+
+    /// Merges all pages of each node's answer. Fails only if every node fails, and then returns this node's error.
     async fn gather<T: Default>(
         &self,
         scope: ArchiveScope,
@@ -173,14 +251,15 @@ impl Archive {
     ) -> Result<Gathered<T>, ArchiveError> {
         let (others, missing) = if scope == ArchiveScope::Cluster { self.others() } else { Default::default() };
         let nodes: Vec<_> = [(self.cluster.id(), self.fabric.node().to_owned())].into_iter().chain(others).collect();
-        let mut answers = join_all(nodes.iter().map(|(node, _)| self.ask(*node, request.clone()))).await;
+        let pages_of = |node| all_pages(request.clone(), move |request, within| self.ask_within(node, request, within));
+        let mut answers = join_all(nodes.iter().map(|(node, _)| pages_of(*node))).await;
         if answers.iter().all(Result::is_err) {
             answers.swap_remove(0)?;
         }
         let mut gathered = Gathered { found: T::default(), missing };
         for ((node, label), answer) in nodes.into_iter().zip(answers) {
             match answer {
-                Ok(response) => merge(&mut gathered.found, node, response),
+                Ok(pages) => pages.into_iter().for_each(|page| merge(&mut gathered.found, node, page)),
                 Err(_) => drop(gathered.missing.insert(label)),
             }
         }
@@ -201,11 +280,29 @@ impl Archive {
         (up, down)
     }
 
+    fn label(&self, node: NodeId) -> String {
+        if node == self.cluster.id() {
+            return self.fabric.node().to_owned();
+        }
+        let state = self.cluster.state().read();
+        let member = state.members().iter().find(|(id, _)| *id == node);
+        member.map(|(_, member)| member.facts.name.clone()).unwrap_or_default()
+    }
+
     async fn ask(&self, node: NodeId, request: RecordingRequest) -> Result<RecordingResponse, ArchiveError> {
+        self.ask_within(node, request, RESPONSE_TIMEOUT).await
+    }
+
+    async fn ask_within(
+        &self,
+        node: NodeId,
+        request: RecordingRequest,
+        within: Duration,
+    ) -> Result<RecordingResponse, ArchiveError> {
         let response = if node == self.cluster.id() {
             Some(self.store.ask(request).await)
         } else {
-            let answer = self.fabric.ask(node, request.encode(), RESPONSE_TIMEOUT, RECORDING_ANSWER_BYTES_MAX).await;
+            let answer = self.fabric.ask(node, request.encode(), within, RECORDING_ANSWER_BYTES_MAX).await;
             let frame = answer.and_then(|answer| WireFrame::read(answer, RECORDING_ANSWER_BYTES_MAX).ok());
             frame.and_then(|frame| RecordingResponse::decode(&frame).ok()?)
         };

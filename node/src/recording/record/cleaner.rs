@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::{debug, warn};
 use weft_proto::recording::FileTemplate;
 
+use super::index::{FileChange, INDEX};
 use super::metrics::METRICS;
 use super::search::{self, FoundSegment};
 use super::writer::OpenFiles;
@@ -83,6 +84,7 @@ impl Cleaner {
     /// Runs one round, `uptime` after the node started. Blocks.
     pub(super) fn clean(&self, now: SystemTime, uptime: Duration) -> KeptSegments {
         let (config, mut first_failure, mut kept) = (self.config.load_full(), None, KeptSegments::new());
+        let begun = std::time::Instant::now();
         search::visit_all(&config, |path, mut segment| {
             let Some(settings) = config.path(&path).map(|(_, path)| &path.record) else { return };
             let Some(after) = settings.delete_after.or(settings.ignored_delete_after) else { return };
@@ -122,6 +124,7 @@ impl Cleaner {
                 }
             }
         });
+        INDEX.forget_unvisited(begun);
         if let Some((file, error)) = first_failure {
             warn!("cannot delete expired recordings: {file}: {error}: let this node's user write its folder");
         }
@@ -141,7 +144,7 @@ impl Cleaner {
 
 /// Deletes a segment and any folders below the template's root that become empty.
 pub(super) fn remove_segment(template: &FileTemplate, file: &str) -> io::Result<()> {
-    fs::remove_file(file)?;
+    INDEX.change(template, file, FileChange::Remove, || fs::remove_file(file))?;
     let root = template.root(None).folder;
     let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| folder.as_os_str().len() > root.len());
     // Stops at the first folder that is not empty.

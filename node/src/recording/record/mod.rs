@@ -13,14 +13,20 @@
 //! | `cleaner` | `recordDeleteAfter` |
 //! | `space` | `recordMinFree` and `recordWhenFull` |
 //! | `zone` | Finds the true start of a segment whose name is in local time |
-//! | `search`, `segment_file` | Find segments by their names; read one |
-//! | `store` | Serves requests for this node's files |
+//! | `index`, `search` | Find segments by their names, for one template and for the configuration |
+//! | `segment_file` | Reads one segment |
+//! | `store`, `lists` | Serve requests for this node's files |
 //! | `archive` | Queries any node, for the API and for playback |
+//! | `paging`, `read_ahead` | Fetch long lists in pages; pipeline downloads |
 
 mod archive;
 mod cleaner;
 mod held_files;
+mod index;
+mod lists;
 pub mod metrics;
+mod paging;
+mod read_ahead;
 mod recorder;
 mod recorders;
 mod recovery;

@@ -18,6 +18,7 @@ use weft_cluster::stream::Start;
 use weft_proto::id::PathName;
 
 use super::cleaner::Cleaner;
+use super::index::INDEX;
 use super::recorder::Recorder;
 use super::writer::{OpenFiles, SegmentWriter};
 use crate::config::Config;
@@ -28,6 +29,9 @@ use crate::serve::session::Services;
 
 /// How long shutdown waits for the disk. Recorders already started to finish when the sessions were closed.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The pause between two [audits](super::index::SegmentIndex::audit) of the index.
+const AUDIT_EVERY: Duration = Duration::from_secs(60);
 
 /// The recorders and the cleaner of one node.
 pub struct Recorders {
@@ -68,6 +72,13 @@ impl Recorders {
         });
         let cleaner = Cleaner::new(recorders.config.clone(), recorders.open_files.clone(), SystemTime::now());
         recorders.thread.spawn(cleaner.run(recorders.wake_cleaner.clone()));
+        recorders.thread.spawn(async {
+            loop {
+                tokio::time::sleep(AUDIT_EVERY).await;
+                // A panic has been logged.
+                let _ = tokio::task::spawn_blocking(|| INDEX.audit()).await;
+            }
+        });
         fabric.add_publisher_observer(recorders.clone());
         recorders
     }

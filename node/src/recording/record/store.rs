@@ -1,8 +1,7 @@
 //! Serves local and remote requests for this node's recordings.
 
-use std::collections::BTreeMap;
+use std::fs;
 use std::io::{self, ErrorKind};
-use std::ops::Range;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -10,25 +9,21 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::Semaphore;
-use tracing::debug;
 use weft_cluster::relay::RequestHandler;
 use weft_proto::id::PathName;
-use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::WireFrame;
-use weft_proto::wire::recording::{RecordingRequest, RecordingResponse, SegmentFile};
+use weft_proto::wire::recording::{BLOCK_BYTES, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor};
 
 use super::cleaner::remove_segment;
-use super::search::{self, FoundSegment};
+use super::index::SegmentSelection;
+use super::lists::{self, PageBounds};
+use super::search;
 use super::segment_file::SegmentReader;
-use super::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::base::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 use crate::config::Config;
 
 /// The size limit of a request, which holds a path and a file name.
 const REQUEST_BYTES_MAX: usize = 16 << 10;
-
-/// A segment may exceed `recordSegmentDuration` by a group of frames, and its successor may need its last audio.
-const SEGMENT_MARGIN_MICROS: i64 = 30_000_000;
 
 /// The recordings on this node's disks. Cheap to clone.
 #[derive(Clone)]
@@ -75,9 +70,24 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
     use {RecordingRequest as Request, RecordingResponse as Response};
     Ok(match request {
         Request::Paths(()) => Response::Paths(search::paths(config).into_iter().collect()),
-        Request::Starts((first, last)) => Response::Starts(starts(config, &first, &last)?),
+        Request::Starts((first, last)) => {
+            Response::Starts(lists::starts(config, &StartsCursor::at(first), &last, PageBounds::NONE)?.0)
+        }
+        Request::StartsPage((cursor, last)) => {
+            Response::StartsPage(lists::starts(config, &cursor, &last, PageBounds::of_starts())?)
+        }
+        Request::Segments((path, starts, limit)) => {
+            Response::Segments(lists::segments(config, &path, starts, PageBounds::of_segments(limit as usize))?)
+        }
         Request::Delete((path, start_micros)) => Response::Deleted(delete(config, &path, start_micros)?),
-        Request::Summaries((path, interval)) => Response::Summaries(summaries(config, &path, &interval)?),
+        Request::Summaries((path, interval)) => {
+            Response::Summaries(lists::summaries(config, &path, &interval, None, PageBounds::NONE)?.0)
+        }
+        Request::SummariesPage((path, interval, cursor)) => {
+            let bounds = PageBounds::of_segments(usize::MAX);
+            Response::SummariesPage(lists::summaries(config, &path, &interval, cursor, bounds)?)
+        }
+        Request::Block((file, offset)) => Response::Block(block(config, &file, offset)?),
         Request::Header(file) => Response::Bytes(open(config, &file)?.header()?),
         Request::Fragments((file, offset)) => Response::Fragments(open(config, &file)?.fragments(offset)?),
         Request::Bytes((_, range)) if range.end.saturating_sub(range.start) > RECORDING_READ_BYTES_MAX => {
@@ -87,60 +97,22 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
     })
 }
 
-fn starts(config: &Config, first: &PathName, last: &PathName) -> io::Result<Vec<(PathName, Vec<i64>)>> {
-    let mut starts: BTreeMap<PathName, Vec<i64>> = BTreeMap::new();
-    let mut add = |path: PathName, mut segment: FoundSegment| {
-        if let Some(template) = search::template_of(config, &path).filter(|_| (first..=last).contains(&&path)) {
-            zone::correct(template, &mut segment);
-            starts.entry(path).or_default().push(segment.start.unix_micros());
-        }
-    };
-    if first == last {
-        search::segments_of(config, first)?.into_iter().for_each(|segment| add(first.clone(), segment));
-    } else {
-        search::visit_all(config, add);
-    }
-    Ok(starts.into_iter().collect())
+/// Returns the block at `offset`, and the file's length.
+fn block(config: &Config, file: &SegmentFile, offset: u64) -> io::Result<(Vec<u8>, u64)> {
+    let mut reader = open(config, file)?;
+    let length = fs::metadata(&file.name)?.len();
+    Ok((reader.read(&(offset.min(length)..offset.saturating_add(BLOCK_BYTES).min(length)))?, length))
 }
 
 fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<bool> {
-    let near = segments_near(config, path, &(start_micros..start_micros))?;
-    let found = near.into_iter().find(|found| found.start.unix_micros() == start_micros);
+    let selection = SegmentSelection::all(start_micros..start_micros.saturating_add(1));
+    let found = search::page(config, path, &selection)?.segments.into_iter().next();
     let Some((found, template)) = found.zip(search::template_of(config, path)) else { return Ok(false) };
     match remove_segment(template, &found.file) {
         // Another node that shares the folder was faster.
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         removed => removed.map(|()| true),
     }
-}
-
-/// Returns all segments of a path, oldest first. Those that may start within `interval` have their true start.
-fn segments_near(config: &Config, path: &PathName, interval: &Range<i64>) -> io::Result<Vec<FoundSegment>> {
-    let mut found = search::segments_of(config, path)?;
-    let Some(template) = search::template_of(config, path) else { return Ok(found) };
-    let near =
-        interval.start.saturating_sub(ZONE_ERROR_MICROS_MAX)..=interval.end.saturating_add(ZONE_ERROR_MICROS_MAX);
-    for segment in found.iter_mut().filter(|segment| near.contains(&segment.start.unix_micros())) {
-        zone::correct(template, segment);
-    }
-    found.sort_unstable();
-    Ok(found)
-}
-
-/// Files that cannot be read are left out, and become gaps.
-fn summaries(config: &Config, path: &PathName, interval: &Range<i64>) -> io::Result<Vec<SegmentSummary>> {
-    // Segments overlap after a date jump, so the last one before the interval need not be the one that covers it.
-    let duration = config.path(path).map_or(0, |(_, path)| path.record.options.segment_duration.as_micros() as i64);
-    let interval = interval.start.saturating_sub(duration + SEGMENT_MARGIN_MICROS)..interval.end;
-    let found = segments_near(config, path, &interval)?;
-    let before = |micros| found.partition_point(|segment| segment.start.unix_micros() <= micros);
-    // One more on each side, because names may be rounded to seconds.
-    let (first, end) = (before(interval.start).saturating_sub(2), before(interval.end) + 1);
-    let summarize = |segment: FoundSegment| {
-        let file = segment.file.clone();
-        SegmentReader::summarize(segment).inspect_err(|error| debug!(%path, file, "segment left out: {error}")).ok()
-    };
-    Ok(found.into_iter().take(end).skip(first).filter_map(summarize).filter(|it| it.duration_micros > 0).collect())
 }
 
 fn open(config: &Config, SegmentFile { path, name }: &SegmentFile) -> io::Result<SegmentReader> {

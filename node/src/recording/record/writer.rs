@@ -17,6 +17,7 @@ use weft_proto::mp4::{self, FragmentIndex};
 use weft_proto::recording::{FileTemplate, RecordingEvent};
 use weft_proto::time::WallClock;
 
+use super::index::{FileChange, INDEX};
 use super::metrics::METRICS;
 use super::recovery::OpenMarker;
 use super::space::SpaceGuard;
@@ -108,7 +109,8 @@ impl SegmentWriter {
             // The cleaner may remove a folder between its creation and the file's.
             let is_transient =
                 |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
-            match create(Path::new(&template.root(None).folder), Path::new(&name), access) {
+            let create = || create(Path::new(&template.root(None).folder), Path::new(&name), access);
+            match INDEX.change(template, &name, FileChange::Create, create) {
                 Ok(file) => break (name, file),
                 Err(error) if is_transient(&error) && attempt < NAME_ATTEMPTS => {}
                 Err(error) => return Err(WriteError::Io { file: name, error }),

@@ -5,7 +5,7 @@
 //! MediaMTX versions have no date, so their creation time stands in where the file system records one.
 
 use std::fs;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use weft_proto::recording::FileTemplate;
 use weft_proto::time::WallClock;
@@ -25,27 +25,45 @@ const SLACK_MICROS: i64 = 60_000_000;
 /// A file that was written in less time than this is a copy, and its creation time means nothing.
 const RECORDING_MICROS_MIN: i64 = 500_000;
 
+/// A file without a date that was written more recently than this may still get one.
+const SETTLE_TIME: Duration = Duration::from_secs(60);
+
+/// The difference between the writer's time zone and ours.
+pub(super) struct ZoneError {
+    /// Added to the named start, it gives the true one.
+    pub(super) micros: i64,
+    /// Whether measuring again would give the same result.
+    pub(super) is_final: bool,
+}
+
 /// Moves the start of `segment` by the difference between the writer's time zone and ours.
 pub(super) fn correct(template: &FileTemplate, segment: &mut FoundSegment) {
     if template.is_local_time() {
         let named = segment.start.unix_micros();
-        segment.start = WallClock::from_unix_micros(named + zone_error(&segment.file, named).unwrap_or(0));
+        segment.start = WallClock::from_unix_micros(named + measure(&segment.file, named).micros);
     }
 }
 
-fn zone_error(file: &str, named: i64) -> Option<i64> {
-    let metadata = fs::metadata(file).ok()?;
+/// Measures the error of a file's name, which gives the start `named` in our time zone.
+pub(super) fn measure(file: &str, named: i64) -> ZoneError {
+    let Ok(metadata) = fs::metadata(file) else { return ZoneError { micros: 0, is_final: false } };
     let created = metadata.created().ok().and_then(unix_micros);
     let by_creation = created.and_then(|created| zone_difference(created, named));
     // This is the usual case, and saves opening the file.
     if by_creation == Some(0) {
-        return None;
+        return ZoneError { micros: 0, is_final: true };
     }
-    if let Some(start) = SegmentReader::open(file).ok()?.header_start_micros() {
-        return zone_difference(start, named);
+    let Ok(mut reader) = SegmentReader::open(file) else { return ZoneError { micros: 0, is_final: false } };
+    if let Some(start) = reader.header_start_micros() {
+        return ZoneError { micros: zone_difference(start, named).unwrap_or(0), is_final: true };
     }
-    let modified = metadata.modified().ok().and_then(unix_micros)?;
-    by_creation.filter(|_| created.is_some_and(|created| modified - created >= RECORDING_MICROS_MIN))
+    let modified = metadata.modified().ok();
+    let written_for = modified.and_then(unix_micros).zip(created).map(|(modified, created)| modified - created);
+    let age = modified.map(|at| at.elapsed().unwrap_or_else(|ahead| ahead.duration()));
+    ZoneError {
+        micros: by_creation.filter(|_| written_for.is_some_and(|micros| micros >= RECORDING_MICROS_MIN)).unwrap_or(0),
+        is_final: age.is_none_or(|age| age > SETTLE_TIME),
+    }
 }
 
 /// Returns `None` if no pair of time zones explains the difference, as with a file that was renamed.

@@ -5,6 +5,8 @@ mod disk_reserves;
 mod files;
 pub(crate) mod footage;
 mod full_disk;
+mod index;
+mod killed;
 mod ownership;
 mod playback;
 pub(crate) mod playlists;
@@ -32,6 +34,15 @@ const SHORT: &str = "record: yes, recordPartDuration: 200ms, recordSegmentDurati
 
 fn publish(server: &dyn Urls, path: &str) -> Process {
     Client::Ffmpeg.publish(server, Transport::Tcp, path, MEDIA)
+}
+
+/// Writes a segment of one second as older MediaMTX versions do: without `mtxi`, and without a duration in its header.
+fn write_plain_segment(file: &Path) {
+    std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+    let mut ffmpeg = Command::new(tools::ffmpeg());
+    ffmpeg.args(["-nostdin", "-v", "error", "-i"]).arg(MEDIA.nut());
+    ffmpeg.args(["-an", "-frames:v", "25", "-c", "copy", "-movflags", "empty_moov+default_base_moof+skip_trailer"]);
+    tools::run(ffmpeg.args(["-frag_duration", "200000", "-f", "mp4"]).arg(file));
 }
 
 /// Returns a free address and the configuration that serves playback on it.
