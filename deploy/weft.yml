@@ -515,6 +515,8 @@ pathDefaults:
   recordSegmentDuration: 1h
   # Delete recordings after this time; 0s is never.
   recordDeleteAfter: 1d
+  # With `record: no`, how much is kept in memory for the start of an event's clip.
+  recordPreRoll: 0s
   # With `record: no`, apply `recordDeleteAfter` even if it is `1d`, its default.
   recordDeleteWhenOff: no
   # Also delete recordings that are reached through a symbolic link.

@@ -88,7 +88,7 @@ impl Node {
         access::report_change(&loaded.config, config);
         access::warn_if_exposed(config);
         let recorders = Recorders::start(&services);
-        let recordings = Archive::start(policy.config.clone(), &fabric, &cluster);
+        let recordings = Archive::start(policy.config.clone(), recorders.clone(), &fabric, &cluster);
         let playback = PlaybackHandler::new(services.clone(), recordings.clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));

@@ -217,6 +217,16 @@ pub const RECORDING_INDEX_FOLDERS_MAX: usize = 200_000;
 /// Remembered segment headers, of about 350 bytes each. The least recently used half is dropped.
 pub const RECORDING_SUMMARIES_MAX: usize = 100_000;
 
+/// The pre-roll of one path: 60 s at 8 Mbit/s. Beyond it, or beyond `logBudget` for all paths, the oldest groups are
+/// dropped.
+pub const RECORDING_PRE_ROLL_BYTES_MAX: usize = 64 << 20;
+
+/// The longest time that an event reaches back or ahead.
+pub const RECORDING_EVENT_MAX: Duration = Duration::from_secs(86_400);
+
+/// Paths with a running event. Further events are refused.
+pub const RECORDING_EVENTS_MAX: usize = 100_000;
+
 /// Folder entries visited by one search for recordings. It stops a search whose `recordPath` starts at the root of a
 /// file system.
 pub const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;

@@ -30,6 +30,8 @@ pub struct RecordConfig {
     pub delete_after: Option<Duration>,
     /// The `recordDeleteAfter` that has no effect until `recordDeleteWhenOff` is set.
     pub ignored_delete_after: Option<Duration>,
+    /// `recordPreRoll`.
+    pub pre_roll: Duration,
     /// `recordDeleteThroughLinks`.
     pub deletes_through_links: bool,
     /// `recordMinFree`; `None` if it is invalid, in which case the configuration is refused.
@@ -79,6 +81,7 @@ impl RecordConfig {
             },
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
             ignored_delete_after: Some(after).filter(|_| !deletes),
+            pre_roll: keys.duration("recordPreRoll"),
             deletes_through_links: keys.bool("recordDeleteThroughLinks"),
             min_free,
             deletes_oldest: keys.text("recordWhenFull") == "deleteOldest",
@@ -94,9 +97,9 @@ impl RecordConfig {
         }
     }
 
-    /// The template for new files, or `None` if the path is not recorded.
-    pub fn active_template(&self) -> Option<&FileTemplate> {
-        self.template.as_ref().ok().filter(|_| self.enabled)
+    /// Whether a publisher needs a recorder: to write files, or to hold the pre-roll.
+    pub const fn needs_recorder(&self, has_event: bool) -> bool {
+        self.template.is_ok() && (self.enabled || has_event || !self.pre_roll.is_zero())
     }
 
     /// MediaMTX refuses the two settings that only get a warning here. The first release accepted them.

@@ -284,7 +284,7 @@ paths:
     assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
     assert!(warnings.iter().zip(expected).all(|(warning, start)| warning.starts_with(start)), "{warnings:?}");
     let config = case(text).load().config;
-    let recorded = config.paths.iter().filter(|(_, path)| path.record.active_template().is_some());
+    let recorded = config.paths.iter().filter(|(_, path)| path.record.needs_recorder(false));
     assert!(recorded.map(|(name, _)| name).eq(["brief", "cam"]));
     assert!(config.paths.iter().all(|(_, path)| path.record.options.format.extension() == "ts"));
     assert!(config.listeners().iter().any(|listener| listener.key == "playbackAddress"));

@@ -39,6 +39,10 @@ messages! {
         66 => Segments((PathName, Range<i64>, u32)),
         /// Reads [`BLOCK_BYTES`] from this offset, or fewer at the end of the file.
         67 => Block((SegmentFile, u64)),
+        /// Starts, extends or ends a path's event.
+        68 => Event((PathName, EventCommand)),
+        /// Protects the segments that overlap an interval, or ends their protection; one page from the cursor on.
+        69 => Protect((PathName, Range<i64>, Option<i64>, bool)),
     }
 }
 
@@ -67,10 +71,21 @@ messages! {
         82 => Segments((Vec<ListedSegment>, Option<i64>)),
         /// Response to `Block`, with the length of the file.
         83 => Block((Vec<u8>, u64)),
+        /// Response to `Event`; `None` if there is none to end.
+        84 => Event(Option<EventStatus>),
+        /// Response to `Protect`: the starts of the segments, and the next cursor.
+        85 => Protect((Vec<i64>, Option<i64>)),
+        /// Response to `Delete` if the segment is protected.
+        86 => Undeletable(()),
     }
 }
 
 impl RecordingRequest {
+    /// Whether the request changes anything on the receiver.
+    pub const fn is_change(&self) -> bool {
+        matches!(self, Self::Delete(_) | Self::Event(_) | Self::Protect(_))
+    }
+
     /// Returns the request for the page after `response`, or `None` if the answer is complete.
     pub fn next_page(&self, response: &RecordingResponse) -> Option<Self> {
         match (self, response) {
@@ -79,6 +94,9 @@ impl RecordingRequest {
             }
             (Self::SummariesPage((path, interval, _)), RecordingResponse::SummariesPage((_, Some(next)))) => {
                 Some(Self::SummariesPage((path.clone(), interval.clone(), Some(*next))))
+            }
+            (Self::Protect((path, interval, _, is_protected)), RecordingResponse::Protect((_, Some(next)))) => {
+                Some(Self::Protect((path.clone(), interval.clone(), Some(*next), *is_protected)))
             }
             // One page is wanted, but the node ran out of time before it had any segment.
             (Self::Segments((path, starts, limit)), RecordingResponse::Segments((none, Some(next))))
@@ -125,6 +143,39 @@ pub struct ListedSegment {
     pub duration_micros: Option<i64>,
     /// The length of the file.
     pub bytes: u64,
+    /// Whether it is protected from deletion.
+    pub is_protected: bool,
+}
+
+/// A change of a path's event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum EventCommand {
+    /// Starts an event, or extends the running one.
+    Start(EventStart),
+    /// Ends the running event.
+    Stop,
+}
+
+/// An event relative to the arrival of its request, so that the nodes' clocks need not agree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EventStart {
+    /// `None` is `recordPreRoll`.
+    pub before_micros: Option<u64>,
+    /// The time until the end.
+    pub after_micros: u64,
+    /// Whether the clip is protected from deletion.
+    pub is_protected: bool,
+}
+
+/// An event as one node knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EventStatus {
+    /// The interval, by that node's clock.
+    pub dates: Range<i64>,
+    /// Whether the clip is protected from deletion.
+    pub is_protected: bool,
+    /// Whether that node has the path's publisher.
+    pub is_recording: bool,
 }
 
 /// A segment file on the receiving node, which only opens it if the name matches the path's `recordPath`.
@@ -191,7 +242,7 @@ mod tests {
             RecordingRequest::Segments((path.clone(), 1..2, 3)),
             RecordingRequest::Block((SegmentFile { path: path.clone(), name: "r/cam/1.mp4".into() }, 3)),
         ];
-        let segment = ListedSegment { start_micros: 1, duration_micros: Some(2), bytes: 3 };
+        let segment = ListedSegment { start_micros: 1, duration_micros: Some(2), bytes: 3, is_protected: true };
         let responses = [
             RecordingResponse::StartsPage((vec![(path, vec![1])], Some(cursor))),
             RecordingResponse::SummariesPage((Vec::new(), Some(4))),
@@ -199,6 +250,24 @@ mod tests {
             RecordingResponse::Block((vec![1, 2], 3)),
         ];
         assert_golden("recording-pages.bin", &round_trip(requests, responses));
+    }
+
+    #[test]
+    fn event_messages_match_golden_bytes() {
+        let path = PathName::new("cam").unwrap();
+        let start = EventStart { before_micros: Some(1), after_micros: 2, is_protected: true };
+        let requests = [
+            RecordingRequest::Event((path.clone(), EventCommand::Start(start))),
+            RecordingRequest::Event((path.clone(), EventCommand::Stop)),
+            RecordingRequest::Protect((path, 1..2, Some(3), true)),
+        ];
+        assert!(requests.iter().all(RecordingRequest::is_change));
+        let responses = [
+            RecordingResponse::Event(Some(EventStatus { dates: 1..2, is_protected: true, is_recording: false })),
+            RecordingResponse::Protect((vec![1], Some(2))),
+            RecordingResponse::Undeletable(()),
+        ];
+        assert_golden("recording-events.bin", &round_trip(requests, responses));
     }
 
     fn round_trip<const N: usize, const M: usize>(

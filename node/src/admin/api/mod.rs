@@ -26,6 +26,7 @@ mod inspect;
 mod list;
 mod move_path;
 mod openapi;
+mod recording_events;
 mod recordings;
 mod revisions;
 mod rows;

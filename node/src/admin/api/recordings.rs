@@ -22,7 +22,7 @@ use super::v3::{ScopeQuery, with_missing_nodes};
 use super::{OK, OkBody};
 use crate::base::clock::from_unix_micros;
 use crate::base::limits::RECORDING_PAGE_SEGMENTS_MAX;
-use crate::recording::record::{Archive, ArchiveError, ArchiveScope, Gathered};
+use crate::recording::record::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 
 /// The default `limit` of a page of segments.
 const SEGMENTS_PER_PAGE: u32 = 1000;
@@ -48,6 +48,7 @@ pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
         .route(gets, one)
         .route(pages, segments)
         .route(deletes, delete_segment)
+        .merge(super::recording_events::routes())
         .with_state(archive)
 }
 
@@ -78,6 +79,7 @@ struct SegmentDetailsView {
     /// In seconds; null if the playback server cannot read the file.
     duration: Option<f64>,
     bytes: u64,
+    protected: bool,
     /// The nodes that have the file.
     nodes: Vec<String>,
 }
@@ -138,6 +140,7 @@ async fn segments(
         start: timestamp(segment.start_micros),
         duration: segment.duration_micros.map(|micros| micros as f64 / 1e6),
         bytes: segment.bytes,
+        protected: segment.is_protected,
         nodes,
     });
     let missing_nodes = missing.iter().cloned().collect();
@@ -153,7 +156,10 @@ async fn delete_segment(
     let path = configured(&archive, &segment.path)?;
     let start = time("start", &segment.start)?;
     match archive.delete(scope(query.is_local()), &path, start).await? {
-        Gathered { found: true, .. } => Ok(Json(OK)),
+        Gathered { found: Deletion::Deleted, .. } => Ok(Json(OK)),
+        Gathered { found: Deletion::Protected, .. } => {
+            Err(ApiError::BadRequest("the segment is protected: call /v3/recordings/unprotect first".into()))
+        }
         // 400, as in MediaMTX.
         Gathered { missing, .. } if missing.is_empty() => Err(ApiError::BadRequest("there is no such segment".into())),
         Gathered { missing, .. } => Err(ApiError::Unavailable(format!(
@@ -163,7 +169,7 @@ async fn delete_segment(
     }
 }
 
-fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
+pub(super) fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
     let path = PathName::new(name).map_err(|error| ApiError::BadRequest(error.to_string()))?;
     if !archive.is_configured(&path) {
         return Err(ApiError::BadRequest(format!("path '{path}' is not configured")));
@@ -172,12 +178,12 @@ fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
 }
 
 /// Parses the parameter `name` as Unix microseconds.
-fn time(name: &str, text: &str) -> Result<i64, ApiError> {
+pub(super) fn time(name: &str, text: &str) -> Result<i64, ApiError> {
     let invalid = || ApiError::BadRequest(format!("invalid '{name}' parameter: expected a time in RFC 3339"));
     Ok(parse_iso8601(text).ok_or_else(invalid)?.unix_micros())
 }
 
-fn timestamp(micros: i64) -> Timestamp {
+pub(super) fn timestamp(micros: i64) -> Timestamp {
     Timestamp(from_unix_micros(micros))
 }
 

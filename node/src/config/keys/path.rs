@@ -173,6 +173,14 @@ pub(super) static RECORD: &[Key] = &[
         .shared()
         .served(),
     key(
+        "recordPreRoll",
+        Duration(0, DAY),
+        "0s",
+        "With `record: no`, how much is kept in memory for the start of an event's clip.",
+    )
+    .shared()
+    .since("0.2.0"),
+    key(
         "recordDeleteWhenOff",
         Bool,
         "no",

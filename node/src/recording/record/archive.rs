@@ -18,11 +18,14 @@ use weft_proto::id::PathName;
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{
-    ListedSegment, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor, StoredFragment,
+    EventCommand, EventStatus, ListedSegment, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor,
+    StoredFragment,
 };
 
 use super::paging::all_pages;
 use super::read_ahead::{AskNode, ReadAhead};
+use super::recorders::Recorders;
+use super::search::template_of;
 use super::store::Store;
 use crate::base::limits::RECORDING_ANSWER_BYTES_MAX;
 use crate::config::Config;
@@ -76,6 +79,18 @@ pub struct SegmentList {
     pub next: Option<i64>,
 }
 
+/// The outcome of deleting a segment. If nodes differ, the greatest counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Deletion {
+    /// No node that answered has it.
+    #[default]
+    NotFound,
+    /// It is gone.
+    Deleted,
+    /// It is kept.
+    Protected,
+}
+
 /// A failed request to a node.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
@@ -89,8 +104,8 @@ pub enum ArchiveError {
 
 impl Archive {
     /// Starts serving requests from other nodes. Call it after the fabric's relays have started.
-    pub fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Cluster) -> Self {
-        let store = Store::new(config);
+    pub fn start(config: Arc<ArcSwap<Config>>, recorders: Arc<Recorders>, fabric: &Fabric, cluster: &Cluster) -> Self {
+        let store = Store::new(config, recorders);
         fabric.set_answers(Arc::new(store.clone()));
         Self { store, fabric: fabric.clone(), cluster: cluster.clone() }
     }
@@ -98,6 +113,51 @@ impl Archive {
     /// Whether the path is configured, so that its recordings can be located.
     pub fn is_configured(&self, path: &PathName) -> bool {
         self.store.config.load().path(path).is_some()
+    }
+
+    /// Whether the path has a usable `recordPath`.
+    pub fn is_recordable(&self, path: &PathName) -> bool {
+        template_of(&self.store.config.load(), path).is_some()
+    }
+
+    /// Changes a path's event on all nodes. Returns it as the recording node knows it, or else as any node does, with
+    /// that node's label. Fails if the path's owner does not confirm it.
+    pub async fn event(
+        &self,
+        path: &PathName,
+        command: EventCommand,
+    ) -> Result<Gathered<Option<(EventStatus, String)>>, ArchiveError> {
+        let merge = |best: &mut Option<_>, node, response| {
+            if let RecordingResponse::Event(Some(status)) = response
+                && (best.is_none() || status.is_recording)
+            {
+                *best = Some((status, self.label(node)));
+            }
+        };
+        let event = self.gather(ArchiveScope::Cluster, RecordingRequest::Event((path.clone(), command)), merge).await?;
+        let owner = if self.fabric.is_online_here(path) { Some(self.cluster.id()) } else { self.fabric.owner(path) };
+        match owner.map(|owner| self.label(owner)).filter(|owner| event.missing.contains(owner)) {
+            Some(owner) => {
+                Err(ArchiveError::Failed(format!("node {owner} owns the path and did not confirm the event")))
+            }
+            None => Ok(event),
+        }
+    }
+
+    /// Protects the segments that overlap an interval on all nodes, or ends their protection. Returns their starts.
+    pub async fn protect(
+        &self,
+        path: &PathName,
+        interval: Range<i64>,
+        is_protected: bool,
+    ) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
+        let merge = |all: &mut BTreeSet<_>, _, response| {
+            if let RecordingResponse::Protect((starts, _)) = response {
+                all.extend(starts);
+            }
+        };
+        let request = RecordingRequest::Protect((path.clone(), interval, None, is_protected));
+        self.gather(ArchiveScope::Cluster, request, merge).await
     }
 
     /// The paths that have segments.
@@ -150,14 +210,18 @@ impl Archive {
         Ok(list)
     }
 
-    /// Deletes a segment on every node that has it. Returns whether it existed.
+    /// Deletes a segment on every node that has it, unless it is protected there.
     pub async fn delete(
         &self,
         scope: ArchiveScope,
         path: &PathName,
         start_micros: i64,
-    ) -> Result<Gathered<bool>, ArchiveError> {
-        let merge = |any: &mut bool, _, response| *any |= response == RecordingResponse::Deleted(true);
+    ) -> Result<Gathered<Deletion>, ArchiveError> {
+        let merge = |outcome: &mut Deletion, _, response| match response {
+            RecordingResponse::Deleted(true) => *outcome = Deletion::Deleted.max(*outcome),
+            RecordingResponse::Undeletable(()) => *outcome = Deletion::Protected,
+            _ => {}
+        };
         self.gather(scope, RecordingRequest::Delete((path.clone(), start_micros)), merge).await
     }
 

@@ -15,6 +15,7 @@ use weft_proto::recording::FileTemplate;
 
 use super::index::{FileChange, INDEX};
 use super::metrics::METRICS;
+use super::protection::is_protected;
 use super::search::{self, FoundSegment};
 use super::writer::OpenFiles;
 use super::zone::{self, ZONE_ERROR_MICROS_MAX};
@@ -103,6 +104,9 @@ impl Cleaner {
                 return;
             }
             let FoundSegment { file, is_linked, .. } = segment;
+            if is_protected(&file) {
+                return;
+            }
             let is_protected_link = is_linked && !settings.deletes_through_links;
             let missing_key = settings.ignored_delete_after.map(|_| WHEN_OFF);
             if let Some(key) = missing_key.or(is_protected_link.then_some(THROUGH_LINKS)) {

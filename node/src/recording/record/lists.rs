@@ -11,6 +11,7 @@ use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::recording::{ListedSegment, StartsCursor};
 
 use super::index::{INDEX, SegmentPage, SegmentSelection};
+use super::protection;
 use super::search::{self, FoundSegment};
 use super::writer::NAME_ATTEMPTS;
 use crate::base::limits::{RECORDING_PAGE_SEGMENTS_MAX, RECORDING_PAGE_STARTS_MAX};
@@ -130,11 +131,39 @@ pub(super) fn segments(
 ) -> io::Result<Paged<ListedSegment>> {
     let list = |segment: FoundSegment| {
         let (start_micros, bytes) = (segment.start.unix_micros(), fs::metadata(&segment.file).ok()?.len());
+        let is_protected = protection::is_protected(&segment.file);
         let duration_micros = INDEX.summary(segment).ok().map(|summary| summary.duration_micros);
-        Some(ListedSegment { start_micros, duration_micros, bytes })
+        Some(ListedSegment { start_micros, duration_micros, bytes, is_protected })
     };
     let from = starts.start;
     Ok(bounds.map(search::page(config, path, &bounds.select(starts))?, from, list))
+}
+
+/// Protects the segments that overlap an interval, or ends their protection. Returns their starts.
+pub(super) fn protect(
+    config: &Config,
+    path: &PathName,
+    (interval, cursor): (&Range<i64>, Option<i64>),
+    is_protected: bool,
+    bounds: PageBounds,
+) -> io::Result<Paged<i64>> {
+    let Some(template) = search::template_of(config, path) else { return Ok(Paged::default()) };
+    let selection = overlapping(config, path, interval, cursor, bounds);
+    let change = |segment: FoundSegment| {
+        let start = segment.start.unix_micros();
+        let overlaps = start < interval.end && (start >= interval.start || end_of(segment.clone())? > interval.start);
+        overlaps.then(|| protection::set(template, &segment.file, is_protected).map(|()| start))
+    };
+    let (starts, next) = bounds.map(search::page(config, path, &selection)?, selection.starts.start, change);
+    Ok((starts.into_iter().collect::<io::Result<_>>()?, next))
+}
+
+/// The end of a segment. For one without a readable header, the time of its last write stands in.
+fn end_of(mut segment: FoundSegment) -> Option<i64> {
+    match INDEX.summary(segment.clone()) {
+        Ok(summary) => Some(summary.end_micros()),
+        Err(_) => segment.date_by_last_write().ok().map(|()| segment.start.unix_micros()),
+    }
 }
 
 /// Selects the segments that may overlap an interval, from the cursor on.

@@ -13,6 +13,7 @@
 //! | `cleaner` | `recordDeleteAfter` |
 //! | `space` | `recordMinFree` and `recordWhenFull` |
 //! | `zone` | Finds the true start of a segment whose name is in local time |
+//! | `events`, `protection` | Clips on request, with their pre-roll; marks that keep segments from being deleted |
 //! | `index`, `search` | Find segments by their names, for one template and for the configuration |
 //! | `segment_file` | Reads one segment |
 //! | `store`, `lists` | Serve requests for this node's files |
@@ -22,10 +23,12 @@
 mod archive;
 mod cleaner;
 mod held_files;
+mod events;
 mod index;
 mod lists;
 pub mod metrics;
 mod paging;
+mod protection;
 mod read_ahead;
 mod recorder;
 mod recorders;
@@ -40,5 +43,5 @@ mod transport_file;
 mod writer;
 mod zone;
 
-pub use self::archive::{Archive, ArchiveError, ArchiveScope, Gathered, LocatedSegment};
+pub use self::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered, LocatedSegment};
 pub use self::recorders::Recorders;

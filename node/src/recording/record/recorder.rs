@@ -2,6 +2,8 @@
 //!
 //! It holds units only until their date is known. While it waits for the disk, units stay in the stream's log. If the
 //! log drops them meanwhile, the recording has a gap, and no other reader is affected.
+//!
+//! With `record: no`, dated units go to the pre-roll instead, except during an [event](super::events).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +18,11 @@ use weft_cluster::{Fabric, Subscription};
 use weft_proto::id::PathName;
 use weft_proto::media::{CaptureClock, Kind, Tracks};
 use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter};
-use weft_proto::time::WallClock;
+use weft_proto::time::{Now, WallClock};
 
+use super::events::{EventWindow, HeldUnit, PreRoll, SharedEvent};
 use super::metrics::METRICS;
+use super::protection::{self, ProtectedSegments};
 use super::writer::{SegmentWriter, WriteError};
 use crate::config::audio::AudioChoice;
 use crate::config::record::RecordConfig;
@@ -32,6 +36,9 @@ const SILENCE_MIN: Duration = Duration::from_millis(250);
 
 /// The shortest interval between two warnings about lost frames.
 const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// A unit, and the wall clock at timestamp zero.
+type DatedEntry = (Arc<Entry>, WallClock);
 
 /// Records the units of one generation.
 pub(super) struct Recorder {
@@ -54,6 +61,21 @@ pub(super) struct Recorder {
     warned_late_at: Option<Instant>,
     /// Whether the publisher has been asked for the keyframe that the segmenter waits for.
     has_requested_keyframe: bool,
+    event: SharedEvent,
+    pre_roll: PreRoll<DatedEntry>,
+    clip: ClipState,
+    protected: ProtectedSegments,
+    has_warned_of_memory: bool,
+}
+
+/// Whether a path with `record: no` is being written.
+#[derive(Clone, Copy)]
+enum ClipState {
+    /// Holds the [request](EventWindow::requested) that the last clip served.
+    Closed(Option<Now>),
+    Open {
+        needs_keyframe: bool,
+    },
 }
 
 impl Recorder {
@@ -62,6 +84,7 @@ impl Recorder {
         generation: u32,
         mut updates: watch::Receiver<Arc<RecordConfig>>,
         writer: SegmentWriter,
+        (event, pre_roll): (SharedEvent, PreRoll<DatedEntry>),
     ) -> Self {
         let config = updates.borrow_and_update().clone();
         Self {
@@ -79,6 +102,11 @@ impl Recorder {
             warned_slow_at: None,
             warned_late_at: None,
             has_requested_keyframe: false,
+            event,
+            pre_roll,
+            clip: ClipState::Closed(None),
+            protected: ProtectedSegments::default(),
+            has_warned_of_memory: false,
         }
     }
 
@@ -95,7 +123,9 @@ impl Recorder {
         };
         let audio = conversions.settings(&self.path).map_or(AudioChoice::Original, |audio| audio.record);
         let mut subscription = conversions.apply(subscription, audio, |_| true).await;
-        info!(path = %self.path, "recording started");
+        if self.config.enabled {
+            info!(path = %self.path, "recording started");
+        }
         let mut updates = self.updates.clone();
         loop {
             // Check this before reading, so that every unit from before the end is read.
@@ -116,15 +146,25 @@ impl Recorder {
                 () = sleep(self.config.options.part_duration.max(SILENCE_MIN)) => {
                     self.dates.flush();
                     self.push_dated(&subscription).await;
+                    let event = *self.event.lock();
+                    self.open_clip(event);
                     self.segmenter.flush(&mut self.events);
+                    if event.is_none() {
+                        self.close_clip(None).await;
+                    }
                 }
             }
         }
         self.dates.release();
         self.push_dated(&subscription).await;
         drop(subscription);
+        let event = *self.event.lock();
+        self.open_clip(event);
+        self.close_clip(event).await;
         self.end_run().await;
-        info!(path = %self.path, "recording stopped");
+        if self.config.enabled {
+            info!(path = %self.path, "recording stopped");
+        }
     }
 
     /// Once the publisher is gone its backlog is finite, however slow the disk is.
@@ -141,6 +181,7 @@ impl Recorder {
             self.dates.release();
             self.push_dated(subscription).await;
             self.end_run().await;
+            self.pre_roll.clear();
         }
         let generation = self.generation;
         for entry in batch.iter().map(|delivery| &delivery.entry).filter(|entry| entry.generation == generation) {
@@ -156,20 +197,77 @@ impl Recorder {
     /// Passes the units whose date is known to the segmenter.
     async fn push_dated(&mut self, subscription: &Subscription) {
         let Some((entries, zero)) = self.dates.take(subscription.stream().clock_skew_micros()) else { return };
+        let event = *self.event.lock();
         for entry in entries {
             self.capture_clock.observe(&entry.unit, &entry.tracks);
             // New settings wait for a keyframe, so that no frame is lost.
             if entry.group_start && self.updates.has_changed().unwrap_or(false) {
-                self.end_run().await;
-                self.config = self.updates.borrow_and_update().clone();
-                (self.segmenter, self.left_out) = (segmenter(&self.config), None);
+                self.reconfigure().await;
             }
-            self.push(&entry, self.origin(zero));
+            if self.config.enabled {
+                let is_protected = event.is_some_and(|event| event.is_protected && entry.arrived <= event.until);
+                self.push(&entry, self.origin(zero), is_protected);
+            } else {
+                self.push_for_event(entry, self.origin(zero), event).await;
+            }
         }
         // Browsers send keyframes only on request.
-        let needs_keyframe = self.segmenter.needs_keyframe(self.origin(zero));
+        let needs_keyframe = self.segmenter.needs_keyframe(self.origin(zero))
+            || matches!(self.clip, ClipState::Open { needs_keyframe: true });
         if !std::mem::replace(&mut self.has_requested_keyframe, needs_keyframe) && needs_keyframe {
             subscription.want_keyframe();
+        }
+    }
+
+    async fn reconfigure(&mut self) {
+        self.close_clip(None).await;
+        self.end_run().await;
+        let was_enabled = std::mem::replace(&mut self.config, self.updates.borrow_and_update().clone()).enabled;
+        (self.segmenter, self.left_out) = (segmenter(&self.config), None);
+        if self.config.enabled != was_enabled {
+            self.pre_roll.clear();
+            info!(path = %self.path, "recording {}", if was_enabled { "stopped" } else { "started" });
+        }
+    }
+
+    /// Records a unit if a clip is open, or else holds it. A clip ends before a keyframe, so that the next pre-roll
+    /// continues it without a missing frame.
+    async fn push_for_event(&mut self, entry: Arc<Entry>, zero: WallClock, event: Option<EventWindow>) {
+        self.open_clip(event);
+        let is_over = event.is_none_or(|event| entry.arrived > event.until);
+        if event.is_none() || is_over && entry.group_start {
+            self.close_clip(event).await;
+        }
+        if let ClipState::Open { needs_keyframe } = &mut self.clip {
+            *needs_keyframe = is_over || *needs_keyframe && !entry.group_start;
+            return self.push(&entry, zero, event.is_some_and(|event| event.is_protected));
+        }
+        let held = HeldUnit { arrived: entry.arrived, starts_group: entry.group_start, bytes: entry.weight() };
+        let fits = self.pre_roll.push((entry, zero), held, self.config.pre_roll);
+        if !fits && !std::mem::replace(&mut self.has_warned_of_memory, true) {
+            let advice = "lower it, the bitrate or the keyframe interval";
+            warn!(path = %self.path, "the pre-roll is shorter than `recordPreRoll` for lack of memory: {advice}");
+        }
+    }
+
+    /// Begins a clip with the pre-roll, if the event has had none.
+    fn open_clip(&mut self, event: Option<EventWindow>) {
+        let (Some(event), ClipState::Closed(served)) = (event, self.clip) else { return };
+        if self.config.enabled || served == Some(event.requested) {
+            return;
+        }
+        info!(path = %self.path, protected = event.is_protected, "clip started");
+        let held = self.pre_roll.take(event.from);
+        self.clip = ClipState::Open { needs_keyframe: held.is_empty() };
+        held.iter().for_each(|(entry, zero)| self.push(entry, *zero, event.is_protected));
+    }
+
+    /// Completes the open clip. An event that is not passed as `served` gets another.
+    async fn close_clip(&mut self, served: Option<EventWindow>) {
+        if let ClipState::Open { .. } = self.clip {
+            self.clip = ClipState::Closed(served.map(|event| event.requested));
+            self.end_run().await;
+            info!(path = %self.path, "clip ended");
         }
     }
 
@@ -178,9 +276,10 @@ impl Recorder {
         self.capture_clock.origin().filter(|_| self.config.uses_capture_time).unwrap_or(by_node)
     }
 
-    fn push(&mut self, entry: &Entry, zero: WallClock) {
+    fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
         if self.retry_at.is_none_or(|at| at <= Instant::now()) {
             self.report_left_out(&entry.tracks);
+            self.protected.observe(zero.unix_micros().saturating_add(entry.dts_micros), is_protected);
             self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
         }
     }
@@ -195,9 +294,15 @@ impl Recorder {
     async fn write(&mut self) {
         let events = std::mem::take(&mut self.events);
         let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
-        let config = self.config.clone();
+        let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
         let job = tokio::task::spawn_blocking(move || {
-            let written = config.template.as_ref().map_or(Ok(()), |template| writer.write(template, events));
+            let Ok(template) = &config.template else { return (writer, Ok(())) };
+            let written = writer.write(template, events);
+            for error in protected.into_iter().filter_map(|start| protection::protect_new(template, &path, start).err())
+            {
+                METRICS.errors.inc();
+                error!(%path, "cannot protect a segment: {error}: free some space, and call /v3/recordings/protect");
+            }
             (writer, written)
         });
         // A panic has been logged, and has closed the file.

@@ -17,6 +17,7 @@ use weft_proto::id::PathName;
 
 use super::cleaner::remove_segment;
 use super::metrics::METRICS;
+use super::protection::is_protected;
 use super::writer::{OpenFiles, WriteError};
 use super::{search, zone};
 use crate::base::sys;
@@ -141,13 +142,14 @@ impl SpaceGuard {
     }
 
     /// Returns the segments that may be deleted from a device with their sizes, oldest first.
-    fn candidates(&self, config: &Config, device: u64) -> Vec<(search::FoundSegment, PathName, u64)> {
+    pub(super) fn candidates(&self, config: &Config, device: u64) -> Vec<(search::FoundSegment, PathName, u64)> {
         let mut candidates = Vec::new();
         search::visit_all(config, |path, mut segment| {
             if let Some(settings) = config.path(&path).map(|(_, path)| &path.record)
                 && settings.deletes_oldest
                 && (settings.deletes_through_links || !segment.is_linked)
                 && !self.open_files.lock().contains(&segment.file)
+                && !is_protected(&segment.file)
                 && let (Ok(template), Ok(metadata)) = (&settings.template, fs::metadata(&segment.file))
                 && sys::fs::device(Path::new(&segment.file)) == Some(device)
             {

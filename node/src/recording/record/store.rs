@@ -12,11 +12,15 @@ use tokio::sync::Semaphore;
 use weft_cluster::relay::RequestHandler;
 use weft_proto::id::PathName;
 use weft_proto::wire::WireFrame;
-use weft_proto::wire::recording::{BLOCK_BYTES, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor};
+use weft_proto::wire::recording::{
+    BLOCK_BYTES, EventCommand, EventStatus, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor,
+};
 
 use super::cleaner::remove_segment;
 use super::index::SegmentSelection;
 use super::lists::{self, PageBounds};
+use super::protection::is_protected;
+use super::recorders::Recorders;
 use super::search;
 use super::segment_file::SegmentReader;
 use crate::base::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
@@ -29,30 +33,51 @@ const REQUEST_BYTES_MAX: usize = 16 << 10;
 #[derive(Clone)]
 pub(super) struct Store {
     pub(super) config: Arc<ArcSwap<Config>>,
+    recorders: Arc<Recorders>,
     readers: Arc<Semaphore>,
 }
 
 impl Store {
-    pub(super) fn new(config: Arc<ArcSwap<Config>>) -> Self {
-        Self { config, readers: Arc::new(Semaphore::new(RECORDING_READS_MAX)) }
+    pub(super) fn new(config: Arc<ArcSwap<Config>>, recorders: Arc<Recorders>) -> Self {
+        Self { config, recorders, readers: Arc::new(Semaphore::new(RECORDING_READS_MAX)) }
     }
 
-    /// Handles a request on the blocking pool.
+    /// Handles a request.
     pub(super) async fn ask(&self, request: RecordingRequest) -> RecordingResponse {
+        let answered = match request {
+            RecordingRequest::Event((path, command)) => self.event(path, command).await,
+            request => self.on_disk(move |config| respond(config, request)).await,
+        };
+        answered.unwrap_or_else(|error| RecordingResponse::Failed(error.to_string()))
+    }
+
+    /// The event takes effect without waiting for the disk. The recorder protects the segments that it writes later.
+    async fn event(&self, path: PathName, command: EventCommand) -> io::Result<RecordingResponse> {
+        let status = self.recorders.change_event(&path, command)?;
+        if let Some(EventStatus { dates, is_protected: true, .. }) = status.clone() {
+            self.on_disk(move |config| lists::protect(config, &path, (&dates, None), true, PageBounds::NONE)).await?;
+        }
+        Ok(RecordingResponse::Event(status))
+    }
+
+    /// Runs a job on the blocking pool.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&Config) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         let (slot, config) = (self.readers.clone().acquire_owned().await, self.config.load_full());
         let job = tokio::task::spawn_blocking(move || {
             let _slot = slot;
-            respond(&config, request)
+            job(&config)
         });
-        let answered = job.await.unwrap_or_else(|panic| Err(io::Error::other(panic)));
-        answered.unwrap_or_else(|error| RecordingResponse::Failed(error.to_string()))
+        job.await.unwrap_or_else(|panic| Err(io::Error::other(panic)))
     }
 }
 
 impl RequestHandler for Store {
     fn permits_edge(&self, question: &Bytes) -> bool {
         let frame = WireFrame::read(question.clone(), REQUEST_BYTES_MAX);
-        frame.is_ok_and(|frame| !matches!(RecordingRequest::decode(&frame), Ok(Some(RecordingRequest::Delete(_)))))
+        frame.is_ok_and(|frame| !matches!(RecordingRequest::decode(&frame), Ok(Some(request)) if request.is_change()))
     }
 
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
@@ -79,7 +104,12 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
         Request::Segments((path, starts, limit)) => {
             Response::Segments(lists::segments(config, &path, starts, PageBounds::of_segments(limit as usize))?)
         }
-        Request::Delete((path, start_micros)) => Response::Deleted(delete(config, &path, start_micros)?),
+        Request::Delete((path, start_micros)) => delete(config, &path, start_micros)?,
+        Request::Protect((path, interval, cursor, is_protected)) => {
+            let bounds = PageBounds::of_segments(usize::MAX);
+            Response::Protect(lists::protect(config, &path, (&interval, cursor), is_protected, bounds)?)
+        }
+        Request::Event(_) => return Err(io::Error::new(ErrorKind::InvalidInput, "not a request about files")),
         Request::Summaries((path, interval)) => {
             Response::Summaries(lists::summaries(config, &path, &interval, None, PageBounds::NONE)?.0)
         }
@@ -104,14 +134,19 @@ fn block(config: &Config, file: &SegmentFile, offset: u64) -> io::Result<(Vec<u8
     Ok((reader.read(&(offset.min(length)..offset.saturating_add(BLOCK_BYTES).min(length)))?, length))
 }
 
-fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<bool> {
+fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<RecordingResponse> {
     let selection = SegmentSelection::all(start_micros..start_micros.saturating_add(1));
     let found = search::page(config, path, &selection)?.segments.into_iter().next();
-    let Some((found, template)) = found.zip(search::template_of(config, path)) else { return Ok(false) };
+    let Some((found, template)) = found.zip(search::template_of(config, path)) else {
+        return Ok(RecordingResponse::Deleted(false));
+    };
+    if is_protected(&found.file) {
+        return Ok(RecordingResponse::Undeletable(()));
+    }
     match remove_segment(template, &found.file) {
         // Another node that shares the folder was faster.
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        removed => removed.map(|()| true),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(RecordingResponse::Deleted(false)),
+        removed => removed.map(|()| RecordingResponse::Deleted(true)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod dates;
 mod disk_reserves;
+mod events;
 mod files;
 pub(crate) mod footage;
 mod full_disk;

@@ -127,6 +127,17 @@ async fn unreachable_reserve_deletes_nothing() {
 }
 
 #[actix::test]
+async fn protected_segment_is_not_evicted() {
+    let disk = Disk::new("paths: {cam: {recordWhenFull: deleteOldest}}");
+    let names = ["r/cam/1700000000.mp4", "r/cam/1700000000.mp4.protected", "r/cam/1700000001.mp4"];
+    names.into_iter().for_each(|name| disk.touch(name));
+    let config = &disk.node.services.config;
+    let guard = crate::recording::record::space::SpaceGuard::new(cam(), config.clone(), disk.open_files.clone());
+    let candidates = guard.candidates(&config.load(), crate::base::sys::fs::device(disk.folder.path()).unwrap());
+    assert!(matches!(&candidates[..], [(only, ..)] if only.file.ends_with("1700000001.mp4")), "{candidates:?}");
+}
+
+#[actix::test]
 async fn publisher_dates_do_not_decide_retention() {
     let disk = Disk::named(LOCAL_TIME, "paths: {cam: {recordDeleteAfter: 2h, useAbsoluteTimestamp: yes}}");
     disk.record_in_zone(0);
