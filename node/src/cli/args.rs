@@ -9,6 +9,7 @@ use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parse
 use super::credentials::CredentialArgs;
 use super::inspect::InspectArgs;
 use super::paths::PathFilter;
+use super::recordings::RecordingsCommand;
 use super::service::ServiceCommand;
 use super::sessions::SessionFilter;
 use super::top::TopArgs;
@@ -49,6 +50,9 @@ pub(super) enum CliCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// List, export, delete and verify recordings
+    #[command(subcommand)]
+    Recordings(RecordingsCommand),
     /// Watch nodes and paths with their bitrates, live
     Top {
         #[command(flatten)]

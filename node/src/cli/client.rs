@@ -3,10 +3,13 @@
 use std::cell::OnceCell;
 use std::time::Duration;
 
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::body::{Body, to_bytes};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::time::timeout;
 use url::{Position, Url};
 
 use super::args::ApiArgs;
@@ -39,6 +42,9 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The default timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long the playback server may be silent. It reads all headers of an interval before the first byte.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Size limit for a response, enough for a backup of the largest cluster.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -120,7 +126,50 @@ impl ApiClient {
         body_of(&self.send(&self.url()?, path, &request, within)?, HOW_TO_LOG_IN)
     }
 
-    fn url(&self) -> Result<Url, ApiClientError> {
+    /// Fetches `target` from a playback server with the given credentials, and passes the body to `sink` as it arrives.
+    pub(super) fn download(
+        &self,
+        server: &Url,
+        target: &str,
+        mut sink: impl FnMut(&HeaderMap, &[u8]) -> Result<(), ApiClientError>,
+    ) -> Result<HeaderMap, ApiClientError> {
+        let failed = |cause: &dyn ToString| {
+            let (origin, cause) = (server.origin().ascii_serialization(), cause.to_string());
+            ApiClientError::Refused(format!("cannot download from the playback server at {origin}: {cause}"))
+        };
+        let (given, mut request) = (self.given()?, Request::<Bytes>::default());
+        let uri = format!("{}{target}", server[..Position::AfterPath].trim_end_matches('/')).parse();
+        *request.uri_mut() = uri.map_err(|error| failed(&error))?;
+        request.headers_mut().extend(given.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+        let download = async {
+            let opened = timeout(DOWNLOAD_TIMEOUT, open(&request, &given.trust)).await;
+            let opened = opened.map_err(|_| failed(&"it does not answer"))?;
+            let (head, body) = opened.map_err(|error| failed(&error))?.into_parts();
+            if !head.status.is_success() {
+                let body = timeout(REQUEST_TIMEOUT, to_bytes(body, RESPONSE_BYTES_MAX)).await.ok().and_then(Result::ok);
+                let message = body.and_then(|body| serde_json::from_slice::<Value>(&body).ok()).unwrap_or_default();
+                let advice = match head.status {
+                    StatusCode::UNAUTHORIZED => "; log in with --user or --token, with the `playback` permission",
+                    _ => "",
+                };
+                return Err(match message["error"].as_str() {
+                    Some(message) => ApiClientError::Refused(format!("{message}{advice}")),
+                    None => failed(&format!("it responded with {}; name another with --playback", head.status)),
+                });
+            }
+            let mut chunks = body.into_data_stream();
+            while let Some(chunk) =
+                timeout(DOWNLOAD_TIMEOUT, chunks.next()).await.map_err(|_| failed(&"it has stalled"))?
+            {
+                sink(&head.headers, &chunk.map_err(|_| failed(&"the download was cut off; see the node's log"))?)?;
+            }
+            Ok(head.headers)
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.map_err(|error| failed(&error))?.block_on(download)
+    }
+
+    pub(super) fn url(&self) -> Result<Url, ApiClientError> {
         let url = Url::parse(&self.args.api).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         // Anything before an `@` may be a password.
         url.ok_or_else(|| ApiClientError::Address(self.args.api.rsplit('@').next().unwrap_or_default().to_owned()))
@@ -164,7 +213,7 @@ impl ApiClient {
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| unreachable(url, &error))?;
-        let answered = runtime.block_on(async { tokio::time::timeout(within, exchange).await });
+        let answered = runtime.block_on(async { timeout(within, exchange).await });
         answered.unwrap_or_else(|_| Err(unreachable(url, &"it does not answer")))
     }
 }
@@ -203,6 +252,18 @@ async fn exchange(
         url.origin().ascii_serialization(),
         refusal.unwrap_or_default()
     )))
+}
+
+/// Sends a request with each trust setting in turn, until the handshake succeeds.
+async fn open(request: &Request<Bytes>, trust: &[Trust]) -> Result<Response<Body>, HttpClientError> {
+    let mut opened = Err(HttpClientError::Url);
+    for trust in if trust.is_empty() { &[Trust::System] } else { trust } {
+        opened = HttpClient::new(trust.clone()).with_trust_setting("--ca").open(request.clone()).await;
+        if !matches!(opened, Err(HttpClientError::Tls(_))) {
+            break;
+        }
+    }
+    opened
 }
 
 /// The same host and port under `https`, if a response redirects there.

@@ -17,7 +17,9 @@ mod inspect;
 mod list;
 mod local_node;
 mod paths;
+mod progress;
 mod reach;
+mod recordings;
 mod service;
 mod sessions;
 mod table;
@@ -77,6 +79,7 @@ where
         Some(CliCommand::Cluster(task)) => cluster::run(task, &source),
         Some(CliCommand::Paths { filter, ask }) => finish(paths::run(&filter, &api(ask))),
         Some(CliCommand::Sessions { filter, ask }) => finish(sessions::run(&filter, &api(ask))),
+        Some(CliCommand::Recordings(command)) => recordings::run(command, &source),
         Some(CliCommand::Top { args, ask }) => finish(top::run(args, api(ask))),
         Some(CliCommand::Inspect { args, ask }) => inspect::run(&args, &api(ask), &source),
         Some(CliCommand::Doctor(ask)) => doctor::run(ask, &source),

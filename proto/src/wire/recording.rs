@@ -43,6 +43,8 @@ messages! {
         68 => Event((PathName, EventCommand)),
         /// Protects the segments that overlap an interval, or ends their protection; one page from the cursor on.
         69 => Protect((PathName, Range<i64>, Option<i64>, bool)),
+        /// Checks a stretch of the segment that starts at this time, from this offset on.
+        70 => Verify((PathName, i64, u64)),
     }
 }
 
@@ -77,6 +79,8 @@ messages! {
         85 => Protect((Vec<i64>, Option<i64>)),
         /// Response to `Delete` if the segment is protected.
         86 => Undeletable(()),
+        /// Response to `Verify`.
+        87 => Verify(VerifyProgress),
     }
 }
 
@@ -97,6 +101,9 @@ impl RecordingRequest {
             }
             (Self::Protect((path, interval, _, is_protected)), RecordingResponse::Protect((_, Some(next)))) => {
                 Some(Self::Protect((path.clone(), interval.clone(), Some(*next), *is_protected)))
+            }
+            (Self::Verify((path, start, _)), RecordingResponse::Verify(VerifyProgress::ContinueAt(offset))) => {
+                Some(Self::Verify((path.clone(), *start, *offset)))
             }
             // One page is wanted, but the node ran out of time before it had any segment.
             (Self::Segments((path, starts, limit)), RecordingResponse::Segments((none, Some(next))))
@@ -145,6 +152,28 @@ pub struct ListedSegment {
     pub bytes: u64,
     /// Whether it is protected from deletion.
     pub is_protected: bool,
+}
+
+/// The result of checking a stretch of a segment.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum VerifyProgress {
+    /// The node does not have the segment.
+    NotFound,
+    /// The file is in order up to this offset.
+    ContinueAt(u64),
+    /// The check is complete.
+    Done(SegmentHealth),
+}
+
+/// The state of a segment's file.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum SegmentHealth {
+    /// It is complete.
+    Intact,
+    /// It is being written, or its writer was interrupted. Its whole parts are in order.
+    Unfinished,
+    /// It has this fault.
+    Damaged(String),
 }
 
 /// A change of a path's event.
@@ -268,6 +297,15 @@ mod tests {
             RecordingResponse::Undeletable(()),
         ];
         assert_golden("recording-events.bin", &round_trip(requests, responses));
+    }
+
+    #[test]
+    fn verify_messages_match_golden_bytes() {
+        let request = RecordingRequest::Verify((PathName::new("cam").unwrap(), 1, 2));
+        let health = [SegmentHealth::Intact, SegmentHealth::Unfinished, SegmentHealth::Damaged("why".into())];
+        let [intact, unfinished, damaged] = health.map(VerifyProgress::Done);
+        let progress = [VerifyProgress::NotFound, VerifyProgress::ContinueAt(3), intact, unfinished, damaged];
+        assert_golden("recording-verify.bin", &round_trip([request], progress.map(RecordingResponse::Verify)));
     }
 
     fn round_trip<const N: usize, const M: usize>(

@@ -12,6 +12,7 @@ use serde_json::json;
 use utoipa::ToSchema;
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
+use weft_proto::wire::recording::SegmentHealth;
 
 use super::aggregate::MergedPage;
 use super::list::PageQuery;
@@ -29,7 +30,7 @@ const SEGMENTS_PER_PAGE: u32 = 1000;
 
 pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
     let recording = Schema::of::<RecordingView>;
-    let [lists, gets, pages, deletes] = [
+    let [lists, gets, pages, verifies, deletes] = [
         get("/v3/recordings/list", "List the paths that have recordings").lists(recording()),
         get("/v3/recordings/get/{*name}", "The segments of a path").returns(recording()),
         get("/v3/recordings/segments/{*name}", "The segments of a path that start in an interval, in pages")
@@ -37,6 +38,9 @@ pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
             .query("end", "date-time", "Segments start before this time")
             .query("limit", "integer", "The most segments in the page: 1000 by default, and at most 5000")
             .returns(Schema::of::<SegmentPageView>()),
+        get("/v3/recordings/verify/{*name}", "Read a segment on each node that has it, and check its structure")
+            .required_query("start", "date-time")
+            .returns(Schema::of::<VerificationView>()),
         delete("/v3/recordings/deletesegment", "Delete a segment")
             .required_query("path", "string")
             .required_query("start", "date-time")
@@ -47,6 +51,7 @@ pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
         .route(lists, list)
         .route(gets, one)
         .route(pages, segments)
+        .route(verifies, verify)
         .route(deletes, delete_segment)
         .merge(super::recording_events::routes())
         .with_state(archive)
@@ -82,6 +87,29 @@ struct SegmentDetailsView {
     protected: bool,
     /// The nodes that have the file.
     nodes: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct VerificationView {
+    /// One for each node that has the segment.
+    items: Vec<SegmentHealthView>,
+    /// The nodes that did not answer.
+    missing_nodes: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct SegmentHealthView {
+    node: String,
+    /// `intact`, `unfinished` or `damaged`.
+    state: &'static str,
+    /// The damage.
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct StartQuery {
+    start: String,
 }
 
 #[derive(Deserialize)]
@@ -146,6 +174,23 @@ async fn segments(
     let missing_nodes = missing.iter().cloned().collect();
     let page = SegmentPageView { items: items.collect(), next: found.next.map(timestamp), missing_nodes };
     Ok(with_missing_nodes(&missing, Json(page).into_response()))
+}
+
+async fn verify(
+    State(archive): State<Archive>,
+    Path(name): Path<String>,
+    Query(StartQuery { start }): Query<StartQuery>,
+    Query(query): Query<ScopeQuery>,
+) -> Result<Response, ApiError> {
+    let (path, start) = (configured(&archive, &name)?, time("start", &start)?);
+    let Gathered { found, missing } = archive.verify(scope(query.is_local()), &path, start).await?;
+    let items = found.into_iter().map(|(node, health)| match health {
+        SegmentHealth::Intact => SegmentHealthView { node, state: "intact", error: None },
+        SegmentHealth::Unfinished => SegmentHealthView { node, state: "unfinished", error: None },
+        SegmentHealth::Damaged(why) => SegmentHealthView { node, state: "damaged", error: Some(why) },
+    });
+    let view = VerificationView { items: items.collect(), missing_nodes: missing.iter().cloned().collect() };
+    Ok(with_missing_nodes(&missing, Json(view).into_response()))
 }
 
 async fn delete_segment(

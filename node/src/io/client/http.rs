@@ -90,6 +90,12 @@ impl HttpClient {
         Ok(self.exchange(request, body_max).await?.map(Option::unwrap_or_default))
     }
 
+    /// Like [`Self::send`], for a body that is read as it arrives. It uses a connection of its own.
+    pub async fn open(&self, mut request: Request<Bytes>) -> Result<Response<Body>, HttpClientError> {
+        let url = to_origin_form(&mut request).ok_or(HttpClientError::Url)?;
+        Ok(self.connect(&url).await?.send_request(request.map(Body::from)).await?.map(Body::new))
+    }
+
     async fn exchange(
         &self,
         mut request: Request<Bytes>,

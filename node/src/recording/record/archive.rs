@@ -18,8 +18,8 @@ use weft_proto::id::PathName;
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{
-    EventCommand, EventStatus, ListedSegment, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor,
-    StoredFragment,
+    EventCommand, EventStatus, ListedSegment, RecordingRequest, RecordingResponse, SegmentFile, SegmentHealth,
+    StartsCursor, StoredFragment, VerifyProgress,
 };
 
 use super::paging::all_pages;
@@ -208,6 +208,21 @@ impl Archive {
         let segments = by_start.into_values().take_while(|(it, _)| next.is_none_or(|next| it.start_micros < next));
         list.found = SegmentList { segments: segments.collect(), next };
         Ok(list)
+    }
+
+    /// Checks a segment on every node that has it. Returns each node's label and result.
+    pub async fn verify(
+        &self,
+        scope: ArchiveScope,
+        path: &PathName,
+        start_micros: i64,
+    ) -> Result<Gathered<Vec<(String, SegmentHealth)>>, ArchiveError> {
+        let merge = |all: &mut Vec<_>, node, response| {
+            if let RecordingResponse::Verify(VerifyProgress::Done(health)) = response {
+                all.push((self.label(node), health));
+            }
+        };
+        self.gather(scope, RecordingRequest::Verify((path.clone(), start_micros, 0)), merge).await
     }
 
     /// Deletes a segment on every node that has it, unless it is protected there.

@@ -18,7 +18,7 @@ use crate::base::limits::{RECORDING_PAGE_SEGMENTS_MAX, RECORDING_PAGE_STARTS_MAX
 use crate::config::Config;
 
 /// A page ends after this time, well within the requester's timeout.
-const PAGE_TIME: Duration = Duration::from_secs(1);
+pub(super) const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// A segment may exceed `recordSegmentDuration` by a group of frames, and its successor may need its last audio.
 const SEGMENT_MARGIN_MICROS: i64 = 30_000_000;

@@ -16,6 +16,7 @@
 //! | `events`, `protection` | Clips on request, with their pre-roll; marks that keep segments from being deleted |
 //! | `index`, `search` | Find segments by their names, for one template and for the configuration |
 //! | `segment_file` | Reads one segment |
+//! | `verify` | Checks one segment |
 //! | `store`, `lists` | Serve requests for this node's files |
 //! | `archive` | Queries any node, for the API and for playback |
 //! | `paging`, `read_ahead` | Fetch long lists in pages; pipeline downloads |
@@ -40,6 +41,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod transport_file;
+mod verify;
 mod writer;
 mod zone;
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -14,15 +15,17 @@ use weft_proto::id::PathName;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{
     BLOCK_BYTES, EventCommand, EventStatus, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor,
+    VerifyProgress,
 };
 
 use super::cleaner::remove_segment;
 use super::index::SegmentSelection;
-use super::lists::{self, PageBounds};
+use super::lists::{self, PAGE_TIME, PageBounds};
 use super::protection::is_protected;
 use super::recorders::Recorders;
-use super::search;
+use super::search::{self, FoundSegment};
 use super::segment_file::SegmentReader;
+use super::verify;
 use crate::base::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 use crate::config::Config;
 
@@ -109,6 +112,12 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
             let bounds = PageBounds::of_segments(usize::MAX);
             Response::Protect(lists::protect(config, &path, (&interval, cursor), is_protected, bounds)?)
         }
+        Request::Verify((path, start_micros, offset)) => {
+            let found = starting_at(config, &path, start_micros)?.zip(config.path(&path));
+            Response::Verify(found.map_or(VerifyProgress::NotFound, |(segment, (_, path))| {
+                verify::check(&segment.file, path.record.options.format, offset, Instant::now() + PAGE_TIME)
+            }))
+        }
         Request::Event(_) => return Err(io::Error::new(ErrorKind::InvalidInput, "not a request about files")),
         Request::Summaries((path, interval)) => {
             Response::Summaries(lists::summaries(config, &path, &interval, None, PageBounds::NONE)?.0)
@@ -134,9 +143,13 @@ fn block(config: &Config, file: &SegmentFile, offset: u64) -> io::Result<(Vec<u8
     Ok((reader.read(&(offset.min(length)..offset.saturating_add(BLOCK_BYTES).min(length)))?, length))
 }
 
-fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<RecordingResponse> {
+fn starting_at(config: &Config, path: &PathName, start_micros: i64) -> io::Result<Option<FoundSegment>> {
     let selection = SegmentSelection::all(start_micros..start_micros.saturating_add(1));
-    let found = search::page(config, path, &selection)?.segments.into_iter().next();
+    Ok(search::page(config, path, &selection)?.segments.into_iter().next())
+}
+
+fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<RecordingResponse> {
+    let found = starting_at(config, path, start_micros)?;
     let Some((found, template)) = found.zip(search::template_of(config, path)) else {
         return Ok(RecordingResponse::Deleted(false));
     };

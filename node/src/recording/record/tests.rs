@@ -18,6 +18,7 @@ use crate::base::clock::from_unix_micros;
 use crate::serve::session::testing::{TestNode, cam};
 
 mod retention;
+mod verification;
 
 const START: i64 = 1_800_000_000_000_000;
 

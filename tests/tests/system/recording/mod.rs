@@ -1,5 +1,6 @@
 //! Recording, its hooks and its API, and playback.
 
+mod commands;
 mod dates;
 mod disk_reserves;
 mod events;

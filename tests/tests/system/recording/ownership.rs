@@ -63,6 +63,9 @@ fn the_owner_records_and_any_node_serves() {
     assert_eq!(segments(&recording), total);
     assert_eq!(cluster.nodes[0].ask("/v3/recordings/list")["items"], json!([recording]));
     assert_eq!(segments(&cluster.nodes[1].ask("/v3/recordings/get/cam?local=1")), counts[1]);
+    let first = recording["segments"][0]["start"].as_str().unwrap();
+    let verified = cluster.nodes[2].ask(&format!("/v3/recordings/verify/cam?start={first}"));
+    assert_eq!(verified["items"], json!([{"node": "a", "state": "intact", "error": null}]));
     let delete = |cluster: &Cluster, index: usize| {
         let start = recording["segments"][index]["start"].as_str().unwrap();
         let target = format!("/v3/recordings/deletesegment?path=cam&start={start}");

@@ -1,0 +1,131 @@
+//! `weft recordings export`: downloads an interval from the playback server as plain MP4.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::PathBuf;
+
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_LENGTH;
+use clap::Args;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use url::Url;
+use weft_proto::id::PathName;
+
+use super::{IntervalArgs, path_name, size};
+use crate::base::text::sanitize;
+use crate::cli::client::{ApiClient, ApiClientError};
+use crate::cli::config::count;
+use crate::cli::progress::ProgressBar;
+use crate::cli::{complain, local_node, say};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ExportArgs {
+    /// The path
+    #[arg(value_parser = path_name)]
+    path: PathName,
+    /// The MP4 file to write
+    #[arg(value_name = "FILE")]
+    output: PathBuf,
+    #[command(flatten)]
+    interval: IntervalArgs,
+    /// The playback server of any node [default: that of the node at --api]
+    #[arg(long, value_name = "URL", env = "WEFT_PLAYBACK")]
+    playback: Option<Url>,
+    /// Replace the file if it exists
+    #[arg(long)]
+    force: bool,
+}
+
+/// An item of the playback server's `/list`.
+#[derive(Deserialize)]
+struct RecordedSpan {
+    start: String,
+    duration: f64,
+}
+
+pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientError> {
+    let ExportArgs { path, output, .. } = args;
+    if !args.force && output.exists() {
+        return Err(ApiClientError::Wrong(format!("{} exists: add --force to replace it", output.display())));
+    }
+    let server = args.playback.clone().map_or_else(|| playback_server(api), Ok)?;
+    let mut listed = Vec::new();
+    let headers = api.download(&server, &format!("/list?path={path}&{}", args.interval.query()), |_, bytes| {
+        listed.extend_from_slice(bytes);
+        Ok(())
+    })?;
+    let spans: Vec<RecordedSpan> =
+        serde_json::from_slice(&listed).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
+    let (RecordedSpan { start, duration }, rest) =
+        spans.split_first().ok_or_else(|| ApiClientError::Wrong("no recording segments found".into()))?;
+    let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4");
+    let bytes = save(api, &server, &target, args)?;
+
+    if api.json {
+        let (file, next) = (output.display().to_string(), rest.first().map(|span| &span.start));
+        say(&json!({"file": file, "bytes": bytes, "start": start, "duration": duration, "next": next}).to_string());
+    } else {
+        say(&sanitize(&format!("Wrote {}: {duration:.1} s from {start}, {}.", output.display(), size(bytes))));
+    }
+    if let Some(next) = rest.first() {
+        let gaps = count(rest.len(), "gap");
+        complain(&sanitize(&format!(
+            "The interval has {gaps}, and the file ends at the first. Continue with --start {}",
+            next.start
+        )));
+    }
+    if let Some(nodes) = headers.get("weft-missing-nodes").and_then(|nodes| nodes.to_str().ok()) {
+        complain(&format!("no answer from: {nodes}"));
+    }
+    Ok(())
+}
+
+/// Downloads into a temporary file beside the output, so that a failure leaves no truncated MP4. Returns its length.
+fn save(api: &ApiClient, server: &Url, target: &str, args: &ExportArgs) -> Result<u64, ApiClientError> {
+    let mut partial = args.output.clone().into_os_string();
+    partial.push(format!(".{}.part", std::process::id()));
+    let unwritable = |error| ApiClientError::Refused(format!("cannot write {}: {error}", args.output.display()));
+    let mut file = File::create_new(&partial).map_err(unwritable)?;
+    let (mut bar, mut written) = (None, 0);
+    let downloaded = api.download(server, target, |headers, bytes| {
+        file.write_all(bytes).map_err(unwritable)?;
+        written += bytes.len() as u64;
+        let bar = bar.get_or_insert_with(|| ProgressBar::new("Exporting", content_length(headers).unwrap_or(0), size));
+        bar.advance(bytes.len() as u64);
+        Ok(())
+    });
+    let synced = downloaded.and_then(|_| file.sync_all().map_err(unwritable));
+    drop(file);
+    let saved = synced.and_then(|()| fs::rename(&partial, &args.output).map_err(unwritable));
+    if saved.is_err() {
+        // The first error is the one to report.
+        let _ = fs::remove_file(&partial);
+    }
+    saved.map(|()| written)
+}
+
+fn content_length(headers: &HeaderMap) -> Option<u64> {
+    headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+}
+
+/// Finds the playback server of the node at `--api`.
+fn playback_server(api: &ApiClient) -> Result<Url, ApiClientError> {
+    let (config, mut url): (Value, _) = (api.get("/v3/config/global/get")?, api.url()?);
+    let refuse = |why: &str| ApiClientError::Refused(format!("{why}, or name a playback server with --playback"));
+    if config["playback"] != true {
+        return Err(refuse("playback is off on this node: set `playback: yes`"));
+    }
+    let is_encrypted = config["playbackEncryption"] == true;
+    if url.scheme() == "https" && !is_encrypted && local_node::address(&url).is_none() {
+        return Err(refuse(
+            "this node's playback server would get your credentials unencrypted: set `playbackEncryption: yes`",
+        ));
+    }
+    let port = config["playbackAddress"].as_str().and_then(|address| address.rsplit(':').next()?.parse::<u16>().ok());
+    let port = port.filter(|port| *port > 0).ok_or_else(|| refuse("`playbackAddress` has no fixed port: set one"))?;
+    // Neither can fail for an HTTP URL.
+    let _ = (url.set_scheme(if is_encrypted { "https" } else { "http" }), url.set_port(Some(port)));
+    url.set_path("");
+    Ok(url)
+}

@@ -1,0 +1,73 @@
+//! `weft recordings verify`. The nodes read their own files, so no media crosses the network.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{DISK_TIMEOUT, RecordingSelection, SegmentRows, list, path_name, require_all, size};
+use crate::cli::client::{ApiClient, ApiClientError};
+use crate::cli::config::count;
+use crate::cli::progress::ProgressBar;
+use crate::cli::say;
+use crate::cli::table::{table, text};
+
+/// The API's answer about one segment.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SegmentVerdicts {
+    items: Vec<Value>,
+    missing_nodes: BTreeSet<String>,
+}
+
+pub(super) fn run(selection: &RecordingSelection, api: &ApiClient) -> Result<(), ApiClientError> {
+    let (paths, mut missing) = match &selection.path {
+        Some(path) => (vec![path.clone()], BTreeSet::new()),
+        None => {
+            let list = list::paths(api, selection.interval)?;
+            let names: Result<_, _> = list.items.iter().map(|path| path_name(&text(&path["name"]))).collect();
+            (names.map_err(ApiClientError::BadAnswer)?, list.missing_nodes)
+        }
+    };
+    let mut segments = Vec::new();
+    for path in &paths {
+        let rows = SegmentRows::fetch(api, path, selection.interval)?;
+        segments.extend(rows.items.into_iter().map(|segment| (path, segment)));
+        missing.extend(rows.missing_nodes);
+    }
+    let mut bar = ProgressBar::new("Verifying", segments.iter().map(|(_, segment)| segment.bytes).sum(), size);
+    let (mut intact, mut unfinished, mut damaged) = (0, 0, Vec::new());
+    for (path, segment) in &segments {
+        let route = format!("/v3/recordings/verify/{path}?start={}", segment.start);
+        let SegmentVerdicts { items, missing_nodes } = api.get_within(&route, DISK_TIMEOUT)?;
+        missing.extend(missing_nodes);
+        let has = |state: &str| items.iter().any(|item| item["state"] == state);
+        match items.iter().find(|item| item["state"] == "damaged") {
+            Some(it) => {
+                damaged.push(
+                    json!({"path": path.as_str(), "start": segment.start, "node": it["node"], "error": it["error"]}),
+                );
+            }
+            None if has("unfinished") => unfinished += 1,
+            // A segment that no node has was deleted meanwhile.
+            None => intact += usize::from(has("intact")),
+        }
+        bar.advance(segment.bytes);
+    }
+    drop(bar);
+    if api.json {
+        say(&json!({"intact": intact, "unfinished": unfinished, "damaged": damaged}).to_string());
+    } else {
+        if !damaged.is_empty() {
+            let row = |it: &Value| ["path", "start", "node", "error"].map(|field| text(&it[field])).to_vec();
+            say(&table(&["PATH", "START", "NODE", "DAMAGE"], damaged.iter().map(row)));
+        }
+        let total = count(intact + unfinished + damaged.len(), "segment");
+        say(&format!("Verified {total}: {intact} intact, {unfinished} unfinished, {} damaged.", damaged.len()));
+    }
+    require_all(&missing)?;
+    if damaged.is_empty() {
+        return Ok(());
+    }
+    Err(ApiClientError::Refused("Damaged segments play only up to the damage: restore or delete them.".into()))
+}
