@@ -334,6 +334,8 @@ hlsDirectory: ''
 hlsMuxerCloseAfter: 60s
 # Secret with which a CDN authenticates.
 hlsCDNSecret: ''
+# With `playback`, also serve recordings on this port, for the page's timeline.
+hlsPlayback: yes
 
 ###############################################
 # WebRTC
@@ -515,6 +517,12 @@ pathDefaults:
   recordSegmentDuration: 1h
   # Delete recordings after this time; 0s is never.
   recordDeleteAfter: 1d
+  # With 2, a second node of the cluster records the stream too.
+  recordCopies: 1
+  # Second storage for finished recordings: `s3://BUCKET/PREFIX`, or a folder. Empty is none.
+  recordUploadPath: ''
+  # Delete recordings from the second storage after this time; 0s is never.
+  recordUploadDeleteAfter: 0s
   # With `record: no`, how much is kept in memory for the start of an event's clip.
   recordPreRoll: 0s
   # With `record: no`, apply `recordDeleteAfter` even if it is `1d`, its default.

@@ -227,6 +227,24 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingStopped", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftRecordingStopped", job="weft"}', value: 1}]
+  - name: WeftRecordingCopyMissing
+    interval: 1m
+    input_series:
+      - {series: 'weft_record_copies_missing{job="weft", instance="bad"}', values: '0x10 1x9'}
+      - {series: 'weft_record_copies_missing{job="weft-2", instance="good"}', values: '0x18 1x1'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingCopyMissing", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftRecordingCopyMissing", job="weft"}', value: 1}]
+  - name: WeftUploadsFail
+    interval: 1m
+    input_series:
+      - {series: 'weft_record_upload_errors_total{job="weft", instance="bad"}', values: '0+4x20'}
+      - {series: 'weft_record_upload_errors_total{job="weft-2", instance="good"}', values: '0x17 3x2'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftUploadsFail", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftUploadsFail", job="weft"}', value: 1}]
   - name: WeftDataDiskFull
     interval: 1m
     input_series:

@@ -189,6 +189,22 @@ groups:
           summary: "{{ $labels.instance }} has stopped recording for lack of disk space"
           description: "Free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`. Recording resumes by itself."
 
+      - alert: WeftRecordingCopyMissing
+        expr: weft_record_copies_missing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} finds no node for the copy of a recording"
+          description: "Another core node must be up, not draining, and able to write its recordings."
+
+      - alert: WeftUploadsFail
+        expr: increase(weft_record_upload_errors_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot upload recordings"
+          description: "The node's log names the cause. The files stay on its disk, and are uploaded when the storage is back."
+
       - alert: WeftDataDiskFull
         expr: weft_data_free_bytes < 8000000
         for: 1m

@@ -139,6 +139,14 @@ pub fn number(arrival: &Arrival) -> (u8, u32) {
     number_in(&arrival.bytes).expect("a frame of ours")
 }
 
+/// Returns the publisher ids and numbers of the frames in an MP4 file, in their order.
+pub fn numbers_in_file(content: &[u8]) -> Vec<(u8, u32)> {
+    let is_frame = |nal: &&[u8]| {
+        matches!(nal, [0x65, 0x88, 0x84, ..] | [0x41, 0x9a, 0x84, ..]) && nal[9..].iter().all(|byte| *byte == 0x55)
+    };
+    content.windows(32).filter(is_frame).filter_map(number_in).collect()
+}
+
 /// Like [`number`], for a slice NAL unit.
 pub(crate) fn number_in(nal: &[u8]) -> Option<(u8, u32)> {
     let bytes = nal.get(3..9)?;

@@ -83,6 +83,11 @@ pub fn haproxy() -> PathBuf {
     named("WEFT_HAPROXY", "haproxy", "apt-get install haproxy")
 }
 
+/// An S3-compatible server.
+pub fn minio() -> PathBuf {
+    named("WEFT_MINIO", "minio", "install micromamba and use tests/run, or conda-forge's minio-server")
+}
+
 /// libsrt's relay between SRT, UDP and files.
 pub fn srt_live_transmit() -> PathBuf {
     named("WEFT_SRT_LIVE_TRANSMIT", "srt-live-transmit", "apt-get install srt-tools")

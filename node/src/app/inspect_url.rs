@@ -16,7 +16,7 @@ use crate::config::{Config, PathSource};
 use crate::hooks::Hooks;
 use crate::media::convert::Conversions;
 use crate::media::inspect::{self, StreamReport};
-use crate::serve::http::HealthProbes;
+use crate::serve::http::{HealthProbes, PlaybackLink};
 use crate::serve::pull::{PullContext, SourceRegistry};
 use crate::serve::session::Services;
 use crate::serve::session::capacity::NodeCapacity;
@@ -69,6 +69,7 @@ fn services(config: &Config) -> Arc<Services> {
         admission: Arc::default(),
         faults: None,
         probes: HealthProbes::default(),
+        playback: PlaybackLink::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

@@ -29,10 +29,10 @@ use crate::io::telemetry::logs::LogLevels;
 use crate::io::telemetry::traces::Traces;
 use crate::io::worker::WorkerPool;
 use crate::media::convert::Conversions;
-use crate::recording::playback::{PlaybackHandler, PlaybackServer};
+use crate::recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
 use crate::recording::record::{Archive, Recorders};
 use crate::serve::forward::{ForwardRegistry, Forwarder};
-use crate::serve::http::HealthProbes;
+use crate::serve::http::{HealthProbes, PlaybackLink};
 use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, Sockets};
 use crate::serve::session::capacity::NodeCapacity;
@@ -91,6 +91,7 @@ impl Node {
         let recordings = Archive::start(policy.config.clone(), recorders.clone(), &fabric, &cluster);
         let playback = PlaybackHandler::new(services.clone(), recordings.clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
+        services.playback.connect(PageServer::of(&playback));
         actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));
         let servers = PROTOCOLS
             .iter()
@@ -229,6 +230,7 @@ fn start_services(
         admission,
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
+        playback: PlaybackLink::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

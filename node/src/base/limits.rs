@@ -224,6 +224,15 @@ pub const RECORDING_PRE_ROLL_BYTES_MAX: usize = 64 << 20;
 /// The longest time that an event reaches back or ahead.
 pub const RECORDING_EVENT_MAX: Duration = Duration::from_secs(86_400);
 
+/// Publishers of one path whose copies a node records at a time. Further ones are refused.
+pub const RECORDING_COPIES_PER_PATH_MAX: usize = 8;
+
+/// Segments that a node uploads at a time. Each holds up to three parts of 8 MB.
+pub const RECORDING_UPLOADS_MAX: usize = 4;
+
+/// Size of a stored segment's outline: about a day in parts of 1 s. Without one, playback scans the object.
+pub const RECORDING_OUTLINE_BYTES_MAX: usize = 64 << 20;
+
 /// Paths with a running event. Further events are refused.
 pub const RECORDING_EVENTS_MAX: usize = 100_000;
 

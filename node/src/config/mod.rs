@@ -61,6 +61,7 @@ mod stored_keys;
 #[cfg(test)]
 mod tests;
 mod tree;
+pub mod upload;
 pub mod value;
 pub mod webhooks;
 

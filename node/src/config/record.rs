@@ -12,6 +12,7 @@ use super::layers::Layers;
 use super::model::Config;
 use super::rules::report;
 use super::section::Violation;
+use super::upload::UploadTarget;
 use super::value::Budget;
 use crate::base::sys::ReadAccess;
 
@@ -30,6 +31,12 @@ pub struct RecordConfig {
     pub delete_after: Option<Duration>,
     /// The `recordDeleteAfter` that has no effect until `recordDeleteWhenOff` is set.
     pub ignored_delete_after: Option<Duration>,
+    /// `recordCopies: 2`.
+    pub has_copy: bool,
+    /// `recordUploadPath`, or the reason why the configuration is refused.
+    upload: Result<Option<UploadTarget>, &'static str>,
+    /// `recordUploadDeleteAfter`; `None` is never.
+    pub upload_delete_after: Option<Duration>,
     /// `recordPreRoll`.
     pub pre_roll: Duration,
     /// `recordDeleteThroughLinks`.
@@ -81,6 +88,9 @@ impl RecordConfig {
             },
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
             ignored_delete_after: Some(after).filter(|_| !deletes),
+            has_copy: keys.int("recordCopies") > 1,
+            upload: UploadTarget::parse(&keys.text("recordUploadPath")),
+            upload_delete_after: Some(keys.duration("recordUploadDeleteAfter")).filter(|after| !after.is_zero()),
             pre_roll: keys.duration("recordPreRoll"),
             deletes_through_links: keys.bool("recordDeleteThroughLinks"),
             min_free,
@@ -97,6 +107,11 @@ impl RecordConfig {
         }
     }
 
+    /// The second storage, if the path has one.
+    pub fn upload(&self) -> Option<&UploadTarget> {
+        self.upload.as_ref().ok()?.as_ref()
+    }
+
     /// Whether a publisher needs a recorder: to write files, or to hold the pre-roll.
     pub const fn needs_recorder(&self, has_event: bool) -> bool {
         self.template.is_ok() && (self.enabled || has_event || !self.pre_roll.is_zero())
@@ -108,7 +123,8 @@ impl RecordConfig {
             let message = format!("`recordPath` cannot be used, so nothing is recorded there: {error}");
             Violation::warning(&["recordPath"], message)
         });
-        let brief = self.delete_after.filter(|after| *after < self.options.segment_duration).map(|_| {
+        let is_brief = |after: &Duration| *after < self.options.segment_duration && self.upload().is_none();
+        let brief = self.delete_after.filter(is_brief).map(|_| {
             let message = "`recordDeleteAfter` is shorter than `recordSegmentDuration`, so each segment is deleted soon \
                            after it is complete: raise the first, or lower the second";
             Violation::warning(&["recordDeleteAfter", "recordSegmentDuration"], message)
@@ -119,7 +135,11 @@ impl RecordConfig {
                 "`recordMinFree` expects `auto`, a size like `5G` or a share like `10%`",
             )
         });
-        unusable.into_iter().chain(brief).chain(invalid)
+        let upload =
+            self.upload.as_ref().err().map(|why| {
+                Violation::error(&["recordUploadPath"], format!("`recordUploadPath` cannot be used: {why}"))
+            });
+        unusable.into_iter().chain(brief).chain(invalid).chain(upload)
     }
 }
 
@@ -128,6 +148,10 @@ pub(super) fn check(layers: &mut Layers, config: &Config) {
     let mut seen = BTreeSet::new();
     for (name, path) in config.paths.iter().filter(|(_, path)| seen.insert(Arc::as_ptr(&path.record))) {
         path.record.violations().for_each(|violation| report(layers, Some(name), violation));
+    }
+    if let Some((name, _)) = config.paths.iter().find(|(_, path)| path.record.has_copy && path.on_demand().is_some()) {
+        let message = "on-demand paths are recorded without a copy, whose relay would keep them running";
+        report(layers, Some(name), Violation::warning(&["recordCopies"], message));
     }
 }
 

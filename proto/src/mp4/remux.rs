@@ -32,7 +32,7 @@ fn file_head_of(media_offset: u64, tracks: &[TrackEntry], samples: &[impl AsRef<
     let mut offset = media_offset;
     for run in samples.chunk_by(|a, b| a.as_ref().track == b.as_ref().track) {
         if let Some(chunks) = chunks.get_mut(run[0].as_ref().track) {
-            chunks.push(Chunk { offset, samples: run.len() as u32 });
+            chunks.push(StoredChunk { offset, samples: run.len() as u32 });
         }
         offset += run.iter().map(|sample| u64::from(sample.as_ref().size)).sum::<u64>();
     }
@@ -55,7 +55,7 @@ fn file_head_of(media_offset: u64, tracks: &[TrackEntry], samples: &[impl AsRef<
 
 /// Contiguous samples of one track.
 #[derive(Clone, Copy)]
-struct Chunk {
+struct StoredChunk {
     offset: u64,
     samples: u32,
 }
@@ -78,7 +78,7 @@ fn rows(samples: &[&Sample]) -> impl Iterator<Item = RunRow> {
 }
 
 /// `None` for a track without samples.
-fn tables(track: &TrackEntry, samples: &[&Sample], chunks: &[Chunk]) -> Option<TrackTables> {
+fn tables(track: &TrackEntry, samples: &[&Sample], chunks: &[StoredChunk]) -> Option<TrackTables> {
     let first = samples.first()?.dts;
     let end = samples.iter().map(|sample| sample.pts + i64::from(sample.duration)).max()?;
     // With B-frames, the first frame is shown later than it is decoded. An edit must not begin before it.

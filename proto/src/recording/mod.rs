@@ -8,6 +8,8 @@
 //! | `segmenter` | Cuts units into segments and parts |
 //! | `input`, `segment` | Prepare a track for the segmenter; mux one file |
 //! | `run`, `span` | Group the segments of one recorder; join the runs of all recorders |
+//! | `copies` | Compares the segments that two nodes recorded of one publisher |
+//! | `stored` | Names and describes segments in the second storage |
 //! | `clip` | Selects the samples of an interval |
 //! | `chunk`, `playlist` | Cut files into the chunks of an HLS playlist; list those of an interval |
 //! | `byte_range` | Parses the `Range` header of a download |
@@ -15,6 +17,7 @@
 mod byte_range;
 mod chunk;
 mod clip;
+mod copies;
 mod dates;
 mod input;
 mod playlist;
@@ -22,6 +25,7 @@ mod run;
 mod segment;
 mod segmenter;
 mod span;
+mod stored;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -30,12 +34,14 @@ mod windows_names;
 pub use byte_range::RequestedRange;
 pub use chunk::{Chunk, ChunkIndex};
 pub use clip::{Clip, ClipSample, FileRange, file_ranges};
+pub use copies::{Coverage, PublisherId, copy_name, drop_redundant_copies, is_copy, stream_id};
 pub use dates::{Arrival, DateQueue};
 pub use playlist::RecordedPlaylist;
 pub use run::{Run, SegmentSummary, runs};
 pub use segment::RecordingFormat;
 pub use segmenter::{RecordingEvent, RecordingOptions, RecordingSegmenter};
 pub use span::{GapPolicy, PlacedSegment, Span, spans};
+pub use stored::StoredSegment;
 pub use template::{FileTemplate, NamedSegment, SearchRoot, TemplateError};
 pub use windows_names::windows_name;
 

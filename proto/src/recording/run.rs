@@ -6,6 +6,7 @@ use core::ops::Range;
 use bincode::{Decode, Encode};
 
 use super::TRACK_LAG_MICROS_MAX;
+use super::copies::POSITION_SLACK_MICROS;
 use crate::mp4::SegmentLink;
 
 /// The metadata that playback needs before it reads a segment's samples.
@@ -34,6 +35,8 @@ pub struct Run<'a, T> {
     pub start_micros: i64,
     /// The end, in Unix time.
     pub end_micros: i64,
+    /// Whether it continues the previous run of its span by path time, with no frame missing.
+    pub(super) is_seamless: bool,
 }
 
 /// Unlinked segments continue each other if the gap or overlap is at most this.
@@ -41,6 +44,9 @@ const MEET_MICROS: u64 = 1_000_000;
 
 /// Linked segments continue each other unless the date jumps by more than this between them. Drift stays below it.
 const LINKED_MEET_MICROS: u64 = 5_000_000;
+
+/// Recorders of one publisher whose dates differ by more than this are joined by date, like any others.
+const SKEW_MICROS_MAX: u64 = 10_000_000;
 
 impl SegmentSummary {
     /// The order that [`runs`] expects. It keeps the segments of a run together even if the dates of two runs overlap.
@@ -82,7 +88,20 @@ impl<'a, T: AsRef<SegmentSummary>> Run<'a, T> {
         self.segments[self.segments.len() - 1].as_ref()
     }
 
-    /// Drops everything from this time on, which must be after its start.
+    /// If `next` is another recorder's run of the same publisher and no frame is missing between the two, returns its
+    /// start in the dates of this run.
+    pub(super) fn seam_with(&self, next: &Self) -> Option<i64> {
+        let (last, first) = (self.last(), next.first());
+        let (own, other) = last.link.zip(first.link)?;
+        let start_micros = last.start_micros.saturating_add(first.micros_after(last));
+        let is_same_footage = own.stream != other.stream
+            && last.publisher() == first.publisher()
+            && start_micros.abs_diff(next.start_micros) <= SKEW_MICROS_MAX;
+        let meets = start_micros <= self.end_micros.saturating_add(POSITION_SLACK_MICROS);
+        (is_same_footage && meets).then_some(start_micros.max(self.start_micros))
+    }
+
+    /// Drops everything from this time on, which must not be before its start.
     pub(super) fn truncate(&mut self, end_micros: i64) {
         self.end_micros = self.end_micros.min(end_micros);
         let last = self.segments.iter().rposition(|segment| segment.as_ref().start_micros < self.end_micros);
@@ -105,7 +124,7 @@ pub fn runs<'a, T: AsRef<SegmentSummary>>(
         let end_micros = segments.last()?.as_ref().end_micros().min(interval.end);
         let lead_in_from = start_micros.saturating_sub(TRACK_LAG_MICROS_MAX);
         let lead_in = &run[run[..first].partition_point(|it| it.as_ref().end_micros() <= lead_in_from)..first];
-        (start_micros < end_micros).then_some(Run { lead_in, segments, start_micros, end_micros })
+        (start_micros < end_micros).then_some(Run { lead_in, segments, start_micros, end_micros, is_seamless: false })
     };
     let continues = |previous: &T, next: &T| {
         next.as_ref().continues(previous.as_ref()) && can_join(previous.as_ref(), next.as_ref())

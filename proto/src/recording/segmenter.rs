@@ -57,6 +57,7 @@ pub enum RecordingEvent {
 pub struct RecordingSegmenter {
     options: RecordingOptions,
     stream: [u8; 16],
+    is_aligned: bool,
     next_number: u64,
     tracks: Option<Tracks>,
     inputs: Vec<TrackInput>,
@@ -96,6 +97,7 @@ impl RecordingSegmenter {
         Self {
             options,
             stream,
+            is_aligned: false,
             next_number: 0,
             tracks: None,
             inputs: Vec::new(),
@@ -107,6 +109,13 @@ impl RecordingSegmenter {
             is_cut_requested: false,
             dropped: 0,
         }
+    }
+
+    /// Cuts after each multiple of the segment duration in path time, so that recorders that began at different times
+    /// cut at the same frames.
+    #[must_use]
+    pub fn aligned(self) -> Self {
+        Self { is_aligned: true, ..self }
     }
 
     /// Consumes the next unit with its current tracks. `zero` is the wall clock at timestamp zero.
@@ -242,7 +251,9 @@ impl RecordingSegmenter {
         let Some(open) = &self.open else { return false };
         let (elapsed, wanted) = (micros - open.start_micros, as_micros(self.options.segment_duration));
         let is_outdated = || !open.tracks.iter().eq(self.inputs.iter().map(|input| &input.described));
-        let is_due = is_entry_point && elapsed > 0 && (elapsed >= wanted || self.needs_keyframe(zero) || is_outdated());
+        let slot = |micros: i64| micros.div_euclid(wanted.max(1));
+        let is_long = if self.is_aligned { slot(micros) > slot(open.start_micros) } else { elapsed >= wanted };
+        let is_due = is_entry_point && elapsed > 0 && (is_long || self.needs_keyframe(zero) || is_outdated());
         is_due || elapsed >= wanted.saturating_mul(2).saturating_add(OVERDUE_MICROS)
     }
 

@@ -1,6 +1,7 @@
 //! Spans: the runs of all recorders of a path, joined into stretches that play as one file.
 //!
-//! Where two runs overlap, the later one takes over at its start, because it begins with a keyframe.
+//! Where two runs overlap, the later one takes over at its start, because it begins with a keyframe. Runs of the
+//! same publisher are joined by path time, and all others by date.
 
 use core::ops::Range;
 
@@ -45,7 +46,8 @@ impl<T: AsRef<SegmentSummary>> Span<'_, T> {
 
     /// The intervals inside it that have no footage.
     pub fn gaps(&self) -> impl Iterator<Item = Range<i64>> {
-        self.runs.windows(2).map(|pair| pair[0].end_micros..pair[1].start_micros).filter(|gap| !gap.is_empty())
+        let seams = self.runs.windows(2).filter(|pair| !pair[1].is_seamless);
+        seams.map(|pair| pair[0].end_micros..pair[1].start_micros).filter(|gap| !gap.is_empty())
     }
 
     /// The segment that contains its start.
@@ -58,7 +60,7 @@ impl<T: AsRef<SegmentSummary>> Span<'_, T> {
     where
         T: Clone,
     {
-        let (mut placed, mut position) = (Vec::new(), 0i64);
+        let (mut placed, mut position) = (Vec::<PlacedSegment<T>>::new(), 0i64);
         let mut previous_end = self.runs[0].start_micros;
         for run in &self.runs {
             if self.policy == GapPolicy::Stop {
@@ -66,7 +68,10 @@ impl<T: AsRef<SegmentSummary>> Span<'_, T> {
             }
             // Dates drift, so they only position the segments that contain the run's start and end.
             let (first, last) = (run.first(), run.last());
-            let shift = position.saturating_add(first.start_micros.saturating_sub(run.start_micros));
+            let shift = match placed.last().filter(|_| run.is_seamless) {
+                Some(before) => before.shift_micros.saturating_add(first.micros_after(before.segment.as_ref())),
+                None => position.saturating_add(first.start_micros.saturating_sub(run.start_micros)),
+            };
             let shift_of = |summary: &SegmentSummary| shift.saturating_add(summary.micros_after(first));
             placed.extend(run.lead_in.iter().chain(run.segments).enumerate().map(|(index, segment)| PlacedSegment {
                 segment: segment.clone(),
@@ -89,7 +94,7 @@ pub fn spans<'a, T: AsRef<SegmentSummary>>(
     can_join: impl Fn(&SegmentSummary, &SegmentSummary) -> bool,
 ) -> Vec<Span<'a, T>> {
     let mut spans: Vec<Span<'a, T>> = Vec::new();
-    for run in runs(segments, interval, &can_join) {
+    for mut run in runs(segments, interval, &can_join) {
         if let Some(span) = spans.last_mut()
             && let Some(previous) = span.runs.last_mut()
             // A recorder never repeats footage. Its runs are separated by a jump of the date, or by a lost file.
@@ -98,9 +103,11 @@ pub fn spans<'a, T: AsRef<SegmentSummary>>(
             if run.end_micros <= previous.end_micros {
                 continue;
             }
-            previous.truncate(run.start_micros);
-            let is_near = run.start_micros.saturating_sub(previous.end_micros) <= BRIDGED_GAP_MICROS;
+            let seam = previous.seam_with(&run);
+            previous.truncate(seam.unwrap_or(run.start_micros));
+            let is_near = seam.is_some() || run.start_micros.saturating_sub(previous.end_micros) <= BRIDGED_GAP_MICROS;
             if (is_near || policy == GapPolicy::Skip) && can_join(previous.last(), run.first()) {
+                run.is_seamless = seam.is_some();
                 span.runs.push(run);
                 continue;
             }

@@ -7,6 +7,7 @@ use core::fmt::Write as _;
 use core::ops::Range;
 use std::borrow::Cow;
 
+use super::copies::{COPY_MARK, is_copy};
 use super::windows_names::{path_of_windows_name, windows_name, windows_template};
 use crate::id::PathName;
 use crate::time::{CivilTime, WallClock, zone_minutes};
@@ -133,8 +134,8 @@ impl FileTemplate {
         name
     }
 
-    /// Parses a file name. Returns `None` if it does not match the template or `path`. `offset_at` gives the local UTC
-    /// offset in seconds, for names without a zone.
+    /// Parses the name of a segment or of a copy. Returns `None` if it does not match the template or `path`.
+    /// `offset_at` gives the local UTC offset in seconds, for names without a zone.
     pub fn parse(
         &self,
         name: &str,
@@ -142,6 +143,8 @@ impl FileTemplate {
         offset_at: impl Fn(WallClock) -> i64,
     ) -> Option<NamedSegment> {
         let path = path.map(|path| self.spell(path));
+        let original = name.rsplit_once(COPY_MARK).filter(|_| is_copy(name)).map(|(stem, rest)| [stem, rest].concat());
+        let name = original.as_deref().unwrap_or(name);
         let found = capture(&self.tokens, name, Captures { path: path.as_deref(), ..Captures::default() })?;
         let [year, month, day, hour, minute, second, micros, unix] = found.numbers;
         let micros = micros.unwrap_or(0);
@@ -311,7 +314,9 @@ mod tests {
             assert_eq!(template.format(&path, START, offset), name);
             for known in [None, Some(&path)] {
                 let expected = NamedSegment { path: path.clone(), start: START };
-                assert_eq!(template.parse(name, known, |_| offset), Some(expected), "{name}");
+                for name in [name, &super::super::copy_name(name)] {
+                    assert_eq!(template.parse(name, known, |_| offset).as_ref(), Some(&expected), "{name}");
+                }
                 assert!(name.starts_with(&template.root(known).folder), "{name}");
             }
         }

@@ -74,6 +74,22 @@ fn record(options: RecordingOptions, units: &[Unit], tracks_of: impl Fn(&Unit) -
     files_of(events)
 }
 
+#[test]
+fn aligned_recorders_cut_at_the_same_frames() {
+    let starts_from = |skipped_micros: i64| {
+        let (mut segmenter, mut events) = (RecordingSegmenter::new(OPTIONS, [1; 16]).aligned(), Vec::new());
+        let (tracks, units) = (tracks(), units(7, 0));
+        let video = units.iter().filter(|unit| unit.track == TrackId(0));
+        for unit in video.filter(|unit| ClockRate::VIDEO.to_micros(unit.dts) >= skipped_micros) {
+            segmenter.push(unit, &tracks, ZERO, &mut events);
+        }
+        segmenter.finish(&mut events);
+        files_of(events).iter().map(|file| file.start_micros / 1_000_000).collect::<Vec<_>>()
+    };
+    assert_eq!(starts_from(0), [0, 2, 4, 6]);
+    assert_eq!(starts_from(1_000_000), [1, 2, 4, 6]);
+}
+
 fn files_of(events: Vec<RecordingEvent>) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {

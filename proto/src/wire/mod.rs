@@ -23,6 +23,7 @@ pub mod links;
 pub mod load;
 #[cfg(debug_assertions)]
 pub mod next_level;
+pub mod outline;
 pub mod raft;
 pub mod recording;
 pub mod rekey;

@@ -8,8 +8,8 @@ use std::ops::Range;
 use bincode::{Decode, Encode};
 
 use super::messages;
-use crate::id::PathName;
-use crate::recording::SegmentSummary;
+use crate::id::{Epoch, PathName};
+use crate::recording::{PublisherId, SegmentSummary};
 
 /// The size of a [`RecordingRequest::Block`].
 pub const BLOCK_BYTES: u64 = 256 << 10;
@@ -32,9 +32,9 @@ messages! {
         /// Reads exactly this byte range of a segment.
         38 => Bytes((SegmentFile, Range<u64>)),
         /// Like `Starts`, one page from the cursor on.
-        64 => StartsPage((StartsCursor, PathName)),
+        64 => PagedStarts((StartsCursor, PathName)),
         /// Like `Summaries`, one page from the cursor on. The first request has none.
-        65 => SummariesPage((PathName, Range<i64>, Option<i64>)),
+        65 => PagedSummaries((PathName, Range<i64>, Option<i64>)),
         /// Lists about this many of the segments that start in an interval.
         66 => Segments((PathName, Range<i64>, u32)),
         /// Reads [`BLOCK_BYTES`] from this offset, or fewer at the end of the file.
@@ -45,6 +45,8 @@ messages! {
         69 => Protect((PathName, Range<i64>, Option<i64>, bool)),
         /// Checks a stretch of the segment that starts at this time, from this offset on.
         70 => Verify((PathName, i64, u64)),
+        /// Starts or continues recording copies of the sender's publishers, for a few seconds.
+        71 => Copies(Vec<CopyLease>),
     }
 }
 
@@ -65,10 +67,10 @@ messages! {
         53 => Fragments(Vec<StoredFragment>),
         /// Response to `Header` and `Bytes`.
         54 => Bytes(Vec<u8>),
-        /// Response to `StartsPage`, with the next cursor unless the list is complete. Any page may be empty.
-        80 => StartsPage((Vec<(PathName, Vec<i64>)>, Option<StartsCursor>)),
-        /// Response to `SummariesPage`, with the next cursor.
-        81 => SummariesPage((Vec<SegmentSummary>, Option<i64>)),
+        /// Response to `PagedStarts`, with the next cursor unless the list is complete. Any page may be empty.
+        80 => PagedStarts((Vec<(PathName, Vec<ListedStart>)>, Option<StartsCursor>)),
+        /// Response to `PagedSummaries`, with the next cursor.
+        81 => PagedSummaries((Vec<SegmentSummary>, Option<i64>)),
         /// Response to `Segments`, with the start from which the list continues.
         82 => Segments((Vec<ListedSegment>, Option<i64>)),
         /// Response to `Block`, with the length of the file.
@@ -81,11 +83,13 @@ messages! {
         86 => Undeletable(()),
         /// Response to `Verify`.
         87 => Verify(VerifyProgress),
+        /// Response to `Copies`: the paths that the node cannot record now.
+        88 => Copies(Vec<PathName>),
     }
 }
 
 impl RecordingRequest {
-    /// Whether the request changes anything on the receiver.
+    /// Whether the request changes or deletes recordings beyond what the configuration asks for.
     pub const fn is_change(&self) -> bool {
         matches!(self, Self::Delete(_) | Self::Event(_) | Self::Protect(_))
     }
@@ -93,11 +97,11 @@ impl RecordingRequest {
     /// Returns the request for the page after `response`, or `None` if the answer is complete.
     pub fn next_page(&self, response: &RecordingResponse) -> Option<Self> {
         match (self, response) {
-            (Self::StartsPage((_, last)), RecordingResponse::StartsPage((_, Some(next)))) => {
-                Some(Self::StartsPage((next.clone(), last.clone())))
+            (Self::PagedStarts((_, last)), RecordingResponse::PagedStarts((_, Some(next)))) => {
+                Some(Self::PagedStarts((next.clone(), last.clone())))
             }
-            (Self::SummariesPage((path, interval, _)), RecordingResponse::SummariesPage((_, Some(next)))) => {
-                Some(Self::SummariesPage((path.clone(), interval.clone(), Some(*next))))
+            (Self::PagedSummaries((path, interval, _)), RecordingResponse::PagedSummaries((_, Some(next)))) => {
+                Some(Self::PagedSummaries((path.clone(), interval.clone(), Some(*next))))
             }
             (Self::Protect((path, interval, _, is_protected)), RecordingResponse::Protect((_, Some(next)))) => {
                 Some(Self::Protect((path.clone(), interval.clone(), Some(*next), *is_protected)))
@@ -118,8 +122,8 @@ impl RecordingRequest {
     /// Returns the request that asks an older node for all pages of this one at once.
     pub fn without_pages(&self) -> Option<Self> {
         match self {
-            Self::StartsPage((first, last)) => Some(Self::Starts((first.path.clone(), last.clone()))),
-            Self::SummariesPage((path, interval, _)) => Some(Self::Summaries((path.clone(), interval.clone()))),
+            Self::PagedStarts((first, last)) => Some(Self::Starts((first.path.clone(), last.clone()))),
+            Self::PagedSummaries((path, interval, _)) => Some(Self::Summaries((path.clone(), interval.clone()))),
             _ => None,
         }
     }
@@ -141,6 +145,28 @@ impl StartsCursor {
     }
 }
 
+/// The start of a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ListedStart {
+    /// As in the response to `Starts`.
+    pub micros: i64,
+    /// Whether the segment is a copy.
+    pub is_copy: bool,
+}
+
+/// A publisher of which the receiver is to record a copy.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CopyLease {
+    /// Its path.
+    pub path: PathName,
+    /// The epoch of its units.
+    pub epoch: Epoch,
+    /// Its generation on the owner.
+    pub publication: u32,
+    /// The id that its recorders share.
+    pub publisher: PublisherId,
+}
+
 /// A segment as the API lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ListedSegment {
@@ -152,6 +178,8 @@ pub struct ListedSegment {
     pub bytes: u64,
     /// Whether it is protected from deletion.
     pub is_protected: bool,
+    /// Whether it is a copy.
+    pub is_copy: bool,
 }
 
 /// The result of checking a stretch of a segment.
@@ -266,15 +294,19 @@ mod tests {
         let path = PathName::new("cam").unwrap();
         let cursor = StartsCursor { path: path.clone(), from_micros: 1 };
         let requests = [
-            RecordingRequest::StartsPage((cursor.clone(), path.clone())),
-            RecordingRequest::SummariesPage((path.clone(), 1..2, Some(3))),
+            RecordingRequest::PagedStarts((cursor.clone(), path.clone())),
+            RecordingRequest::PagedSummaries((path.clone(), 1..2, Some(3))),
             RecordingRequest::Segments((path.clone(), 1..2, 3)),
             RecordingRequest::Block((SegmentFile { path: path.clone(), name: "r/cam/1.mp4".into() }, 3)),
         ];
-        let segment = ListedSegment { start_micros: 1, duration_micros: Some(2), bytes: 3, is_protected: true };
+        let segment =
+            ListedSegment { start_micros: 1, duration_micros: Some(2), bytes: 3, is_protected: true, is_copy: false };
         let responses = [
-            RecordingResponse::StartsPage((vec![(path, vec![1])], Some(cursor))),
-            RecordingResponse::SummariesPage((Vec::new(), Some(4))),
+            RecordingResponse::PagedStarts((
+                vec![(path, vec![ListedStart { micros: 1, is_copy: true }])],
+                Some(cursor),
+            )),
+            RecordingResponse::PagedSummaries((Vec::new(), Some(4))),
             RecordingResponse::Segments((vec![segment], Some(4))),
             RecordingResponse::Block((vec![1, 2], 3)),
         ];
@@ -306,6 +338,14 @@ mod tests {
         let [intact, unfinished, damaged] = health.map(VerifyProgress::Done);
         let progress = [VerifyProgress::NotFound, VerifyProgress::ContinueAt(3), intact, unfinished, damaged];
         assert_golden("recording-verify.bin", &round_trip([request], progress.map(RecordingResponse::Verify)));
+    }
+
+    #[test]
+    fn copy_messages_match_golden_bytes() {
+        let path = PathName::new("cam").unwrap();
+        let lease = CopyLease { path: path.clone(), epoch: Epoch(1), publication: 2, publisher: [3; 8] };
+        let (request, response) = (RecordingRequest::Copies(vec![lease]), RecordingResponse::Copies(vec![path]));
+        assert_golden("recording-copies.bin", &round_trip([request], [response]));
     }
 
     fn round_trip<const N: usize, const M: usize>(

@@ -152,6 +152,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     let (node, others) = (source.info().node, access.others.clone());
     let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
     let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
+    let playback = access.services.clone().map(|services| console::playback(services, access.trusted_proxies.clone()));
     let routes = v3::routes(source.clone(), &access)
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
@@ -188,6 +189,7 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
     probes
         .router
         .merge(access.console.map(console::assets).unwrap_or_default())
+        .merge(playback.unwrap_or_default())
         .merge(protected)
         .layer(from_fn_with_state(rules, access::cross_origin))
         .layer(map_response(no_sniffing))

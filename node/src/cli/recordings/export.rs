@@ -42,6 +42,9 @@ pub(in crate::cli) struct ExportArgs {
 struct RecordedSpan {
     start: String,
     duration: f64,
+    /// Those that are cut out.
+    #[serde(default)]
+    gaps: Vec<Self>,
 }
 
 pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientError> {
@@ -51,27 +54,35 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
     }
     let server = args.playback.clone().map_or_else(|| playback_server(api), Ok)?;
     let mut listed = Vec::new();
-    let headers = api.download(&server, &format!("/list?path={path}&{}", args.interval.query()), |_, bytes| {
-        listed.extend_from_slice(bytes);
-        Ok(())
-    })?;
+    let headers =
+        api.download(&server, &format!("/list?path={path}&gaps=skip&{}", args.interval.query()), |_, bytes| {
+            listed.extend_from_slice(bytes);
+            Ok(())
+        })?;
     let spans: Vec<RecordedSpan> =
         serde_json::from_slice(&listed).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
-    let (RecordedSpan { start, duration }, rest) =
+    let (RecordedSpan { start, duration, gaps }, rest) =
         spans.split_first().ok_or_else(|| ApiClientError::Wrong("no recording segments found".into()))?;
-    let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4");
+    let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4&gaps=skip");
     let bytes = save(api, &server, &target, args)?;
+    let skipped: f64 = gaps.iter().map(|gap| gap.duration).sum();
+    let duration = duration - skipped;
 
     if api.json {
         let (file, next) = (output.display().to_string(), rest.first().map(|span| &span.start));
-        say(&json!({"file": file, "bytes": bytes, "start": start, "duration": duration, "next": next}).to_string());
+        let gaps: Vec<_> = gaps.iter().map(|gap| json!({"start": gap.start, "duration": gap.duration})).collect();
+        let summary =
+            json!({"file": file, "bytes": bytes, "start": start, "duration": duration, "gaps": gaps, "next": next});
+        say(&summary.to_string());
     } else {
         say(&sanitize(&format!("Wrote {}: {duration:.1} s from {start}, {}.", output.display(), size(bytes))));
+        if !gaps.is_empty() {
+            say(&format!("It skips {}, {skipped:.1} s in all.", count(gaps.len(), "gap")));
+        }
     }
     if let Some(next) = rest.first() {
-        let gaps = count(rest.len(), "gap");
         complain(&sanitize(&format!(
-            "The interval has {gaps}, and the file ends at the first. Continue with --start {}",
+            "The file ends where the codec or the tracks change. Continue with --start {}",
             next.start
         )));
     }

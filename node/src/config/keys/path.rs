@@ -172,6 +172,25 @@ pub(super) static RECORD: &[Key] = &[
     key("recordDeleteAfter", Duration(0, CENTURY), "1d", "Delete recordings after this time; 0s is never.")
         .shared()
         .served(),
+    key("recordCopies", Int(1, 2), "1", "With 2, a second node of the cluster records the stream too.")
+        .shared()
+        .since("0.2.0"),
+    key(
+        "recordUploadPath",
+        Text,
+        "",
+        "Second storage for finished recordings: `s3://BUCKET/PREFIX`, or a folder. Empty is none.",
+    )
+    .shared()
+    .since("0.2.0"),
+    key(
+        "recordUploadDeleteAfter",
+        Duration(0, CENTURY),
+        "0s",
+        "Delete recordings from the second storage after this time; 0s is never.",
+    )
+    .shared()
+    .since("0.2.0"),
     key(
         "recordPreRoll",
         Duration(0, DAY),

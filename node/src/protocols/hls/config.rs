@@ -61,6 +61,8 @@ static KEYS: &[Key] = &[
         .shared()
         .served(),
     key("hlsCDNSecret", Secret, "", "Secret with which a CDN authenticates.").shared().served(),
+    key("hlsPlayback", Bool, "yes", "With `playback`, also serve recordings on this port, for the page's timeline.")
+        .since("0.2.0"),
 ];
 
 /// The server's settings.
@@ -72,6 +74,8 @@ pub struct Settings {
     pub(super) trusted_proxies: Arc<[IpRange]>,
     /// The bearer token with which a CDN authenticates; empty if disabled.
     pub(super) cdn_secret: String,
+    /// Whether the page may reach recordings through this server.
+    pub(super) passes_playback: bool,
     pub(super) muxer: MuxerConfig,
 }
 
@@ -81,6 +85,7 @@ impl Settings {
             allow_origins: keys.texts("hlsAllowOrigins"),
             trusted_proxies: sockets.trusted_proxies().clone(),
             cdn_secret: keys.text("hlsCDNSecret"),
+            passes_playback: keys.bool("hlsPlayback"),
             muxer: MuxerConfig {
                 variant: variant(keys),
                 window: WindowLimits { listed: segment_count(keys) },

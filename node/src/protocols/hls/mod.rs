@@ -1,7 +1,7 @@
 //! HLS: playlists, segments and parts over HTTP, and the page that plays them.
 //!
 //! `server` holds the shared state, `request` handles one request, `session` tracks the viewers and `api` lists them.
-//! `duplicates` finds the viewers that another node counts.
+//! `duplicates` finds the viewers that another node counts. `playback` passes on the page's requests for recordings.
 //! `segments` produces the content once for all viewers. `source` is the client that pulls from other servers.
 
 mod api;
@@ -9,6 +9,7 @@ mod config;
 mod duplicates;
 mod head;
 mod page;
+mod playback;
 mod request;
 mod respond;
 mod segments;

@@ -4,26 +4,28 @@ use axum::http::HeaderValue;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 
 use super::respond::{HttpResponse, NO_CACHE, ok};
-use crate::serve::http::page::{POLICY, SCREEN, player, script as whole};
+use crate::serve::http::page::{CODECS, POLICY, SCREEN, TIMELINE, TIMELINE_STYLE, script as whole, styled_player};
 
 /// Serves the player page. The script reads the query flags.
-pub(super) fn page() -> HttpResponse {
-    let mut response = ok("text/html; charset=utf-8", NO_CACHE, player("player.js"));
+pub(super) fn page(has_timeline: bool) -> HttpResponse {
+    let style = if has_timeline { TIMELINE_STYLE } else { "" };
+    let mut response = ok("text/html; charset=utf-8", NO_CACHE, styled_player("player.js", style));
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
     response
 }
 
 /// Serves the player script.
-pub(super) fn script() -> HttpResponse {
+pub(super) fn script(has_timeline: bool) -> HttpResponse {
     let [ways, controls, screen] = SCREEN;
     let own = [
         ways,
         controls,
         screen,
         include_str!("player/playlist.js"),
-        include_str!("player/codecs.js"),
+        CODECS,
         include_str!("player/track.js"),
         include_str!("player.js"),
     ];
-    ok("text/javascript; charset=utf-8", NO_CACHE, whole(&own))
+    let timeline: &[&str] = if has_timeline { &[TIMELINE, include_str!("player/rewind.js")] } else { &[] };
+    ok("text/javascript; charset=utf-8", NO_CACHE, whole(&[&own[..], timeline].concat()))
 }

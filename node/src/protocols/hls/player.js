@@ -18,6 +18,33 @@ const patience = new Backoff();
 /** The session token. It is stored so that a restart or page reload continues the same session. */
 const session = new StoredText('sessionStorage', `weft-session ${location.pathname}`);
 
+/** Stops the live stream while the timeline plays a recording. */
+class Suspension {
+  isActive = false;
+  /** Ends the current attempt to play. */
+  interrupt = () => {};
+  /** Resolves when playback may continue. */
+  over = Promise.resolve();
+  #resume = () => {};
+
+  begin() {
+    this.isActive = true;
+    this.over = new Promise((done) => { this.#resume = done; });
+    this.interrupt();
+    controls.pause();
+  }
+
+  end() {
+    this.isActive = false;
+    controls.active = true;
+    controls.start.hidden = true;
+    if (!document.body.dataset.cause) stage.tell(Trouble.of('connecting'));
+    this.#resume();
+  }
+}
+
+const suspension = new Suspension();
+
 function index() {
   const url = beside('index.m3u8');
   if (session.text) url.searchParams.set('session', session.text);
@@ -186,8 +213,10 @@ function watch(stands = () => {}) {
   return () => clearInterval(timer);
 }
 
-async function playWithMse() {
+/** @param {AbortSignal} signal */
+async function playWithMse(signal) {
   const player = new Player();
+  signal.addEventListener('abort', () => player.abort.abort());
   window.player = player;
   try {
     await player.run();
@@ -196,9 +225,12 @@ async function playWithMse() {
   }
 }
 
-/** Uses the browser's native HLS playback. Rejects on a stall or decoding error so that the caller restarts it. */
-async function playNatively() {
-  const list = await fetchMultivariant(new AbortController().signal);
+/**
+ * Uses the browser's native HLS playback. Rejects on a stall or decoding error so that the caller restarts it.
+ * @param {AbortSignal} signal
+ */
+async function playNatively(signal) {
+  const list = await fetchMultivariant(signal);
   const canPlay = (/** @type {string} */ codec) => video.canPlayType(mediaType([codec])) !== '';
   const codecs = list.variants.flatMap((one) => one.codecs);
   stage.leaveOut(lacking(codecs, codecs.filter(canPlay)));
@@ -210,6 +242,11 @@ async function playNatively() {
     await new Promise((_, fail) => {
       unwatch = watch((seconds) => { if (seconds > STALL_NATIVE) fail(Trouble.of('still')); });
       video.onerror = () => fail(Trouble.of('undecodable'));
+      signal.addEventListener('abort', () => {
+        video.removeAttribute('src');
+        video.load();
+        fail(signal.reason);
+      });
       video.src = index().href;
       if (controls.active) controls.play();
     });
@@ -219,12 +256,16 @@ async function playNatively() {
   }
 }
 
-/** @param {() => Promise<void>} play */
+/** @param {(signal: AbortSignal) => Promise<void>} play */
 async function keepPlaying(play) {
   for (;;) {
+    await suspension.over;
+    const attempt = new AbortController();
+    suspension.interrupt = () => attempt.abort();
     try {
-      await play();
+      await play(attempt.signal);
     } catch (error) {
+      if (attempt.signal.aborted) continue;
       const trouble = error instanceof Trouble ? error : Trouble.of('other');
       if (!(error instanceof Trouble)) console.error(error);
       stage.tell(trouble);

@@ -119,11 +119,11 @@ impl RequestHead {
             Route::Page(path) if let Some(response) = self.redirect_if_full(server, &path) => Ok(response),
             Route::Page(path) => match Box::pin(self.permit(server, &path, None)).await {
                 Err(HttpError::Auth(error)) => {
-                    self.login_prompt.refused_page(error, page::page()).map_err(HttpError::Auth)
+                    self.login_prompt.refused_page(error, page::page(server.has_timeline())).map_err(HttpError::Auth)
                 }
-                permit => permit.map(|_| page::page()),
+                permit => permit.map(|_| page::page(server.has_timeline())),
             },
-            Route::Script(_) => Ok(page::script()),
+            Route::Script(_) => Ok(page::script(server.has_timeline())),
             Route::Snapshot(path, file) => Box::pin(self.snapshot(server, &path, file)).await,
             // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
@@ -15,13 +16,14 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 
 use super::config::{SECTION, Settings};
+use super::playback::{self, ResponseBody};
 use super::segments::{AudioOffer, MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
 use super::{api, duplicates, request};
 use crate::config::Config;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::{Worker, WorkerPool};
-use crate::serve::http::{self, Body, HttpHandler, HttpOptions};
+use crate::serve::http::{self, HttpHandler, HttpOptions};
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
 use crate::serve::session::Services;
@@ -119,15 +121,18 @@ impl ProtocolClient for HlsServer {
 impl HttpHandler for LocalServer {
     const NAME: &'static str = "HLS";
 
-    type Body = Body;
+    type Body = ResponseBody;
 
     fn answer(
         self: Rc<Self>,
         request: Request<Incoming>,
         peer: SocketAddr,
         secure: bool,
-    ) -> impl Future<Output = Response<Body>> + 'static {
-        request::answer(self, request, peer, secure)
+    ) -> impl Future<Output = Response<ResponseBody>> + 'static {
+        match playback::target(request.uri()).filter(|_| self.server.has_timeline()) {
+            Some(target) => playback::answer(&self.server, request, target, peer).left_future(),
+            None => request::answer(self, request, peer, secure).map(|it| it.map(ResponseBody::Live)).right_future(),
+        }
     }
 }
 

@@ -47,10 +47,8 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take()?;
-    let Gathered { found, missing } =
-        archive.segments(&permit.path, chunk.file_micros..chunk.file_micros.saturating_add(1)).await?;
-    let segment = found.into_iter().find(|segment| segment.summary.start_micros == chunk.file_micros);
-    let segment = segment.ok_or_else(|| PlaybackError::not_found(&missing))?;
+    let Gathered { found, missing } = archive.segment_at(&permit.path, chunk.file_micros).await?;
+    let segment = found.ok_or_else(|| PlaybackError::not_found(&missing))?;
     let (pieces, content_type) = match content {
         ChunkContent::Init => {
             (vec![Piece::Generated(mp4::init_of(&read_movie(archive, &segment).await?.tracks, None))], "video/mp4")

@@ -6,6 +6,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `request` | Routes a request and checks its permission |
+//! | `pages` | Serves the timeline of the HLS page and the console, on their ports |
 //! | `query`, `error` | Parse the parameters; report errors |
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
 //! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
@@ -20,6 +21,7 @@ mod clip_reader;
 mod error;
 mod fragmented;
 mod list;
+mod pages;
 mod plain;
 mod plan;
 mod playlist;
@@ -29,6 +31,7 @@ mod scan;
 mod session;
 mod timeline;
 
+pub use self::pages::PageServer;
 pub use self::request::PlaybackHandler;
 use crate::serve::server::ThreadedServer;
 

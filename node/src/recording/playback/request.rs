@@ -23,7 +23,7 @@ use super::error::PlaybackError;
 use super::playlist::{self, PlaylistKind};
 use super::query::DownloadFormat;
 use super::session::PlaylistSession;
-use super::timeline::{EXPOSED_HEADERS, Timeline, interval_headers, name_missing};
+use super::timeline::{EXPOSED_HEADERS, PathTimeline, interval_headers, name_missing};
 use super::{fragmented, list, plain, query};
 use crate::auth::{Action, Credentials};
 use crate::config::Config;
@@ -41,17 +41,17 @@ use crate::serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 /// Answers the requests of all connections.
 #[derive(Clone)]
 pub struct PlaybackHandler {
-    services: Arc<Services>,
+    pub(super) services: Arc<Services>,
     archive: Archive,
 }
 
 /// A request and the configuration at its arrival.
 pub(super) struct PlaybackRequest {
-    head: Parts,
-    peer: SocketAddr,
-    secure: bool,
-    config: Arc<Config>,
-    trusted_proxies: Vec<IpRange>,
+    pub(super) head: Parts,
+    pub(super) peer: SocketAddr,
+    pub(super) secure: bool,
+    pub(super) config: Arc<Config>,
+    pub(super) trusted_proxies: Vec<IpRange>,
 }
 
 impl ThreadedHandler for PlaybackHandler {
@@ -79,19 +79,7 @@ impl HttpHandler for PlaybackHandler {
         let trusted_proxies =
             config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();
         let request = PlaybackRequest { head, peer, secure, config, trusted_proxies };
-        let mut response = self.route(&request).await.unwrap_or_else(|error| {
-            if let PlaybackError::Archive(cause) = &error {
-                warn!(%peer, "playback failed: {cause}");
-            }
-            error.into_response()
-        });
-        let origin = request.head.headers.get(header::ORIGIN);
-        if http::finish(response.headers_mut(), &request.config.playback.allow_origins, origin) {
-            response
-                .headers_mut()
-                .insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
-        }
-        response
+        request.finish(self.route(&request, request.head.uri.path()).await)
     }
 }
 
@@ -101,8 +89,8 @@ impl PlaybackHandler {
         Self { services, archive }
     }
 
-    async fn route(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
-        match (&request.head.method, request.head.uri.path()) {
+    pub(super) async fn route(&self, request: &PlaybackRequest, route: &str) -> Result<Response, PlaybackError> {
+        match (&request.head.method, route) {
             // A connection may outlive its listener.
             _ if !request.config.playback.enabled => Err(PlaybackError::Off),
             (&Method::OPTIONS, _) => {
@@ -114,7 +102,7 @@ impl PlaybackHandler {
             }
             (&Method::GET | &Method::HEAD, route) => match route {
                 "/list" => self.list(request).await,
-                "/get" => self.get(request).await,
+                "/get" => self.get(request, self.permit(request).await?).await,
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
                 "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
                 "/chunk.mp4" => self.chunk(request, ChunkContent::Fragments).await,
@@ -130,7 +118,7 @@ impl PlaybackHandler {
         let Permit { path, .. } = self.permit(request).await?;
         let (interval, policy) = (query::list_interval(request.query())?, query::gap_policy(request.query())?);
         let format = request.record_config(&path)?.options.format;
-        let timeline = Timeline::load(&self.archive, &path, interval).await?;
+        let timeline = PathTimeline::load(&self.archive, &path, interval).await?;
         let spans = timeline.spans(policy);
         if spans.is_empty() {
             return Err(PlaybackError::not_found(&timeline.missing));
@@ -143,8 +131,7 @@ impl PlaybackHandler {
         Ok(name_missing(&timeline.missing, Json(entries).into_response()))
     }
 
-    async fn get(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
-        let permit = self.permit(request).await?;
+    pub(super) async fn get(&self, request: &PlaybackRequest, permit: Permit) -> Result<Response, PlaybackError> {
         let (format, policy) = (query::download_format(request.query())?, query::gap_policy(request.query())?);
         if format == DownloadFormat::Playlist {
             let interval = query::playlist_interval(request.query())?;
@@ -156,7 +143,7 @@ impl PlaybackHandler {
             let message = "MPEG-TS recordings are not served as MP4: use `format=hls`, or set `recordFormat: fmp4`";
             return Err(PlaybackError::BadRequest(message.into()));
         }
-        let timeline = Timeline::load(&self.archive, &permit.path, interval).await?;
+        let timeline = PathTimeline::load(&self.archive, &permit.path, interval).await?;
         let spans = timeline.spans(policy);
         let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
         let mut response = if format == DownloadFormat::Mp4 {
@@ -184,11 +171,11 @@ impl PlaybackHandler {
         chunk::respond(&self.archive, &chunk, content, session.permit).await
     }
 
-    async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
+    pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
         PlaylistSession::resume(&self.services, request.query(), request.client().ip()).await
     }
 
-    async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
+    pub(super) async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
         let (path, peer) = (query_value(request.query(), "path").unwrap_or_default(), request.client());
         let shown = ClientCredentials::from_header(request.header(header::AUTHORIZATION));
         let question = PermitRequest {
@@ -213,6 +200,23 @@ impl PlaybackHandler {
 }
 
 impl PlaybackRequest {
+    /// Turns the outcome of this request into a response with the common headers.
+    pub(super) fn finish(&self, outcome: Result<Response, PlaybackError>) -> Response {
+        let mut response = outcome.unwrap_or_else(|error| {
+            if let PlaybackError::Archive(cause) = &error {
+                warn!(peer = %self.peer, "playback failed: {cause}");
+            }
+            error.into_response()
+        });
+        let origin = self.head.headers.get(header::ORIGIN);
+        if http::finish(response.headers_mut(), &self.config.playback.allow_origins, origin) {
+            response
+                .headers_mut()
+                .insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
+        }
+        response
+    }
+
     pub(super) fn is_head(&self) -> bool {
         self.head.method == Method::HEAD
     }
@@ -230,7 +234,7 @@ impl PlaybackRequest {
         config.ok_or_else(|| PlaybackError::BadRequest(format!("path '{path}' is not configured")))
     }
 
-    fn client(&self) -> SocketAddr {
+    pub(super) fn client(&self) -> SocketAddr {
         let trust =
             http::ProxyTrust { proxies: &self.trusted_proxies, header: self.config.client_address_header.as_ref() };
         trust.client(self.peer, self.head.version, &self.head.headers)

@@ -21,7 +21,7 @@ pub(super) const EXPOSED_HEADERS: &str =
 const HEADER_READS_AT_ONCE: usize = 4;
 
 /// The segments that may overlap an interval.
-pub(super) struct Timeline {
+pub(super) struct PathTimeline {
     interval: Range<i64>,
     segments: Vec<LocatedSegment>,
     /// The labels of the nodes that did not respond.
@@ -30,7 +30,7 @@ pub(super) struct Timeline {
     tracks: BTreeMap<u32, Vec<TrackEntry>>,
 }
 
-impl Timeline {
+impl PathTimeline {
     pub(super) async fn load(archive: &Archive, path: &PathName, interval: Range<i64>) -> Result<Self, ArchiveError> {
         let Gathered { found: segments, missing } = archive.segments(path, interval.clone()).await?;
         let examples: BTreeMap<u32, &LocatedSegment> =

@@ -1,7 +1,7 @@
 //! The recordings of the whole cluster. A segment stays on the node that wrote it, and others read it over relay
-//! connections.
+//! connections, or from the second storage.
 //!
-//! Nodes may share a folder. A segment that several nodes report counts once, and is read locally if possible.
+//! Nodes may share a folder. A segment that several holders report counts once, and is read locally if possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,35 +10,35 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures_util::FutureExt as _;
-use futures_util::future::join_all;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
 use weft_proto::id::PathName;
-use weft_proto::recording::SegmentSummary;
-use weft_proto::wire::WireFrame;
+use weft_proto::recording::{SegmentSummary, drop_redundant_copies};
 use weft_proto::wire::recording::{
-    EventCommand, EventStatus, ListedSegment, RecordingRequest, RecordingResponse, SegmentFile, SegmentHealth,
-    StartsCursor, StoredFragment, VerifyProgress,
+    EventCommand, EventStatus, ListedSegment, ListedStart, RecordingRequest, RecordingResponse, SegmentFile,
+    SegmentHealth, StartsCursor, StoredFragment, VerifyProgress,
 };
 
-use super::paging::all_pages;
+use super::copy_placer::CopyPlacer;
+use super::holders::{Holder, Holders};
 use super::read_ahead::{AskNode, ReadAhead};
 use super::recorders::Recorders;
 use super::search::template_of;
+use super::storage::Uploader;
 use super::store::Store;
-use crate::base::limits::RECORDING_ANSWER_BYTES_MAX;
+use super::twins::{HeldSegment, TwinRule};
 use crate::config::Config;
 
-/// The timeout for a request to another node. It is longer than for other API lists because the node searches its disk.
-pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A recorder writes a frame within this time and one part.
+const GROWING_FOR: Duration = Duration::from_secs(10);
+
+/// The header of a closed segment rounds its duration to milliseconds.
+const DURATION_SLACK_MICROS: i64 = 1000;
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
 #[derive(Clone)]
 pub struct Archive {
-    store: Store,
-    fabric: Fabric,
-    cluster: Cluster,
+    pub(super) holders: Holders,
 }
 
 /// The nodes to query.
@@ -46,7 +46,7 @@ pub struct Archive {
 pub enum ArchiveScope {
     /// This node.
     Local,
-    /// All nodes.
+    /// All nodes, and the second storage.
     Cluster,
 }
 
@@ -55,18 +55,21 @@ pub enum ArchiveScope {
 pub struct Gathered<T> {
     /// The merged responses.
     pub found: T,
-    /// The labels of the nodes that are down, run an older release, or cannot read their disk.
+    /// The labels of the nodes that are down, run an older release, or cannot read their disk, and `storage` if
+    /// the second storage does not answer.
     pub missing: BTreeSet<String>,
 }
 
-/// A segment and the node that holds it.
+/// A segment and the place that holds it.
 #[derive(Clone, Debug)]
 pub struct LocatedSegment {
     /// The metadata from its header.
     pub summary: SegmentSummary,
     path: PathName,
-    node: NodeId,
-    /// For a segment of another node: the reader of that node's segments in this result, and the index in it.
+    holder: Holder,
+    /// Its key, if it is in the second storage.
+    pub(super) key: Option<String>,
+    /// For a segment that is not on this node: the reader of its holder's segments in this result, and the index in it.
     read_ahead: Option<(Arc<ReadAhead>, usize)>,
 }
 
@@ -103,21 +106,29 @@ pub enum ArchiveError {
 }
 
 impl Archive {
-    /// Starts serving requests from other nodes. Call it after the fabric's relays have started.
+    /// Starts serving requests from other nodes, placing copies and uploading. Call it after the fabric's relays have
+    /// started.
     pub fn start(config: Arc<ArcSwap<Config>>, recorders: Arc<Recorders>, fabric: &Fabric, cluster: &Cluster) -> Self {
-        let store = Store::new(config, recorders);
+        let store = Store::new(config, recorders.clone());
         fabric.set_answers(Arc::new(store.clone()));
-        Self { store, fabric: fabric.clone(), cluster: cluster.clone() }
+        let archive = Self { holders: Holders { store, fabric: fabric.clone(), cluster: cluster.clone() } };
+        let (holders, thread) = (archive.holders.clone(), recorders.thread.clone());
+        let uploader = Uploader::new(archive.clone(), recorders.open_files.clone());
+        thread.spawn_fn(move || {
+            actix_rt::spawn(CopyPlacer::new(recorders, holders).run());
+            actix_rt::spawn(uploader.run());
+        });
+        archive
     }
 
     /// Whether the path is configured, so that its recordings can be located.
     pub fn is_configured(&self, path: &PathName) -> bool {
-        self.store.config.load().path(path).is_some()
+        self.config().path(path).is_some()
     }
 
     /// Whether the path has a usable `recordPath`.
     pub fn is_recordable(&self, path: &PathName) -> bool {
-        template_of(&self.store.config.load(), path).is_some()
+        template_of(&self.config(), path).is_some()
     }
 
     /// Changes a path's event on all nodes. Returns it as the recording node knows it, or else as any node does, with
@@ -131,12 +142,21 @@ impl Archive {
             if let RecordingResponse::Event(Some(status)) = response
                 && (best.is_none() || status.is_recording)
             {
-                *best = Some((status, self.label(node)));
+                *best = Some((status, self.holders.label(node)));
             }
         };
-        let event = self.gather(ArchiveScope::Cluster, RecordingRequest::Event((path.clone(), command)), merge).await?;
-        let owner = if self.fabric.is_online_here(path) { Some(self.cluster.id()) } else { self.fabric.owner(path) };
-        match owner.map(|owner| self.label(owner)).filter(|owner| event.missing.contains(owner)) {
+        let (holders, request) = (&self.holders, RecordingRequest::Event((path.clone(), command)));
+        let mut event = holders.gather(ArchiveScope::Cluster, request, merge).await?;
+        if let Some((EventStatus { dates, is_protected: true, .. }, _)) = &event.found
+            && let request = RecordingRequest::Protect((path.clone(), dates.clone(), None, true))
+            && holders.has_storage(ArchiveScope::Cluster, &request)
+            && holders.ask(Holder::Storage, request).await.is_err()
+        {
+            event.missing.insert(holders.label(Holder::Storage));
+        }
+        let is_here = holders.fabric.is_online_here(path);
+        let owner = if is_here { Some(holders.here()) } else { holders.fabric.owner(path).map(Holder::Node) };
+        match owner.map(|owner| holders.label(owner)).filter(|owner| event.missing.contains(owner)) {
             Some(owner) => {
                 Err(ArchiveError::Failed(format!("node {owner} owns the path and did not confirm the event")))
             }
@@ -157,7 +177,7 @@ impl Archive {
             }
         };
         let request = RecordingRequest::Protect((path.clone(), interval, None, is_protected));
-        self.gather(ArchiveScope::Cluster, request, merge).await
+        self.holders.gather(ArchiveScope::Cluster, request, merge).await
     }
 
     /// The paths that have segments.
@@ -167,7 +187,7 @@ impl Archive {
                 all.extend(paths);
             }
         };
-        self.gather(scope, RecordingRequest::Paths(()), merge).await
+        self.holders.gather(scope, RecordingRequest::Paths(()), merge).await
     }
 
     /// Returns the segment starts in Unix microseconds of the paths from `first` to `last` inclusive.
@@ -177,12 +197,25 @@ impl Archive {
         first: &PathName,
         last: &PathName,
     ) -> Result<Gathered<BTreeMap<PathName, BTreeSet<i64>>>, ArchiveError> {
-        let merge = |all: &mut BTreeMap<_, BTreeSet<_>>, _, response| {
-            if let RecordingResponse::Starts(paths) | RecordingResponse::StartsPage((paths, _)) = response {
+        let merge = |all: &mut BTreeMap<_, Vec<_>>, _, response| match response {
+            RecordingResponse::PagedStarts((paths, _)) => {
                 paths.into_iter().for_each(|(path, starts)| all.entry(path).or_default().extend(starts));
             }
+            RecordingResponse::Starts(paths) => {
+                for (path, starts) in paths {
+                    let originals = starts.into_iter().map(|micros| ListedStart { micros, is_copy: false });
+                    all.entry(path).or_default().extend(originals);
+                }
+            }
+            _ => {}
         };
-        self.gather(scope, RecordingRequest::StartsPage((StartsCursor::at(first.clone()), last.clone())), merge).await
+        let request = RecordingRequest::PagedStarts((StartsCursor::at(first.clone()), last.clone()));
+        let Gathered { found, missing } = self.holders.gather(scope, request, merge).await?;
+        let merged = |(path, starts): (PathName, Vec<ListedStart>)| {
+            let starts = self.twin_rule(&path)?.merge_starts(&starts);
+            Some((path, starts))
+        };
+        Ok(Gathered { found: found.into_iter().filter_map(merged).collect(), missing })
     }
 
     /// Returns up to `limit` segments that start in an interval. A page may be shorter although more follow.
@@ -193,39 +226,36 @@ impl Archive {
         starts: Range<i64>,
         limit: u32,
     ) -> Result<Gathered<SegmentList>, ArchiveError> {
-        let mut by_start: BTreeMap<i64, (ListedSegment, Vec<String>)> = BTreeMap::new();
-        let merge = |list: &mut SegmentList, node, response| {
-            let RecordingResponse::Segments((segments, next)) = response else { return };
-            list.next = list.next.into_iter().chain(next).min();
-            let label = self.label(node);
-            for segment in segments {
-                by_start.entry(segment.start_micros).or_insert((segment, Vec::new())).1.push(label.clone());
-            }
-        };
-        let mut list = self.gather(scope, RecordingRequest::Segments((path.clone(), starts, limit)), merge).await?;
-        // The page ends where the first node's does, because that node's later segments are unknown.
-        let next = list.found.next.into_iter().chain(by_start.keys().nth(limit as usize).copied()).min();
-        let segments = by_start.into_values().take_while(|(it, _)| next.is_none_or(|next| it.start_micros < next));
-        list.found = SegmentList { segments: segments.collect(), next };
-        Ok(list)
+        let (by_start, Gathered { found: next, missing }) = self.listed(scope, path, starts, limit).await?;
+        let segments = self.twin_rule(path).map_or_else(Vec::new, |rule| rule.merge(by_start.into_values()));
+        // The page ends where the first holder's does, because that holder's later segments are unknown.
+        let next = next.into_iter().chain(segments.get(limit as usize).map(|(it, _)| it.start_micros)).min();
+        let segments = segments.into_iter().take_while(|(it, _)| next.is_none_or(|next| it.start_micros < next));
+        Ok(Gathered { found: SegmentList { segments: segments.collect(), next }, missing })
     }
 
-    /// Checks a segment on every node that has it. Returns each node's label and result.
+    /// Checks a segment and its copies wherever they are. Returns each holder's label and result.
     pub async fn verify(
         &self,
         scope: ArchiveScope,
         path: &PathName,
         start_micros: i64,
     ) -> Result<Gathered<Vec<(String, SegmentHealth)>>, ArchiveError> {
-        let merge = |all: &mut Vec<_>, node, response| {
+        let merge = |all: &mut Vec<_>, holder, response| {
             if let RecordingResponse::Verify(VerifyProgress::Done(health)) = response {
-                all.push((self.label(node), health));
+                all.push((self.holders.label(holder), health));
             }
         };
-        self.gather(scope, RecordingRequest::Verify((path.clone(), start_micros, 0)), merge).await
+        let mut all = Gathered::<Vec<_>>::default();
+        for start in self.with_copies(scope, path, start_micros).await.0 {
+            let one = self.holders.gather(scope, RecordingRequest::Verify((path.clone(), start, 0)), merge).await?;
+            all.found.extend(one.found);
+            all.missing.extend(one.missing);
+        }
+        Ok(all)
     }
 
-    /// Deletes a segment on every node that has it, unless it is protected there.
+    /// Deletes a segment and its copies wherever they are, unless one is protected.
     pub async fn delete(
         &self,
         scope: ArchiveScope,
@@ -237,29 +267,89 @@ impl Archive {
             RecordingResponse::Undeletable(()) => *outcome = Deletion::Protected,
             _ => {}
         };
-        self.gather(scope, RecordingRequest::Delete((path.clone(), start_micros)), merge).await
+        let (starts, is_protected) = self.with_copies(scope, path, start_micros).await;
+        let mut all = Gathered { found: Deletion::NotFound, missing: BTreeSet::new() };
+        if is_protected {
+            return Ok(Gathered { found: Deletion::Protected, ..all });
+        }
+        for start in starts {
+            let request = RecordingRequest::Delete((path.clone(), start));
+            let nodes = self.holders.gather_from(self.holders.nodes(scope), request.clone(), merge).await?;
+            all.found = all.found.max(nodes.found);
+            all.missing.extend(nodes.missing);
+            // Afterwards, because a node may have been uploading the segment.
+            if nodes.found != Deletion::Protected && self.holders.has_storage(scope, &request) {
+                merge(&mut all.found, Holder::Storage, self.holders.ask(Holder::Storage, request).await?);
+            }
+        }
+        Ok(all)
     }
 
-    /// Returns the MP4 segments of a path that may overlap an interval, in the order that `spans` expects.
+    /// Returns the segments from which to play an interval of a path, in the order that `spans` expects. They include
+    /// copies only where the originals are missing.
     pub async fn segments(
         &self,
         path: &PathName,
         interval: Range<i64>,
     ) -> Result<Gathered<Vec<LocatedSegment>>, ArchiveError> {
-        let merge = |all: &mut Vec<_>, node, response| {
-            if let RecordingResponse::Summaries(summaries) | RecordingResponse::SummariesPage((summaries, _)) = response
-            {
-                let locate = |summary| LocatedSegment { summary, path: path.clone(), node, read_ahead: None };
-                all.extend(summaries.into_iter().map(locate));
-            }
-        };
-        let request = RecordingRequest::SummariesPage((path.clone(), interval, None));
-        let mut all = self.gather(ArchiveScope::Cluster, request, merge).await?;
-        // The sort is stable, and this node's segments come first.
-        all.found.sort_by_key(|segment| segment.summary.sort_key());
-        all.found.dedup_by_key(|segment| (segment.summary.start_micros, segment.summary.link));
+        let mut all = self.all_segments(path, interval.clone()).await?;
+        drop_redundant_copies(&mut all.found, &interval, self.growing_after(path));
         self.add_read_ahead(&mut all.found);
         Ok(all)
+    }
+
+    /// Finds the original or the copy that begins exactly at this time.
+    pub async fn segment_at(
+        &self,
+        path: &PathName,
+        start_micros: i64,
+    ) -> Result<Gathered<Option<LocatedSegment>>, ArchiveError> {
+        let Gathered { mut found, missing } =
+            self.all_segments(path, start_micros..start_micros.saturating_add(1)).await?;
+        found.retain(|segment| segment.summary.start_micros == start_micros);
+        self.add_read_ahead(&mut found);
+        Ok(Gathered { found: found.into_iter().next(), missing })
+    }
+
+    /// Returns the originals and copies that may overlap an interval.
+    pub(super) async fn all_segments(
+        &self,
+        path: &PathName,
+        interval: Range<i64>,
+    ) -> Result<Gathered<Vec<LocatedSegment>>, ArchiveError> {
+        let merge = |all: &mut Vec<_>, holder, response| {
+            if let RecordingResponse::Summaries(summaries) | RecordingResponse::PagedSummaries((summaries, _)) =
+                response
+            {
+                all.extend(summaries.into_iter().map(|summary| LocatedSegment {
+                    key: (holder == Holder::Storage).then(|| summary.file.clone()),
+                    summary,
+                    path: path.clone(),
+                    holder,
+                    read_ahead: None,
+                }));
+            }
+        };
+        let request = RecordingRequest::PagedSummaries((path.clone(), interval, None));
+        let mut all = self.holders.gather(ArchiveScope::Cluster, request, merge).await?;
+        // The sort is stable. This node's segments come first, and those of the second storage last.
+        all.found.sort_by_key(|segment| segment.summary.sort_key());
+        all.found.dedup_by(|next, kept| {
+            let is_same = next.summary.sort_key() == kept.summary.sort_key();
+            if is_same && next.summary.duration_micros > kept.summary.duration_micros + DURATION_SLACK_MICROS {
+                std::mem::swap(next, kept);
+            } else if is_same && next.summary.duration_micros == kept.summary.duration_micros {
+                kept.key = kept.key.take().or(next.key.take());
+            }
+            is_same
+        });
+        Ok(all)
+    }
+
+    /// A segment that ends after this time may still be growing.
+    pub(super) fn growing_after(&self, path: &PathName) -> i64 {
+        let part = self.config().path(path).map_or(Duration::ZERO, |(_, path)| path.record.options.part_duration);
+        self.holders.fabric.clock().wall().unix_micros() - (GROWING_FOR + part).as_micros() as i64
     }
 
     /// The content of a segment's `moov`.
@@ -269,7 +359,7 @@ impl Archive {
         {
             return Ok(header);
         }
-        match self.ask(segment.node, RecordingRequest::Header(segment.file())).await? {
+        match self.ask_about(segment, RecordingRequest::Header).await? {
             RecordingResponse::Bytes(bytes) => Ok(bytes),
             _ => Err(ArchiveError::NoAnswer),
         }
@@ -282,7 +372,7 @@ impl Archive {
         {
             return Ok(fragments);
         }
-        match self.ask(segment.node, RecordingRequest::Fragments((segment.file(), offset))).await? {
+        match self.ask_about(segment, |file| RecordingRequest::Fragments((file, offset))).await? {
             RecordingResponse::Fragments(fragments) => Ok(fragments),
             _ => Err(ArchiveError::NoAnswer),
         }
@@ -296,23 +386,23 @@ impl Archive {
             return Ok(bytes);
         }
         let length = range.end - range.start;
-        match self.ask(segment.node, RecordingRequest::Bytes((segment.file(), range))).await? {
+        match self.ask_about(segment, |file| RecordingRequest::Bytes((file, range.clone()))).await? {
             RecordingResponse::Bytes(bytes) if bytes.len() as u64 == length => Ok(bytes),
             _ => Err(ArchiveError::NoAnswer),
         }
     }
 
-    /// Gives the segments of each other node one reader, which expects them to be read in this order.
+    /// Gives the segments of each other holder one reader, which expects them to be read in this order.
     fn add_read_ahead(&self, segments: &mut [LocatedSegment]) {
-        let mut by_node: BTreeMap<NodeId, Vec<&mut LocatedSegment>> = BTreeMap::new();
-        for segment in segments.iter_mut().filter(|segment| segment.node != self.cluster.id()) {
-            by_node.entry(segment.node).or_default().push(segment);
+        let mut by_holder: BTreeMap<Holder, Vec<&mut LocatedSegment>> = BTreeMap::new();
+        for segment in segments.iter_mut().filter(|segment| segment.holder != self.holders.here()) {
+            by_holder.entry(segment.holder).or_default().push(segment);
         }
-        for (node, segments) in by_node {
-            let archive = self.clone();
+        for (holder, segments) in by_holder {
+            let holders = self.holders.clone();
             let ask: AskNode = Arc::new(move |request| {
-                let archive = archive.clone();
-                async move { archive.ask(node, request).await.ok() }.boxed()
+                let holders = holders.clone();
+                async move { holders.ask(holder, request).await.ok() }.boxed()
             });
             let read_ahead = Arc::new(ReadAhead::new(ask, segments.iter().map(|segment| segment.file()).collect()));
             for (index, segment) in segments.into_iter().enumerate() {
@@ -321,74 +411,66 @@ impl Archive {
         }
     }
 
-    /// Merges all pages of each node's answer. Fails only if every node fails, and then returns this node's error.
-    async fn gather<T: Default>(
+    /// Sends a request about a segment to its holder, or to the second storage if the holder no longer has it.
+    async fn ask_about(
+        &self,
+        segment: &LocatedSegment,
+        request: impl Fn(SegmentFile) -> RecordingRequest,
+    ) -> Result<RecordingResponse, ArchiveError> {
+        let answer = self.holders.ask(segment.holder, request(segment.file())).await;
+        match (answer, segment.key.clone()) {
+            (Err(_), Some(name)) if segment.holder != Holder::Storage => {
+                self.holders.ask(Holder::Storage, request(SegmentFile { path: segment.path.clone(), name })).await
+            }
+            (answer, _) => answer,
+        }
+    }
+
+    fn twin_rule(&self, path: &PathName) -> Option<TwinRule> {
+        self.config().path(path).map(|(_, path)| TwinRule::of(&path.record.options))
+    }
+
+    /// The segments that start in an interval, with the labels of their holders.
+    async fn listed(
         &self,
         scope: ArchiveScope,
-        request: RecordingRequest,
-        mut merge: impl FnMut(&mut T, NodeId, RecordingResponse),
-    ) -> Result<Gathered<T>, ArchiveError> {
-        let (others, missing) = if scope == ArchiveScope::Cluster { self.others() } else { Default::default() };
-        let nodes: Vec<_> = [(self.cluster.id(), self.fabric.node().to_owned())].into_iter().chain(others).collect();
-        let pages_of = |node| all_pages(request.clone(), move |request, within| self.ask_within(node, request, within));
-        let mut answers = join_all(nodes.iter().map(|(node, _)| pages_of(*node))).await;
-        if answers.iter().all(Result::is_err) {
-            answers.swap_remove(0)?;
-        }
-        let mut gathered = Gathered { found: T::default(), missing };
-        for ((node, label), answer) in nodes.into_iter().zip(answers) {
-            match answer {
-                Ok(pages) => pages.into_iter().for_each(|page| merge(&mut gathered.found, node, page)),
-                Err(_) => drop(gathered.missing.insert(label)),
+        path: &PathName,
+        starts: Range<i64>,
+        limit: u32,
+    ) -> Result<(BTreeMap<i64, HeldSegment>, Gathered<Option<i64>>), ArchiveError> {
+        let mut by_start: BTreeMap<i64, HeldSegment> = BTreeMap::new();
+        let merge = |first_next: &mut Option<i64>, holder, response| {
+            let RecordingResponse::Segments((segments, next)) = response else { return };
+            *first_next = first_next.iter().copied().chain(next).min();
+            let label = self.holders.label(holder);
+            for segment in segments {
+                by_start.entry(segment.start_micros).or_insert((segment, Vec::new())).1.push(label.clone());
+            }
+        };
+        let next = self.holders.gather(scope, RecordingRequest::Segments((path.clone(), starts, limit)), merge).await?;
+        Ok((by_start, next))
+    }
+
+    /// Returns the start of a segment and those of its copies, and whether any of them is protected.
+    async fn with_copies(&self, scope: ArchiveScope, path: &PathName, start_micros: i64) -> (Vec<i64>, bool) {
+        let settings = self.config().path(path).map(|(_, path)| path.record.clone());
+        let mut all = (vec![start_micros], false);
+        if let Some(settings) = settings.filter(|settings| settings.has_copy || settings.upload().is_some())
+            && let rule = TwinRule::of(&settings.options)
+            && let Ok((listed, _)) = self.listed(scope, path, rule.starts_near(start_micros), u32::MAX).await
+            && let Some((segment, _)) = listed.get(&start_micros)
+        {
+            all.1 = segment.is_protected;
+            for (copy, _) in listed.values().filter(|(copy, _)| rule.is_copy_of(copy, segment)) {
+                all.0.push(copy.start_micros);
+                all.1 |= copy.is_protected;
             }
         }
-        Ok(gathered)
+        all
     }
 
-    /// Returns the other media nodes that are up, and the labels of those that are down.
-    fn others(&self) -> (Vec<(NodeId, String)>, BTreeSet<String>) {
-        let state = self.cluster.state().read();
-        let is_other = |(node, member): &(NodeId, &MemberRecord)| *node != self.cluster.id() && !member.facts.witness;
-        let (down, up): (Vec<_>, Vec<_>) =
-            state.members().iter().filter(is_other).partition(|(_, member)| member.state == MemberState::Down);
-        let up: Vec<_> = up.into_iter().map(|(node, member)| (node, member.facts.name.clone())).collect();
-        // A reinstalled machine is a new node with the same label.
-        let is_back = |label: &String| label == self.fabric.node() || up.iter().any(|(_, up)| up == label);
-        let down =
-            down.into_iter().map(|(_, member)| member.facts.name.clone()).filter(|label| !is_back(label)).collect();
-        (up, down)
-    }
-
-    fn label(&self, node: NodeId) -> String {
-        if node == self.cluster.id() {
-            return self.fabric.node().to_owned();
-        }
-        let state = self.cluster.state().read();
-        let member = state.members().iter().find(|(id, _)| *id == node);
-        member.map(|(_, member)| member.facts.name.clone()).unwrap_or_default()
-    }
-
-    async fn ask(&self, node: NodeId, request: RecordingRequest) -> Result<RecordingResponse, ArchiveError> {
-        self.ask_within(node, request, RESPONSE_TIMEOUT).await
-    }
-
-    async fn ask_within(
-        &self,
-        node: NodeId,
-        request: RecordingRequest,
-        within: Duration,
-    ) -> Result<RecordingResponse, ArchiveError> {
-        let response = if node == self.cluster.id() {
-            Some(self.store.ask(request).await)
-        } else {
-            let answer = self.fabric.ask(node, request.encode(), within, RECORDING_ANSWER_BYTES_MAX).await;
-            let frame = answer.and_then(|answer| WireFrame::read(answer, RECORDING_ANSWER_BYTES_MAX).ok());
-            frame.and_then(|frame| RecordingResponse::decode(&frame).ok()?)
-        };
-        match response.ok_or(ArchiveError::NoAnswer)? {
-            RecordingResponse::Failed(why) => Err(ArchiveError::Failed(why)),
-            response => Ok(response),
-        }
+    pub(super) fn config(&self) -> Arc<Config> {
+        self.holders.store.config.load_full()
     }
 }
 

@@ -1,4 +1,5 @@
-//! Deletes the segments on this node that began more than `recordDeleteAfter` ago.
+//! Deletes the segments on this node that began more than `recordDeleteAfter` ago. With a second storage, a segment
+//! stays until it is safe there.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,6 +18,7 @@ use super::index::{FileChange, INDEX};
 use super::metrics::METRICS;
 use super::protection::is_protected;
 use super::search::{self, FoundSegment};
+use super::storage;
 use super::writer::OpenFiles;
 use super::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::base::clock::from_unix_micros;
@@ -111,6 +113,9 @@ impl Cleaner {
             let missing_key = settings.ignored_delete_after.map(|_| WHEN_OFF);
             if let Some(key) = missing_key.or(is_protected_link.then_some(THROUGH_LINKS)) {
                 kept.entry(key).or_insert((0, file)).0 += 1;
+                return;
+            }
+            if !storage::confirm_safe(settings, &path, &file) {
                 return;
             }
             match remove_segment(template, &file) {

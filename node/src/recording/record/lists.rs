@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use tracing::debug;
 use weft_proto::id::PathName;
-use weft_proto::recording::SegmentSummary;
-use weft_proto::wire::recording::{ListedSegment, StartsCursor};
+use weft_proto::recording::{SegmentSummary, is_copy};
+use weft_proto::wire::recording::{ListedSegment, ListedStart, StartsCursor};
 
 use super::index::{INDEX, SegmentPage, SegmentSelection};
 use super::protection;
@@ -21,16 +21,16 @@ use crate::config::Config;
 pub(super) const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// A segment may exceed `recordSegmentDuration` by a group of frames, and its successor may need its last audio.
-const SEGMENT_MARGIN_MICROS: i64 = 30_000_000;
+pub(super) const SEGMENT_MARGIN_MICROS: i64 = 30_000_000;
 
 /// A name may be later than its segment's start by this much, to avoid a collision.
-const NAME_ERROR_MICROS: i64 = (NAME_ATTEMPTS + 1) * 1_000_000;
+pub(super) const NAME_ERROR_MICROS: i64 = (NAME_ATTEMPTS + 1) * 1_000_000;
 
 /// Some items, and the start from which the list continues if it is not complete.
 pub(super) type Paged<T> = (Vec<T>, Option<i64>);
 
 /// The starts of each path's segments.
-type PathStarts = Vec<(PathName, Vec<i64>)>;
+pub(super) type PathStarts = Vec<(PathName, Vec<ListedStart>)>;
 
 /// The limits of one response.
 #[derive(Clone, Copy)]
@@ -95,7 +95,8 @@ pub(super) fn starts(
             page => page?,
         };
         if !page.segments.is_empty() {
-            all.push((path.clone(), page.segments.iter().map(|segment| segment.start.unix_micros()).collect()));
+            let start = |it: &FoundSegment| ListedStart { micros: it.start.unix_micros(), is_copy: is_copy(&it.file) };
+            all.push((path.clone(), page.segments.iter().map(start).collect()));
             bounds.limit = bounds.limit.saturating_sub(page.segments.len());
         }
         if let Some(from_micros) = page.next {
@@ -131,9 +132,9 @@ pub(super) fn segments(
 ) -> io::Result<Paged<ListedSegment>> {
     let list = |segment: FoundSegment| {
         let (start_micros, bytes) = (segment.start.unix_micros(), fs::metadata(&segment.file).ok()?.len());
-        let is_protected = protection::is_protected(&segment.file);
+        let (is_protected, is_copy) = (protection::is_protected(&segment.file), is_copy(&segment.file));
         let duration_micros = INDEX.summary(segment).ok().map(|summary| summary.duration_micros);
-        Some(ListedSegment { start_micros, duration_micros, bytes, is_protected })
+        Some(ListedSegment { start_micros, duration_micros, bytes, is_protected, is_copy })
     };
     let from = starts.start;
     Ok(bounds.map(search::page(config, path, &bounds.select(starts))?, from, list))

@@ -5,8 +5,9 @@
 //!
 //! | File | Job |
 //! |---|---|
-//! | `recorders` | Starts and stops a recorder for each publisher of this node |
-//! | `recorder` | Reads one publisher's units from the log, and cuts them |
+//! | `recorders` | Starts and stops a recorder for each publisher of this node, and for each copy |
+//! | `copy_placer` | Asks other nodes to record copies of this node's publishers |
+//! | `publisher`, `recorder` | Select one publisher's units in the log; cut them |
 //! | `writer` | Creates, appends to and closes its files |
 //! | `recovery` | Completes the files that a killed node left open |
 //! | `held_files`, `transport_file` | Keep the files of downloads open; read MPEG-TS files |
@@ -18,18 +19,23 @@
 //! | `segment_file` | Reads one segment |
 //! | `verify` | Checks one segment |
 //! | `store`, `lists` | Serve requests for this node's files |
-//! | `archive` | Queries any node, for the API and for playback |
+//! | `storage` | Uploads segments to the second storage, and serves requests for them |
+//! | `archive`, `holders` | Query the whole cluster, for the API and for playback; send each request |
+//! | `twins` | Shows an original and its copies as one segment in lists |
 //! | `paging`, `read_ahead` | Fetch long lists in pages; pipeline downloads |
 
 mod archive;
 mod cleaner;
-mod held_files;
+mod copy_placer;
 mod events;
+mod held_files;
+mod holders;
 mod index;
 mod lists;
 pub mod metrics;
 mod paging;
 mod protection;
+mod publisher;
 mod read_ahead;
 mod recorder;
 mod recorders;
@@ -37,10 +43,12 @@ mod recovery;
 mod search;
 mod segment_file;
 mod space;
+mod storage;
 mod store;
 #[cfg(test)]
 mod tests;
 mod transport_file;
+mod twins;
 mod verify;
 mod writer;
 mod zone;

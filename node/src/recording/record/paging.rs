@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use weft_proto::wire::recording::{RecordingRequest, RecordingResponse};
 
-use super::archive::{ArchiveError, RESPONSE_TIMEOUT};
+use super::archive::ArchiveError;
+use super::holders::RESPONSE_TIMEOUT;
 use crate::base::limits::RECORDING_LIST_BYTES_MAX;
 
 /// The time limit for all pages of one answer.
@@ -44,14 +45,14 @@ mod tests {
     use crate::serve::session::testing::cam;
 
     fn request() -> RecordingRequest {
-        RecordingRequest::SummariesPage((cam(), 0..10, None))
+        RecordingRequest::PagedSummaries((cam(), 0..10, None))
     }
 
     /// A node that takes 4 s for each page, and has this many.
     async fn slow_node(request: RecordingRequest, pages: i64) -> Result<RecordingResponse, ArchiveError> {
-        let RecordingRequest::SummariesPage((_, _, cursor)) = request else { panic!("{request:?}") };
+        let RecordingRequest::PagedSummaries((_, _, cursor)) = request else { panic!("{request:?}") };
         tokio::time::sleep(Duration::from_secs(4)).await;
-        Ok(RecordingResponse::SummariesPage((Vec::new(), Some(cursor.unwrap_or(0) + 1).filter(|next| *next < pages))))
+        Ok(RecordingResponse::PagedSummaries((Vec::new(), Some(cursor.unwrap_or(0) + 1).filter(|next| *next < pages))))
     }
 
     #[tokio::test(start_paused = true)]

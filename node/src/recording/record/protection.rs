@@ -7,12 +7,10 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use weft_proto::id::PathName;
 use weft_proto::recording::{FileTemplate, RecordingEvent};
 use weft_proto::time::WallClock;
 
 use super::index::{FileChange, INDEX};
-use super::writer::NAME_ATTEMPTS;
 use crate::base::sys;
 
 /// An unprotected unit that is dated this much before a protected one shows that the clock was set back.
@@ -73,15 +71,12 @@ pub(super) fn set(template: &FileTemplate, file: &str, is_protected: bool) -> io
 }
 
 /// Protects the segment that a recorder has just written. If its name was taken, the file that has it is protected too.
-pub(super) fn protect_new(template: &FileTemplate, path: &PathName, start: WallClock) -> io::Result<()> {
-    let names = (0..NAME_ATTEMPTS).map(|attempt| {
-        let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
-        template.format(path, start, sys::time_zone::offset_seconds(start))
-    });
+pub(super) fn protect_new(template: &FileTemplate, names: impl Iterator<Item = String>) -> io::Result<()> {
     names.take_while(|name| Path::new(name).exists()).try_for_each(|name| set(template, &name, true))
 }
 
-fn mark_of(file: &str) -> String {
+/// The name of a segment's mark.
+pub(super) fn mark_of(file: &str) -> String {
     format!("{file}.protected")
 }
 

@@ -6,23 +6,24 @@
 //! With `record: no`, dated units go to the pre-roll instead, except during an [event](super::events).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 use uuid::Uuid;
-use weft_cluster::path::{Identity, SessionInfo};
-use weft_cluster::stream::{Entry, Join, Start, Times, WorkerWaker};
+use weft_cluster::stream::{Entry, Start, WorkerWaker};
 use weft_cluster::{Fabric, Subscription};
 use weft_proto::id::PathName;
 use weft_proto::media::{CaptureClock, Kind, Tracks};
-use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter};
+use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter, stream_id};
 use weft_proto::time::{Now, WallClock};
 
 use super::events::{EventWindow, HeldUnit, PreRoll, SharedEvent};
 use super::metrics::METRICS;
 use super::protection::{self, ProtectedSegments};
+use super::publisher::RecordedPublisher;
 use super::writer::{SegmentWriter, WriteError};
 use crate::config::audio::AudioChoice;
 use crate::config::record::RecordConfig;
@@ -40,10 +41,14 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 /// A unit, and the wall clock at timestamp zero.
 type DatedEntry = (Arc<Entry>, WallClock);
 
-/// Records the units of one generation.
+/// Records the units of one publisher.
 pub(super) struct Recorder {
     path: PathName,
-    generation: u32,
+    publisher: RecordedPublisher,
+    /// Whether the log has shown a unit of a later publisher.
+    is_superseded: bool,
+    /// Whether a copy waits for the start of a group, as it does at first and after the relay has lost units.
+    awaits_group: bool,
     /// Closing this channel stops the recorder.
     updates: watch::Receiver<Arc<RecordConfig>>,
     config: Arc<RecordConfig>,
@@ -81,7 +86,7 @@ enum ClipState {
 impl Recorder {
     pub(super) fn new(
         path: PathName,
-        generation: u32,
+        publisher: RecordedPublisher,
         mut updates: watch::Receiver<Arc<RecordConfig>>,
         writer: SegmentWriter,
         (event, pre_roll): (SharedEvent, PreRoll<DatedEntry>),
@@ -89,11 +94,13 @@ impl Recorder {
         let config = updates.borrow_and_update().clone();
         Self {
             path,
-            generation,
+            is_superseded: false,
+            awaits_group: publisher.is_copy(),
             updates,
             dates: DateQueue::default(),
             capture_clock: CaptureClock::default(),
-            segmenter: segmenter(&config),
+            segmenter: segmenter(&config, &publisher),
+            publisher,
             config,
             events: Vec::new(),
             writer: Some(writer),
@@ -113,10 +120,7 @@ impl Recorder {
     /// Records until the publisher has gone or recording is switched off, and completes the last segment.
     pub(super) async fn run(mut self, fabric: &Fabric, conversions: &Arc<Conversions>, from: Start) {
         let (waker, mut woken) = (WorkerWaker::new(), Vec::new());
-        let identity = Identity { user: String::new(), address: None };
-        let info = SessionInfo { kind: "recorder", id: Uuid::new_v4().to_string(), identity };
-        let join = Join { from, times: Times::True, pace: None };
-        let subscription = match fabric.subscribe_internal(self.path.clone(), info, join, &waker).await {
+        let subscription = match self.publisher.subscribe(fabric, &self.path, from, &waker).await {
             Ok(subscription) => subscription,
             // The publisher has already left, or the node is stopping.
             Err(error) => return debug!(path = %self.path, "nothing to record: {error}"),
@@ -124,7 +128,7 @@ impl Recorder {
         let audio = conversions.settings(&self.path).map_or(AudioChoice::Original, |audio| audio.record);
         let mut subscription = conversions.apply(subscription, audio, |_| true).await;
         if self.config.enabled {
-            info!(path = %self.path, "recording started");
+            self.report_state("started");
         }
         let mut updates = self.updates.clone();
         loop {
@@ -132,7 +136,7 @@ impl Recorder {
             let is_over = updates.has_changed().is_err() || subscription.ended().is_some();
             let is_converting = is_over && subscription.stream().is_behind_source();
             let has_more = self.read(&mut subscription).await || is_converting;
-            if is_over && !(has_more && self.is_publisher_gone(fabric)) {
+            if self.is_superseded || is_over && !(has_more && self.publisher.has_left(fabric, &self.path)) {
                 break;
             }
             if has_more {
@@ -163,13 +167,8 @@ impl Recorder {
         self.close_clip(event).await;
         self.end_run().await;
         if self.config.enabled {
-            info!(path = %self.path, "recording stopped");
+            self.report_state("stopped");
         }
-    }
-
-    /// Once the publisher is gone its backlog is finite, however slow the disk is.
-    fn is_publisher_gone(&self, fabric: &Fabric) -> bool {
-        fabric.publisher_generation(&self.path) != Some(self.generation)
     }
 
     /// Records one batch. Returns whether the log has more units of this publisher.
@@ -178,20 +177,37 @@ impl Recorder {
         let state = subscription.read(&mut batch);
         if let skipped @ 1.. = subscription.take_skipped() {
             self.report_skipped(skipped);
-            self.dates.release();
-            self.push_dated(subscription).await;
-            self.end_run().await;
-            self.pre_roll.clear();
+            self.interrupt(subscription).await;
         }
-        let generation = self.generation;
-        for entry in batch.iter().map(|delivery| &delivery.entry).filter(|entry| entry.generation == generation) {
+        for entry in batch.iter().map(|delivery| &delivery.entry) {
+            if self.publisher.order(entry).is_ne() {
+                continue;
+            }
+            if entry.missed && self.publisher.is_copy() && !self.awaits_group {
+                self.interrupt(subscription).await;
+            }
+            self.awaits_group &= !entry.group_start;
+            if self.awaits_group {
+                continue;
+            }
             let arrival = Arrival { dts_micros: entry.dts_micros, at_micros: entry.arrived.micros().cast_signed() };
             self.dates.push(entry.clone(), entry.weight(), arrival, is_leading(entry));
             self.push_dated(subscription).await;
         }
         self.report_late();
         self.write().await;
-        state.more && batch.last().is_none_or(|last| last.entry.generation <= generation)
+        let has_successor = batch.last().is_some_and(|last| self.publisher.order(&last.entry).is_gt());
+        self.is_superseded = has_successor && self.publisher.is_copy();
+        state.more && !has_successor
+    }
+
+    /// Ends the run because units are missing, so that playback can take them from another recorder.
+    async fn interrupt(&mut self, subscription: &Subscription) {
+        self.dates.release();
+        self.push_dated(subscription).await;
+        self.end_run().await;
+        self.pre_roll.clear();
+        self.awaits_group = self.publisher.is_copy();
     }
 
     /// Passes the units whose date is known to the segmenter.
@@ -223,10 +239,10 @@ impl Recorder {
         self.close_clip(None).await;
         self.end_run().await;
         let was_enabled = std::mem::replace(&mut self.config, self.updates.borrow_and_update().clone()).enabled;
-        (self.segmenter, self.left_out) = (segmenter(&self.config), None);
+        (self.segmenter, self.left_out) = (segmenter(&self.config, &self.publisher), None);
         if self.config.enabled != was_enabled {
             self.pre_roll.clear();
-            info!(path = %self.path, "recording {}", if was_enabled { "stopped" } else { "started" });
+            self.report_state(if was_enabled { "stopped" } else { "started" });
         }
     }
 
@@ -273,7 +289,9 @@ impl Recorder {
 
     /// The wall clock at timestamp zero: the publisher's if it is wanted and known, or else the node's.
     fn origin(&self, by_node: WallClock) -> WallClock {
-        self.capture_clock.origin().filter(|_| self.config.uses_capture_time).unwrap_or(by_node)
+        let origin = self.capture_clock.origin().filter(|_| self.config.uses_capture_time).unwrap_or(by_node);
+        // Requests name a segment by its start, so a copy must not have exactly that of its original.
+        WallClock::from_unix_micros(origin.unix_micros().saturating_add(self.publisher.is_copy().into()))
     }
 
     fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
@@ -287,7 +305,7 @@ impl Recorder {
     /// Completes the open segment. The next segment starts a new span.
     async fn end_run(&mut self) {
         self.report_late();
-        std::mem::replace(&mut self.segmenter, segmenter(&self.config)).finish(&mut self.events);
+        std::mem::replace(&mut self.segmenter, segmenter(&self.config, &self.publisher)).finish(&mut self.events);
         self.write().await;
     }
 
@@ -298,8 +316,8 @@ impl Recorder {
         let job = tokio::task::spawn_blocking(move || {
             let Ok(template) = &config.template else { return (writer, Ok(())) };
             let written = writer.write(template, events);
-            for error in protected.into_iter().filter_map(|start| protection::protect_new(template, &path, start).err())
-            {
+            let protect = |start| protection::protect_new(template, writer.names(template, start)).err();
+            for error in protected.into_iter().filter_map(protect) {
                 METRICS.errors.inc();
                 error!(%path, "cannot protect a segment: {error}: free some space, and call /v3/recordings/protect");
             }
@@ -315,10 +333,15 @@ impl Recorder {
             Ok(()) if self.retry_at.take().is_some() => info!(path = %self.path, "recording works again"),
             Ok(()) => {}
             Err(error) => {
-                self.segmenter = segmenter(&self.config);
+                self.segmenter = segmenter(&self.config, &self.publisher);
                 self.report_failure(&error);
             }
         }
+        self.publisher.is_failing.store(self.retry_at.is_some(), Ordering::Relaxed);
+    }
+
+    fn report_state(&self, state: &str) {
+        info!(path = %self.path, "{} {state}", if self.publisher.is_copy() { "copy" } else { "recording" });
     }
 
     fn report_failure(&mut self, error: &WriteError) {
@@ -376,6 +399,7 @@ fn is_warning_due(warned_at: &mut Option<Instant>) -> bool {
     is_due
 }
 
-fn segmenter(config: &RecordConfig) -> RecordingSegmenter {
-    RecordingSegmenter::new(config.options, Uuid::new_v4().into_bytes())
+fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher) -> RecordingSegmenter {
+    let segmenter = RecordingSegmenter::new(config.options, stream_id(publisher.id, Uuid::new_v4().into_bytes()));
+    if config.has_copy { segmenter.aligned() } else { segmenter }
 }

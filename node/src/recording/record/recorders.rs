@@ -1,12 +1,13 @@
 //! Keeps one recorder for each publisher of this node whose path has `record: yes`, a pre-roll or an event.
 //!
-//! The fabric reports only active publishers, which are on the path's owner. Relays, standbys and fillers are not
-//! recorded.
+//! The fabric reports only active publishers, which are on the path's owner. Standbys and fillers are not recorded. A
+//! relayed publisher is recorded only as a copy, while its owner [renews the lease](super::copy_placer).
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
 
 use actix_rt::{Arbiter, ArbiterHandle};
 use arc_swap::ArcSwap;
@@ -17,14 +18,18 @@ use weft_cluster::Fabric;
 use weft_cluster::path::{PublisherObserver, SessionInfo};
 use weft_cluster::stream::Start;
 use weft_proto::id::PathName;
-use weft_proto::wire::recording::{EventCommand, EventStatus};
+use weft_proto::recording::PublisherId;
+use weft_proto::wire::recording::{CopyLease, EventCommand, EventStatus};
 
 use super::cleaner::Cleaner;
 use super::events::{EventWindow, KEYFRAME_WAIT, PreRoll, SharedEvent};
 use super::index::INDEX;
+use super::metrics::METRICS;
+use super::publisher::{RecordedPublisher, RecorderFeed};
 use super::recorder::Recorder;
+use super::storage::LEDGER;
 use super::writer::{OpenFiles, SegmentWriter};
-use crate::base::limits::RECORDING_EVENTS_MAX;
+use crate::base::limits::{RECORDING_COPIES_PER_PATH_MAX, RECORDING_EVENTS_MAX};
 use crate::config::Config;
 use crate::config::record::RecordConfig;
 use crate::hooks::Hooks;
@@ -37,25 +42,32 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two [audits](super::index::SegmentIndex::audit) of the index.
 const AUDIT_EVERY: Duration = Duration::from_secs(60);
 
+/// How long a copy is recorded after its owner's last request. A copy that moves overlaps its successor by this much.
+const LEASE: Duration = Duration::from_secs(6);
+
 /// The recorders and the cleaner of one node.
 pub struct Recorders {
     config: Arc<ArcSwap<Config>>,
     fabric: Fabric,
     hooks: Arc<Hooks>,
     conversions: Arc<Conversions>,
-    thread: ArbiterHandle,
-    publishers: Mutex<BTreeMap<PathName, Publisher>>,
+    pub(super) thread: ArbiterHandle,
+    /// At most one of a path's publishers is on this node. No list is empty.
+    publishers: Mutex<BTreeMap<PathName, Vec<Publisher>>>,
+    /// Notified when a publisher of this node may need a copy.
+    pub(super) needs_copy: Notify,
     /// Locked after `publishers`. Each event has a task that removes it.
     events: Mutex<BTreeMap<PathName, EventWindow>>,
-    open_files: OpenFiles,
+    pub(super) open_files: OpenFiles,
     wake_cleaner: Arc<Notify>,
     /// Each recorder holds a receiver until its last file is closed.
     running: watch::Sender<()>,
 }
 
 struct Publisher {
-    /// Identifies the publisher's units in the log.
-    generation: u32,
+    recorded: RecordedPublisher,
+    /// The end of a copy's lease.
+    leased_until: Option<Instant>,
     /// Sends new settings to the recorder. Dropping it stops the recorder.
     recorder: Option<watch::Sender<Arc<RecordConfig>>>,
     event: SharedEvent,
@@ -73,6 +85,7 @@ impl Recorders {
             conversions: services.conversions.clone(),
             thread: Arbiter::new().handle(),
             publishers: Mutex::default(),
+            needs_copy: Notify::new(),
             events: Mutex::default(),
             open_files: OpenFiles::default(),
             wake_cleaner: Arc::default(),
@@ -93,10 +106,11 @@ impl Recorders {
 
     /// Applies the current configuration.
     pub fn reconfigure(&self) {
-        for (path, publisher) in self.publishers.lock().iter_mut() {
-            self.apply(path, publisher, Start::NewestGroup);
+        for (path, publishers) in self.publishers.lock().iter_mut() {
+            publishers.iter_mut().for_each(|publisher| self.apply(path, publisher, Start::NewestGroup));
         }
         self.wake_cleaner.notify_one();
+        LEDGER.reconfigured.notify_one();
     }
 
     /// Completes all open segments at shutdown.
@@ -129,12 +143,65 @@ impl Recorders {
         if events.insert(path.clone(), event).is_none() {
             self.thread.spawn(self.clone().expire_event(path.clone()));
         }
-        let is_recording = publishers.get_mut(path).is_some_and(|publisher| {
+        let mut is_recording = false;
+        for publisher in publishers.get_mut(path).into_iter().flatten() {
             *publisher.event.lock() = Some(event);
             self.apply(path, publisher, Start::NewestGroup);
-            publisher.recorder.is_some()
-        });
+            is_recording |= publisher.recorder.is_some() && !publisher.recorded.is_copy();
+        }
         Ok(Some(event.status(now, clock.wall(), is_recording)))
+    }
+
+    /// The publishers of this node that need a copy, with their generation and id.
+    pub(super) fn wanted_copies(&self) -> Vec<(PathName, u32, PublisherId)> {
+        let (config, mut wanted) = (self.config.load(), Vec::new());
+        for (path, publishers) in self.publishers.lock().iter() {
+            for Publisher { recorded, .. } in publishers.iter().filter(|publisher| publisher.recorder.is_some()) {
+                if let RecorderFeed::Local { generation } = recorded.feed
+                    && has_copy(&config, path)
+                {
+                    wanted.push((path.clone(), generation, recorded.id));
+                }
+            }
+        }
+        wanted
+    }
+
+    /// Starts or continues recording a copy. Returns whether this node is able to.
+    pub(super) fn lease_copy(self: &Arc<Self>, lease: &CopyLease) -> bool {
+        let CopyLease { path, epoch, publication, publisher: id } = lease;
+        if self.fabric.is_draining() || !has_copy(&self.config.load(), path) {
+            return false;
+        }
+        let feed = RecorderFeed::Relayed { epoch: *epoch, publication: *publication };
+        let mut all = self.publishers.lock();
+        let publishers = all.entry(path.clone()).or_default();
+        let is_leased = |publisher: &Publisher| (publisher.recorded.feed, publisher.recorded.id) == (feed, *id);
+        if !publishers.iter().any(is_leased) && publishers.len() < RECORDING_COPIES_PER_PATH_MAX {
+            publishers.push(self.new_publisher(path, RecordedPublisher { id: *id, feed, is_failing: Arc::default() }));
+            self.thread.spawn(self.clone().expire_leases(path.clone()));
+        }
+        let Some(publisher) = publishers.iter_mut().find(|publisher| is_leased(publisher)) else { return false };
+        publisher.leased_until = Some(Instant::now() + LEASE);
+        // A recorder ends by itself if its relay does.
+        publisher.recorder.take_if(|recorder| recorder.is_closed());
+        self.apply(path, publisher, Start::Everything);
+        publisher.recorder.is_some() && !publisher.recorded.is_failing.load(Ordering::Relaxed)
+    }
+
+    /// Runs until one of a path's leases has ended.
+    async fn expire_leases(self: Arc<Self>, path: PathName) {
+        METRICS.copies.inc();
+        let is_over = |publisher: &Publisher| publisher.leased_until.is_some_and(|until| until <= Instant::now());
+        while !remove_first(&mut self.publishers.lock(), &path, is_over) {
+            tokio::time::sleep(LEASE / 8).await;
+        }
+        METRICS.copies.dec();
+    }
+
+    fn new_publisher(&self, path: &PathName, recorded: RecordedPublisher) -> Publisher {
+        let event = self.events.lock().get(path).copied().filter(|event| self.fabric.clock().now() < event.until);
+        Publisher { recorded, leased_until: None, recorder: None, event: Arc::new(Mutex::new(event)) }
     }
 
     /// Removes a path's event once its clip has had time to end. The end may move either way, so it is polled.
@@ -144,7 +211,7 @@ impl Recorders {
             let (mut publishers, mut events) = (self.publishers.lock(), self.events.lock());
             if events.get(&path).is_none_or(|event| event.until.after(KEYFRAME_WAIT) <= self.fabric.clock().now()) {
                 events.remove(&path);
-                if let Some(publisher) = publishers.get_mut(&path) {
+                for publisher in publishers.get_mut(&path).into_iter().flatten() {
                     *publisher.event.lock() = None;
                     self.apply(&path, publisher, Start::NewestGroup);
                 }
@@ -163,6 +230,7 @@ impl Recorders {
                 let is_changed = {
                     let old = recorder.borrow();
                     (&old.template, old.options, old.enabled) != (&wanted.template, wanted.options, wanted.enabled)
+                        || old.has_copy != wanted.has_copy
                         || !wanted.enabled && old.pre_roll != wanted.pre_roll
                 };
                 if is_changed {
@@ -171,10 +239,13 @@ impl Recorders {
             }
             (Some(wanted), None) => {
                 let (sender, settings) = watch::channel(wanted.clone());
-                let writer =
+                let mut writer =
                     SegmentWriter::new(path.clone(), self.config.clone(), self.hooks.clone(), self.open_files.clone());
+                if publisher.recorded.is_copy() {
+                    writer.write_copies();
+                }
                 let clips = (publisher.event.clone(), PreRoll::new(self.fabric.budget().max()));
-                let recorder = Recorder::new(path.clone(), publisher.generation, settings, writer, clips);
+                let recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
                 let conversions = self.conversions.clone();
                 self.thread.spawn(async move {
@@ -184,19 +255,40 @@ impl Recorders {
                 publisher.recorder = Some(sender);
             }
         }
+        if wanted.is_some_and(|wanted| wanted.has_copy) && !publisher.recorded.is_copy() {
+            self.needs_copy.notify_one();
+        }
     }
 }
 
 impl PublisherObserver for Recorders {
     fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>) {
         let mut publishers = self.publishers.lock();
-        publishers.remove(path);
+        remove_first(&mut publishers, path, |publisher| !publisher.recorded.is_copy());
         if let Some(generation) = publisher.and_then(|_| self.fabric.publisher_generation(path)) {
-            let event = self.events.lock().get(path).copied().filter(|event| self.fabric.clock().now() < event.until);
-            let mut publisher = Publisher { generation, recorder: None, event: Arc::new(Mutex::new(event)) };
+            let mut publisher = self.new_publisher(path, RecordedPublisher::local(generation));
             // Its first units may reach the log before the recorder subscribes.
             self.apply(path, &mut publisher, Start::Everything);
-            publishers.insert(path.clone(), publisher);
+            publishers.entry(path.clone()).or_default().push(publisher);
         }
     }
+}
+
+/// A relay counts as demand, so a copy would keep an on-demand path running.
+fn has_copy(config: &Config, path: &PathName) -> bool {
+    config.path(path).is_some_and(|(_, path)| path.record.has_copy && path.on_demand().is_none())
+}
+
+/// Removes a publisher, which stops its recorder. Returns whether one matched.
+fn remove_first(
+    all: &mut BTreeMap<PathName, Vec<Publisher>>,
+    path: &PathName,
+    matches: impl Fn(&Publisher) -> bool,
+) -> bool {
+    let Some(publishers) = all.get_mut(path) else { return false };
+    let removed = publishers.iter().position(matches).map(|index| publishers.swap_remove(index));
+    if publishers.is_empty() {
+        all.remove(path);
+    }
+    removed.is_some()
 }

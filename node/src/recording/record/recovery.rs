@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tracing::{debug, info, warn};
 use uuid::Uuid;
@@ -15,8 +14,8 @@ use weft_proto::id::PathName;
 use weft_proto::mp4::{FragmentIndex, Movie};
 
 use super::segment_file::SegmentReader;
-use super::writer::complete_mp4;
-use crate::base::sys::{self, file_names};
+use super::writer::{announce_completed, complete_mp4};
+use crate::base::sys;
 use crate::hooks::Hooks;
 
 /// The folder of the markers, in the data folder.
@@ -60,7 +59,7 @@ fn recover(marker: &OpenMarker, hooks: &Hooks) {
     match complete(file) {
         Ok(micros @ 1..) => {
             info!(%path, file, "completed a segment that was open when the node ended");
-            hooks.segment_completed(&path, &file_names::native(file), Duration::from_micros(micros.cast_unsigned()));
+            announce_completed(hooks, &path, file, micros);
         }
         Err(error) if error.kind() != ErrorKind::NotFound => {
             warn!(%path, file, "cannot complete a segment that was open when the node ended: {error}");

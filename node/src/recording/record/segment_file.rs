@@ -23,8 +23,24 @@ const OTHER_BOXES_MAX: usize = 16;
 
 /// An open segment file, limited to the length that it had when it was opened.
 pub(super) struct SegmentReader {
-    file: SharedFile,
+    file: Box<dyn SegmentBytes>,
     length: u64,
+}
+
+/// The content of a segment, on a disk or in the second storage.
+pub(super) trait SegmentBytes {
+    /// Reads exactly this range.
+    fn read(&mut self, range: &Range<u64>) -> io::Result<Vec<u8>>;
+}
+
+impl SegmentBytes for SharedFile {
+    fn read(&mut self, range: &Range<u64>) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
+        let mut file = self.lock();
+        file.seek(SeekFrom::Start(range.start))?;
+        file.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
 }
 
 /// A box that is completely in the file.
@@ -45,7 +61,11 @@ impl SegmentReader {
 
     fn of(file: SharedFile) -> io::Result<Self> {
         let length = file.lock().metadata()?.len();
-        Ok(Self { file, length })
+        Ok(Self::new(file, length))
+    }
+
+    pub(super) fn new(file: impl SegmentBytes + 'static, length: u64) -> Self {
+        Self { file: Box::new(file), length }
     }
 
     pub(super) const fn length(&self) -> u64 {
@@ -108,11 +128,7 @@ impl SegmentReader {
 
     /// Reads exactly this range. The caller limits its size.
     pub(super) fn read(&mut self, range: &Range<u64>) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
-        let mut file = self.file.lock();
-        file.seek(SeekFrom::Start(range.start))?;
-        file.read_exact(&mut bytes)?;
-        Ok(bytes)
+        self.file.read(range)
     }
 
     /// Returns the offset and the time at which the undamaged fragments end. `visit` gets the offset and the samples of

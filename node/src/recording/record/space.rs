@@ -18,6 +18,7 @@ use weft_proto::id::PathName;
 use super::cleaner::remove_segment;
 use super::metrics::METRICS;
 use super::protection::is_protected;
+use super::storage::LEDGER;
 use super::writer::{OpenFiles, WriteError};
 use super::{search, zone};
 use crate::base::sys;
@@ -150,6 +151,7 @@ impl SpaceGuard {
                 && (settings.deletes_through_links || !segment.is_linked)
                 && !self.open_files.lock().contains(&segment.file)
                 && !is_protected(&segment.file)
+                && settings.upload().is_none_or(|target| LEDGER.safety(target, &segment.file).is_some())
                 && let (Ok(template), Ok(metadata)) = (&settings.template, fs::metadata(&segment.file))
                 && sys::fs::device(Path::new(&segment.file)) == Some(device)
             {

@@ -1,6 +1,5 @@
 //! Serves local and remote requests for this node's recordings.
 
-use std::fs;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,10 +11,11 @@ use futures_util::future::LocalBoxFuture;
 use tokio::sync::Semaphore;
 use weft_cluster::relay::RequestHandler;
 use weft_proto::id::PathName;
+use weft_proto::recording::is_copy;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{
-    BLOCK_BYTES, EventCommand, EventStatus, RecordingRequest, RecordingResponse, SegmentFile, StartsCursor,
-    VerifyProgress,
+    BLOCK_BYTES, EventCommand, EventStatus, ListedStart, RecordingRequest, RecordingResponse, SegmentFile,
+    StartsCursor, VerifyProgress,
 };
 
 use super::cleaner::remove_segment;
@@ -25,11 +25,12 @@ use super::protection::is_protected;
 use super::recorders::Recorders;
 use super::search::{self, FoundSegment};
 use super::segment_file::SegmentReader;
+use super::storage::LEDGER;
 use super::verify;
 use crate::base::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
 use crate::config::Config;
 
-/// The size limit of a request, which holds a path and a file name.
+/// The size limit of a request, which holds a path and a file name, or a batch of leases.
 const REQUEST_BYTES_MAX: usize = 16 << 10;
 
 /// The recordings on this node's disks. Cheap to clone.
@@ -49,6 +50,10 @@ impl Store {
     pub(super) async fn ask(&self, request: RecordingRequest) -> RecordingResponse {
         let answered = match request {
             RecordingRequest::Event((path, command)) => self.event(path, command).await,
+            RecordingRequest::Copies(leases) => {
+                let refused = leases.into_iter().filter(|lease| !self.recorders.lease_copy(lease));
+                Ok(RecordingResponse::Copies(refused.map(|lease| lease.path).collect()))
+            }
             request => self.on_disk(move |config| respond(config, request)).await,
         };
         answered.unwrap_or_else(|error| RecordingResponse::Failed(error.to_string()))
@@ -98,11 +103,15 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
     use {RecordingRequest as Request, RecordingResponse as Response};
     Ok(match request {
         Request::Paths(()) => Response::Paths(search::paths(config).into_iter().collect()),
+        // Older nodes ask in this form, and would take copies for further footage.
         Request::Starts((first, last)) => {
-            Response::Starts(lists::starts(config, &StartsCursor::at(first), &last, PageBounds::NONE)?.0)
+            let (paths, _) = lists::starts(config, &StartsCursor::at(first), &last, PageBounds::NONE)?;
+            let originals =
+                |starts: Vec<ListedStart>| starts.iter().filter(|it| !it.is_copy).map(|it| it.micros).collect();
+            Response::Starts(paths.into_iter().map(|(path, starts)| (path, originals(starts))).collect())
         }
-        Request::StartsPage((cursor, last)) => {
-            Response::StartsPage(lists::starts(config, &cursor, &last, PageBounds::of_starts())?)
+        Request::PagedStarts((cursor, last)) => {
+            Response::PagedStarts(lists::starts(config, &cursor, &last, PageBounds::of_starts())?)
         }
         Request::Segments((path, starts, limit)) => {
             Response::Segments(lists::segments(config, &path, starts, PageBounds::of_segments(limit as usize))?)
@@ -118,13 +127,16 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
                 verify::check(&segment.file, path.record.options.format, offset, Instant::now() + PAGE_TIME)
             }))
         }
-        Request::Event(_) => return Err(io::Error::new(ErrorKind::InvalidInput, "not a request about files")),
-        Request::Summaries((path, interval)) => {
-            Response::Summaries(lists::summaries(config, &path, &interval, None, PageBounds::NONE)?.0)
+        Request::Event(_) | Request::Copies(_) => {
+            return Err(io::Error::new(ErrorKind::InvalidInput, "not a request about files"));
         }
-        Request::SummariesPage((path, interval, cursor)) => {
+        Request::Summaries((path, interval)) => {
+            let (summaries, _) = lists::summaries(config, &path, &interval, None, PageBounds::NONE)?;
+            Response::Summaries(summaries.into_iter().filter(|summary| !is_copy(&summary.file)).collect())
+        }
+        Request::PagedSummaries((path, interval, cursor)) => {
             let bounds = PageBounds::of_segments(usize::MAX);
-            Response::SummariesPage(lists::summaries(config, &path, &interval, cursor, bounds)?)
+            Response::PagedSummaries(lists::summaries(config, &path, &interval, cursor, bounds)?)
         }
         Request::Block((file, offset)) => Response::Block(block(config, &file, offset)?),
         Request::Header(file) => Response::Bytes(open(config, &file)?.header()?),
@@ -139,7 +151,7 @@ pub(super) fn respond(config: &Config, request: RecordingRequest) -> io::Result<
 /// Returns the block at `offset`, and the file's length.
 fn block(config: &Config, file: &SegmentFile, offset: u64) -> io::Result<(Vec<u8>, u64)> {
     let mut reader = open(config, file)?;
-    let length = fs::metadata(&file.name)?.len();
+    let length = reader.length();
     Ok((reader.read(&(offset.min(length)..offset.saturating_add(BLOCK_BYTES).min(length)))?, length))
 }
 
@@ -156,6 +168,7 @@ fn delete(config: &Config, path: &PathName, start_micros: i64) -> io::Result<Rec
     if is_protected(&found.file) {
         return Ok(RecordingResponse::Undeletable(()));
     }
+    LEDGER.cancel(&found.file);
     match remove_segment(template, &found.file) {
         // Another node that shares the folder was faster.
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(RecordingResponse::Deleted(false)),

@@ -1,6 +1,5 @@
 //! Reads a whole segment and checks its structure, a stretch at a time. Frames are not decoded. Blocks.
 
-use std::fs;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::time::Instant;
@@ -20,11 +19,19 @@ const OTHER_BOXES: [&[u8; 4]; 11] =
 const PACKET_BYTES: u64 = 188;
 const SYNC_BYTE: u8 = 0x47;
 
+/// Opens a segment with its current length.
+type Opener<'a> = &'a dyn Fn() -> io::Result<SegmentReader>;
+
 /// Checks `file` from `offset`, which is zero or the result of an earlier call, until its end or `deadline`.
 pub(super) fn check(file: &str, format: RecordingFormat, offset: u64, deadline: Instant) -> VerifyProgress {
+    check_with(&|| SegmentReader::open(file), format, offset, deadline)
+}
+
+/// Like [`check`], for a segment in any place.
+pub(super) fn check_with(open: Opener<'_>, format: RecordingFormat, offset: u64, deadline: Instant) -> VerifyProgress {
     let checked = match format {
-        RecordingFormat::Fmp4 => check_boxes(file, offset, deadline),
-        RecordingFormat::Mpegts => check_packets(file, offset, deadline),
+        RecordingFormat::Fmp4 => check_boxes(open, offset, deadline),
+        RecordingFormat::Mpegts => check_packets(open, offset, deadline),
     };
     checked.unwrap_or_else(|error| match error.kind() {
         ErrorKind::NotFound => VerifyProgress::NotFound,
@@ -32,14 +39,14 @@ pub(super) fn check(file: &str, format: RecordingFormat, offset: u64, deadline: 
     })
 }
 
-fn check_boxes(file: &str, mut offset: u64, deadline: Instant) -> io::Result<VerifyProgress> {
-    if fs::metadata(file)?.len() == 0 {
+fn check_boxes(open: Opener<'_>, mut offset: u64, deadline: Instant) -> io::Result<VerifyProgress> {
+    let mut reader = open()?;
+    if reader.length() == 0 {
         return Ok(VerifyProgress::Done(SegmentHealth::Unfinished));
     }
-    let mut reader = SegmentReader::open(file)?;
     let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
     // In this order, a file that has its duration has its final length too.
-    let (is_closed, length) = (movie.duration_micros > 0, fs::metadata(file)?.len());
+    let (is_closed, length) = (movie.duration_micros > 0, open()?.length());
     let (mut moof, mut has_part) = (None, offset > 0);
     while offset < length {
         let head = reader.read(&(offset..length.min(offset + BoxHeader::BYTES_MAX as u64)))?;
@@ -81,8 +88,9 @@ fn check_boxes(file: &str, mut offset: u64, deadline: Instant) -> io::Result<Ver
     })
 }
 
-fn check_packets(file: &str, mut offset: u64, deadline: Instant) -> io::Result<VerifyProgress> {
-    let (mut reader, length) = (SegmentReader::open(file)?, fs::metadata(file)?.len());
+fn check_packets(open: Opener<'_>, mut offset: u64, deadline: Instant) -> io::Result<VerifyProgress> {
+    let mut reader = open()?;
+    let length = reader.length();
     while offset < length {
         let end = length.min(offset + RECORDING_READ_BYTES_MAX / PACKET_BYTES * PACKET_BYTES);
         let bytes = reader.read(&(offset..end))?;

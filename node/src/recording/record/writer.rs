@@ -14,13 +14,14 @@ use parking_lot::Mutex;
 use tracing::debug;
 use weft_proto::id::PathName;
 use weft_proto::mp4::{self, FragmentIndex};
-use weft_proto::recording::{FileTemplate, RecordingEvent};
+use weft_proto::recording::{FileTemplate, RecordingEvent, copy_name, is_copy};
 use weft_proto::time::WallClock;
 
 use super::index::{FileChange, INDEX};
 use super::metrics::METRICS;
 use super::recovery::OpenMarker;
 use super::space::SpaceGuard;
+use super::storage::LEDGER;
 use crate::base::sys::{self, ReadAccess, file_names};
 use crate::config::Config;
 use crate::hooks::Hooks;
@@ -33,7 +34,8 @@ pub(super) const NAME_ATTEMPTS: i64 = 10;
 
 const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
 const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
-                                 in a linked folder need `recordDeleteThroughLinks`)";
+                                 in a linked folder need `recordDeleteThroughLinks`, and those with a \
+                                 `recordUploadPath` must be uploaded first)";
 
 /// The reason why a segment ended early.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +60,8 @@ pub(super) struct SegmentWriter {
     hooks: Arc<Hooks>,
     open_files: OpenFiles,
     space: SpaceGuard,
+    /// Copies have names of their own, and run no hooks.
+    is_copy: bool,
     open: Option<OpenSegment>,
 }
 
@@ -77,7 +81,23 @@ struct OpenSegment {
 impl SegmentWriter {
     pub(super) fn new(path: PathName, config: Arc<ArcSwap<Config>>, hooks: Arc<Hooks>, open_files: OpenFiles) -> Self {
         let space = SpaceGuard::new(path.clone(), config.clone(), open_files.clone());
-        Self { path, config, hooks, open_files, space, open: None }
+        Self { path, config, hooks, open_files, space, is_copy: false, open: None }
+    }
+
+    /// Makes it write copies.
+    pub(super) const fn write_copies(&mut self) {
+        self.is_copy = true;
+    }
+
+    /// The names that a segment may get, in the order in which they are tried.
+    pub(super) fn names(&self, template: &FileTemplate, start: WallClock) -> impl Iterator<Item = String> {
+        (0..NAME_ATTEMPTS).map(move |attempt| self.name(template, start, attempt))
+    }
+
+    fn name(&self, template: &FileTemplate, start: WallClock, attempt: i64) -> String {
+        let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
+        let name = template.format(&self.path, start, sys::time_zone::offset_seconds(start));
+        if self.is_copy { copy_name(&name) } else { name }
     }
 
     /// Whether the open segment should end early because it takes too much of the disk.
@@ -102,8 +122,7 @@ impl SegmentWriter {
         let access = self.config.load().path(&self.path).map(|(_, path)| path.record.access).unwrap_or_default();
         let mut attempt = 0;
         let (name, file) = loop {
-            let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
-            let name = template.format(&self.path, start, sys::time_zone::offset_seconds(start));
+            let name = self.name(template, start, attempt);
             attempt += 1;
             self.space.admit(&name, 0)?;
             // The cleaner may remove a folder between its creation and the file's.
@@ -143,7 +162,9 @@ impl SegmentWriter {
         if open.duration_micros.replace(duration_micros).is_none() {
             open.marker = OpenMarker::create(&self.config.load().data_dir, &self.path, &open.name);
             debug!(path = %self.path, file = open.name, "segment created");
-            self.hooks.segment_created(&self.path, &file_names::native(&open.name));
+            if !self.is_copy {
+                self.hooks.segment_created(&self.path, &file_names::native(&open.name));
+            }
         }
         Ok(())
     }
@@ -167,8 +188,7 @@ impl SegmentWriter {
         METRICS.open_segments.dec();
         if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
             METRICS.segments.inc();
-            let duration = Duration::from_micros(micros.max(0).cast_unsigned());
-            self.hooks.segment_completed(&self.path, &file_names::native(&name), duration);
+            announce_completed(&self.hooks, &self.path, &name, micros);
         }
     }
 }
@@ -201,6 +221,15 @@ impl OpenSegment {
             complete_mp4(&mut self.file, duration_micros, index)?;
         }
         Ok(())
+    }
+}
+
+/// Passes a finished segment to the uploader, and to the hooks unless it is a copy.
+pub(super) fn announce_completed(hooks: &Hooks, path: &PathName, file: &str, duration_micros: i64) {
+    LEDGER.add_finished(path, file);
+    if !is_copy(file) {
+        let duration = Duration::from_micros(duration_micros.max(0).cast_unsigned());
+        hooks.segment_completed(path, &file_names::native(file), duration);
     }
 }
 

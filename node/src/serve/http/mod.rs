@@ -12,6 +12,7 @@ mod body;
 mod listener;
 pub mod page;
 mod plain_request;
+mod playback;
 mod probes;
 mod proxy;
 pub mod redirect;
@@ -19,6 +20,7 @@ mod write_timeout;
 
 pub use body::Body;
 pub use listener::{HttpHandler, HttpOptions, accept};
+pub use playback::{PagePlayback, PageRequest, PlaybackLink};
 pub use probes::{HealthProbe, HealthProbes};
 pub use proxy::ProxyTrust;
 

@@ -16,6 +16,23 @@ pub const SCREEN: [&str; 3] = [
     concat!(include_str!("page/poster.js"), include_str!("page/screen.js")),
 ];
 
+/// The parser of MP4 headers, for pages that use Media Source Extensions.
+pub const CODECS: &str = include_str!("page/codecs.js");
+
+/// The timeline of recordings, which needs [`CODECS`].
+pub const TIMELINE: &str = concat!(
+    include_str!("page/timeline/recordings.js"),
+    include_str!("page/timeline/scale.js"),
+    include_str!("page/timeline/chunks.js"),
+    include_str!("page/timeline/replay.js"),
+    include_str!("page/timeline/ruler.js"),
+    include_str!("page/timeline/clip.js"),
+    include_str!("page/timeline/timeline.js"),
+);
+
+/// The timeline's style sheet.
+pub const TIMELINE_STYLE: &str = include_str!("page/timeline/timeline.css");
+
 /// Builds a page, replacing `{{style}}` with the common style sheet and `{{login}}` with the login form.
 pub fn page(html: &str) -> Body {
     Body::from(
@@ -25,7 +42,13 @@ pub fn page(html: &str) -> Body {
 
 /// Builds the player page, which loads `script` from the same directory.
 pub fn player(script: &str) -> Body {
-    page(&include_str!("page/player.html").replace("{{script}}", script))
+    styled_player(script, "")
+}
+
+/// Builds the player page with a further style sheet.
+pub fn styled_player(script: &str, style: &str) -> Body {
+    let html = include_str!("page/player.html").replace("{{script}}", script);
+    page(&html.replace("{{style}}", &["{{style}}", style].concat()))
 }
 
 /// Concatenates the common scripts and `own` in one private scope, so that several bundles can share a page.

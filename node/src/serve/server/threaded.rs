@@ -1,9 +1,9 @@
 //! An HTTP server on a dedicated thread, so that its slow requests delay neither joins nor media.
 
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use actix_rt::Arbiter;
+use actix_rt::{Arbiter, ArbiterHandle};
 
 use super::{Generation, ServerError, Sockets};
 use crate::config::Config;
@@ -29,7 +29,7 @@ pub struct ThreadedServer<H> {
     sockets: Sockets,
     generation: Generation,
     /// Started when the server is first enabled.
-    thread: Option<Arbiter>,
+    thread: Arc<OnceLock<ArbiterHandle>>,
 }
 
 impl<H: ThreadedHandler> ThreadedServer<H> {
@@ -40,9 +40,20 @@ impl<H: ThreadedHandler> ThreadedServer<H> {
 
     /// Starts serving if there is a socket.
     pub fn start(config: &Config, handler: H, sockets: Sockets) -> Self {
-        let mut server = Self { handler, sockets: Sockets::default(), generation: Generation::default(), thread: None };
+        let mut server =
+            Self { handler, sockets: Sockets::default(), generation: Generation::default(), thread: Arc::default() };
         server.commit(config, sockets);
         server
+    }
+
+    /// The request handler.
+    pub const fn handler(&self) -> &H {
+        &self.handler
+    }
+
+    /// The server's thread, which exists once the server has been enabled.
+    pub fn thread(&self) -> Arc<OnceLock<ArbiterHandle>> {
+        self.thread.clone()
     }
 
     /// The part of a reload that can fail.
@@ -65,6 +76,6 @@ impl<H: ThreadedHandler> ThreadedServer<H> {
         };
         let accept =
             move || listeners.accept(H::ADDRESS_KEY, |listener| http::accept(Rc::new(handler), options, listener));
-        self.thread.get_or_insert_with(Arbiter::new).spawn_fn(accept);
+        self.thread.get_or_init(|| Arbiter::new().handle()).spawn_fn(accept);
     }
 }

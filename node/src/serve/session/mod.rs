@@ -37,7 +37,7 @@ use crate::hooks::Hooks;
 use crate::io::worker::admission::Admission;
 use crate::media::convert::Conversions;
 use crate::media::snapshot::Snapshots;
-use crate::serve::http::HealthProbes;
+use crate::serve::http::{HealthProbes, PlaybackLink};
 
 /// The node-wide services available to every protocol server and its sessions.
 pub struct Services {
@@ -55,6 +55,8 @@ pub struct Services {
     pub faults: Option<Faults>,
     /// Answers load balancers on the HTTP ports.
     pub probes: HealthProbes,
+    /// Recordings, for the timeline of pages.
+    pub playback: PlaybackLink,
     /// Still images of streams.
     pub snapshots: Arc<Snapshots>,
     /// The load that decides whether new viewers are accepted.

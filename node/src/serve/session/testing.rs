@@ -107,6 +107,7 @@ impl TestNode {
             hooks,
             faults: None,
             probes: crate::serve::http::HealthProbes::default(),
+            playback: crate::serve::http::PlaybackLink::default(),
             snapshots: Arc::default(),
             signer: super::token::TokenSigner::default(),
             capacity: super::capacity::NodeCapacity::default(),

@@ -65,8 +65,8 @@ fn export_writes_one_mp4() {
     let clip = server.folder().join("clip.mp4");
     let (code, text) = run(&server, "export a/cam clip.mp4", None);
     assert!(!text.contains("Exporting"), "{text}");
-    assert_says((code, text), 0, &["Wrote clip.mp4: 3.0 s", "1 gap", "--start 2026-01-01T00:01:00Z"]);
-    assert_eq!(decode(&clip), 75);
+    assert_says((code, text), 0, &["Wrote clip.mp4: 5.0 s", "It skips 1 gap, 57.0 s"]);
+    assert_eq!(decode(&clip), 125);
     assert!(!fs::read(&clip).unwrap().windows(4).any(|kind| kind == b"moof"));
 
     let second = "export a/cam clip.mp4 --start 2026-01-01T00:01:00Z --duration 1s";

@@ -66,6 +66,16 @@ impl Footage {
         Self(self.0.iter().filter(|unit| seconds.contains(&micros(unit).div_euclid(1_000_000))).cloned().collect())
     }
 
+    /// Moves timestamp zero to a date, in seconds of Unix time.
+    pub(super) fn dated(mut self, unix_seconds: i64) -> Self {
+        for (unit, tracks) in &mut self.0 {
+            let rate = tracks.get(unit.track).unwrap().clock_rate;
+            let shift = rate.from_micros(unix_seconds * 1_000_000 - ZERO.unix_micros());
+            (unit.dts, unit.pts) = (unit.dts + shift, unit.pts + shift);
+        }
+        self
+    }
+
     pub(super) fn then(mut self, later: Self) -> Self {
         self.0.extend(later.0);
         self

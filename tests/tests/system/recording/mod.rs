@@ -1,6 +1,7 @@
 //! Recording, its hooks and its API, and playback.
 
 mod commands;
+mod copies;
 mod dates;
 mod disk_reserves;
 mod events;
@@ -10,11 +11,13 @@ mod full_disk;
 mod index;
 mod killed;
 mod ownership;
+mod pages;
 mod playback;
 pub(crate) mod playlists;
 mod recovery;
 mod retention;
 mod seeking;
+mod storage;
 mod timeline;
 
 use std::net::SocketAddr;
@@ -73,6 +76,27 @@ fn wait_spans(playback: SocketAddr, path: &str, count: usize, seconds: f64) -> V
         let spans = answer.json().as_array()?.clone();
         (spans.len() >= count && spans.last()?["duration"].as_f64()? >= seconds).then_some(spans)
     })
+}
+
+/// The segments of `cam`, as `/v3/recordings/segments` lists them.
+fn listed_segments(api: SocketAddr) -> Vec<Value> {
+    let answer = http::fetch(api, "GET", "/v3/recordings/segments/cam", "", 20).unwrap().text();
+    serde_json::from_str::<Value>(&answer).unwrap()["items"].as_array().unwrap().clone()
+}
+
+/// Deletes a listed segment of `cam`, and returns the status.
+fn delete_segment(api: SocketAddr, segment: &Value) -> u16 {
+    let target = format!("/v3/recordings/deletesegment?path=cam&start={}", segment["start"].as_str().unwrap());
+    http::fetch(api, "DELETE", &target, "", 20).unwrap().status
+}
+
+/// The segments of `cam` in a folder that is a second storage.
+fn stored_files(storage: &Path) -> Vec<PathBuf> {
+    let days = std::fs::read_dir(storage.join("cam")).into_iter().flatten().flatten();
+    let mut stored: Vec<_> = days.flat_map(|day| files(&day.path())).collect();
+    stored.retain(|file| file.extension().is_some_and(|extension| extension == "mp4" || extension == "ts"));
+    stored.sort();
+    stored
 }
 
 pub(crate) fn download(url: &str, file: &Path) {

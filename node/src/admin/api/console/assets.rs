@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 
 use super::Console;
 use crate::config::Config;
+use crate::serve::http::page::{CODECS, TIMELINE, TIMELINE_STYLE};
 
 macro_rules! files {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
@@ -18,12 +19,18 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files!(
     "index.html" "icon.svg" "base.css" "views.css" "actions.js" "api.js" "charts.js" "configuration.js" "details.js"
-    "dom.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "route.js" "thumbnails.js" "topology.js" "wall.js"
+    "dom.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "recordings.js" "route.js" "thumbnails.js"
+    "topology.js" "wall.js"
 );
+
+/// The files that the HLS page has too.
+const SHARED_FILES: &[(&str, &str)] =
+    &[("codecs.js", CODECS), ("timeline.js", TIMELINE), ("timeline.css", TIMELINE_STYLE)];
 
 /// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; \
-     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+     media-src 'self' blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+     require-trusted-types-for 'script'";
 
 /// The listeners that have a player page for each path, the preferred one first.
 const PLAYER_LISTENERS: [&str; 2] = ["webrtcAddress", "hlsAddress"];
@@ -53,7 +60,7 @@ pub(in crate::admin::api) fn router<S>(console: Arc<Console>) -> Router<S> {
     // Relative, because a proxy may serve the API under a path prefix.
     let redirect = get(async || Redirect::temporary("console/"));
     let mut router = Router::new().route("/", redirect.clone()).route("/console", redirect);
-    for (name, text) in FILES {
+    for (name, text) in FILES.iter().chain(SHARED_FILES) {
         let handler = move |State(console): State<Arc<Console>>| async move { file(&console, name, text) };
         router = router.route(&format!("/console/{}", name.trim_end_matches("index.html")), get(handler));
     }

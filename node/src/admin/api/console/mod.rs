@@ -10,6 +10,7 @@ mod frame;
 mod inventory;
 mod journal;
 mod meter;
+mod playback;
 mod report;
 mod stream;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use self::inventory::{Inventory, ReportCache};
 use self::journal::{ClusterEvent, Journal};
 pub use self::meter::PathTraffic;
 use self::meter::{MediaLoad, Meter};
+pub(super) use self::playback::router as playback;
 use self::report::NodeReport;
 pub use self::report::{HistoryRequest, ReportRequest};
 pub(super) use self::stream::routes;

@@ -41,6 +41,12 @@ let authorization = stored('sessionStorage', CREDENTIALS);
 
 export const hasCredentials = () => authorization !== '';
 
+/** The headers of every request. `login=form` suppresses the browser's own login dialog. */
+export const credentials = () => ({ Accept: '*/*; login=form', ...(authorization && { Authorization: authorization }) });
+
+/** The URL of a route, below any prefix that a proxy adds. */
+export const nodeUrl = (/** @type {string} */ path) => new URL(`../${path}`, location.origin + location.pathname);
+
 /** Without a user, the secret is a token. Without either, the viewer is logged out. */
 export function setCredentials(user = '', secret = '') {
   const utf8 = (/** @type {string} */ text) => String.fromCharCode(...new TextEncoder().encode(text));
@@ -93,10 +99,8 @@ export async function* frames(query, signal) {
 
 /** @type {(path: string, options: RequestInit) => Promise<Response>} */
 async function request(path, options) {
-  // `login=form` suppresses the browser's own login dialog.
-  const headers = { Accept: '*/*; login=form', ...(authorization && { Authorization: authorization }), ...options.headers };
-  const url = new URL(`../${path}`, location.origin + location.pathname);
-  const response = await fetch(url, { cache: 'no-store', signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
+  const headers = { ...credentials(), ...options.headers };
+  const response = await fetch(nodeUrl(path), { cache: 'no-store', signal: AbortSignal.timeout(REQUEST_TIMEOUT), ...options, headers });
   if (response.ok) return response;
   const { hint, error } = await response.json().catch(() => ({}));
   throw new ApiError(response.status, hint || error || `the response has status ${response.status}`);

@@ -7,7 +7,7 @@ import { POINTS, STEP, charts } from './charts.js';
 import { badge, empty, h, panel } from './dom.js';
 import { age, bitrate, count, milliseconds, number, percent, sentence } from './format.js';
 import { eventList, pathTable, sessionTable, sourceOf, table } from './lists.js';
-import { player, resetPlayer } from './player.js';
+import { player, recordedPlayer, resetPlayer } from './player.js';
 import { href, nodeLink, route } from './route.js';
 import { LOSSY, topology } from './topology.js';
 
@@ -25,7 +25,7 @@ export const pathView = {
   render(frame) {
     const [name, { nodes }] = [route().parameters.path, frame.status];
     const path = frame.paths.find((path) => path.name === name);
-    if (!path) return absent(name, 'This path has no publisher or readers.', frame);
+    if (!path) return absent(name, 'This path has no publisher or readers.', frame, recordedPlayer(name));
     const canMove = path.pulled && alternatives(path.node, nodes).length > 0;
     return [
       h('div.title', {}, h('h1', {}, name), badge(path.state), canMove && h('button.end', { onclick: () => move(path, nodes) }, 'Move…')),
@@ -64,8 +64,8 @@ export const nodeView = {
   },
 };
 
-/** @type {(name: string, text: string, frame: Frame) => Child} */
-const absent = (name, text, frame) => [h('div.title', {}, h('h1', {}, name)), h('p.alert', {}, text), events(frame)];
+/** @type {(name: string, text: string, frame: Frame, more?: Child) => Child} */
+const absent = (name, text, frame, more) => [h('div.title', {}, h('h1', {}, name)), h('p.alert', {}, text), more, events(frame)];
 
 const events = (/** @type {Frame} */ frame) => panel('Events', null, h('div.scroll', { tabindex: 0 }, eventList(frame.events)));
 

@@ -84,7 +84,8 @@ function update(node, fresh) {
   for (const { name, value } of fresh.attributes) if (node.getAttribute(name) !== value) setAttribute(node, name, value);
   for (const name of HANDLERS) Reflect.set(node, name, Reflect.get(fresh, name));
   if (node instanceof HTMLInputElement && node !== document.activeElement) node.value = node.defaultValue;
-  patch(node, [...fresh.childNodes]);
+  // The content of a slot has another owner.
+  if (!node.hasAttribute('data-slot')) patch(node, [...fresh.childNodes]);
 }
 
 /** @type {(element: Element, name: string, value: string) => void} */

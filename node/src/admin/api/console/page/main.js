@@ -10,6 +10,7 @@ import { byId, empty, h, patch } from './dom.js';
 import { time } from './format.js';
 import { eventsView, pathsView, sessionsView } from './lists.js';
 import { overviewView, problems } from './overview.js';
+import { mountRecordings } from './recordings.js';
 import { href, route, toQuery } from './route.js';
 import { updateThumbnails } from './thumbnails.js';
 import { measureTopology } from './topology.js';
@@ -92,6 +93,7 @@ function draw() {
   patch(main, frame && !isLoading ? view.render(frame) : !failure && empty('Loading…'));
   if (frame && measureTopology()) patch(main, view.render(frame));
   updateThumbnails();
+  mountRecordings();
   // A row loses focus when it moves.
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
@@ -129,7 +131,8 @@ function switchTheme() {
 function onKey(/** @type {KeyboardEvent} */ event) {
   const isTyping = event.target instanceof Element && event.target.closest('input, dialog, form');
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const [page, search] = [Object.keys(MENU)[Number(event.key) - 1], main.querySelector('input')];
+  const page = Object.keys(MENU)[Number(event.key) - 1];
+  const search = /** @type {HTMLInputElement | null} */ (main.querySelector('input[type=search]'));
   if (page) location.hash = href(page);
   if (event.key === '/' && search) {
     event.preventDefault();

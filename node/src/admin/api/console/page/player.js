@@ -4,6 +4,7 @@
 
 /** @import { Frame, Path } from './types.js' */
 import { h, panel, redraw } from './dom.js';
+import { closeRecordings, recordings } from './recordings.js';
 
 /** Milliseconds that a live path may take to play before the next protocol is tried. */
 const FALL_BACK_AFTER = 8000;
@@ -17,6 +18,13 @@ let state = stopped();
 
 export function resetPlayer() {
   state = stopped();
+  closeRecordings();
+}
+
+/** The recordings of a path that is not live, if it has any. */
+export function recordedPlayer(/** @type {string} */ name) {
+  const { bar, screen } = recordings(name, playLive);
+  return bar && panel('Player', null, screen || h('div.screen', {}, 'Choose a time to play the recording.'), bar);
 }
 
 /**
@@ -24,8 +32,10 @@ export function resetPlayer() {
  * @type {(frame: Frame, path: Path) => HTMLElement}
  */
 export function player({ players, status }, path) {
-  if (!players.length) return panel('Player', null, h('div.screen', {}, `WebRTC and HLS are off on node ${status.node}.`));
-  if (!players[state.index]) return panel('Player', null, h('div.screen', {}, h('button.play', { onclick: () => play(0, false) }, 'Play')));
+  const { bar, screen } = recordings(path.name, playLive);
+  if (screen) return panel('Player', null, screen, bar);
+  if (!players.length) return panel('Player', null, h('div.screen', {}, `WebRTC and HLS are off on node ${status.node}.`), bar);
+  if (!players[state.index]) return panel('Player', null, h('div.screen', {}, h('button.play', { onclick: () => play(0, false) }, 'Play')), bar);
   if (FINE.includes(state.cause) || ['idle', 'waiting', 'failing'].includes(path.state)) state.fineAt = performance.now();
   const hasFailed = HOPELESS.includes(state.cause) || performance.now() - state.fineAt > FALL_BACK_AFTER;
   if (hasFailed && !state.isChosen && players[state.index + 1]) state = { ...stopped(), index: state.index + 1 };
@@ -39,9 +49,12 @@ export function player({ players, status }, path) {
   const sandbox = 'allow-scripts allow-same-origin allow-forms';
   return panel('Player', buttons,
     h('iframe.screen', { 'data-key': src, src, sandbox, allow: 'autoplay; fullscreen', title: `Player of ${path.name}` }),
+    bar,
     h('small.caption', {}, state.index > 0 && !state.isChosen && `${players[0].name} did not play. `,
       h('a', { href: address, target: '_blank' }, address)));
 }
+
+const playLive = () => play(Math.max(state.index, 0), state.isChosen);
 
 /** @type {(index: number, isChosen: boolean) => void} */
 function play(index, isChosen) {

@@ -1,0 +1,113 @@
+//! Parses `recordUploadPath`.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use percent_encoding::percent_decode_str;
+use url::Url;
+
+/// The second storage of a path's recordings.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum UploadTarget {
+    /// A folder that exists.
+    Folder(PathBuf),
+    /// A bucket of an S3-compatible service.
+    Bucket(BucketLocation),
+}
+
+/// `s3://BUCKET/PREFIX?endpoint=&region=&profile=`. The parameters override the environment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BucketLocation {
+    /// The bucket's name.
+    pub bucket: String,
+    /// The start of all keys, without slashes at its ends.
+    pub prefix: String,
+    /// The URL of the service.
+    pub endpoint: Option<String>,
+    /// The bucket's region.
+    pub region: Option<String>,
+    /// The section of the credential files.
+    pub profile: Option<String>,
+}
+
+const NO_SECRETS: &str = "it must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+impl UploadTarget {
+    /// Returns `None` for an empty text. An error does not repeat the text.
+    pub(super) fn parse(text: &str) -> Result<Option<Self>, &'static str> {
+        if text.contains("%path") {
+            return Err("it takes no variables: the path and the date are appended");
+        }
+        if !text.contains("://") {
+            return Ok((!text.is_empty()).then(|| Self::Folder(text.into())));
+        }
+        let url = Url::parse(text).ok().filter(|url| url.scheme() == "s3");
+        let url = url.ok_or("expected `s3://BUCKET/PREFIX` or a folder")?;
+        if has_credentials(&url) {
+            return Err(NO_SECRETS);
+        }
+        if url.port().is_some() {
+            return Err("the bucket comes first, and the server is `?endpoint=https://HOST:PORT`");
+        }
+        let bucket = url.host_str().ok_or("it names no bucket")?.to_owned();
+        let prefix = percent_decode_str(url.path().trim_matches('/')).decode_utf8_lossy().into_owned();
+        let mut location = BucketLocation { bucket, prefix, ..BucketLocation::default() };
+        for (name, value) in url.query_pairs() {
+            let parameter = match &*name {
+                "endpoint" => check_endpoint(&value).map(|()| &mut location.endpoint)?,
+                "region" => &mut location.region,
+                "profile" => &mut location.profile,
+                _ => return Err("its only parameters are `endpoint`, `region` and `profile`"),
+            };
+            *parameter = Some(value.into_owned());
+        }
+        Ok(Some(Self::Bucket(location)))
+    }
+}
+
+impl fmt::Display for UploadTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(folder) => folder.display().fmt(f),
+            Self::Bucket(BucketLocation { bucket, prefix, .. }) => write!(f, "s3://{bucket}/{prefix}"),
+        }
+    }
+}
+
+fn check_endpoint(text: &str) -> Result<(), &'static str> {
+    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    if has_credentials(&url.ok_or("`endpoint` must be an HTTP or HTTPS URL")?) { Err(NO_SECRETS) } else { Ok(()) }
+}
+
+fn has_credentials(url: &Url) -> bool {
+    !url.username().is_empty() || url.password().is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buckets_and_folders_parse() {
+        assert_eq!(UploadTarget::parse(""), Ok(None));
+        assert_eq!(UploadTarget::parse(r"D:\video"), Ok(Some(UploadTarget::Folder(r"D:\video".into()))));
+        let expected = BucketLocation {
+            bucket: "video".into(),
+            prefix: "site 1/a".into(),
+            endpoint: Some("http://nas:9000".into()),
+            region: Some("eu".into()),
+            profile: None,
+        };
+        let parsed = UploadTarget::parse("S3://video/site 1/a/?endpoint=http://nas:9000&region=eu");
+        assert_eq!(parsed, Ok(Some(UploadTarget::Bucket(expected))));
+    }
+
+    #[test]
+    fn mistakes_are_refused() {
+        let mistakes =
+            ["gs://a", "s3://", "s3://k:s@a", "s3://nas:9000/a", "s3://a?key=1", "s3://a?endpoint=nas", "/%path"];
+        for text in mistakes {
+            assert!(UploadTarget::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,298 @@
+// @ts-check
+// The timeline of a path's recordings, for the HLS page and the console. A page shows `root`, and `replay.screen` in
+// place of its live player. Both stay hidden until there are recordings that the viewer may play.
+
+/**
+ * @typedef {object} TimelineHost
+ * @property {string} name the path, for file names
+ * @property {(route: string) => URL} url the URL of a playback route, which names the path
+ * @property {() => Record<string, string>} headers the viewer's credentials
+ * @property {() => void} changed called when the timeline appears, or a replay starts or ends
+ * @property {() => void} [live] called when the viewer asks for the live stream
+ * @property {() => number | null} [liveDate] the date of the live frame, if it is known
+ */
+
+/** Recordings lag behind the stream, so a seek this close to the present goes live. */
+const LIVE_WITHIN = 5 * SECOND;
+
+/** How often to ask for new footage, and for all footage in the view, which may have been deleted. */
+const [REFRESH_NEWEST, REFRESH_VIEW] = [10 * SECOND, 2 * MINUTE];
+
+/** Outlines in a box of 24 by 24. */
+const ICONS = {
+  play: 'M8 5l11 7-11 7z',
+  pause: 'M8.5 5v14M15.5 5v14',
+  earlier: 'M15 6l-6 6 6 6',
+  later: 'M9 6l6 6-6 6',
+  shorter: 'M12 6v12M6 12h12',
+  longer: 'M6 12h12',
+  clip: 'M12 4v11M7 11l5 5 5-5M5 20h14',
+  heard: 'M4 10v4h3l5 4V6l-5 4zM16 9a4 4 0 010 6M18.5 6a8 8 0 010 12',
+  muted: 'M4 10v4h3l5 4V6l-5 4zM16 9.5l5 5M21 9.5l-5 5',
+};
+
+/** @type {(button: HTMLElement, icon: keyof typeof ICONS, label: string) => void} */
+function setIcon(button, icon, label) {
+  if (button.title === label) return;
+  const [svg, path] = ['svg', 'path'].map((tag) => document.createElementNS('http://www.w3.org/2000/svg', tag));
+  svg.setAttribute('viewBox', '0 0 24 24');
+  path.setAttribute('d', ICONS[icon]);
+  svg.append(path);
+  button.replaceChildren(svg);
+  button.title = label;
+  button.setAttribute('aria-label', label);
+}
+
+class Timeline {
+  root = element('section', 'tl', { hidden: '', 'aria-label': 'Recordings' });
+  #time = element('time');
+  #day = element('small');
+  #zoom = element('span', 'tl-zoom');
+  #note = element('p', 'tl-status', { role: 'status' });
+  #date = dateField();
+  #jump = element('form', 'tl-form tl-jump', { hidden: '' },
+    element('label', '', {}, element('span', '', {}, 'Go to'), this.#date), element('button', 'tl-primary', {}, 'Go'));
+  #buttons = {
+    pause: this.#button('tl-pause', () => this.togglePause()),
+    date: this.#button('tl-date', () => this.#toggle(this.#jump)),
+    sound: this.#button('tl-sound', () => this.toggleSound()),
+    earlier: this.#button('tl-earlier', () => this.#pan(-1)),
+    later: this.#button('tl-later', () => this.#pan(1)),
+    longer: this.#button('tl-longer', () => this.#step(1)),
+    shorter: this.#button('tl-shorter', () => this.#step(-1)),
+    clip: this.#button('tl-save', () => this.#toggle(this.clip.form)),
+    live: this.#button('tl-live', () => this.goLive()),
+  };
+  /** The times of the next requests, by `performance.now()`. */
+  #due = { newest: 0, view: Infinity };
+  #isLoading = false;
+  #failure = '';
+  #searches = 0;
+  /** The position at the last draw, and the last date to which a drag has sought. */
+  #last = { position: 0, dragged: 0 };
+  #timer = setInterval(() => this.#tick(), 100);
+
+  /** @param {TimelineHost} host */
+  constructor(host) {
+    this.host = host;
+    this.recordings = new Recordings(host.url, host.headers);
+    this.replay = new Replay(this.recordings);
+    this.scale = new TimeScale(() => this.recordings.now());
+    this.ruler = new Ruler(this.scale, { seek: (date) => this.seek(date), moved: () => this.#moved() });
+    this.clip = new ClipEditor(this.recordings, this.ruler, host.name);
+    this.#assemble();
+    this.ruler.slider.addEventListener('keydown', (event) => this.#press(event));
+    this.replay.video.addEventListener('seeking', () => this.#draw());
+    this.#jump.addEventListener('submit', (event) => {
+      event.preventDefault();
+      this.seek(new Date(this.#date.value).getTime());
+      this.#toggle(this.#jump);
+      this.ruler.slider.focus();
+    });
+    for (const [form, button] of /** @type {const} */ ([[this.#jump, this.#buttons.date], [this.clip.form, this.#buttons.clip]])) {
+      form.addEventListener('keydown', ({ key }) => {
+        if (key !== 'Escape') return;
+        this.#toggle(form);
+        button.focus();
+      });
+    }
+    this.#tick();
+  }
+
+  /** @type {(classes: string, onclick: () => void) => HTMLButtonElement} */
+  #button(classes, onclick) {
+    return Object.assign(element('button', classes, { type: 'button' }), { onclick });
+  }
+
+  #assemble() {
+    const { pause, date, sound, earlier, later, longer, shorter, clip, live } = this.#buttons;
+    setIcon(earlier, 'earlier', 'Show earlier times');
+    setIcon(later, 'later', 'Show later times');
+    setIcon(longer, 'longer', 'Zoom out');
+    setIcon(shorter, 'shorter', 'Zoom in');
+    setIcon(clip, 'clip', 'Download a clip');
+    date.title = 'Go to a date';
+    date.append(this.#time, this.#day);
+    live.append('Live');
+    this.ruler.root.append(this.clip.overlay);
+    const view = element('div', 'tl-view', {}, earlier, longer, this.#zoom, shorter, later, clip);
+    this.root.append(element('div', 'tl-bar', {}, this.ruler.root, pause, sound, date, view, live), this.#jump, this.clip.form, this.#note);
+  }
+
+  /** The date of the frame on the screen. */
+  get position() {
+    return this.replay.isActive ? this.replay.date : this.host.liveDate?.() ?? this.scale.now();
+  }
+
+  /** Plays from a date, or from the next footage after it. */
+  seek(/** @type {number} */ date) {
+    if (date > this.scale.now() - LIVE_WITHIN) return this.goLive();
+    const wasLive = !this.replay.isActive;
+    this.replay.seek(Math.max(date, 0));
+    this.scale.reveal(date);
+    if (wasLive) this.host.changed();
+    return this.#moved(true);
+  }
+
+  goLive() {
+    const wasLive = !this.replay.isActive;
+    this.replay.stop();
+    this.scale.end = Infinity;
+    this.host.live?.();
+    if (!wasLive) this.host.changed();
+    this.#moved(true);
+  }
+
+  togglePause() {
+    if (this.replay.isActive) this.replay.setPaused(!this.replay.isPaused);
+    this.#draw();
+  }
+
+  toggleSound() {
+    this.replay.video.muted = !this.replay.video.muted;
+    this.#draw();
+  }
+
+  /** Looks for recordings again, because the viewer's credentials have changed. */
+  retry() {
+    this.#due.newest = 0;
+  }
+
+  close() {
+    clearInterval(this.#timer);
+    this.replay.stop();
+  }
+
+  /** Opens or closes one of the two forms. */
+  #toggle(/** @type {HTMLFormElement} */ form) {
+    const opens = form.hidden;
+    this.#jump.hidden = !(opens && form === this.#jump);
+    if (opens && form === this.clip.form) this.clip.open(this.#visiblePosition());
+    else this.clip.close();
+    this.#date.value = localDate(this.position);
+    if (!this.#jump.hidden) this.#date.focus();
+    this.#draw();
+  }
+
+  #visiblePosition() {
+    const { position, scale } = this;
+    return position >= scale.start && position <= scale.end ? position : scale.date(0.5);
+  }
+
+  #pan(/** @type {number} */ direction) {
+    this.scale.end += (direction * this.scale.length) / 2;
+    this.#moved();
+  }
+
+  #step(/** @type {number} */ direction) {
+    const { scale } = this;
+    const staysLive = scale.followsNow && !this.replay.isActive;
+    scale.zoom(scale.level(direction) || scale.length, this.#visiblePosition());
+    if (staysLive) scale.end = Infinity;
+    this.#moved();
+  }
+
+  /** @param {KeyboardEvent} event */
+  #press(event) {
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    const { scale, recordings: { footage } } = this;
+    const [step, { key }] = [keyStep(event, 10 * SECOND, scale), event];
+    if (step) {
+      // A seek into a gap moves forward, so going back has to cross the gap.
+      const date = this.position + step;
+      const before = step < 0 && footage.findLast(({ start }) => start <= date);
+      this.seek(before && before.end < date ? Math.max(before.start, before.end + step) : date);
+    } else if (key === 'Home') this.seek(scale.start);
+    else if (key === 'End') this.goLive();
+    else if (key === '+' || key === '=') this.#step(-1);
+    else if (key === '-') this.#step(1);
+    else return;
+    event.preventDefault();
+  }
+
+  /** Redraws after the viewer's input, and loads the view once that pauses. */
+  #moved(hasSought = false) {
+    if (this.ruler.dragged === null) this.#due.view = performance.now() + 150;
+    this.#draw(hasSought);
+  }
+
+  #tick() {
+    if (document.hidden) return;
+    if (!this.#isLoading && Math.min(this.#due.newest, this.#due.view) <= performance.now()) this.#refresh();
+    if (this.root.hidden) return;
+    const { ruler: { dragged }, replay, scale, position } = this;
+    if (dragged !== null && dragged !== this.#last.dragged && !replay.isSeeking && dragged < scale.now() - LIVE_WITHIN) {
+      this.#last.dragged = dragged;
+      this.seek(dragged);
+    }
+    // The view follows a replay that leaves it, but not one that the viewer has panned away from.
+    if (replay.isActive && position > scale.end && this.#last.position <= scale.end) {
+      scale.reveal(position);
+      this.#moved();
+    }
+    this.#draw();
+  }
+
+  async #refresh() {
+    const { recordings, scale } = this;
+    const isWhole = this.#due.view <= performance.now();
+    this.#isLoading = true;
+    this.#due = { newest: performance.now() + REFRESH_NEWEST, view: isWhole ? performance.now() + REFRESH_VIEW : this.#due.view };
+    try {
+      if (this.root.hidden) await this.#discover();
+      else if (isWhole) await recordings.load({ start: scale.start, end: scale.end + SECOND });
+      else if (scale.followsNow) await recordings.load({ start: scale.now() - MINUTE, end: scale.now() + MINUTE });
+      this.#failure = '';
+    } catch (error) {
+      this.#failure = RecordingsError.explain(error);
+      if (isWhole) this.#due.view = this.#due.newest;
+      const isRefused = error instanceof RecordingsError && error.isFinal;
+      if (isRefused && this.#due.newest > 0) this.#due = { newest: Infinity, view: Infinity };
+    }
+    this.#isLoading = false;
+  }
+
+  /** Shows the timeline if there are recordings. Most paths never have any, so it asks ever less often. */
+  async #discover() {
+    const { recordings, scale } = this;
+    this.#searches += 1;
+    this.#due.newest = performance.now() + Math.min(this.#searches ** 2, 30) * REFRESH_NEWEST;
+    const newest = await recordings.newest();
+    if (!newest) return;
+    if (newest.end < scale.date(0.2)) scale.end = newest.end + scale.length / 5;
+    this.root.hidden = false;
+    this.#due.newest = performance.now() + REFRESH_NEWEST;
+    this.host.changed();
+    this.#moved(true);
+  }
+
+  #draw(hasSought = false) {
+    const { replay, ruler, scale, recordings } = this;
+    const { pause, sound, date, clip, later, longer, shorter, live } = this.#buttons;
+    const position = ruler.dragged ?? this.position;
+    this.#last.position = position;
+    this.root.classList.toggle('tl-past', replay.isActive || ruler.dragged !== null);
+    replay.screen.classList.toggle('tl-seeking', replay.isSeeking);
+    ruler.draw(recordings.footage, position);
+    this.clip.draw();
+    // A screen reader announces every change of the focused slider.
+    if (hasSought || document.activeElement !== ruler.slider) describeSlider(ruler.slider, scale, position, replay.isActive ? '' : 'Live');
+    this.#time.dateTime = new Date(position).toISOString();
+    const missing = recordings.missingNodes && `Footage may be missing: no answer from node ${recordings.missingNodes}.`;
+    for (const [target, text] of /** @type {const} */ ([
+      [this.#time, DATE_FORMATS.second.format(position)], [this.#day, DATE_FORMATS.zonedDay.format(position)],
+      [this.#zoom, lengthText(scale.length)], [this.#note, this.#failure || missing],
+    ])) if (target.textContent !== text) target.textContent = text;
+    setIcon(pause, replay.isPaused ? 'play' : 'pause', replay.isPaused ? 'Play' : 'Pause');
+    setIcon(sound, replay.video.muted ? 'muted' : 'heard', replay.video.muted ? 'Unmute' : 'Mute');
+    pause.hidden = sound.hidden = !replay.isActive;
+    live.title = replay.isActive ? 'Return to live' : '';
+    // Not `disabled`, which would drop the keyboard focus of the button that was just pressed.
+    later.setAttribute('aria-disabled', String(scale.followsNow));
+    longer.setAttribute('aria-disabled', String(!scale.level(1)));
+    shorter.setAttribute('aria-disabled', String(!scale.level(-1)));
+    date.setAttribute('aria-expanded', String(!this.#jump.hidden));
+    clip.setAttribute('aria-expanded', String(!this.clip.form.hidden));
+  }
+}
+
