@@ -6,7 +6,7 @@ use std::ops::Range;
 use hdrhistogram::Histogram;
 
 use super::observe::watch::{DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
-use super::observe::{NodeRecord, Observations, ReaderRecord, fencing, history, slope};
+use super::observe::{Download, NodeRecord, Observations, ReaderRecord, fencing, history, slope};
 use super::schema::{Action, Measure, Probe};
 use super::{SECOND_NS, millis};
 use crate::report::quantile;
@@ -29,17 +29,22 @@ pub(super) fn offenders(probe: &Probe, seen: &Observations, now_ns: u64) -> BTre
 fn readers_of<'a>(probe: &Probe, seen: &'a Observations) -> Vec<&'a ReaderRecord> {
     let mut readers = seen.readers(probe.readers, probe.protocol);
     readers.retain(|reader| {
-        // A reader's path begins with the run's prefix, which has two parts.
-        probe.path.as_deref().is_none_or(|path| reader.path.splitn(3, '/').nth(2) == Some(path))
-            && probe.node.as_ref().is_none_or(|node| *node == reader.node)
+        covers_path(probe, &reader.path) && probe.node.as_ref().is_none_or(|node| *node == reader.node)
     });
     readers
+}
+
+fn covers_path(probe: &Probe, path: &str) -> bool {
+    // The path begins with the run's prefix, which has two parts.
+    probe.path.as_deref().is_none_or(|name| path.splitn(3, '/').nth(2) == Some(name))
 }
 
 fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, now_ns: u64) -> Option<f64> {
     use Measure::*;
     let nodes = |is: fn(&NodeRecord) -> bool| count(seen.nodes.values().filter(|node| is(node)).count());
     let series = probe.metric.as_deref().unwrap_or_default();
+    let downloads = || seen.downloads.iter().filter(|(path, _)| covers_path(probe, path));
+    let recorded = |of: fn(&Download) -> usize| downloads().map(move |(_, download)| of(download));
     match probe.probe {
         GapMax => readers.worst(|reader| reader.intervals.max().max(reader.silence_ns(now_ns))).map(millis),
         GapP99 => readers.quantile(|reader| &reader.intervals, 0.99),
@@ -59,6 +64,16 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         PullOverlap => pull_overlap(seen).map(millis),
         CamerasMisplaced => cameras_misplaced(seen),
         RecordingGap => seen.recording_gap_ns.map(millis),
+        RecordedFramesLost => {
+            let lost = downloads().filter_map(|(path, download)| {
+                download.lost(readers.0.iter().copied().filter(|reader| reader.path == *path))
+            });
+            count(lost.reduce(|sum, one| sum + one)?)
+        }
+        RecordedFramesDuplicated => count(recorded(Download::duplicated).reduce(|sum, one| sum + one)?),
+        RecordedFramesCorrupt => count(recorded(Download::corrupt).reduce(|sum, one| sum + one)?),
+        RecordedGapMax => downloads().map(|(_, download)| download.longest_gap_ns()).max().map(millis),
+        RecordedClips => count(recorded(Download::clip_count).max()?),
         ClaimGap => claim_gap(seen, now_ns).map(millis),
         ClaimP50 => quantile(granted(seen).map(|time| millis(time.end - time.start)), 0.5),
         ClaimP99 => quantile(granted(seen).map(|time| millis(time.end - time.start)), 0.99),

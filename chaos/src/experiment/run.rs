@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::guardian::Guardian;
-use super::observe::{Observations, TraceCollector, recording, watch};
+use super::observe::{Observations, TraceCollector, download, recording, watch};
 use super::schedule::{self, Planned};
 use super::schema::Experiment;
 use super::target::{Node, Target, TargetSpec, retry};
@@ -125,6 +125,7 @@ impl Run {
         workload::changes::verify(self);
         watch::sample_all(self);
         recording::check(self);
+        download::fetch_all(self);
         let logs = self.logs();
         let mut seen = self.seen.lock();
         seen.logged_panics = logs.iter().map(|(_, log)| log.matches(" panicked at ").count()).sum();

@@ -1,6 +1,7 @@
-//! OS-specific code: clocks, socket calls, namespaces and process statistics. Only Linux is supported.
+//! OS-specific code: clocks, socket calls, namespaces, small disks and process statistics. Only Linux is supported.
 
 pub mod clock;
+pub(crate) mod disk;
 pub(crate) mod namespace;
 pub(crate) mod process;
 pub(crate) mod sampler;

@@ -1,4 +1,4 @@
-//! Host-level faults for local nodes: clock steps, certificate expiry and CPU stress.
+//! Host-level faults for local nodes: clock steps, certificate expiry, lost and full disks, and CPU stress.
 
 use std::time::{Duration, Instant};
 
@@ -57,6 +57,22 @@ impl Injection<'_> {
             }
             _ => Ok("the node got a new certificate".into()),
         }
+    }
+
+    /// Kills the node and restarts it without the default folder of recordings, as if that disk had been replaced.
+    pub(super) fn lose_recordings(&self, node: &Node) -> Evidence {
+        let folder = self.local()?.file(&node.name, "recordings");
+        self.restart(node, Interruption::Kill, || {
+            std::fs::remove_dir_all(&folder).map_err(|error| format!("cannot delete the node's recordings: {error}"))
+        })?;
+        Ok("a new process runs without the recordings".into())
+    }
+
+    /// Takes all free space on the disk of the node's data folder, as another program would.
+    pub(super) fn fill_disk(&self, node: &Node) -> Evidence {
+        let filler = self.local()?.fill_disk(&node.name)?;
+        self.hold();
+        Ok(format!("the disk was full after {:.0} MB", filler.bytes as f64 / 1e6))
     }
 
     pub(super) fn stress_processors(&self) -> Evidence {

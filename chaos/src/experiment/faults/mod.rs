@@ -89,6 +89,8 @@ impl Injection<'_> {
             NodeDrain => self.on_each(|node| self.drain(node)),
             MembershipChange => self.on_each(|node| self.replace_member(node)),
             CertExpire => self.on_each(|node| self.expire_certificate(node)),
+            RecordingLoss => self.on_each(|node| self.lose_recordings(node)),
+            DiskFill => self.on_each(|node| self.fill_disk(node)),
             ClockStep => self.on_each(|node| self.step_clock(node)),
             CpuStress => self.stress_processors(),
             Delay | Loss | Duplicate | Corrupt | Reorder | Bandwidth | Netem | Reset | Partition => {

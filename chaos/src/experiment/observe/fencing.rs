@@ -23,7 +23,7 @@ pub(crate) fn mixed_frames(seen: &Observations, reader: &ReaderRecord) -> u64 {
 pub(crate) fn stale_times(seen: &Observations, reader: &ReaderRecord) -> Vec<Range<u64>> {
     let spans = seen.nodes.get(&reader.node).and_then(|node| node.owners.get(&reader.path));
     let (epochs, mut times) = (seen.owners().remove(&*reader.path).unwrap_or_default(), Vec::new());
-    for FrameRun { publisher, sent, arrived_ns } in &reader.sources {
+    for FrameRun { publisher, sent, arrived_ns, .. } in &reader.sources {
         let record = seen.publishers.get(usize::from(*publisher)).filter(|_| !reader.reads_copy);
         let Some(from) = record.and_then(|record| record.node.as_ref()) else { continue };
         for span in spans.into_iter().flatten().filter(|span| span.owner != *from) {

@@ -1,6 +1,7 @@
 //! Observations of a run, written by the client and watcher threads. Probe values and the verdict are pure functions of
 //! them.
 
+pub(super) mod download;
 pub(crate) mod fencing;
 pub(super) mod history;
 mod node;
@@ -12,6 +13,7 @@ pub(crate) mod watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+pub(super) use self::download::Download;
 pub(super) use self::history::ClaimRecord;
 pub(crate) use self::node::NodeRecord;
 pub(super) use self::node::slope;
@@ -37,6 +39,8 @@ pub(crate) struct Observations {
     pub(super) camera_nodes: BTreeMap<String, Vec<String>>,
     /// The longest hole in a recording. It is measured once, at the end.
     pub(super) recording_gap_ns: Option<u64>,
+    /// The recorded frames of each path. They are downloaded once, at the end.
+    pub(super) downloads: BTreeMap<String, Download>,
     pub(super) publishers_refused: usize,
     pub(super) claims: Vec<ClaimRecord>,
     pub(super) changes: ChangeLedger,

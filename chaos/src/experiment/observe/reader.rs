@@ -62,6 +62,7 @@ pub(crate) struct Repeat {
 pub(super) struct FrameRun {
     pub(super) publisher: u16,
     pub(super) sent: Range<u64>,
+    pub(super) seqs: Range<u32>,
     /// Arrival time of the first frame.
     pub(super) arrived_ns: u64,
 }
@@ -147,10 +148,11 @@ impl ReaderRecord {
         let has_room = self.sources.len() < EVENTS_MAX;
         match self.sources.last_mut() {
             Some(run) if has_room && same.is_some_and(|previous| stamp.seq == previous.seq + 1) => {
-                run.sent.end = stamp.sent_ns;
+                (run.sent.end, run.seqs.end) = (stamp.sent_ns, stamp.seq + 1);
             }
             _ if has_room => {
-                self.sources.push(FrameRun { publisher: stamp.path, sent: stamp.sent_ns..stamp.sent_ns, arrived_ns });
+                let (sent, seqs) = (stamp.sent_ns..stamp.sent_ns, stamp.seq..stamp.seq + 1);
+                self.sources.push(FrameRun { publisher: stamp.path, sent, seqs, arrived_ns });
             }
             _ => {}
         }

@@ -16,9 +16,9 @@ const UNWRITTEN_SECONDS: f64 = 3.0;
 
 /// An item of `/list`, or one of the short gaps in it.
 #[derive(Deserialize)]
-struct RecordedStretch {
-    start: String,
-    duration: f64,
+pub(super) struct RecordedStretch {
+    pub(super) start: String,
+    pub(super) duration: f64,
     #[serde(default)]
     gaps: Vec<RecordedStretch>,
 }

@@ -257,6 +257,10 @@ impl Experiment {
         self.probes().any(|probe| probe.probe == measure)
     }
 
+    pub(crate) fn has_action(&self, action: Action) -> bool {
+        self.method.iter().any(|step| step.action == action)
+    }
+
     pub(crate) fn needs_traces(&self) -> bool {
         self.probes().any(|probe| matches!(probe.probe, Measure::TraceBreaks | Measure::TraceNodes))
     }

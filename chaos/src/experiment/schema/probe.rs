@@ -62,6 +62,11 @@ pub(crate) enum Measure {
     PullOverlap,
     CamerasMisplaced,
     RecordingGap,
+    RecordedFramesLost,
+    RecordedFramesDuplicated,
+    RecordedFramesCorrupt,
+    RecordedGapMax,
+    RecordedClips,
     ClaimGap,
     ClaimP50,
     ClaimP99,
@@ -91,12 +96,25 @@ pub(crate) enum Measure {
 }
 
 impl Measure {
+    /// Whether it is measured from downloads of the recordings.
+    pub(crate) const fn needs_download(self) -> bool {
+        use Measure::*;
+        matches!(
+            self,
+            RecordedFramesLost | RecordedFramesDuplicated | RecordedFramesCorrupt | RecordedGapMax | RecordedClips
+        )
+    }
+
+    pub(crate) const fn needs_playback(self) -> bool {
+        self.needs_download() || matches!(self, Self::RecordingGap)
+    }
+
     /// Returns the unit, which is empty for counts.
     pub(crate) const fn unit(self) -> &'static str {
         use Measure::*;
         match self {
             GapMax | GapP99 | LatencyP50 | LatencyP99 | FirstFrameP50 | FirstFrameP99 | BehindLive | PullOverlap
-            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap => "ms",
+            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap | RecordedGapMax => "ms",
             MemorySlope | HeapSlope => "MB/h",
             DescriptorSlope => "per hour",
             _ => "",

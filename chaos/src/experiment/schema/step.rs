@@ -72,6 +72,7 @@ pub(crate) enum Action {
     NodeDrain,
     MembershipChange,
     CertExpire,
+    RecordingLoss,
     #[serde(alias = "clock-skew")]
     ClockStep,
     CpuStress,
@@ -93,6 +94,7 @@ pub(crate) enum Action {
     DiskSlow,
     DiskFull,
     FsyncFail,
+    DiskFill,
     PublisherDrop,
     PublisherFlap,
     PublisherMove,
@@ -109,7 +111,13 @@ pub(crate) enum Action {
 impl Action {
     /// Whether the process is paused or not running during the fault.
     pub(crate) const fn stops_process(self) -> bool {
-        matches!(self, Self::NodeKill | Self::NodePause | Self::NodeRestart | Self::MembershipChange | Self::CertExpire)
+        self.replaces_process() || matches!(self, Self::NodePause)
+    }
+
+    /// Whether the node runs in a new process afterwards.
+    pub(crate) const fn replaces_process(self) -> bool {
+        use Action::*;
+        matches!(self, NodeKill | NodeRestart | MembershipChange | CertExpire | RecordingLoss)
     }
 
     /// Whether the node applies the fault itself, which requires `chaos: yes`.

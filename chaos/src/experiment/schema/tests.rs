@@ -49,6 +49,8 @@ fn errors_describe_the_mistake() {
         ("action: uplink-cut, duration: 1s, target: {}", "takes no `target`"),
         ("action: line-limit, duration: 1s", "needs `bandwidth`"),
         ("action: check, probes: [{probe: recording-gap, tolerance: 0}]", "record: true"),
+        ("action: check, probes: [{probe: recorded-clips, tolerance: 1}]", "record: true"),
+        ("action: disk-fill, duration: 1s}, {action: node-kill", "cannot be combined"),
         ("action: publisher-move, path: other", "no stream"),
         ("action: check, probes: [{probe: claim-gap, tolerance: 0}]", "workload.claims"),
         ("action: check, probes: [{probe: gap-max, tolerance: low}]", "[least, most]"),

@@ -36,6 +36,13 @@ impl Experiment {
             let checked = step.validate_times().and_then(|()| step.validate_parameters(self));
             checked.map_err(|error| format!("step {number} ({:?}): {error}", step.name()))?;
         }
+        // A small disk is visible only to its node's process, and disappears with it.
+        let needs_data =
+            !self.cluster.sites.is_empty() || self.method.iter().any(|step| step.action.replaces_process());
+        require(
+            !(needs_data && self.has_action(Action::DiskFill)),
+            "disk-fill cannot be combined with sites, or with faults that restart a node",
+        )?;
         self.probes()
             .try_for_each(|probe| probe.validate(self).map_err(|error| format!("probe {:?}: {error}", probe.name())))
     }
@@ -84,8 +91,10 @@ impl Step {
         require(self.at.is_none() || self.after.is_none(), "give `at` or `after`, not both")?;
         require(self.every.is_some() == self.until.is_some(), "`every` and `until` must be used together")?;
         require(self.every.is_none_or(|every| every.0 >= INTERVAL_MIN), "`every` must be at least 10ms")?;
-        let is_instant =
-            matches!(self.action, NodeKill | NodeRestart | CertExpire | Reset | AddressChange | PublisherMove | Check);
+        let is_instant = matches!(
+            self.action,
+            NodeKill | NodeRestart | CertExpire | RecordingLoss | Reset | AddressChange | PublisherMove | Check
+        );
         require(is_instant || self.duration.is_some(), "it needs a `duration`")?;
         let fits = !self.action.is_leased() || self.duration.is_none_or(|duration| duration.1 < FAULT_LEASE_MAX);
         require(fits, "a network or disk fault must last less than an hour; repeat it with `every`")
@@ -160,7 +169,7 @@ impl Probe {
             CamerasMisplaced => {
                 require(workload.streams.iter().any(|stream| stream.site.is_some()), "it needs a stream with a `site`")
             }
-            RecordingGap => {
+            measure if measure.needs_playback() => {
                 require(workload.streams.iter().any(StreamSpec::is_recorded), "it needs a stream with `record: true`")
             }
             ClaimGap | ClaimP50 | ClaimP99 | ClaimsOutOfOrder => {

@@ -16,17 +16,20 @@ use crate::access::AccessArgs;
 use crate::experiment::Result;
 use crate::experiment::guardian::{Guardian, Held, Undo};
 use crate::experiment::schema::{Action, ClusterSpec, Experiment};
+use crate::sys::disk::{self, Filler};
 use crate::sys::process::{self, Signal};
 
 /// Configuration keys of a node's listeners, in port order. The first two ports of a block are reserved for the mesh.
-const LISTENERS: [&str; 10] =
-    ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP", "srt"];
+const LISTENERS: [&str; 11] =
+    ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP", "srt", "playback"];
 
 pub(crate) struct LocalCluster {
     /// The binary used for the next node start.
     program: PathBuf,
     folder: PathBuf,
     variables: Vec<(&'static str, String)>,
+    /// Whether each node's data folder is a small disk of its own.
+    has_small_disks: bool,
     ports: BTreeMap<String, PortBlock>,
     nodes: Vec<Arc<Node>>,
     processes: Mutex<BTreeMap<String, (Child, Held)>>,
@@ -51,7 +54,8 @@ impl LocalCluster {
         let names = spec.names();
         let ports = names.iter().map(|name| Ok((name.clone(), PortBlock::reserve()?))).collect::<Result<_>>()?;
         let (nodes, processes, guardian) = (Vec::new(), Mutex::default(), guardian.clone());
-        let mut this = Self { program: weft.into(), folder, variables, ports, nodes, processes, guardian, network };
+        let (program, has_small_disks) = (weft.into(), experiment.has_action(Action::DiskFill));
+        let mut this = Self { program, folder, variables, has_small_disks, ports, nodes, processes, guardian, network };
 
         let secret = format!("{:032x}", rand::random::<u128>());
         let configs: Vec<Value> =
@@ -109,6 +113,13 @@ impl LocalCluster {
         Ok(api.send("POST", "/cluster/tokens", &request)?["token"].take())
     }
 
+    /// Fills the small disk of a node's data folder.
+    pub(crate) fn fill_disk(&self, node: &str) -> Result<Filler> {
+        let pid = self.processes.lock().get(node).map(|(child, _)| child.id()).ok_or("the node is not running")?;
+        Filler::create(pid, &self.file(node, "data"))
+            .map_err(|error| format!("cannot fill the disk of node {node}: {error}"))
+    }
+
     /// Kills all nodes, which also unblocks any clients waiting on them.
     pub(crate) fn stop(&self) {
         self.ports.keys().for_each(|node| self.end(node, Signal::Kill));
@@ -122,6 +133,7 @@ impl LocalCluster {
             "chaos": true,
             "metrics": true,
             "metricsPerSession": false,
+            "playback": true,
             "rtspTransports": ["tcp", "udp"],
             "webrtcIPsFromInterfaces": false,
             "webrtcAdditionalHosts": [host],
@@ -151,7 +163,10 @@ impl LocalCluster {
         let log = || {
             File::options().create(true).append(true).open(self.file(node, "log")).map_err(|error| error.to_string())
         };
-        let mut command = Command::new(&self.program);
+        let mut command = match self.has_small_disks {
+            true => disk::with_small_disk(&self.program, Path::new("data")),
+            false => Command::new(&self.program),
+        };
         command.args(["--config", "weft.yml", "--data", "data"]).current_dir(self.folder.join(node));
         // The operator's own variables would override the configuration.
         let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
@@ -163,8 +178,9 @@ impl LocalCluster {
             Some(network) => network.namespace(node).inside(|| process::spawn_detached(&mut command)).flatten(),
             None => process::spawn_detached(&mut command),
         };
-        let child = spawned.map_err(|error| {
-            format!("cannot run {}: {error}; specify the server with --weft", self.program.display())
+        let child = spawned.map_err(|error| match self.has_small_disks {
+            true => format!("cannot run unshare, which disk-fill needs: {error}"),
+            false => format!("cannot run {}: {error}; specify the server with --weft", self.program.display()),
         })?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;
         let leftovers = process::libfaketime_files(child.id());
@@ -243,7 +259,7 @@ impl Drop for LocalCluster {
 
 fn variables(experiment: &Experiment, collector: Option<String>) -> Result<Vec<(&'static str, String)>> {
     let mut variables = Vec::from_iter(collector.map(|url| ("OTEL_EXPORTER_OTLP_ENDPOINT", url)));
-    if experiment.method.iter().any(|step| step.action == Action::ClockStep) {
+    if experiment.has_action(Action::ClockStep) {
         let library = process::libfaketime().ok_or("clock-step needs libfaketime: apt-get install libfaketime")?;
         variables.extend([("LD_PRELOAD", library.display().to_string()), ("FAKETIME_TIMESTAMP_FILE", "clock".into())]);
         variables.extend(

@@ -22,7 +22,7 @@ use self::network::Network;
 pub(super) use self::node::Node;
 use super::Result;
 use super::guardian::{Guardian, Held};
-use super::schema::{Action, Experiment, Measure, keyword};
+use super::schema::{Action, Experiment, keyword};
 use crate::access::AccessArgs;
 use crate::sys::process;
 
@@ -89,7 +89,7 @@ impl TargetSpec {
             return Some(format!("{}: it needs --namespaces", impossible(what)));
         }
         let lacks = |action: &Action| match (self, action) {
-            (_, MembershipChange | CertExpire | ClockStep | CpuStress) => true,
+            (_, MembershipChange | CertExpire | ClockStep | CpuStress | RecordingLoss | DiskFill) => true,
             // A container's init process ignores SIGSTOP sent from inside the container.
             (Self::Kubernetes { .. }, NodePause) => true,
             (Self::Api { .. }, action) => action.stops_process(),
@@ -98,6 +98,7 @@ impl TargetSpec {
         let missing = [
             experiment.method.iter().map(|step| step.action).find(lacks).map(keyword),
             experiment.needs_traces().then(|| "a trace probe".into()),
+            experiment.probes().map(|probe| probe.probe).find(|measure| measure.needs_playback()).map(keyword),
             (!experiment.cluster.config.is_empty()).then(|| "cluster.config".into()),
             (!experiment.cluster.zones.is_empty()).then(|| "cluster.zones".into()),
         ];
@@ -136,7 +137,6 @@ fn needs_namespaces(experiment: &Experiment) -> Option<String> {
     let parts = [
         (!experiment.cluster.sites.is_empty()).then(|| "cluster.sites".to_owned()),
         experiment.method.iter().map(|step| step.action).find(|action| action.is_in_kernel()).map(keyword),
-        experiment.has_probe(Measure::RecordingGap).then(|| keyword(Measure::RecordingGap)),
     ];
     parts.into_iter().flatten().next()
 }

@@ -116,8 +116,6 @@ impl Network {
     pub(super) fn configure(&self, node: &str, spec: &ClusterSpec, config: &mut Value) {
         let permissions = ["publish", "read", "playback", "api", "metrics"].map(|action| json!({"action": action}));
         config["authInternalUsers"] = json!([{"user": "any", "ips": [TOOL_ADDRESS], "permissions": permissions}]);
-        config["playback"] = true.into();
-        config["playbackAddress"] = format!("{}:9996", self.management_address(node)).into();
         if let Some((name, site)) = spec.site_of(node) {
             config["mode"] = json!(if site.edge { "edge" } else { "cluster" });
             config["cluster"] = json!({"node": node, "zone": name});

@@ -5,7 +5,7 @@ const BEFORE_STAMP: usize = 4;
 const SEI: u8 = 6;
 
 /// Calls `each` with every sample's SEI NAL unit and its presentation time in the track's timescale.
-pub(super) fn units(fragment: &[u8], mut each: impl FnMut(&[u8], u32)) {
+pub(crate) fn units(fragment: &[u8], mut each: impl FnMut(&[u8], u32)) {
     let (mut rest, mut at) = (fragment, 0);
     while let Some((kind, content, size)) = first_box(rest) {
         if kind == b"moof" {

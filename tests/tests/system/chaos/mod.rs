@@ -3,4 +3,5 @@
 mod cleanup;
 mod experiments_in_containers;
 mod namespaces;
+mod recordings;
 mod verdicts;
