@@ -79,8 +79,8 @@ fn aligned_recorders_cut_at_the_same_frames() {
     let starts_from = |skipped_micros: i64| {
         let (mut segmenter, mut events) = (RecordingSegmenter::new(OPTIONS, [1; 16]).aligned(), Vec::new());
         let (tracks, units) = (tracks(), units(7, 0));
-        let video = units.iter().filter(|unit| unit.track == TrackId(0));
-        for unit in video.filter(|unit| ClockRate::VIDEO.to_micros(unit.dts) >= skipped_micros) {
+        let is_first = |unit: &Unit| unit.track == TrackId(0) && ClockRate::VIDEO.to_micros(unit.dts) == skipped_micros;
+        for unit in units.iter().skip_while(|unit| !is_first(unit)) {
             segmenter.push(unit, &tracks, ZERO, &mut events);
         }
         segmenter.finish(&mut events);
