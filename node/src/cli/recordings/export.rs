@@ -42,7 +42,7 @@ pub(in crate::cli) struct ExportArgs {
 struct RecordedSpan {
     start: String,
     duration: f64,
-    /// Those that are cut out.
+    /// The gaps that the download skips.
     #[serde(default)]
     gaps: Vec<Self>,
 }

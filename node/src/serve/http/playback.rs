@@ -29,7 +29,7 @@ pub trait PagePlayback: Send + Sync {
     fn answer(&self, request: PageRequest) -> BoxFuture<'static, Response>;
 }
 
-/// The way to the playback server, which starts after the services that it uses.
+/// A handle to the playback server, which starts after the services that it uses.
 #[derive(Default)]
 pub struct PlaybackLink(OnceLock<Box<dyn PagePlayback>>);
 

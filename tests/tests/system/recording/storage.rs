@@ -115,6 +115,7 @@ fn outage_in_mid_upload_loses_nothing() {
     ffmpeg.args(["-c", "copy", "-f", "rtsp", "-rtsp_transport", "tcp"]);
     tools::run(ffmpeg.arg(format!("rtsp://{}/cam", cluster.nodes[0].rtsp_address())));
     cluster.wait("the end of the recording", |cluster| cluster.nodes[0].log().contains("recording stopped"));
+    // Extends the outage to `WEFT_OUTAGE_SECONDS`. By default this is zero.
     thread::sleep(Duration::from_secs(outage.saturating_sub(seconds)));
     let listed = http::fetch(playback, "GET", "/list?path=cam", "", 20).unwrap();
     assert_eq!((listed.status, listed.header("weft-missing-nodes")), (200, Some("storage")));

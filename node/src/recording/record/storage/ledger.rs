@@ -1,4 +1,4 @@
-//! What this process knows about its files and the second storage. The recorders, the cleaner and the uploader share it.
+//! The upload state of local files, shared by the recorders, the cleaner and the uploader.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};

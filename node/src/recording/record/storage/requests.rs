@@ -24,7 +24,7 @@ use crate::recording::record::verify;
 /// A query looks back at least this far for a segment that reaches into it. `recordSegmentDuration` may have been longer.
 const LOOK_BACK_MICROS_MIN: i64 = 2 * 3_600_000_000;
 
-/// Whether a second storage may have something to say about a request.
+/// Whether a request must also be sent to a second storage.
 pub(in crate::recording::record) fn is_concerned(config: &Config, request: &RecordingRequest) -> bool {
     use RecordingRequest as Request;
     match request {
