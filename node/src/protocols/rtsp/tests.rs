@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures_util::FutureExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 use weft_proto::rtp::{RtcpItem, rtcp};
@@ -16,6 +17,7 @@ use crate::base::limits::HANDSHAKE_TIMEOUT;
 use crate::serve::session::SessionEnd;
 use crate::serve::session::permit::Role;
 use crate::serve::session::stream_loop::tests::shared_cases;
+use crate::serve::session::stream_loop::{Accepted, StreamLoop};
 use crate::serve::session::testing::{FRAME_BYTES, SDP, TestClient, TestConnection, TestNode, push_frame};
 
 struct RtspTestClient {
@@ -109,6 +111,20 @@ impl TestClient for RtspTestClient {
 }
 
 shared_cases!(RtspTestClient);
+
+#[actix::test]
+async fn pipelined_requests_yield_to_other_clients() {
+    let node = TestNode::start("");
+    let local =
+        Rc::new(LocalServer { server: node.server(), worker: node.worker.clone(), udp: None, secure_udp: None });
+    let peer = ([127, 0, 0, 1], 1).into();
+    let session = Session::new(local, Accepted { peer, is_proxied: false, local_port: 554, is_encrypted: false });
+    let (requests, mut responses) = (RtspTestClient::ping().repeat(2000), Vec::new());
+    let admitted = node.services.admission.admit(peer.ip()).unwrap();
+    assert!(StreamLoop::new(session, admitted, &requests[..], &mut responses).run().now_or_never().is_none());
+    let answered = String::from_utf8(responses).unwrap().matches("200 OK").count();
+    assert!((1..500).contains(&answered), "{answered}");
+}
 
 #[actix::test]
 async fn pending_request_blocks_neither_media_nor_drain() {

@@ -25,6 +25,10 @@ const LINGER: Duration = Duration::from_millis(500);
 /// How long a pending request survives a half-close. Scripts close their write half and then read the reply.
 const HALF_CLOSE_GRACE: Duration = Duration::from_secs(1);
 
+/// A session yields after this many steps in a row, so that pipelined requests do not delay the worker's other clients.
+/// A frame takes about two steps.
+const STEPS_PER_TURN: usize = 16;
+
 /// Runs a session over a read half and a write half, which may belong to two connections.
 pub struct StreamLoop<S, R, W> {
     session: Box<S>,
@@ -56,11 +60,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
 
     /// Runs until the session ends, and logs why it did.
     pub async fn run(mut self) -> SessionEnd {
-        let end = loop {
-            if let Err(end) = poll_fn(|cx| self.poll_step(cx)).await {
-                break end;
-            }
-        };
+        let end = poll_fn(|cx| self.poll_turn(cx)).await;
         self.session.connection().record.log_end(&end);
         if end.needs_goodbye() {
             self.session.on_close();
@@ -72,6 +72,17 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
             let _ = tokio::time::timeout(LINGER, poll_fn(|cx| write_queue.poll_drain(&mut self.writer, cx))).await;
         }
         end
+    }
+
+    /// Runs steps until the session ends, has to wait, or has had its turn.
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<SessionEnd> {
+        for _ in 0..STEPS_PER_TURN {
+            if let Err(end) = ready!(self.poll_step(cx)) {
+                return Poll::Ready(end);
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 
     /// Runs the most urgent step. Input comes last, so that a client that never stops sending cannot starve the rest.
