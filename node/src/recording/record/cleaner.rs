@@ -115,7 +115,7 @@ impl Cleaner {
                 kept.entry(key).or_insert((0, file)).0 += 1;
                 return;
             }
-            if !storage::confirm_safe(settings, &path, &file) {
+            if !storage::confirm_safe(settings, &path, &file).unwrap_or(false) {
                 return;
             }
             match remove_segment(template, &file) {

@@ -18,7 +18,7 @@ use weft_proto::id::PathName;
 use super::cleaner::remove_segment;
 use super::metrics::METRICS;
 use super::protection::is_protected;
-use super::storage::LEDGER;
+use super::storage::{LEDGER, confirm_safe};
 use super::writer::{OpenFiles, WriteError};
 use super::{search, zone};
 use crate::base::sys;
@@ -120,6 +120,10 @@ impl SpaceGuard {
         let (mut segments, mut freed) = (0_u64, 0);
         if candidates.iter().map(|(_, _, bytes)| bytes).sum::<u64>() >= missing {
             for (segment, path, bytes) in candidates {
+                // During an outage the earlier confirmation counts, because the alternative is to stop recording.
+                if !confirm_safe(&config.path(&path)?.1.record, &path, &segment.file).unwrap_or(true) {
+                    continue;
+                }
                 match remove_segment(search::template_of(config, &path)?, &segment.file) {
                     Err(error) if error.kind() != ErrorKind::NotFound => {
                         METRICS.errors.inc();

@@ -12,7 +12,7 @@ use weft_proto::wire::recording::{ListedSegment, ListedStart};
 use super::lists::SEGMENT_MARGIN_MICROS;
 
 /// The most that the dates of two nodes may differ.
-const SKEW_MICROS_MAX: i64 = 2_000_000;
+const TWIN_OFFSET_MICROS_MAX: i64 = 2_000_000;
 
 /// A segment, and the labels of the holders that have it.
 pub(super) type HeldSegment = (ListedSegment, Vec<String>);
@@ -29,8 +29,8 @@ pub(super) struct TwinRule {
 impl TwinRule {
     pub(super) fn of(options: &RecordingOptions) -> Self {
         let segment_micros = options.segment_duration.as_micros() as i64;
-        let start_micros = SKEW_MICROS_MAX.min(segment_micros / 2);
-        let end_micros = SKEW_MICROS_MAX + options.part_duration.as_micros() as i64;
+        let start_micros = TWIN_OFFSET_MICROS_MAX.min(segment_micros / 2);
+        let end_micros = TWIN_OFFSET_MICROS_MAX + options.part_duration.as_micros() as i64;
         Self { start_micros, end_micros, segment_micros }
     }
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::{http, ports, wait};
 
-use super::{playback_address, publish, wait_spans};
+use super::{SHORT, listed_segments, playback_address, publish, stored_files, wait_spans};
 
 /// On a disk of 8 MB, this leaves about 300 kB for recordings.
 const MIN_FREE_BYTES: u64 = 6700 << 10;
@@ -38,6 +38,29 @@ fn recording_stops_at_the_reserve_or_deletes() {
     wait::until("two deletions", 60, || (metric(metrics, "weft_record_evicted_segments_total") >= 2).then_some(()));
     assert_eq!(metric(metrics, "weft_record_stopped_paths"), 0, "{}", node.log());
     assert_ne!(wait_spans(playback, "cam", 1, 0.1)[0]["start"], first);
+}
+
+#[test]
+fn deleting_waits_for_an_emptied_storage() {
+    let (storage, metrics) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
+    let setup = Setup::new("a").on_small_disk(8).with(&format!("metrics: yes\nmetricsAddress: {metrics}"));
+    let keys = format!(
+        "{SHORT}, recordMinFree: {MIN_FREE_BYTES}, recordPath: 'data/recordings/%path/%s%f', recordUploadPath: '{}'",
+        storage.path().display()
+    );
+    let cluster = Cluster::with(&[setup.with_path("cam", &keys)]);
+    let node = &cluster.nodes[0];
+    let _publisher = publish(node, "cam");
+    let first_nodes = || Some(listed_segments(node.api_address()).first()?["nodes"].as_array()?.len());
+    wait::until("an upload", 60, || (first_nodes()? == 2).then_some(()));
+    let first = stored_files(storage.path()).remove(0);
+    std::fs::remove_file(&first).unwrap();
+    wait::until("the storage's next listing", 30, || (first_nodes()? == 1).then_some(()));
+
+    let change = json!({"recordWhenFull": "deleteOldest"});
+    assert_eq!(node.send("PATCH", "/v3/config/paths/patch/cam", &change).status, 200);
+    wait::until("two deletions", 60, || (metric(metrics, "weft_record_evicted_segments_total") >= 2).then_some(()));
+    wait::until("the second upload", 30, || first.exists().then_some(()));
 }
 
 #[test]

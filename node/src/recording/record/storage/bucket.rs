@@ -104,7 +104,7 @@ impl Bucket {
         let list = |client: Arc<dyn ObjectStore>| async move {
             Ok(timeout(LIST_TIMEOUT, client.list_with_delimiter(Some(&folder))).await??)
         };
-        self.call(list).await.inspect_err(|_| *self.client.lock() = None)
+        self.call(list).await.inspect_err(|_| self.reconnect())
     }
 
     async fn client(&self) -> io::Result<Arc<dyn ObjectStore>> {

@@ -77,10 +77,11 @@ async fn respond(config: &Config, request: RecordingRequest) -> io::Result<Recor
             Response::PagedSummaries((summaries.filter(|summary| summary.duration_micros > 0).collect(), next))
         }
         Request::Protect((path, interval, cursor, is_protected)) => {
-            bucket(config, &path)?.listings.clear();
+            let bucket = bucket(config, &path)?;
+            bucket.listings.clear();
             let (entries, next) = overlapping(config, &path, &interval, cursor).await?;
             for entry in entries.iter().filter(|entry| entry.is_protected != is_protected) {
-                bucket(config, &path)?.set_protected(entry.key(), is_protected).await?;
+                bucket.set_protected(entry.key(), is_protected).await?;
             }
             Response::Protect((entries.iter().map(|entry| entry.segment.listed_micros).collect(), next))
         }

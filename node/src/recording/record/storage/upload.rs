@@ -66,20 +66,25 @@ struct LocalSegment {
     is_protected: bool,
 }
 
-/// Whether the cleaner may delete a file. The storage is asked again, because somebody may have emptied it. Blocks.
-pub(in crate::recording::record) fn confirm_safe(settings: &RecordConfig, path: &PathName, file: &str) -> bool {
-    let Some(target) = settings.upload() else { return true };
-    let Some(safety) = LEDGER.safety(target, file) else { return false };
-    let Ok(local) = LocalSegment::read(settings, path, file) else { return false };
+/// Whether a local file may be deleted. The storage is asked again, because somebody may have emptied it, and a missing
+/// file is uploaded anew. Fails if the upload was confirmed earlier, but the storage does not respond now. Blocks.
+pub(in crate::recording::record) fn confirm_safe(
+    settings: &RecordConfig,
+    path: &PathName,
+    file: &str,
+) -> io::Result<bool> {
+    let Some(target) = settings.upload() else { return Ok(true) };
+    let Some(safety) = LEDGER.safety(target, file) else { return Ok(false) };
+    let Ok(local) = LocalSegment::read(settings, path, file) else { return Ok(false) };
     if safety == Safety::Unneeded && is_copy(file) || local.is_expired(settings) {
-        return true;
+        return Ok(true);
     }
-    let is_stored = block_on(Bucket::of(target).has(&local.key, local.bytes));
-    if matches!(is_stored, Ok(false)) {
+    let is_stored = block_on(Bucket::of(target).has(&local.key, local.bytes))?;
+    if !is_stored {
         LEDGER.set_safety(target, file, None);
         LEDGER.add_finished(path, file);
     }
-    is_stored.unwrap_or(false)
+    Ok(is_stored)
 }
 
 /// `started` is the start of this process.
