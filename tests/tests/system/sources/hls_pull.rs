@@ -5,12 +5,17 @@ use std::time::Duration;
 use weft_tests::assert_timing;
 use weft_tests::clients::Client::Ffmpeg;
 use weft_tests::clients::Transport::Tcp;
+use weft_tests::compare::Tolerance;
 use weft_tests::deadline::Deadline;
 use weft_tests::media::{Audio, Media, Video};
 use weft_tests::origin::{IGNORES_RANGE, Origin};
 use weft_tests::pulled::{WITHIN, assert_unaltered};
 use weft_tests::server::Server;
 use weft_tests::wait;
+
+/// Weft's playlists have dates, which the pulling node's sender reports follow at 200 µs a second. ffmpeg applies each
+/// report to the timestamps, and reads for up to ten seconds.
+const WITH_DATES: Tolerance = Tolerance { track: WITHIN.track + 10 * 200, ..WITHIN };
 
 /// Variants of ffmpeg's HLS muxer, as (name, options). A single-file playlist must list every segment, because ffmpeg
 /// does not advance the media sequence number when it trims one.
@@ -117,7 +122,7 @@ fn pulls_from_weft() {
         let _publisher = Ffmpeg.publish_looping(&origin, Tcp, "live/cam", media);
         origin.wait_ready("live/cam");
         let node = Server::with_paths("", &format!("  cam: {{source: '{}'}}\n", origin.hls("live/cam")));
-        assert_unaltered(&node, media, &[("cam", WITHIN)]);
+        assert_unaltered(&node, media, &[("cam", WITH_DATES)]);
     }
 }
 
@@ -137,7 +142,7 @@ fn pulls_mpegts_from_weft_over_https() {
              \x20 other: {{source: '{url}', sourceFingerprint: {other}}}\n"
         ),
     );
-    assert_unaltered(&node, media, &[("cam", WITHIN)]);
+    assert_unaltered(&node, media, &[("cam", WITH_DATES)]);
     assert!(node.process.log().contains("which does not match `sourceFingerprint`"));
     assert_eq!(node.path("other").expect("the path is listed")["ready"], false);
 }
