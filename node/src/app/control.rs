@@ -105,11 +105,11 @@ impl ApiServer {
 
     /// Switches to new settings and sockets.
     pub(super) fn change(&mut self, config: &Config, mut sockets: Sockets) {
-        self._generation = serve(config, &self.answers, &self.console, &mut sockets, &self.admission);
+        let generation = serve(config, &self.answers, &self.console, &mut sockets, &self.admission);
         if sockets.local_addr("apiAddress") != self.sockets.local_addr("apiAddress") {
             record_address(&self.address_file, &sockets);
         }
-        self.sockets = sockets;
+        (self.sockets, self._generation) = (sockets, generation);
     }
 }
 

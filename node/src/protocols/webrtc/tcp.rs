@@ -5,7 +5,7 @@
 //! session.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -49,8 +49,8 @@ pub(super) enum IceTcpWrite {
     Sample(LatencySample),
 }
 
-/// Accepts connections forever.
-pub(crate) async fn accept(local_server: Rc<LocalServer>, listener: StdListener) -> io::Result<()> {
+/// Accepts connections until the next reload.
+pub(crate) async fn accept(local_server: Rc<LocalServer>, listener: accept::ListenSocket) -> io::Result<()> {
     let admission = local_server.server.services.admission.clone();
     let serve = |stream, peer, admitted| serve(local_server.clone(), stream, peer, admitted);
     accept::connections("WebRTC media", listener, admission, serve).await

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use weft_cluster::trace;
 use super::plain_request::redirect_unless_tls;
 use super::write_timeout::WriteTimeout;
 use crate::base::limits::{HANDSHAKE_TIMEOUT, HTTP_HEAD_BYTES_MAX, HTTP_IDLE, HTTP2_STREAMS_MAX};
-use crate::io::worker::accept;
+use crate::io::worker::accept::{self, ListenSocket};
 use crate::io::worker::admission::{Admission, AdmissionGuard};
 
 /// Handles a server's HTTP requests on one worker.
@@ -55,7 +55,7 @@ pub struct HttpOptions {
 }
 
 /// Runs the accept loop.
-pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listener: StdListener) -> io::Result<()> {
+pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listener: ListenSocket) -> io::Result<()> {
     let (admission, options) = (options.admission.clone(), Rc::new(options));
     let serve = |stream, peer, admitted| serve(handler.clone(), options.clone(), stream, peer, admitted);
     accept::connections(S::NAME, listener, admission, serve).await

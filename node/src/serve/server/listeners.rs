@@ -1,9 +1,9 @@
 //! A server's sockets on one worker, and the tasks that serve them until the next reload.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use socket2::Socket;
@@ -14,6 +14,7 @@ use tracing::{debug, error};
 
 use crate::config::Listener;
 use crate::config::network::IpRange;
+use crate::io::worker::accept::{ListenSocket, SocketFate};
 use crate::io::worker::admission::AdmissionGuard;
 use crate::io::worker::udp::UdpPort;
 use crate::io::worker::{accept, proxy_protocol};
@@ -23,13 +24,22 @@ use crate::serve::session::stream_loop::{Accepted, StreamLoop, StreamSession};
 /// How often a socket from an older configuration checks whether sessions still use it.
 const RELEASE_POLL: Duration = Duration::from_secs(1);
 
-/// Dropping this cancels the tasks spawned by its [`Listeners`]. Sessions are not affected.
+/// Dropping this ends the tasks spawned by its [`Listeners`]. Sessions are not affected. Drop the
+/// [`Sockets`](super::Sockets) first, so that the tasks can tell which of them close.
 #[derive(Debug, Default)]
 pub struct Generation(watch::Sender<()>);
 
+/// One worker's handle to a bound address.
+pub(super) struct WorkerSocket {
+    pub(super) declared: Listener,
+    pub(super) socket: Socket,
+    /// Alive while a configuration uses the address.
+    pub(super) bound: Weak<[Socket]>,
+}
+
 /// One worker's sockets, indexed by configuration key. Methods do nothing for a key whose listener is not open.
 pub struct Listeners {
-    sockets: Vec<(Listener, Socket)>,
+    sockets: Vec<WorkerSocket>,
     tls: Option<TlsAcceptor>,
     trusted_proxies: Arc<[IpRange]>,
     write_timeout: Duration,
@@ -38,7 +48,7 @@ pub struct Listeners {
 
 impl Listeners {
     pub(super) fn new(
-        sockets: Vec<(Listener, Socket)>,
+        sockets: Vec<WorkerSocket>,
         tls: Option<TlsAcceptor>,
         trusted_proxies: Arc<[IpRange]>,
         write_timeout: Duration,
@@ -54,7 +64,7 @@ impl Listeners {
 
     /// Whether a socket for `key` is left. A key with several addresses has one for each.
     pub fn has(&self, key: &str) -> bool {
-        self.sockets.iter().any(|(declared, _)| declared.key == key)
+        self.sockets.iter().any(|socket| socket.declared.key == key)
     }
 
     /// The server's certificate, if it has an encrypted listener.
@@ -73,12 +83,12 @@ impl Listeners {
     }
 
     /// Runs an accept loop on a TCP listener.
-    pub fn accept<F>(&mut self, key: &str, accept: impl FnOnce(TcpListener) -> F)
+    pub fn accept<F>(&mut self, key: &str, accept: impl FnOnce(ListenSocket) -> F)
     where
         F: Future<Output = io::Result<()>> + 'static,
     {
-        if let Some((declared, socket)) = self.take(key) {
-            self.spawn(logging_failure(declared.name, accept(socket.into())));
+        if let Some((declared, socket)) = self.take_tcp(key) {
+            actix_rt::spawn(logging_failure(declared.name, accept(socket)));
         }
     }
 
@@ -89,12 +99,12 @@ impl Listeners {
         services: &Services,
         open: impl Fn(Accepted) -> S + 'static,
     ) {
-        let Some((declared, socket)) = self.take(key) else { return };
+        let Some((declared, socket)) = self.take_tcp(key) else { return };
         let tls = self.tls.clone().filter(|_| declared.is_encrypted);
         let acceptor = Rc::new(SessionAcceptor { tls, trusted_proxies: self.trusted_proxies.clone(), open });
         let serve = move |stream, peer, admitted| acceptor.clone().serve(stream, peer, admitted);
-        let accepting = accept::connections(declared.name, socket.into(), services.admission.clone(), serve);
-        self.spawn(logging_failure(declared.name, accepting));
+        let accepting = accept::connections(declared.name, socket, services.admission.clone(), serve);
+        actix_rt::spawn(logging_failure(declared.name, accepting));
     }
 
     /// Opens a UDP port and runs `receive` on it until the next reload, and beyond that while sessions hold the port,
@@ -109,7 +119,7 @@ impl Listeners {
         open: impl FnOnce(UdpSocket) -> io::Result<UdpPort>,
         receive: impl AsyncFnOnce(&Rc<UdpPort>) + 'static,
     ) -> Option<Rc<UdpPort>> {
-        let (declared, socket) = self.take(key)?;
+        let WorkerSocket { declared, socket, .. } = self.take(key)?;
         let port = Rc::new(open(socket.into()).inspect_err(|error| error!("{}: {error}", declared.name)).ok()?);
         let (own, generation) = (port.clone(), self.generation.clone());
         actix_rt::spawn(async move {
@@ -127,8 +137,18 @@ impl Listeners {
         Some(port)
     }
 
-    fn take(&mut self, key: &str) -> Option<(Listener, Socket)> {
-        let at = self.sockets.iter().position(|(declared, _)| declared.key == key)?;
+    fn take_tcp(&mut self, key: &str) -> Option<(Listener, ListenSocket)> {
+        let WorkerSocket { declared, socket, bound } = self.take(key)?;
+        let generation = self.generation.clone();
+        let reloaded = Box::pin(async move {
+            until_reload(generation, std::future::pending()).await;
+            if bound.strong_count() > 0 { SocketFate::Kept } else { SocketFate::Closed }
+        });
+        Some((declared, ListenSocket { listener: socket.into(), reloaded }))
+    }
+
+    fn take(&mut self, key: &str) -> Option<WorkerSocket> {
+        let at = self.sockets.iter().position(|socket| socket.declared.key == key)?;
         Some(self.sockets.swap_remove(at))
     }
 }

@@ -89,8 +89,8 @@ impl RunningServer {
     /// Applies a prepared configuration.
     pub fn commit(&mut self, PreparedServer { mut sockets, commit }: PreparedServer, pool: &WorkerPool) {
         commit();
-        self._generation = self.server.clone().listen(&mut sockets, pool);
-        self.sockets = sockets;
+        let generation = self.server.clone().listen(&mut sockets, pool);
+        (self.sockets, self._generation) = (sockets, generation);
     }
 
     /// The collections that the server exposes in the API.

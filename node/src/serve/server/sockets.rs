@@ -9,6 +9,7 @@ use std::time::Duration;
 use socket2::Socket;
 use tracing::{info, warn};
 
+use super::listeners::WorkerSocket;
 use super::tls::Certificate;
 use super::{Generation, Listeners, ManagedCertificate, ServerError};
 use crate::config::network::IpRange;
@@ -88,7 +89,7 @@ impl Sockets {
 
     /// Takes the sockets for the next worker.
     pub fn take_listeners(&mut self, generation: &Generation) -> Listeners {
-        let sockets = self.bound.iter_mut().filter_map(|bound| Some((bound.declared.clone(), bound.copies.pop()?)));
+        let sockets = self.bound.iter_mut().filter_map(BoundListener::take_copy);
         let tls = self.certificate.as_ref().map(Certificate::acceptor);
         Listeners::new(sockets.collect(), tls, self.trusted_proxies.clone(), self.write_timeout, generation)
     }
@@ -149,6 +150,11 @@ impl Sockets {
 }
 
 impl BoundListener {
+    fn take_copy(&mut self) -> Option<WorkerSocket> {
+        let socket = self.copies.pop()?;
+        Some(WorkerSocket { declared: self.declared.clone(), socket, bound: Arc::downgrade(&self.sockets) })
+    }
+
     fn local_addr(&self) -> Option<SocketAddr> {
         self.sockets.first()?.local_addr().ok()?.as_socket()
     }
