@@ -78,7 +78,8 @@ fn clicks_stay_with_their_flashes() {
         }
     }
     assert!(medians.iter().all(|offset| offset.abs() <= 40), "{medians:?}");
-    assert!(cluster.nodes.iter().all(|node| !node.log().contains("audio conversion stopped")));
+    // The conversion of `camera` ends with its browser.
+    assert!(cluster.nodes.iter().all(|node| !node.log().contains("audio conversion stopped path=live/")));
 }
 
 #[test]
