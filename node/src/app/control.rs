@@ -74,7 +74,11 @@ impl HttpHandler for ApiHandler {
     ) -> impl Future<Output = Response<Body>> + 'static {
         request.extensions_mut().insert(ConnectInfo(peer));
         let answer = self.router.clone().oneshot(request);
-        async move { answer.await.unwrap_or_else(|never| match never {}) }
+        async move {
+            // The path actors run on this thread too, and hyper handles pipelined requests without a pause.
+            tokio::task::yield_now().await;
+            answer.await.unwrap_or_else(|never| match never {})
+        }
     }
 }
 
