@@ -1,18 +1,14 @@
 //! NAL units, common to H.264 and H.265: start codes and emulation prevention (ITU-T H.264 section 7.4.1 and Annex B).
 
+use std::sync::LazyLock;
+
 use bytes::Bytes;
+use memchr::memmem::Finder;
 
 /// Returns the offset of the first start code prefix, `00 00 01`.
 pub fn find_start_code(bytes: &[u8]) -> Option<usize> {
-    let mut i = 0;
-    while i + 2 < bytes.len() {
-        match bytes[i + 2] {
-            0 => i += 1,
-            1 if bytes[i] == 0 && bytes[i + 1] == 0 => return Some(i),
-            _ => i += 3,
-        }
-    }
-    None
+    static FINDER: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(&[0, 0, 1]));
+    FINDER.find(bytes)
 }
 
 /// Whether the bytes begin with a start code of three or four bytes.
