@@ -1,8 +1,9 @@
 //! The command line.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::access::AccessArgs;
 pub use crate::experiment::command::ExperimentCommand;
@@ -118,6 +119,36 @@ pub struct LoadArgs {
     /// Credentials and trusted certificates.
     #[command(flatten)]
     pub access: AccessArgs,
+    /// The comparison of two servers.
+    #[command(flatten)]
+    pub comparison: ComparisonArgs,
+}
+
+/// Arguments of `weft-chaos load --scenario`.
+#[derive(Clone, Debug, Args)]
+#[command(about = None, long_about = None)]
+pub struct ComparisonArgs {
+    /// Start Weft and another server in turn on the loopback, put the same load on each over RTSP, and print the ratios.
+    #[arg(long, value_enum, conflicts_with_all = ["publish", "publishers", "read", "readers", "pid", "transport", "read_transport"])]
+    pub scenario: Option<Scenario>,
+    /// The program of the other server. It gets a configuration file in MediaMTX's format as its only argument.
+    #[arg(long, value_name = "PROGRAM", default_value = "mediamtx", requires = "scenario")]
+    pub against: PathBuf,
+    /// The Weft program [default: the one beside this tool, or in PATH].
+    #[arg(long, value_name = "PROGRAM", requires = "scenario")]
+    pub weft: Option<PathBuf>,
+    /// Runs of each case on each server, of which the median counts.
+    #[arg(long, default_value_t = 3, requires = "scenario", value_parser = clap::value_parser!(u32).range(1..=99))]
+    pub rounds: u32,
+}
+
+/// A set of loads for comparing servers.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Scenario {
+    /// 100 cameras with one reader each, and 200 without readers.
+    Cameras,
+    /// One stream with 500 readers.
+    FanOut,
 }
 
 /// The endpoint and stream assigned to one reader.

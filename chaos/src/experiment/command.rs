@@ -261,11 +261,8 @@ impl TargetArgs {
         if !self.compose.is_empty() {
             return self.compose.iter().map(|project| TargetSpec::Compose { project: project.clone() }).collect();
         }
-        // Each node has its own working directory, so the path must be absolute.
-        let absolute = |program: &PathBuf| program.canonicalize().unwrap_or_else(|_| program.clone());
-        let beside = std::env::current_exe().ok().map(|own| own.with_file_name("weft")).filter(|weft| weft.is_file());
-        let weft = self.weft.as_ref().map(absolute).or(beside).unwrap_or_else(|| "weft".into());
-        let upgrade_to = self.upgrade_to.as_ref().map(absolute);
+        let weft = process::weft_program(self.weft.as_deref());
+        let upgrade_to = self.upgrade_to.as_deref().map(process::absolute_program);
         vec![TargetSpec::Local { weft, upgrade_to, in_namespaces: self.namespaces }; jobs.into()]
     }
 }

@@ -5,6 +5,8 @@ mod outcome;
 mod print;
 mod ramp;
 mod report;
+mod scenario;
+mod server;
 
 pub use crate::sys::sampler::{ProcessSample, ProcessSampler};
 pub use endpoint::{EndpointReport, HopLatency};
@@ -47,16 +49,25 @@ pub enum LoadError {
 pub fn main(args: &LoadArgs) -> ExitCode {
     let mut args = args.clone();
     let applied = args.access.apply(args.read.iter_mut().chain([&mut args.publish]));
-    match applied.map_err(LoadError::Usage).and_then(|()| run(&args)) {
-        Ok(report) => {
-            print::print(&report, args.json);
-            ExitCode::from(u8::from(!report.failures.is_empty()))
-        }
+    match applied.map_err(LoadError::Usage).and_then(|()| run_and_print(&args)) {
+        Ok(has_passed) => ExitCode::from(u8::from(!has_passed)),
         Err(error) => {
             print::print_error(&error.to_string());
             ExitCode::from(if matches!(error, LoadError::Usage(_)) { 2 } else { 3 })
         }
     }
+}
+
+/// Returns whether all checks passed.
+fn run_and_print(args: &LoadArgs) -> Result<bool, LoadError> {
+    if let Some(scenario) = args.comparison.scenario {
+        let comparison = scenario::compare(scenario, args)?;
+        print::print(&comparison, args.json, print::comparison_table, &comparison.failures);
+        return Ok(comparison.failures.is_empty());
+    }
+    let report = run(args)?;
+    print::print(&report, args.json, print::table, &report.failures);
+    Ok(report.failures.is_empty())
 }
 
 /// A sample of all counters at one point in time.

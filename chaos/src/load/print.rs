@@ -3,14 +3,16 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "printing the report is this command's purpose")]
 
 use comfy_table::{CellAlignment, Table, presets};
+use serde::Serialize;
 
 use super::Snapshot;
 use super::endpoint::{EndpointReport, HopLatency};
 use super::outcome::Percentiles;
 use super::report::{BaselineComparison, Report};
+use super::scenario::{Comparison, ComparisonRow};
 
 /// Prints the report to standard output.
-pub(super) fn print(report: &Report, json: bool) {
+pub(super) fn print<R: Serialize>(report: &R, json: bool, table: fn(&R) -> Table, failures: &[String]) {
     if json {
         match serde_json::to_string_pretty(report) {
             Ok(text) => println!("{text}"),
@@ -19,7 +21,7 @@ pub(super) fn print(report: &Report, json: bool) {
         return;
     }
     println!("{}", table(report));
-    for failure in &report.failures {
+    for failure in failures {
         println!("FAILED  {failure}");
     }
 }
@@ -47,7 +49,23 @@ pub(super) fn progress(phase: &str, before: &Snapshot, now: &Snapshot, note: &st
     eprintln!("{line}");
 }
 
-fn table(report: &Report) -> Table {
+/// Announces the next run of a scenario on standard error.
+pub(super) fn announce(run: &str) {
+    eprintln!("{run}");
+}
+
+pub(super) fn comparison_table(comparison: &Comparison) -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["case", "measure", "Weft", &comparison.other, "ratio"]);
+    for ComparisonRow { case, measure, weft, other, ratio } in &comparison.rows {
+        let ratio = ratio.map_or_else(|| "-".into(), |ratio| format!("{ratio:.2}"));
+        table.add_row([case.to_string(), measure.to_string(), format!("{weft:.1}"), format!("{other:.1}"), ratio]);
+    }
+    table.column_iter_mut().skip(2).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
+    table
+}
+
+pub(super) fn table(report: &Report) -> Table {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["metric", "value", "details"]);
     let mut row = |what: &str, value: String, more: String| {

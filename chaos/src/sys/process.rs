@@ -31,6 +31,28 @@ pub(crate) fn spawn_detached(command: &mut Command) -> io::Result<Child> {
     command.process_group(0).spawn()
 }
 
+/// Spawns a child that the kernel kills when the calling thread ends.
+pub(crate) fn spawn_dependent(command: &mut Command) -> io::Result<Child> {
+    let follow_parent = || {
+        // SAFETY: this option takes no pointers.
+        unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };
+        Ok(())
+    };
+    // SAFETY: prctl is async-signal-safe.
+    unsafe { command.pre_exec(follow_parent) }.spawn()
+}
+
+/// Makes a program's path valid in any working directory. A name that is not a file here is left for `PATH`.
+pub(crate) fn absolute_program(program: &Path) -> PathBuf {
+    program.canonicalize().unwrap_or_else(|_| program.to_owned())
+}
+
+/// Returns the given Weft program, or else the one beside this executable or in `PATH`.
+pub(crate) fn weft_program(given: Option<&Path>) -> PathBuf {
+    let beside = || std::env::current_exe().ok().map(|own| own.with_file_name("weft")).filter(|weft| weft.is_file());
+    given.map(absolute_program).or_else(beside).unwrap_or_else(|| "weft".into())
+}
+
 /// Returns a path to this executable that stays valid even if its file has been replaced.
 pub(crate) fn own_program() -> PathBuf {
     "/proc/self/exe".into()
