@@ -30,7 +30,7 @@ pub struct Delivery {
 impl Delivery {
     /// Whether the unit's track uses inter-frame prediction, as video does.
     pub fn is_dependent(&self) -> bool {
-        is_dependent(&self.entry)
+        self.entry.is_dependent()
     }
 
     /// The presentation time for this reader, in track ticks.
@@ -153,11 +153,11 @@ impl Cursor {
                 state.more = true;
                 break;
             }
-            if self.next < self.ahead && !is_dependent(entry) {
+            if self.next < self.ahead && !entry.is_dependent() {
                 self.next += 1;
                 continue;
             }
-            if left == Some(0) && is_dependent(entry) {
+            if left == Some(0) && entry.is_dependent() {
                 state.more = true;
                 break;
             }
@@ -167,7 +167,7 @@ impl Cursor {
             }
             self.next += 1;
             if self.admits(entry, now) {
-                if let Some(left) = left.as_mut().filter(|_| is_dependent(entry)) {
+                if let Some(left) = left.as_mut().filter(|_| entry.is_dependent()) {
                     *left = left.saturating_sub(entry.unit.payload.len());
                 }
                 out.push(self.delivery(entry));
@@ -193,7 +193,7 @@ impl Cursor {
                 return true;
             }
             self.ahead += 1;
-            if !is_dependent(entry) && !self.is_before_burst(entry) {
+            if !entry.is_dependent() && !self.is_before_burst(entry) {
                 out.push(self.delivery(entry));
             }
         }
@@ -207,7 +207,7 @@ impl Cursor {
 
     /// Returns the compression that applies to an entry.
     fn compression_of(&self, entry: &Entry) -> Option<TimeCompression> {
-        self.squeeze.filter(|_| is_dependent(entry) || !self.audio_is_true)
+        self.squeeze.filter(|_| entry.is_dependent() || !self.audio_is_true)
     }
 
     /// Whether the starting group is still in transit from another node.
@@ -310,7 +310,7 @@ impl Cursor {
             }
             self.waiting &= !track;
         }
-        if !is_dependent(entry) && self.is_before_burst(entry) {
+        if !entry.is_dependent() && self.is_before_burst(entry) {
             return false;
         }
         let late = self.next > self.burst_end && now.since(entry.arrived) > DISCARD_LAG;
@@ -349,11 +349,6 @@ impl Cursor {
 
 const fn bit(track: TrackId) -> u32 {
     1u32 << (track.0 & 31)
-}
-
-/// Whether the unit's track has units that depend on earlier ones.
-fn is_dependent(entry: &Entry) -> bool {
-    entry.tracks.get(entry.unit.track).is_some_and(|track| track.codec.has_dependent_units())
 }
 
 /// Returns one bit for each track with dependent units.

@@ -37,6 +37,11 @@ pub struct Entry {
 const ENTRY_OVERHEAD_BYTES: usize = size_of::<Entry>() + 64;
 
 impl Entry {
+    /// Whether the unit's track has units that depend on earlier ones, as video does.
+    pub fn is_dependent(&self) -> bool {
+        self.tracks.get(self.unit.track).is_some_and(|track| track.codec.has_dependent_units())
+    }
+
     /// The bytes that the entry counts against the log's and the node's budgets.
     pub fn weight(&self) -> usize {
         self.unit.payload.len() + ENTRY_OVERHEAD_BYTES

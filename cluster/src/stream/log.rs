@@ -42,6 +42,23 @@ pub struct EntryPoint {
     pub bytes: usize,
 }
 
+/// The newest video frame, and how close the next one is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FrameForecast {
+    /// The newest frame's index.
+    pub index: u64,
+    /// The time between the arrival of the newest entry and the expected arrival of the next frame, in either direction.
+    pub distance: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct NewestFrame {
+    index: u64,
+    dts_micros: i64,
+    /// Assumes that the last interval repeats.
+    next_due: Now,
+}
+
 /// The ring buffer of one stream's entries.
 #[derive(Debug)]
 pub struct Log {
@@ -57,6 +74,7 @@ pub struct Log {
     /// Largest decoding time of any entry so far.
     live_micros: i64,
     expected: Option<ExpectedLiveEdge>,
+    newest_frame: Option<NewestFrame>,
 }
 
 /// The parent's live edge, while the entries before it are still in transit.
@@ -95,6 +113,7 @@ impl Log {
             complete_group: None,
             live_micros: i64::MIN,
             expected: None,
+            newest_frame: None,
         }
     }
 
@@ -126,6 +145,11 @@ impl Log {
             group.bytes += weight;
             group.overgrown |= group.bytes > self.limits.group_bytes_max
                 || entry.arrived.since(group.arrived) > self.limits.group_age_max;
+        }
+        if entry.is_dependent() {
+            let interval = self.newest_frame.map_or(0, |frame| entry.dts_micros.abs_diff(frame.dts_micros));
+            let next_due = entry.arrived.after(Duration::from_micros(interval));
+            self.newest_frame = Some(NewestFrame { index: self.head(), dts_micros: entry.dts_micros, next_due });
         }
         self.live_micros = self.live_micros.max(entry.dts_micros);
         self.bytes += weight;
@@ -175,6 +199,12 @@ impl Log {
     pub fn entry_point(&self) -> Option<EntryPoint> {
         let group = self.newest_group.filter(|group| !group.overgrown && group.index >= self.first)?;
         Some(EntryPoint { index: group.index, dts_micros: group.dts_micros, bytes: group.bytes })
+    }
+
+    /// Predicts the next video frame. Returns `None` before the first.
+    pub fn frame_forecast(&self) -> Option<FrameForecast> {
+        let (NewestFrame { index, next_due, .. }, now) = (self.newest_frame?, self.entries.back()?.arrived);
+        Some(FrameForecast { index, distance: next_due.since(now).max(now.since(next_due)) })
     }
 
     /// Whether the newest group outgrew its bounds, so that new readers start live.
@@ -238,7 +268,7 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::entry;
+    use super::super::testing::{entry, entry_on};
     use super::*;
 
     /// A log of `frames` frames 40 ms apart with a group every `gop`.
@@ -252,6 +282,19 @@ mod tests {
 
     fn limits(keep_secs: u64) -> LogLimits {
         LogLimits { keep: Duration::from_secs(keep_secs), ..LogLimits::default() }
+    }
+
+    #[test]
+    fn forecast_follows_video_only() {
+        let mut log = Log::new(limits(4));
+        log.push(entry_on(1, 0, true, 10));
+        assert_eq!(log.frame_forecast(), None);
+        // A frame every 120 ms, which then stalls.
+        [1, 4].into_iter().for_each(|n| log.push(entry(n, true, 10)));
+        for (n, millis) in [(5, 80), (6, 40), (7, 0), (10, 120)] {
+            log.push(entry_on(1, n, true, 10));
+            assert_eq!(log.frame_forecast(), Some(FrameForecast { index: 2, distance: Duration::from_millis(millis) }));
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub use budget::{Budget, Holder};
 pub use cursor::{Cursor, Delivery, ReadState};
 pub use derived::{Derivation, DerivedUnits, Transform};
 pub use entry::Entry;
-pub use log::{EntryPoint, Log, LogLimits};
+pub use log::{EntryPoint, FrameForecast, Log, LogLimits};
 pub use start::{Join, ReplayOptions, Start, StartLimits, StartMode, TimeCompression, Times};
 pub use time_origin::TimeOrigin;
 pub use wake::{StreamKey, WorkerWaker};
@@ -268,6 +268,11 @@ impl Stream {
     /// Whether the newest group outgrew `groupMax`, so that new readers start live.
     pub fn is_overgrown(&self) -> bool {
         self.log.lock().is_overgrown()
+    }
+
+    /// Predicts the next video frame. Returns `None` before the first.
+    pub fn frame_forecast(&self) -> Option<FrameForecast> {
+        self.log.lock().frame_forecast()
     }
 
     /// Starts a new publisher. Returns the generation that its pushes must carry.

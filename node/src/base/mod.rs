@@ -3,5 +3,6 @@
 pub mod clock;
 pub mod exit;
 pub mod limits;
+pub mod rate;
 pub mod sys;
 pub mod text;

@@ -47,6 +47,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
         read_timeout: view.duration("readTimeout"),
         write_timeout: view.duration("writeTimeout"),
         service_drain_timeout: view.duration("serviceDrainTimeout"),
+        merge_write: view.duration("mergeWrite"),
         drain_delay: view.duration("drainDelay"),
         balance: BalanceConfig::of(&view),
         udp_max_payload_size: some_unless_zero(view.int("udpMaxPayloadSize")).unwrap_or_default(),

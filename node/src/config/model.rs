@@ -39,6 +39,8 @@ pub struct Config {
     pub read_timeout: Duration,
     /// `writeTimeout`: a peer that accepts no data for this long is disconnected.
     pub write_timeout: Duration,
+    /// `mergeWrite`: how long media waits, so that RTSP and RTMP readers get it in fewer writes.
+    pub merge_write: Duration,
     /// `serviceDrainTimeout`: how long a service drains before it stops.
     pub service_drain_timeout: Duration,
     /// `drainDelay`: how long a draining node still accepts clients.

@@ -12,7 +12,7 @@ use weft_proto::time::Now;
 use super::super::entry::Entry;
 use super::super::log::Log;
 use super::super::start::{BURST, ReplayOptions};
-use super::{Cursor, bit, dependent_tracks, is_dependent};
+use super::{Cursor, bit, dependent_tracks};
 
 /// How far in the past a reader starts if it receives frames early. This keeps its buffer from running empty when the
 /// next group starts.
@@ -105,7 +105,7 @@ impl Cursor {
     /// Records a delivered entry and returns the shift for its timestamps.
     pub(super) fn replayed(&mut self, entry: &Arc<Entry>) -> i64 {
         let shift = self.replay.map_or(0, |replay| replay.shift);
-        if is_dependent(entry) {
+        if entry.is_dependent() {
             self.replay.iter_mut().for_each(|replay| replay.gave(entry.dts_micros));
         } else {
             self.audio_given = self.audio_given.max(entry.dts_micros + shift + 1);

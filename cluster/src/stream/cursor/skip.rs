@@ -8,7 +8,7 @@ use weft_proto::time::Now;
 use super::super::entry::Entry;
 use super::super::log::{EntryPoint, Log};
 use super::super::start::{BURST, TimeCompression, Times};
-use super::{Cursor, Delivery, is_dependent};
+use super::{Cursor, Delivery};
 use crate::metrics::SkipReason;
 
 /// A unit that has waited longer than this is skipped or compressed, so that a player does not stay behind.
@@ -39,7 +39,7 @@ impl Cursor {
             Some(point) => self.start_at(log, point.index, now),
             None if is_gone => self.start_live(log, now),
             None if is_measured && waited > MEASURED_LAG_MAX => {
-                let video_frames = log.from(from).filter(|entry| is_dependent(entry)).count();
+                let video_frames = log.from(from).filter(|entry| entry.is_dependent()).count();
                 self.skipped += SkipReason::SlowReader.count(video_frames as u64);
                 self.wait_for_group(log, now);
             }
@@ -89,7 +89,7 @@ impl Cursor {
 
     /// Returns the path time between the last delivered frame and the live edge.
     fn room_for_burst(&self, log: &Log, now: Now) -> Duration {
-        let next = log.from(self.next).find(|entry| is_dependent(entry));
+        let next = log.from(self.next).find(|entry| entry.is_dependent());
         // Within a burst, the delivered timestamps are compressed.
         let given = |micros| self.squeeze.map_or(micros, |squeeze| squeeze.micros(micros));
         let room = next.zip(log.live_micros(now)).map_or(0, |(next, live)| live - given(next.dts_micros));
@@ -100,7 +100,7 @@ impl Cursor {
     fn count_skipped(&self, log: &Log, from: u64) -> u64 {
         let kept = from.max(log.first());
         let gone = kept.min(self.next) - from;
-        let is_skipped = |(index, entry): &(u64, &Arc<Entry>)| *index >= self.ahead || is_dependent(entry);
+        let is_skipped = |(index, entry): &(u64, &Arc<Entry>)| *index >= self.ahead || entry.is_dependent();
         gone + (kept..self.next).zip(log.from(kept)).filter(is_skipped).count() as u64
     }
 }

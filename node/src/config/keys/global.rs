@@ -23,6 +23,13 @@ pub(super) static GENERAL: &[Key] = &[
     key("readTimeout", Duration(1, DAY), "10s", "Disconnect a peer that sends nothing for this long.").served(),
     key("writeTimeout", Duration(1, DAY), "10s", "Disconnect a peer that accepts no data for this long.").served(),
     key(
+        "mergeWrite",
+        Duration(0, 300),
+        "0s",
+        "Delay media for RTSP and RTMP readers by up to this long, at most 300 ms, and send it in fewer writes. Saves CPU.",
+    )
+    .since("0.2.0"),
+    key(
         "drainDelay",
         Duration(0, 600_000),
         "5s",

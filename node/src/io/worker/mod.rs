@@ -2,6 +2,7 @@
 
 pub mod accept;
 pub mod admission;
+mod audience;
 pub mod bind;
 mod faults;
 mod pool;

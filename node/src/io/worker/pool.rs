@@ -1,16 +1,23 @@
 //! The threads of the workers, and the pump that each of them runs.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::HashMap;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
 use actix_rt::{Arbiter, ArbiterHandle};
-use weft_cluster::stream::{StreamKey, WorkerWaker};
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, sleep};
+use weft_cluster::stream::{Stream, StreamKey, WorkerWaker};
 
 use super::ReaderWaker;
+use super::audience::Audience;
+use crate::base::rate::has_busy_input;
+
+/// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
+const COLLECT_TIME: Duration = Duration::from_millis(1);
 
 /// The workers of a node.
 #[derive(Debug)]
@@ -23,7 +30,7 @@ pub struct WorkerPool {
 pub struct Worker {
     index: usize,
     gate: Arc<WorkerWaker>,
-    wakers: RefCell<HashMap<StreamKey, Vec<Rc<ReaderWaker>>>>,
+    audience: RefCell<Audience>,
 }
 
 thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
@@ -31,7 +38,7 @@ thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
 impl WorkerPool {
     /// Starts `workers` threads. Must be called inside an actix system.
     pub fn start(workers: usize) -> Self {
-        Self { arbiters: (0..workers.max(1)).map(|_| Arbiter::new()).collect() }
+        Self { arbiters: (0..workers.max(1)).map(|_| Arbiter::with_tokio_rt(runtime)).collect() }
     }
 
     /// Number of workers.
@@ -75,6 +82,20 @@ impl WorkerPool {
     }
 }
 
+fn runtime() -> Runtime {
+    // Tokio calls this only if no task is ready.
+    let collect_events = || {
+        if has_busy_input() {
+            thread::sleep(COLLECT_TIME);
+        }
+    };
+    Builder::new_current_thread()
+        .enable_all()
+        .on_thread_park(collect_events)
+        .build()
+        .expect("a worker's runtime starts")
+}
+
 /// Ample for cleanup once all sessions are closed, yet short enough not to delay shutdown noticeably.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -91,7 +112,7 @@ impl Worker {
 
     /// A worker on the current thread.
     pub(crate) fn start(index: usize) -> Rc<Self> {
-        let worker = Rc::new(Self { index, gate: WorkerWaker::new(), wakers: RefCell::default() });
+        let worker = Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default() });
         actix_rt::spawn(worker.clone().pump());
         worker
     }
@@ -108,20 +129,25 @@ impl Worker {
 
     /// Wakes `waker` whenever the stream has more, until the returned guard is dropped.
     pub fn listen(self: &Rc<Self>, key: StreamKey, waker: &Rc<ReaderWaker>) -> WakerRegistration {
-        self.wakers.borrow_mut().entry(key).or_default().push(waker.clone());
-        WakerRegistration { worker: self.clone(), key, waker: waker.clone() }
+        self.audience.borrow_mut().add(key, waker);
+        WakerRegistration { worker: self.clone(), key, waker: waker.clone(), is_patient: false }
     }
 
     /// Passes the wake-ups of streams on to the sessions that read them.
     async fn pump(self: Rc<Self>) {
-        let mut keys = Vec::new();
+        let (mut keys, mut timer, mut is_armed) = (Vec::new(), pin!(sleep(Duration::ZERO)), false);
         loop {
-            self.gate.rung(&mut keys).await;
-            let wakers = self.wakers.borrow();
-            for key in keys.drain(..) {
-                for waker in wakers.get(&key).into_iter().flatten() {
-                    waker.wake();
-                }
+            tokio::select! {
+                () = self.gate.rung(&mut keys) => {}
+                () = &mut timer, if is_armed => {}
+            }
+            let (mut audience, now) = (self.audience.borrow_mut(), Instant::now().into_std());
+            keys.drain(..).for_each(|key| audience.signal(key, now));
+            audience.expire(now);
+            let deadline = audience.next_deadline().map(Instant::from_std);
+            is_armed = deadline.is_some();
+            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
+                timer.as_mut().reset(deadline);
             }
         }
     }
@@ -133,19 +159,23 @@ pub struct WakerRegistration {
     worker: Rc<Worker>,
     key: StreamKey,
     waker: Rc<ReaderWaker>,
+    is_patient: bool,
+}
+
+impl WakerRegistration {
+    /// Lets the worker wake this reader late, to save writes. `merge_write` applies to all such readers on the worker.
+    pub fn allow_delay(&mut self, stream: &Arc<Stream>, merge_write: Duration) {
+        let mut audience = self.worker.audience.borrow_mut();
+        audience.set_merge_write(merge_write);
+        if !std::mem::replace(&mut self.is_patient, true) {
+            audience.allow_delay(self.key, &self.waker, stream);
+        }
+    }
 }
 
 impl Drop for WakerRegistration {
     fn drop(&mut self) {
-        let mut wakers = self.worker.wakers.borrow_mut();
-        if let Some(list) = wakers.get_mut(&self.key) {
-            if let Some(at) = list.iter().position(|waker| Rc::ptr_eq(waker, &self.waker)) {
-                list.swap_remove(at);
-            }
-            if list.is_empty() {
-                wakers.remove(&self.key);
-            }
-        }
+        self.worker.audience.borrow_mut().remove(self.key, &self.waker);
     }
 }
 

@@ -13,6 +13,7 @@ use weft_proto::sdp::{AuHeaderLengths, MediaDescription};
 use weft_proto::time::{Now, WallClock};
 
 use crate::base::limits::ALIGN_UNITS_MAX;
+use crate::base::rate::note_input;
 
 /// How long to wait for reordered UDP packets.
 pub const REORDER_WAIT: Duration = Duration::from_millis(100);
@@ -173,6 +174,7 @@ impl RtpIngress {
         if self.held.is_empty() {
             return Ok(());
         }
+        note_input();
         if !self.aligner.is_ready(now, self.publication.is_read()) && self.held.len() < ALIGN_UNITS_MAX {
             return self.publish_parameters();
         }

@@ -17,6 +17,7 @@ use weft_proto::ts::TsDemuxer;
 
 use super::track_gate::TrackGate;
 use crate::base::limits::TS_QUEUE_BYTES_MAX;
+use crate::base::rate::note_input;
 use crate::config::KeySet;
 
 /// How long to wait for an announced audio track. Muxers send audio up to 0.7 s after the video of the same time.
@@ -116,6 +117,7 @@ impl TsIngress {
 
     /// Feeds the next bytes, which may be cut anywhere. Complete units are buffered until [`Self::advance`].
     pub fn push(&mut self, bytes: &[u8], now: Now) {
+        note_input();
         self.demuxer.push(bytes);
         self.collect(now, false);
     }

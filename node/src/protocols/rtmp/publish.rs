@@ -13,6 +13,7 @@ use weft_proto::time::Now;
 
 use super::colors::{ColorRegistration, ColorRegistry};
 use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};
+use crate::base::rate::note_input;
 
 /// Maximum number of track changes. A publisher that exceeds it is considered broken.
 const RESTARTS_MAX: u32 = 16;
@@ -159,6 +160,7 @@ impl Publisher {
             if dropped > 0 {
                 publication.lose(dropped);
             }
+            note_input();
             publication.flush()?;
             if !self.receiver.take_stale() {
                 return Ok(None);

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::task::Context;
+use std::time::Duration;
 
 use tracing::warn;
 use weft_cluster::Subscription;
@@ -23,7 +24,7 @@ pub struct Reading {
     /// The reader is paced: nothing is read before this time.
     pub resume_at: Option<Now>,
     waker: Rc<ReaderWaker>,
-    _waker_registration: WakerRegistration,
+    waker_registration: WakerRegistration,
     batch: Vec<Delivery>,
     is_paused: bool,
     /// Units skipped since the last report.
@@ -34,13 +35,13 @@ impl Reading {
     /// `worker` must be the one whose waker the subscription was made with. The first batch is ready immediately.
     pub fn new(subscription: Subscription, worker: &Rc<Worker>) -> Self {
         let waker = ReaderWaker::new();
-        let _waker_registration = worker.listen(subscription.key(), &waker);
+        let waker_registration = worker.listen(subscription.key(), &waker);
         waker.wake();
         Self {
             subscription,
             resume_at: None,
             waker,
-            _waker_registration,
+            waker_registration,
             batch: Vec::new(),
             is_paused: false,
             skipped: 0,
@@ -60,6 +61,11 @@ impl Reading {
     /// Makes the reader check the log again.
     pub fn wake(&self) {
         self.waker.wake();
+    }
+
+    /// Lets the worker delay this reader's units, to send several in one write.
+    pub fn allow_delay(&mut self, merge_write: Duration) {
+        self.waker_registration.allow_delay(self.subscription.stream(), merge_write);
     }
 
     /// Resumes reading if `resume_at` has passed.

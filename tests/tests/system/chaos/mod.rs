@@ -4,4 +4,5 @@ mod cleanup;
 mod experiments_in_containers;
 mod namespaces;
 mod recordings;
+mod scenarios;
 mod verdicts;

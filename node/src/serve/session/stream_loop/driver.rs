@@ -143,6 +143,11 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         self.session.on_timeout(now)?;
         if self.timer.take_tick(now) {
             self.count();
+            // Done here, so that a reader's start is never delayed, and a reload applies.
+            let merge_write = self.session.connection().services.config.load().merge_write;
+            if let Some(reading) = self.session.reading() {
+                reading.allow_delay(merge_write);
+            }
             // A paused or blocked reader takes no media, but must still end with its stream.
             self.check_subscription()?;
             self.check_timeouts(now)?;

@@ -1,0 +1,50 @@
+//! `weft-chaos load --scenario` compares two servers, and `mergeWrite` loses nothing.
+
+use std::process::Command;
+
+use serde_json::Value;
+use weft_tests::deadline::Deadline;
+use weft_tests::server::Server;
+use weft_tests::tools;
+
+fn load(words: &str) -> Command {
+    let mut chaos = Command::new(tools::chaos());
+    chaos.args("load --json --quiet --bitrate 20k --gop 400ms --join-rate 500/s --late 10s".split(' '));
+    chaos.args(words.split(' '));
+    chaos
+}
+
+#[test]
+fn scenario_prints_ratios() {
+    let _limit = Deadline::seconds(120);
+    let mut chaos = load("--scenario fan-out --rounds 1 --fps 5 --no-audio --warmup 200ms --duration 1s");
+    let comparison: Value =
+        serde_json::from_str(&tools::run(chaos.arg("--weft").arg(tools::weft()).arg("--against").arg(tools::weft())))
+            .unwrap();
+    let memory = &comparison["rows"][1];
+    assert_eq!(
+        (&memory["case"], &memory["measure"]),
+        (&"one stream, 500 readers".into(), &"resident memory, MB".into())
+    );
+    let [weft, other, ratio] = ["weft", "other", "ratio"].map(|key| memory[key].as_f64().unwrap());
+    assert!(weft > 1.0 && (weft / other - ratio).abs() < 1e-9, "{comparison}");
+
+    for (program, cause) in [("no-such-server", "No such file"), ("false", "does not listen")] {
+        let refused = load("--scenario cameras --weft").arg(program).output().unwrap();
+        let message = String::from_utf8_lossy(&refused.stderr);
+        assert!(refused.status.code() == Some(2) && message.contains(cause), "{message}");
+    }
+}
+
+#[test]
+fn merged_writes_delay_and_lose_nothing() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with("mergeWrite: 200ms\n");
+    let (rtsp, rtmp) = (server.rtsp("live/load"), server.rtmp("live/load"));
+    let mut chaos =
+        load(&format!("--publish {rtsp} --read {rtsp} --read {rtmp} --readers 4 --warmup 2s --duration 2s"));
+    let report: Value = serde_json::from_str(&tools::run(&mut chaos)).unwrap();
+    // A busy machine can only add to this.
+    assert!(report["times_ms"]["latency"]["p50"].as_f64() > Some(50.0), "{report}");
+    assert!(report["loss"]["units"].as_u64() > Some(0) && report["loss"]["units_lost"] == 0, "{report}");
+}
