@@ -126,6 +126,7 @@ fn proto_dependencies_are_sans_io() {
         "crc32fast",
         "hmac",
         "md-5",
+        "memchr",
         "sdp-types",
         "sha1",
         "sha2",
@@ -181,7 +182,7 @@ fn node_modules_use_only_lower_layers() {
     // The protocols share a layer, so none of them imports another.
     let protocols: Vec<String> = protocols().iter().map(|name| format!("protocols::{name}")).collect();
     let layers = [
-        "base::limits base::clock base::text base::exit",
+        "base::limits base::clock base::text base::rate base::exit",
         "base::sys",
         "config",
         "io::client",

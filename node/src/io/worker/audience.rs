@@ -21,7 +21,7 @@ const AUDIO_DELAY_MAX: Duration = Duration::from_millis(50);
 
 /// All readers on a worker.
 #[derive(Debug, Default)]
-pub(super) struct Audience {
+pub(super) struct WorkerReaders {
     groups: HashMap<StreamKey, StreamReaders>,
     /// The deadlines of postponed wake-ups, in the order of their creation. Some may be obsolete.
     deadlines: VecDeque<(Instant, StreamKey)>,
@@ -43,7 +43,7 @@ struct StreamReaders {
     deadline: Option<Instant>,
 }
 
-impl Audience {
+impl WorkerReaders {
     /// Adds a reader that is woken for every unit.
     pub(super) fn add(&mut self, key: StreamKey, waker: &Rc<ReaderWaker>) {
         self.groups.entry(key).or_default().eager.push(waker.clone());
@@ -146,14 +146,14 @@ mod tests {
 
     /// An eager and a patient reader of one stream.
     struct Pair {
-        audience: Audience,
+        audience: WorkerReaders,
         wakers: [Rc<ReaderWaker>; 2],
         start: Instant,
     }
 
     impl Pair {
         fn new(is_busy: bool) -> Self {
-            let (mut audience, wakers) = (Audience::default(), [ReaderWaker::new(), ReaderWaker::new()]);
+            let (mut audience, wakers) = (WorkerReaders::default(), [ReaderWaker::new(), ReaderWaker::new()]);
             audience.add(KEY, &wakers[0]);
             audience.groups.get_mut(&KEY).unwrap().patient.push(wakers[1].clone());
             let before = Instant::now();

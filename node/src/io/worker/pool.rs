@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use weft_cluster::stream::{Stream, StreamKey, WorkerWaker};
 
 use super::ReaderWaker;
-use super::audience::Audience;
+use super::audience::WorkerReaders;
 use crate::base::rate::has_busy_input;
 
 /// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
@@ -30,7 +30,7 @@ pub struct WorkerPool {
 pub struct Worker {
     index: usize,
     gate: Arc<WorkerWaker>,
-    audience: RefCell<Audience>,
+    audience: RefCell<WorkerReaders>,
 }
 
 thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
