@@ -31,7 +31,7 @@ pub struct ListenSocket {
     pub reloaded: LocalBoxFuture<'static, SocketFate>,
 }
 
-/// What a reload does with a listening socket.
+/// Whether a listening socket stays open after a reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketFate {
     /// Another task continues with its queue.

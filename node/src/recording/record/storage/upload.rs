@@ -67,7 +67,7 @@ struct LocalSegment {
 }
 
 /// Whether a local file may be deleted. The storage is asked again, because somebody may have emptied it, and a missing
-/// file is uploaded anew. Fails if the upload was confirmed earlier, but the storage does not respond now. Blocks.
+/// file is uploaded again. Fails if the upload was confirmed earlier, but the storage does not respond now. Blocks.
 pub(in crate::recording::record) fn confirm_safe(
     settings: &RecordConfig,
     path: &PathName,
