@@ -16,8 +16,6 @@ ARG BUILDARCH
 ARG TARGETARCH
 WORKDIR /src
 COPY . .
-# Keep symbols, so that backtraces show function names.
-ENV CARGO_PROFILE_RELEASE_STRIP=debuginfo
 RUN if [ "$TARGETARCH" = "$BUILDARCH" ]; then cargo build --release --locked --bin weft; \
     else deploy/packaging/cross-compile "$TARGETARCH"; fi
 # A new volume inherits its mount point's owner, so create the folders for state and recordings here.
