@@ -5,10 +5,23 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use memchr::memmem::Finder;
 
+use crate::media::Frame;
+
 /// Returns the offset of the first start code prefix, `00 00 01`.
 pub fn find_start_code(bytes: &[u8]) -> Option<usize> {
     static FINDER: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(&[0, 0, 1]));
     FINDER.find(bytes)
+}
+
+/// Whether the concatenation of the slices contains a start code.
+pub fn contains_start_code(slices: &[Bytes]) -> bool {
+    let mut zeros_before = 0;
+    slices.iter().any(|slice| {
+        let completes_code = matches!((zeros_before, &slice[..]), (2.., [1, ..]) | (1.., [0, 1, ..]));
+        let zeros = slice.iter().rev().take(2).take_while(|byte| **byte == 0).count();
+        zeros_before = if zeros == slice.len() { zeros_before + zeros } else { zeros };
+        completes_code || find_start_code(slice).is_some()
+    })
 }
 
 /// Whether the bytes begin with a start code of three or four bytes.
@@ -122,21 +135,39 @@ pub fn escape(raw: &[u8]) -> Vec<u8> {
 /// Whether an SEI NAL unit holds a recovery point message (payload type 6 in ITU-T H.264 section D.1.8 and H.265
 /// section D.2.8). `body` excludes the NAL header.
 pub fn has_recovery_point(body: &[u8]) -> bool {
+    find_recovery_point(trimmed(body), 0).unwrap_or(false)
+}
+
+/// Like [`has_recovery_point`], for a whole NAL unit. Its slices are joined only if its first bytes leave doubt.
+pub(super) fn frame_has_recovery_point(frame: Frame<'_>, header_len: usize) -> bool {
+    let mut head = [0; 512];
+    let len = frame.copy_prefix(&mut head);
+    let Some(body) = head[..len].get(header_len..) else { return false };
+    match frame.len() - len {
+        0 => has_recovery_point(body),
+        rest => find_recovery_point(body, rest).unwrap_or_else(|| has_recovery_point(&frame.to_bytes()[header_len..])),
+    }
+}
+
+/// Searches the start of an SEI body that has `rest` further bytes. Returns `None` if it runs out of input.
+fn find_recovery_point(start: &[u8], rest: usize) -> Option<bool> {
     const RECOVERY_POINT: usize = 6;
     /// Type, size and at least one byte of payload.
     const RECOVERY_MESSAGE_BYTES: usize = 3;
-    let mut bytes = RbspBytes::new(trimmed(body));
-    while let (Some(kind), Some(size)) = (sei_number(&mut bytes), sei_number(&mut bytes)) {
+    let mut bytes = RbspBytes::new(start);
+    loop {
+        let (kind, size) = (sei_number(&mut bytes)?, sei_number(&mut bytes)?);
         if kind == RECOVERY_POINT {
-            return size > 0 && bytes.next().is_some();
+            return bytes.next().map(|_| size > 0);
         }
         // A large message (user data, padding) is usually the last one, and then need not be scanned.
-        let last = size + RECOVERY_MESSAGE_BYTES > bytes.remaining();
-        if last || (size > 0 && bytes.nth(size - 1).is_none()) {
-            return false;
+        if size + RECOVERY_MESSAGE_BYTES > bytes.remaining() + rest {
+            return Some(false);
+        }
+        if size > 0 {
+            bytes.nth(size - 1)?;
         }
     }
-    false
 }
 
 /// Reads a number coded as a run of 0xff bytes and a final byte (ITU-T H.264 section 7.3.2.3.1).
@@ -185,7 +216,24 @@ mod tests {
         assert!(has_recovery_point(&[5, 5, 0, 0, 3, 1, 0, 0, 6, 1, 0x84, 0x80]));
     }
 
+    #[test]
+    fn finds_recovery_point_in_a_large_frame() {
+        let (padding, recovery) = ([&[5, 0xff, 0xff, 90][..], &[7; 600]].concat(), [6, 1, 0x84]);
+        let has = |messages: &[&[u8]]| {
+            let payload = crate::media::Payload::single([&[6][..], &messages.concat(), &[0x80]].concat().into());
+            payload.frames().all(|frame| frame_has_recovery_point(frame, 1))
+        };
+        assert_eq!([has(&[&padding]), has(&[&padding, &padding])], [false; 2]);
+        assert_eq!([has(&[&recovery]), has(&[&recovery, &padding]), has(&[&padding, &recovery])], [true; 3]);
+    }
+
     proptest! {
+        #[test]
+        fn start_codes_span_slices(slices in prop::collection::vec(prop::collection::vec(0u8..3, 0..4), 0..6)) {
+            let expected = find_start_code(&slices.concat()).is_some();
+            prop_assert_eq!(contains_start_code(&slices.into_iter().map(Bytes::from).collect::<Vec<_>>()), expected);
+        }
+
         #[test]
         fn escaping_round_trips(raw in prop::collection::vec(prop_oneof![Just(0u8), 0u8..5, any::<u8>()], 0..200)) {
             let escaped = escape(&raw);

@@ -3,12 +3,16 @@
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
+/// Enough for a typical frame at 2 Mbit/s, in RTP packets.
+const FRAGMENTS_EXPECTED: usize = 8;
+
 /// The immutable bytes of one unit: one or more frames, each one or more slices.
 ///
 /// A frame that arrived in fragments is not joined; it is stored as a sequence of slices.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Payload {
-    slices: SmallVec<[Bytes; 2]>,
+    /// Audio frames and the frames of RTMP and MPEG-TS mostly have one slice.
+    slices: SmallVec<[Bytes; 1]>,
     /// The exclusive end of each frame, as an index into `slices`.
     ends: SmallVec<[u32; 4]>,
     bytes: usize,
@@ -124,6 +128,10 @@ impl PayloadBuilder {
     /// Adds a slice to the frame being built. Empty slices are left out.
     pub fn push_slice(&mut self, slice: Bytes) {
         if !slice.is_empty() {
+            if !self.payload.slices.spilled() && self.open_slices() > 0 {
+                // A fragmented frame. This saves the first steps of growing.
+                self.payload.slices.reserve(FRAGMENTS_EXPECTED - 1);
+            }
             self.payload.bytes += slice.len();
             self.payload.slices.push(slice);
         }

@@ -191,6 +191,11 @@ impl TrackReceiver {
         PacketOutcome::Taken
     }
 
+    /// See [`ReceiverStats::skip_jitter`].
+    pub const fn skip_jitter(&mut self) {
+        self.stats.skip_jitter();
+    }
+
     /// Returns the time at which to call [`Self::handle_timeout`].
     pub const fn next_timeout(&self) -> Option<Now> {
         self.reorder.next_timeout()

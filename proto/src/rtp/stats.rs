@@ -10,6 +10,8 @@ pub struct ReceiverStats {
     source: Option<SourceStats>,
     /// The middle 32 bits of the last sender report's NTP time, and its arrival time.
     sender_report: Option<(u32, Now)>,
+    /// The next packet's arrival time is unknown.
+    skips_jitter: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,14 +35,26 @@ struct SourceStats {
 impl ReceiverStats {
     /// Creates empty statistics. `rate` is the track's clock rate, in which jitter is measured.
     pub const fn new(rate: ClockRate) -> Self {
-        Self { rate, source: None, sender_report: None }
+        Self { rate, source: None, sender_report: None, skips_jitter: false }
+    }
+
+    /// Leaves the next packet out of the jitter, because it has waited in a socket.
+    pub const fn skip_jitter(&mut self) {
+        self.skips_jitter = true;
     }
 
     /// Counts a packet. A new SSRC resets the statistics.
     pub fn on_packet(&mut self, packet: &Packet, now: Now) {
         let transit = arrival_ticks(now, self.rate).wrapping_sub(packet.timestamp);
+        let skips_jitter = core::mem::take(&mut self.skips_jitter);
         match &mut self.source {
-            Some(source) if source.ssrc == packet.ssrc => source.count(packet.sequence, transit),
+            Some(source) if source.ssrc == packet.ssrc => {
+                let jitter = source.jitter;
+                source.count(packet.sequence, transit);
+                if skips_jitter {
+                    source.jitter = jitter;
+                }
+            }
             _ => {
                 self.source = Some(SourceStats::new(packet, transit));
                 self.sender_report = None;
@@ -226,6 +240,16 @@ mod tests {
         assert_eq!(stats.jitter(), 0);
         feed(&mut stats, &[(4, 480, 80)]);
         assert_eq!(stats.jitter(), 10, "20 ms is 160 ticks, and 160 / 16 = 10");
+    }
+
+    #[test]
+    fn skipped_packet_leaves_jitter_unchanged() {
+        let mut stats = stats(&[(1, 0, 0), (2, 160, 40)]);
+        stats.skip_jitter();
+        feed(&mut stats, &[(3, 320, 140)]);
+        assert_eq!((stats.received(), stats.jitter()), (3, 10));
+        feed(&mut stats, &[(4, 480, 160)]);
+        assert_eq!(stats.jitter(), 9, "the next packet counts again");
     }
 
     #[test]

@@ -86,8 +86,7 @@ impl NalScan {
                 NalRole::Keep => {}
                 NalRole::Sei => {
                     // Only non-keyframes need this, but the order of NAL units within a unit is unreliable.
-                    let message = frame.to_bytes();
-                    scan.recovery |= message.get(header_len(codec)..).is_some_and(wire::has_recovery_point);
+                    scan.recovery |= wire::frame_has_recovery_point(frame, header_len(codec));
                 }
                 NalRole::Slice { random, referenced } => {
                     scan.slices = true;
@@ -150,7 +149,7 @@ fn hides_start_code(codec: &Codec, frame: Frame<'_>) -> bool {
     if wire::begins_with_start_code(&head[..len]) {
         return true;
     }
-    stands_before_picture(codec, head[0]) && wire::find_start_code(&frame.to_bytes()).is_some()
+    stands_before_picture(codec, head[0]) && wire::contains_start_code(frame.slices())
 }
 
 fn stands_before_picture(codec: &Codec, first: u8) -> bool {

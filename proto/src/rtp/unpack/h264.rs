@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::assembler::byte;
 use super::nal::{AggregatedNals, NalAssembler, NalKind, NonVclFragments, has_start_code, is_annex_b, split_annex_b};
 use super::{UnpackReason, UnpackedUnit};
+use crate::bitstream::h264::nal::SEI;
 use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
@@ -90,7 +91,7 @@ impl H264Unpacker {
         }
         let header = indicator & 0xe0 | flags & 0x1f;
         if !is_slice(flags & 0x1f) {
-            return self.push_non_vcl(header, &payload[skip..], flags);
+            return self.push_non_vcl(header, payload.slice(skip..), flags);
         }
         if flags & START != 0 {
             self.end_non_vcl()?;
@@ -99,10 +100,10 @@ impl H264Unpacker {
         self.unit.push_fragment(payload.slice(skip..), flags & END != 0)
     }
 
-    fn push_non_vcl(&mut self, header: u8, fragment: &[u8], flags: u8) -> Result<(), UnpackReason> {
+    fn push_non_vcl(&mut self, header: u8, fragment: Bytes, flags: u8) -> Result<(), UnpackReason> {
         if flags & START != 0 {
             self.end_non_vcl()?;
-            self.non_vcl.start(&[header]);
+            self.non_vcl.start(byte(header));
         }
         if !self.non_vcl.push(fragment) {
             return self.unit.refuse_headless();
@@ -111,7 +112,8 @@ impl H264Unpacker {
     }
 
     fn end_non_vcl(&mut self) -> Result<(), UnpackReason> {
-        self.non_vcl.take().map_or(Ok(()), |nal| self.push_nal(nal))
+        let is_sei = |header| header & 0x1f == SEI;
+        self.non_vcl.end(&mut self.unit, is_sei)?.map_or(Ok(()), |nal| self.push_nal(nal))
     }
 }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::nal::{AggregatedNals, NalAssembler, NalKind, NonVclFragments, has_start_code, is_annex_b, split_annex_b};
 use super::{UnpackReason, UnpackedUnit};
+use crate::bitstream::h265::nal::PREFIX_SEI;
 use crate::rtp::OrderedPacket;
 
 #[derive(Debug, Default)]
@@ -86,7 +87,7 @@ impl H265Unpacker {
         }
         let head = first & 0x81 | nal_type << 1;
         if !is_slice(nal_type, second) {
-            return self.push_non_vcl([head, second], &payload[3..], flags);
+            return self.push_non_vcl(header(head, second), payload.slice(3..), flags);
         }
         if flags & START != 0 {
             self.end_non_vcl()?;
@@ -95,10 +96,10 @@ impl H265Unpacker {
         self.unit.push_fragment(payload.slice(3..), flags & END != 0)
     }
 
-    fn push_non_vcl(&mut self, header: [u8; 2], fragment: &[u8], flags: u8) -> Result<(), UnpackReason> {
+    fn push_non_vcl(&mut self, header: Bytes, fragment: Bytes, flags: u8) -> Result<(), UnpackReason> {
         if flags & START != 0 {
             self.end_non_vcl()?;
-            self.non_vcl.start(&header);
+            self.non_vcl.start(header);
         }
         if !self.non_vcl.push(fragment) {
             return self.unit.refuse_headless();
@@ -107,7 +108,8 @@ impl H265Unpacker {
     }
 
     fn end_non_vcl(&mut self) -> Result<(), UnpackReason> {
-        self.non_vcl.take().map_or(Ok(()), |nal| self.push_nal(nal))
+        let is_sei = |header: u8| header >> 1 & 0x3f == PREFIX_SEI;
+        self.non_vcl.end(&mut self.unit, is_sei)?.map_or(Ok(()), |nal| self.push_nal(nal))
     }
 }
 

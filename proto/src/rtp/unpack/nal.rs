@@ -4,7 +4,8 @@ use bytes::{Buf, Bytes};
 
 use super::assembler::FrameAssembler;
 use super::{UnpackReason, UnpackedUnit};
-use crate::limits::UNIT_BYTES_MAX;
+use crate::bitstream::nal::{contains_start_code, find_start_code};
+use crate::limits::{UNIT_BYTES_MAX, UNIT_SLICES_MAX};
 use crate::rtp::OrderedPacket;
 
 /// The role of a NAL unit within its picture.
@@ -100,11 +101,12 @@ impl NalAssembler {
     }
 }
 
-/// Reassembles a fragmented non-VCL NAL unit (a parameter set or SEI) into one buffer. These are small, and some
-/// cameras (Amatek) put several NAL units in one, separated by start codes.
+/// Collects a fragmented non-VCL NAL unit (a parameter set or SEI), because some cameras (Amatek) put several NAL units
+/// in one, separated by start codes.
 #[derive(Debug, Default)]
 pub(super) struct NonVclFragments {
-    bytes: Vec<u8>,
+    slices: Vec<Bytes>,
+    bytes: usize,
     ticks: i64,
 }
 
@@ -112,29 +114,43 @@ impl NonVclFragments {
     /// Discards the buffered fragments after packet loss or a timestamp change.
     pub(super) fn discard_stale(&mut self, ordered: &OrderedPacket, ticks: i64) {
         if ordered.lost_before > 0 || self.ticks != ticks {
-            self.bytes.clear();
+            self.slices.clear();
             self.ticks = ticks;
         }
     }
 
     /// Starts a NAL unit with its rebuilt header.
-    pub(super) fn start(&mut self, header: &[u8]) {
-        self.bytes.clear();
-        self.bytes.extend_from_slice(header);
+    pub(super) fn start(&mut self, header: Bytes) {
+        self.bytes = header.len();
+        self.slices.clear();
+        self.slices.push(header);
     }
 
-    /// Appends a fragment. Returns `false` if no NAL unit is open or the size limit would be exceeded.
-    pub(super) fn push(&mut self, fragment: &[u8]) -> bool {
-        let fits = !self.bytes.is_empty() && self.bytes.len() + fragment.len() <= UNIT_BYTES_MAX;
+    /// Appends a fragment. Returns `false` if no NAL unit is open or a size limit would be exceeded.
+    pub(super) fn push(&mut self, fragment: Bytes) -> bool {
+        let fits = (1..UNIT_SLICES_MAX).contains(&self.slices.len()) && self.bytes + fragment.len() <= UNIT_BYTES_MAX;
         if fits {
-            self.bytes.extend_from_slice(fragment);
+            self.bytes += fragment.len();
+            self.slices.push(fragment);
         }
         fits
     }
 
-    /// Takes the buffered NAL unit, if any.
-    pub(super) fn take(&mut self) -> Option<Bytes> {
-        (!self.bytes.is_empty()).then(|| core::mem::take(&mut self.bytes).into())
+    /// Ends the open NAL unit, if any. An SEI without start codes is added to `unit` uncopied; `is_sei` is given the
+    /// first header byte. Anything else is joined and returned.
+    pub(super) fn end(
+        &mut self,
+        unit: &mut NalAssembler,
+        is_sei: impl Fn(u8) -> bool,
+    ) -> Result<Option<Bytes>, UnpackReason> {
+        let Some(header) = self.slices.first() else { return Ok(None) };
+        if !header.first().copied().is_some_and(is_sei) || contains_start_code(&self.slices) {
+            return Ok(Some(core::mem::take(&mut self.slices).concat().into()));
+        }
+        unit.unit.end_fragments();
+        self.slices.drain(..).try_for_each(|slice| unit.unit.push_fragment(slice))?;
+        unit.unit.end_fragments();
+        Ok(None)
     }
 }
 
@@ -177,14 +193,14 @@ pub(super) const fn is_annex_b(payload: &[u8]) -> bool {
 
 /// Whether a payload contains a start code, which never occurs inside a NAL unit (ITU-T H.264 section 7.4.1).
 pub(super) fn has_start_code(payload: &[u8]) -> bool {
-    payload.windows(3).any(|code| code == [0, 0, 1])
+    find_start_code(payload).is_some()
 }
 
 /// Splits a payload at its start codes.
 pub(super) fn split_annex_b(mut payload: Bytes) -> impl Iterator<Item = Bytes> {
     core::iter::from_fn(move || {
         while !payload.is_empty() {
-            let end = payload.windows(3).position(|code| code == [0, 0, 1]).unwrap_or(payload.len());
+            let end = find_start_code(&payload).unwrap_or(payload.len());
             let mut nal = payload.split_to(end);
             payload.advance(payload.len().min(3));
             nal.truncate(nal.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
@@ -199,6 +215,21 @@ pub(super) fn split_annex_b(mut payload: Bytes) -> impl Iterator<Item = Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_plain_sei_is_left_unjoined() {
+        let end = |fragments: [&'static [u8]; 3]| {
+            let (mut open, mut unit) = (NonVclFragments::default(), NalAssembler::default());
+            open.start(Bytes::from_static(fragments[0]));
+            assert!(fragments[1..].iter().all(|fragment| open.push(Bytes::from_static(fragment))));
+            let joined = open.end(&mut unit, |header| header == 6).unwrap();
+            assert_eq!((unit.unit.is_empty(), unit.unit.in_fragments()), (joined.is_some(), false));
+            joined
+        };
+        assert_eq!(end([&[6], &[5, 0], &[0, 2]]), None);
+        assert_eq!(end([&[6], &[5, 0], &[0, 1]]).unwrap(), &[6, 5, 0, 0, 1][..]);
+        assert_eq!(end([&[7], &[5, 0], &[0, 2]]).unwrap(), &[7, 5, 0, 0, 2][..]);
+    }
 
     #[test]
     fn start_codes_split_a_payload() {
