@@ -497,8 +497,8 @@ pathDefaults:
   standby: no
   # A publisher with a better rank gets the path back once it has been healthy for 5 s.
   standbyReturn: no
-  # How much media the stream's log keeps, besides the two newest groups.
-  logKeep: 4s
+  # How much media the stream's log keeps, besides the two newest groups. If unset, a standalone node drops what no reader could use.
+  # logKeep: 4s
 
   ###############################################
   # Recording

@@ -1,5 +1,6 @@
 //! A publisher's handle. Dropping it ends the publication.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -10,9 +11,9 @@ use weft_proto::time::Now;
 
 use crate::path::{
     AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
-    RelayRequest, SessionInfo,
+    RelayRequest, SessionInfo, Watchers,
 };
-use crate::stream::{RelayedUnit, Replaced, Stream};
+use crate::stream::{ArrivalEstimator, RelayedUnit, Replaced, Stream};
 use crate::trace::{FirstFrame, Trace, Waiter, failover};
 
 /// The handle through which a publisher pushes units.
@@ -23,6 +24,8 @@ pub struct Publication {
     slot: Arc<PublisherSlot>,
     tracks: Tracks,
     staged: Vec<Unit>,
+    arrival_window: Option<RangeInclusive<Now>>,
+    arrivals: ArrivalEstimator,
     first_frame: Option<FirstFrame>,
     events: mpsc::Receiver<PublisherEvent>,
 }
@@ -38,6 +41,8 @@ impl Publication {
             registry,
             shared,
             slot,
+            arrival_window: None,
+            arrivals: ArrivalEstimator::new(&tracks),
             tracks,
             staged: Vec::new(),
             first_frame: key.map(FirstFrame::after),
@@ -91,11 +96,32 @@ impl Publication {
             }
         }
         let (now, wall) = self.registry.clocks();
-        self.slot.stall_detector.note_activity(now);
+        self.slot.stall_detector.note_activity(self.arrival_window.as_ref().map_or(now, |window| *window.end()));
         // Hold the lock so that a promotion or demotion waits until the batch is appended.
         let target = self.slot.target.lock();
         target.stream.sync_clocks(now, wall);
-        target.stream.push(target.generation, &mut self.staged, at.min(now))
+        if let Some(window) = self.arrival_window.clone() {
+            let arrival = self.arrivals.batch(&self.staged, &self.tracks, window);
+            return target.stream.append(target.generation, &mut self.staged, arrival);
+        }
+        self.arrivals.note(at.min(now));
+        target.stream.append(target.generation, &mut self.staged, |_| at.min(now))
+    }
+
+    /// Those who need this publisher's units at once. Without any, its input may be read in batches.
+    pub fn watchers(&self) -> Watchers {
+        Watchers { shared: self.shared.clone(), slot: self.slot.clone() }
+    }
+
+    /// Declares that the input being handled has waited, and arrived within `window`. Until it is reset with `None`,
+    /// flushes estimate each unit's arrival time.
+    pub const fn set_arrival_window(&mut self, window: Option<RangeInclusive<Now>>) {
+        self.arrival_window = window;
+    }
+
+    /// Whether an [arrival window](Self::set_arrival_window) is set.
+    pub const fn has_arrival_window(&self) -> bool {
+        self.arrival_window.is_some()
     }
 
     /// Reports that inbound units were lost. Readers see a gap in the positions.

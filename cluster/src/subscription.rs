@@ -15,7 +15,9 @@ use crate::path::{
     CountedViewer, EndReason, PathShared, ReaderRole, ReaderSlot, RegistryHandle, SessionInfo, SubscribeError,
     SubscribeRequest,
 };
-use crate::stream::{Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker};
+use crate::stream::{
+    Bookmark, Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker,
+};
 use crate::trace::{FirstFrame, SpanKey, TraceSpan};
 
 /// A registration as a reader of a path. Dropping it unregisters the reader.
@@ -101,6 +103,7 @@ pub struct Subscription {
     derivation_guard: Option<Box<dyn Any + Send + Sync>>,
     waker: Arc<WorkerWaker>,
     cursor: Cursor,
+    bookmark: Bookmark,
     joined: Tracks,
     /// The tracks in `joined` that the reader has set up.
     relied: Vec<TrackId>,
@@ -118,6 +121,7 @@ impl Subscription {
         let first_frame = handle.span_key.map(FirstFrame::after);
         Self {
             stream: handle.stream().clone(),
+            bookmark: handle.stream().bookmark(),
             derivation_guard: None,
             handle,
             waker: waker.clone(),
@@ -146,6 +150,7 @@ impl Subscription {
     #[must_use]
     pub fn switched_to(mut self, derived: Arc<Stream>, tracks: Tracks, guard: impl Any + Send + Sync) -> Self {
         derived.wakers().add(&self.waker);
+        self.bookmark = derived.bookmark();
         std::mem::replace(&mut self.stream, derived).wakers().remove(&self.waker);
         self.joined = tracks;
         self.derivation_guard = Some(Box::new(guard));
@@ -164,6 +169,13 @@ impl Subscription {
     pub fn relying_on(mut self, tracks: impl IntoIterator<Item = TrackId>) -> Self {
         self.relied = tracks.into_iter().collect();
         self
+    }
+
+    /// Declares that this reader does not mind getting units a moment late; see [`Publication::watchers`].
+    ///
+    /// [`Publication::watchers`]: crate::Publication::watchers
+    pub fn tolerate_delay(&self) {
+        self.handle.slot.tolerates_delay.store(true, Ordering::Relaxed);
     }
 
     /// Checks whether the publisher has changed and, if so, whether its tracks are compatible.
@@ -195,6 +207,7 @@ impl Subscription {
     pub fn read_within(&mut self, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
         let ReaderHandle { registry, slot, .. } = &*self.handle;
         let state = self.stream.read(&mut self.cursor, registry.now(), room, out);
+        self.bookmark.set(self.cursor.next_index());
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         self.compare(out);
         self.sample(out);
@@ -239,6 +252,7 @@ impl Subscription {
     pub fn repair(&mut self, again: bool, bytes_max: usize) -> bool {
         let ReaderHandle { registry, slot, .. } = &*self.handle;
         let is_done = self.stream.repair(&mut self.cursor, registry.now(), again, bytes_max);
+        self.bookmark.set(self.cursor.next_index());
         slot.skipped.fetch_add(self.cursor.take_skipped(), Ordering::Relaxed);
         is_done
     }

@@ -1,7 +1,7 @@
 //! The internals of the `weft` program: protocol servers, HTTP API, configuration and command line.
 //!
-//! This is not a library. It exports only what `main.rs` needs, and those items may change in any release. To embed
-//! Weft in another program, use `weft_cluster`.
+//! This is not a library. It exports only what `main.rs` and the benchmarks need, and those items may change in any
+//! release. To embed Weft in another program, use `weft_cluster`.
 //!
 //! The modules form layers, which `tests/tests/house_rules.rs` lists and enforces.
 
@@ -25,3 +25,9 @@ pub use base::exit::Exit;
 pub use base::sys::run_main;
 pub use cli::{complain, run};
 pub use io::telemetry::{heap, logs, panics};
+
+/// What the benchmarks measure.
+#[doc(hidden)]
+pub mod benchmarks {
+    pub use crate::media::egress::rtp::{PackedUnit, RtpEgress};
+}

@@ -221,6 +221,7 @@ impl PathActor {
             since: self.clock.wall(),
             events: sender,
             ended: Default::default(),
+            reader_joined: Default::default(),
             stall_detector: StallDetector::begin(self.clock.now()),
             relayed: role == PublisherRole::Relayed,
             is_filler: role == PublisherRole::Filler,
@@ -246,6 +247,9 @@ impl PathActor {
     fn attach(&mut self, id: SessionId) {
         let Some(PendingReader { slot, reply }) = self.joining.remove(&id) else { return };
         self.shared.readers.lock().insert(id, slot.clone());
+        if let Some(publisher) = &*self.shared.publisher.lock() {
+            publisher.reader_joined.wake();
+        }
         let _ = reply.send(Ok(slot));
     }
 
@@ -337,8 +341,9 @@ impl Handler<Subscribe> for PathActor {
         self.arrived();
         let Subscribe { id, info, role } = message;
         let (reply, answer) = oneshot::channel();
-        let (ended, skipped, drain, is_counted_elsewhere) = Default::default();
-        let slot = Arc::new(ReaderSlot { id, info, role, ended, skipped, drain, is_counted_elsewhere });
+        let (ended, skipped, drain, is_counted_elsewhere, tolerates_delay) = Default::default();
+        let slot =
+            Arc::new(ReaderSlot { id, info, role, ended, skipped, drain, is_counted_elsewhere, tolerates_delay });
         self.joining.insert(id, PendingReader { slot, reply });
         let elsewhere = self.is_elsewhere();
         self.feed(Event::Subscribe { id, role, elsewhere }, ctx);

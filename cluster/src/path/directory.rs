@@ -11,7 +11,7 @@ use super::core::PathSettings;
 use super::shared::{PathShared, SessionInfo};
 use crate::clock::Clock;
 use crate::ownership::{OwnedBy, OwnershipClient, SourceRule};
-use crate::stream::{Budget, StartLimits, StreamSettings};
+use crate::stream::{Budget, History, StartLimits, StreamSettings};
 
 /// The configuration of one path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +77,11 @@ pub trait PublisherObserver: Send + Sync + 'static {
 pub trait Policy: Send + Sync + 'static {
     /// The settings of a path; `None` when no entry allows it.
     fn path(&self, path: &PathName) -> Option<PathPolicy>;
+
+    /// What a path's log keeps for readers that may join.
+    fn history(&self, _: &PathName) -> History {
+        History::Everything
+    }
 
     /// The paths whose sources one node of the cluster must always pull.
     fn sources(&self) -> Arc<[PathName]> {

@@ -17,6 +17,7 @@ mod standby_switch;
 mod standbys;
 mod takeover;
 mod viewer_count;
+mod watchers;
 
 pub use self::core::{Command, Core, Event, Identity, OnDemand, PathSettings, ReaderRefusal, ReaderRole, SessionId};
 pub use assignments::Assignment;
@@ -24,6 +25,7 @@ pub use directory::{PathPolicy, Policy, PublisherObserver, PulledSource};
 pub use refusal::{PublishError, SubscribeError};
 pub use registry::STANDBY_RANK;
 pub use shared::{EndReason, PublisherEvent, SessionInfo};
+pub use watchers::Watchers;
 
 pub(crate) use actor::AcceptedPublisher;
 pub(crate) use assignments::Assignments;

@@ -160,6 +160,7 @@ impl Registry {
         let origin = self.origin(path).unwrap_or_else(|| TimeOrigin::new(clock.now(), clock.wall()));
         let stream =
             Stream::new(path.clone(), epoch.unwrap_or_default(), origin, &policy.stream, &self.directory.budget);
+        stream.set_history(self.directory.policy.history(path));
         let shared = Arc::new(PathShared::new(stream, policy));
         paths.insert(path.clone(), shared.clone());
         Some(shared)
@@ -445,6 +446,7 @@ impl Handler<Reconfigured> for Registry {
                     if shared.policy().conf_name == name && policy.conf_name != name {
                         shared.end_all(EndReason::NotConfigured);
                     }
+                    shared.stream.set_history(self.directory.policy.history(shared.stream.path()));
                     if shared.set_policy(policy) {
                         self.tell(&shared, SettingsChanged, ctx);
                         self.host_if_owned(shared.stream.path(), ctx);

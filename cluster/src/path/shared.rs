@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
+use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use weft_proto::time::{Now, WallClock};
@@ -81,6 +82,8 @@ pub(crate) struct PublisherSlot {
     pub(crate) since: WallClock,
     pub(crate) events: mpsc::Sender<PublisherEvent>,
     pub(crate) ended: OnceLock<EndReason>,
+    /// Wakes a publisher that is being read in batches.
+    pub(crate) reader_joined: AtomicWaker,
     pub(crate) stall_detector: StallDetector,
     /// Whether this is a relay of another node's publisher.
     pub(crate) relayed: bool,
@@ -134,6 +137,8 @@ pub(crate) struct ReaderSlot {
     pub(crate) drain: AtomicBool,
     /// Another node serves and counts the same viewer.
     pub(crate) is_counted_elsewhere: AtomicBool,
+    /// The reader does not watch live.
+    pub(crate) tolerates_delay: AtomicBool,
 }
 
 impl ReaderSlot {

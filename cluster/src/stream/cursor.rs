@@ -127,6 +127,11 @@ impl Cursor {
         core::mem::replace(&mut self.skipped, 0)
     }
 
+    /// The index of the first unread entry, or 0 before the start is chosen.
+    pub(crate) const fn next_index(&self) -> u64 {
+        self.next
+    }
+
     /// Counts the unread entries before `head`. Returns `None` if `given` is part of a burst or replay, and so old by
     /// design.
     pub(crate) fn backlog(&self, given: &Entry, head: u64) -> Option<u64> {

@@ -12,7 +12,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::Now;
 
 use super::log::ExpectedLiveEdge;
-use super::{Entry, Stream, StreamSettings, WorkerWaker};
+use super::{Bookmark, Entry, Stream, StreamSettings, WorkerWaker};
 use crate::metrics::SkipReason;
 
 /// Each position of the source becomes this many, which limits the units that replace one entry.
@@ -45,6 +45,7 @@ pub struct Derivation {
     output: Arc<Stream>,
     waker: Arc<WorkerWaker>,
     next: u64,
+    bookmark: Bookmark,
     last: Option<Position>,
     /// Entries were trimmed before they were read, so the next ones cannot be decoded.
     awaits_group: bool,
@@ -64,8 +65,9 @@ pub struct DerivedUnits {
 impl Derivation {
     /// Starts a derived stream with the oldest entry of `source`.
     pub fn new(source: &Arc<Stream>) -> Self {
+        let bookmark = source.bookmark();
         let (next, log) = {
-            let log = source.log.lock();
+            let log = source.log.read();
             (log.first(), log.limits())
         };
         let lineage = Lineage { source: source.clone(), start: OnceLock::new(), next: AtomicU64::new(next) };
@@ -74,7 +76,16 @@ impl Derivation {
             Stream::with_lineage(path, source.epoch(), source.origin(), &settings, &source.budget, Some(lineage));
         let waker = WorkerWaker::new();
         source.wakers.add(&waker);
-        Self { source: source.clone(), output, waker, next, last: None, awaits_group: false, is_group_pending: false }
+        Self {
+            source: source.clone(),
+            output,
+            waker,
+            next,
+            bookmark,
+            last: None,
+            awaits_group: false,
+            is_group_pending: false,
+        }
     }
 
     /// The derived stream.
@@ -94,13 +105,14 @@ impl Derivation {
 
     /// Transforms some of the source's new entries and wakes the readers. Returns whether more are ready.
     pub fn step(&mut self, now: Now, transform: &mut impl Transform) -> bool {
-        let log = self.source.log.lock();
+        let log = self.source.log.read();
         if let (skipped @ 1.., Some(_)) = (log.first().saturating_sub(self.next), self.last) {
             SkipReason::Evicted.count(skipped);
             self.awaits_group = true;
         }
         let batch: Vec<Arc<Entry>> = log.from(self.next).take(STEP_ENTRIES_MAX).cloned().collect();
         self.next = self.next.max(log.first()) + batch.len() as u64;
+        self.bookmark.set(self.next);
         let (has_more, limits, expected) = (self.next < log.head(), log.limits(), log.expected(now));
         let live_micros = log.live_micros(now).unwrap_or(i64::MIN);
         drop(log);
@@ -110,7 +122,7 @@ impl Derivation {
         if let Some(last) = entries.last() {
             *self.output.tracks.write() = Some(last.tracks.clone());
         }
-        let mut log = self.output.log.lock();
+        let mut log = self.output.log.write();
         let before = log.bytes();
         log.set_limits(limits);
         if let Some(expected) = expected {
@@ -181,7 +193,7 @@ impl Stream {
 
     /// Whether the log holds this position, and a publisher on this node wrote it.
     pub fn has_published(&self, position: Position) -> bool {
-        let log = self.log.lock();
+        let log = self.log.read();
         let entry = log.after(position).and_then(|after| log.get(after - 1));
         entry.is_some_and(|entry| entry.position == position && !entry.is_relayed)
     }
@@ -189,7 +201,7 @@ impl Stream {
     /// Returns the entries that replace the source's from `first` to `last`, or `None` if nothing has been derived.
     pub fn derived_between(&self, first: Position, last: Position) -> Option<DerivedUnits> {
         let start = *self.lineage.as_ref()?.start.get()?;
-        let log = self.log.lock();
+        let log = self.log.read();
         let all = log.from(log.first()).map(|entry| (source_position(entry.position), entry));
         let complete_from = match log.get(log.first()).map(|oldest| source_position(oldest.position)) {
             Some(oldest) if log.first() > 0 => Position { seq: oldest.seq + 1, ..oldest },

@@ -1,8 +1,9 @@
 //! The stream log: one bounded ring per stream, one writer, any number of cursors.
 //!
-//! The log does not know its readers. Each reader keeps its own index, so trimming affects only the reader that is
-//! too slow. Pure: time comes from the entries.
+//! Each reader keeps its own index, so trimming affects only the reader that is too slow. A reader can postpone
+//! trimming only within the log's limits. Pure: time comes from the entries.
 
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,10 @@ use weft_proto::id::Position;
 use weft_proto::time::Now;
 
 use super::entry::Entry;
+use super::history::{Bookmark, Bookmarks, History};
+
+/// Entries this young are kept with any [`History`], so that a joining reader can see the order of some frames.
+const HISTORY_MIN: Duration = Duration::from_millis(500);
 
 /// Retention limits of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +68,8 @@ struct NewestFrame {
 #[derive(Debug)]
 pub struct Log {
     limits: LogLimits,
+    history: History,
+    bookmarks: Bookmarks,
     entries: VecDeque<Arc<Entry>>,
     /// Index of the first entry kept.
     first: u64,
@@ -106,6 +113,8 @@ impl Log {
     pub const fn new(limits: LogLimits) -> Self {
         Self {
             limits,
+            history: History::Everything,
+            bookmarks: Bookmarks::new(),
             entries: VecDeque::new(),
             first: 0,
             bytes: 0,
@@ -120,6 +129,16 @@ impl Log {
     /// Changes the retention limits, starting with the next entry.
     pub const fn set_limits(&mut self, limits: LogLimits) {
         self.limits = limits;
+    }
+
+    /// Changes what is kept for joining readers, starting with the next entry.
+    pub(super) const fn set_history(&mut self, history: History) {
+        self.history = history;
+    }
+
+    /// Registers a reader.
+    pub(super) fn bookmark(&mut self) -> Bookmark {
+        self.bookmarks.add()
     }
 
     /// The retention limits.
@@ -156,6 +175,7 @@ impl Log {
         let now = entry.arrived;
         self.entries.push_back(entry);
         self.trim(now);
+        self.trim_unneeded(now);
     }
 
     /// Index of the first entry kept.
@@ -253,6 +273,26 @@ impl Log {
         }
     }
 
+    /// Drops the entries that neither a joining nor a present reader can use.
+    fn trim_unneeded(&mut self, now: Now) {
+        // Without video that the log understands, it cannot tell where a reader could start.
+        let is_keyframe = |point: &EntryPoint| self.get(point.index).is_some_and(|entry| entry.is_dependent());
+        let Some(newest) = self.entry_point().filter(is_keyframe) else { return };
+        let is_unneeded = |(index, entry): &(u64, &Arc<Entry>)| {
+            let is_before_start = match self.history {
+                History::Everything => false,
+                History::WholeGroups => !entry.group_start,
+                History::NewestGroup => *index < newest.index,
+            };
+            is_before_start && now.since(entry.arrived) > HISTORY_MIN
+        };
+        let unread = LazyCell::new(|| self.bookmarks.oldest());
+        let unneeded = (self.first..).zip(&self.entries).take_while(is_unneeded);
+        for _ in 0..unneeded.take_while(|(index, _)| *index < *unread).count() {
+            self.drop_first();
+        }
+    }
+
     /// Allows two groups of maximum size: the current one and the previous one, which a reader may still need.
     const fn bytes_max(&self) -> usize {
         self.limits.group_bytes_max * 2
@@ -312,6 +352,42 @@ mod tests {
         // 3 s is 75 frames, so frame 259 - 75 is the oldest that may stay.
         assert_eq!(filled(limits(3), 260, 50, 1000).first(), 184);
         assert_eq!(filled(limits(0), 260, 50, 1000).first(), 250, "zero retention keeps the newest group");
+    }
+
+    #[test]
+    fn history_decides_what_a_joining_reader_finds() {
+        let first = |history, entry_on: fn(u64) -> Arc<Entry>, frames| {
+            let mut log = Log::new(limits(4));
+            log.set_history(history);
+            (0..frames).for_each(|n| log.push(entry_on(n)));
+            log.first()
+        };
+        let video = |n| entry(n, n % 50 == 0, 10);
+        let all = [History::Everything, History::WholeGroups, History::NewestGroup];
+        assert_eq!(all.map(|history| first(history, video, 280)), [179, 200, 250]);
+        assert_eq!(first(History::NewestGroup, video, 251), 238, "half a second is always kept");
+        assert_eq!(first(History::NewestGroup, |n| entry(n, n == 0, 10), 600), 499, "no group to start with");
+    }
+
+    #[test]
+    fn present_reader_keeps_its_backlog_within_the_limits() {
+        let mut log = Log::new(limits(4));
+        log.set_history(History::NewestGroup);
+        let (bookmark, mut frames) = (log.bookmark(), 0..);
+        let mut push = |count| {
+            frames.by_ref().take(count).for_each(|n| log.push(entry(n, n % 25 == 0, 10)));
+            log.first()
+        };
+        assert_eq!(push(90), 0);
+        bookmark.set(30);
+        assert_eq!([push(1), push(149)], [30, 139]);
+        drop(bookmark);
+        assert_eq!(push(1), 225);
+    }
+
+    #[test]
+    fn entry_fits_an_allocation_of_256_bytes() {
+        assert!(size_of::<Entry>() + 2 * size_of::<usize>() <= 256, "{}", size_of::<Entry>());
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! A stream: the live media of one path on this node. Log, cursors, start and skip rules, budget, wake-ups.
 
+mod arrival;
 mod budget;
 mod cursor;
 mod derived;
 mod entry;
+mod history;
 mod log;
 mod relayed;
 mod retained;
@@ -35,12 +37,15 @@ pub use budget::{Budget, Holder};
 pub use cursor::{Cursor, Delivery, ReadState};
 pub use derived::{Derivation, DerivedUnits, Transform};
 pub use entry::Entry;
+pub use history::History;
 pub use log::{EntryPoint, FrameForecast, Log, LogLimits};
 pub use start::{Join, ReplayOptions, Start, StartLimits, StartMode, TimeCompression, Times};
 pub use time_origin::TimeOrigin;
 pub use wake::{StreamKey, WorkerWaker};
 pub use writer::Writer;
 
+pub(crate) use arrival::ArrivalEstimator;
+pub(crate) use history::Bookmark;
 pub(crate) use relayed::RelayedUnit;
 pub(crate) use wake::StreamWakers;
 
@@ -85,7 +90,8 @@ pub struct Stream {
     zero_micros: AtomicI64,
     /// When a relayed unit was last appended, in microseconds of the monotonic clock; 0 before the first.
     relayed_micros: AtomicU64,
-    log: Mutex<Log>,
+    /// Readers on different workers share the lock, and wait only for an append.
+    log: RwLock<Log>,
     writer: Mutex<Writer>,
     tracks: RwLock<Option<Tracks>>,
     wakers: StreamWakers,
@@ -139,7 +145,7 @@ impl Stream {
             skew_micros: AtomicI64::new(origin.skew_micros()),
             zero_micros: AtomicI64::new(origin.wall().unix_micros()),
             relayed_micros: AtomicU64::new(0),
-            log: Mutex::new(Log::new(settings.log)),
+            log: RwLock::new(Log::new(settings.log)),
             writer: Mutex::new(Writer::new(epoch, origin, settings.cadence)),
             tracks: RwLock::new(None),
             wakers: StreamWakers::new(key),
@@ -252,7 +258,17 @@ impl Stream {
     /// Changes the log's retention limits. Segment and part durations never change, because players require a playlist
     /// to keep its initial target durations.
     pub(crate) fn set_limits(&self, limits: LogLimits) {
-        self.log.lock().set_limits(limits);
+        self.log.write().set_limits(limits);
+    }
+
+    /// Changes what the log keeps for joining readers.
+    pub(crate) fn set_history(&self, history: History) {
+        self.log.write().set_history(history);
+    }
+
+    /// Keeps the entries that a new reader has yet to read.
+    pub(crate) fn bookmark(&self) -> Bookmark {
+        self.log.write().bookmark()
     }
 
     /// The budget for the stream's log and all output derived from it.
@@ -262,17 +278,17 @@ impl Stream {
 
     /// The memory that the log uses, in bytes.
     pub fn log_bytes(&self) -> usize {
-        self.log.lock().bytes()
+        self.log.read().bytes()
     }
 
     /// Whether the newest group outgrew `groupMax`, so that new readers start live.
     pub fn is_overgrown(&self) -> bool {
-        self.log.lock().is_overgrown()
+        self.log.read().is_overgrown()
     }
 
     /// Predicts the next video frame. Returns `None` before the first.
     pub fn frame_forecast(&self) -> Option<FrameForecast> {
-        self.log.lock().frame_forecast()
+        self.log.read().frame_forecast()
     }
 
     /// Starts a new publisher. Returns the generation that its pushes must carry.
@@ -294,8 +310,19 @@ impl Stream {
         Ok(())
     }
 
-    /// Appends a batch and wakes each worker that reads the stream, once.
+    /// Appends a batch that arrived at once.
+    #[cfg(test)]
     pub(crate) fn push(&self, generation: u32, units: &mut Vec<Unit>, now: Now) -> Result<(), Replaced> {
+        self.append(generation, units, |_| now)
+    }
+
+    /// Appends a batch and wakes each worker that reads the stream, once. `arrival` is asked for each unit in order.
+    pub(crate) fn append(
+        &self,
+        generation: u32,
+        units: &mut Vec<Unit>,
+        mut arrival: impl FnMut(&Unit) -> Now,
+    ) -> Result<(), Replaced> {
         let mut writer = self.writer.lock();
         if writer.generation() != generation {
             units.clear();
@@ -304,11 +331,12 @@ impl Stream {
         let inbound: usize = units.iter().map(|unit| unit.payload.len()).sum();
         self.counters.inbound_bytes.fetch_add(inbound as u64, Ordering::Relaxed);
         let overdrawn = {
-            let mut log = self.log.lock();
+            let mut log = self.log.write();
             let before = log.bytes();
             writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
             for unit in units.drain(..) {
-                if let Some(entry) = writer.admit(unit, now) {
+                let arrived = arrival(&unit);
+                if let Some(entry) = writer.admit(unit, arrived) {
                     self.note_zero(&entry);
                     log.push(Arc::new(entry));
                 }
@@ -342,7 +370,7 @@ impl Stream {
         room: Option<usize>,
         out: &mut Vec<Delivery>,
     ) -> ReadState {
-        let state = cursor.read(&self.log.lock(), now, room, out);
+        let state = cursor.read(&self.log.read(), now, room, out);
         if state.keyframe_wanted {
             self.want_keyframe();
         }
@@ -351,12 +379,12 @@ impl Stream {
 
     /// Reads only independent units for a cursor.
     pub(crate) fn read_independent(&self, cursor: &mut Cursor, out: &mut Vec<Delivery>) -> ReadState {
-        cursor.read_independent(&self.log.lock(), out)
+        cursor.read_independent(&self.log.read(), out)
     }
 
     /// Moves a cursor to the newest random access point.
     pub(crate) fn repair(&self, cursor: &mut Cursor, now: Now, again: bool, bytes_max: usize) -> bool {
-        cursor.repair(&self.log.lock(), now, again, bytes_max)
+        cursor.repair(&self.log.read(), now, again, bytes_max)
     }
 
     /// Notes that a reader waits for a random access point; requests are coalesced until the publisher takes them.
@@ -385,7 +413,7 @@ impl Holder for Stream {
     }
 
     fn shed(&self, bytes: usize) {
-        let mut log = self.log.lock();
+        let mut log = self.log.write();
         let before = log.bytes();
         log.shed(before.saturating_sub(bytes));
         self.budget.note(before, log.bytes());

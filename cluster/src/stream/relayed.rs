@@ -50,7 +50,7 @@ impl Stream {
         self.counters.inbound_bytes.fetch_add(inbound as u64, Ordering::Relaxed);
         let mut tracks = None;
         let overdrawn = {
-            let mut log = self.log.lock();
+            let mut log = self.log.write();
             let before = log.bytes();
             for unit in units.drain(..) {
                 // Units of an older epoch are fenced off.
@@ -96,13 +96,13 @@ impl Stream {
     /// Records the live edge that a parent measured `before` ago. New readers start at that edge.
     pub(crate) fn expect(&self, live: LiveEdge, before: Duration, now: Now) {
         let at = Now::from_micros(now.micros().saturating_sub(u64::try_from(before.as_micros()).unwrap_or(u64::MAX)));
-        self.log.lock().expect(ExpectedLiveEdge { live_micros: live.micros, at, newest: live.newest });
+        self.log.write().expect(ExpectedLiveEdge { live_micros: live.micros, at, newest: live.newest });
         self.wakers.wake();
     }
 
     /// Returns the live edge, either local or as reported by a parent. Returns `None` if neither is known.
     pub(crate) fn live(&self, now: Now) -> Option<LiveEdge> {
-        let log = self.log.lock();
+        let log = self.log.read();
         let newest = log.expected(now).map(|expected| expected.newest).or(log.last_position())?;
         Some(LiveEdge { micros: log.live_micros(now)?, newest })
     }
@@ -110,7 +110,7 @@ impl Stream {
     /// Returns the log index at which an outgoing relay starts.
     pub(crate) fn find(&self, from: weft_proto::wire::relay::SubscribeFrom) -> u64 {
         use weft_proto::wire::relay::SubscribeFrom;
-        let log = self.log.lock();
+        let log = self.log.read();
         let newest = || log.entry_point().map_or_else(|| log.head(), |point| point.index);
         match from {
             SubscribeFrom::NewestGroup => newest(),
@@ -122,7 +122,7 @@ impl Stream {
     /// Visits the entries from `index` until `wants` rejects one. Returns the index of that entry or of the head, or
     /// `None` if `index` has been trimmed.
     pub(crate) fn look(&self, index: u64, mut wants: impl FnMut(&Arc<Entry>) -> bool) -> Option<u64> {
-        let log = self.log.lock();
+        let log = self.log.read();
         if index < log.first() {
             return None;
         }
@@ -132,19 +132,19 @@ impl Stream {
 
     /// The position of the last unit.
     pub(crate) fn newest(&self) -> Option<Position> {
-        self.log.lock().last_position()
+        self.log.read().last_position()
     }
 
     /// The index and first entry of the newest decodable group.
     pub(crate) fn newest_group(&self) -> Option<(u64, Arc<Entry>)> {
-        let log = self.log.lock();
+        let log = self.log.read();
         let index = log.entry_point()?.index;
         Some((index, log.get(index)?.clone()))
     }
 
     /// Index of the oldest entry that is kept, and of the one after the newest.
     pub(crate) fn bounds(&self) -> (u64, u64) {
-        let log = self.log.lock();
+        let log = self.log.read();
         (log.first(), log.head())
     }
 }

@@ -34,12 +34,12 @@ impl Stream {
 
     /// Whether the log has a decodable group.
     pub(crate) fn has_group(&self) -> bool {
-        self.log.lock().entry_point().is_some()
+        self.log.read().entry_point().is_some()
     }
 
     /// Returns the units of the newest group with their arrival times.
     pub(crate) fn group(&self) -> Vec<(Unit, Now)> {
-        let log = self.log.lock();
+        let log = self.log.read();
         let Some(point) = log.entry_point() else { return Vec::new() };
         log.from(point.index).map(|entry| (entry.unit.clone(), entry.arrived)).collect()
     }
@@ -53,7 +53,7 @@ impl Stream {
         let mut writer = self.writer.lock();
         let generation = writer.begin(tracks.clone());
         let overdrawn = {
-            let mut log = self.log.lock();
+            let mut log = self.log.write();
             let before = log.bytes();
             writer.set_skew(self.skew_micros.load(Ordering::Relaxed));
             for (unit, came) in group {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     fn entries(stream: &Stream) -> Vec<(u64, i64, u32)> {
-        let log = stream.log.lock();
+        let log = stream.log.read();
         log.from(0).map(|entry| (entry.position.seq, entry.dts_micros, entry.generation)).collect()
     }
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use weft_cluster::ownership::SourceRule;
 use weft_cluster::path::{OnDemand, PathSettings};
-use weft_cluster::stream::{LogLimits, StartLimits, StreamSettings};
+use weft_cluster::stream::{History, LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
 use crate::admin::metrics::ConfiguredPaths;
 use crate::config::hooks::HookKind;
-use crate::config::{Config, PathConfig, PathSet, PathSource};
+use crate::config::{Config, Mode, PathConfig, PathSet, PathSource};
 
 /// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);
@@ -116,6 +116,19 @@ impl Policy for ConfigPolicy {
         })
     }
 
+    fn history(&self, path: &PathName) -> History {
+        let config = self.config.load();
+        // Relays and recorders resume at a position.
+        let has_only_players = |(_, found): (&str, &PathConfig)| !found.is_log_keep_explicit && !found.record.enabled;
+        if config.mode != Mode::Standalone || !config.path(path).is_some_and(has_only_players) {
+            History::Everything
+        } else if config.protocol_keys.bool("hls") {
+            History::WholeGroups
+        } else {
+            History::NewestGroup
+        }
+    }
+
     fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
         let config = self.config.load();
         let (_, found) = config.path(path)?;
@@ -128,5 +141,28 @@ impl Policy for ConfigPolicy {
 
     fn sources(&self) -> Arc<[PathName]> {
         self.always.load_full().as_ref().clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::LoadSource;
+
+    #[test]
+    fn history_follows_the_possible_readers() {
+        for (yaml, history) in [
+            ("hls: yes", History::WholeGroups),
+            ("hls: no", History::NewestGroup),
+            ("hls: no\npathDefaults: {logKeep: 4s}", History::Everything),
+            ("hls: no\npathDefaults: {record: yes}", History::Everything),
+            ("hls: no\nmode: cluster", History::Everything),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("weft.yml");
+            std::fs::write(&file, format!("{yaml}\npaths: {{cam: {{}}}}")).unwrap();
+            let policy = ConfigPolicy::new(Config::load(&LoadSource::file(&file)).unwrap().config);
+            assert_eq!(policy.history(&PathName::new("cam").unwrap()), history, "{yaml}");
+        }
     }
 }

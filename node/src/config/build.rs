@@ -208,6 +208,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         standby: view.bool("standby"),
         standby_return: view.bool("standbyReturn"),
         log_keep: view.duration("logKeep"),
+        is_log_keep_explicit: view.is_set("logKeep"),
         record: if has_own_record { Arc::new(RecordConfig::of(&view)) } else { default_record.clone() },
         uses_capture_time: view.bool("useAbsoluteTimestamp"),
         hooks: PathHooks::of(&view),

@@ -261,6 +261,8 @@ pub struct PathConfig {
     pub standby_return: bool,
     /// `logKeep`: how much media the stream's log keeps, besides the two newest groups.
     pub log_keep: Duration,
+    /// Whether `logKeep` is set, so that the log keeps that much even if no reader could use it.
+    pub is_log_keep_explicit: bool,
     /// The `record…` keys. Paths that set none share one value.
     pub record: Arc<RecordConfig>,
     /// `useAbsoluteTimestamp`: media is dated by the publisher's clock.

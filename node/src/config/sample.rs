@@ -68,6 +68,10 @@ fn entry(file: &mut String, indent: &str, key: &Key) {
         _ if key.name == "api" => {
             file.push_str("# It is on by default. Writing `yes` lets exclusions and endpoints open it to other hosts.\n# api: yes\n");
         }
+        // Likewise, see `PathConfig::is_log_keep_explicit`.
+        _ if key.name == "logKeep" => {
+            let _ = writeln!(file, "{indent}# logKeep: {}", key.default);
+        }
         kind => {
             let _ = writeln!(file, "{indent}{}: {}", key.name, value(kind, key.default));
         }
@@ -111,7 +115,8 @@ mod tests {
             assert_eq!(loaded.settings.is_set(key.name), key.name != "api", "{}", key.name);
         }
         for key in keys::PATH.keys() {
-            assert!(loaded.settings.is_set(&format!("pathDefaults.{}", key.name)), "{} is missing", key.name);
+            let is_set = loaded.settings.is_set(&format!("pathDefaults.{}", key.name));
+            assert_eq!(is_set, key.name != "logKeep", "{}", key.name);
         }
     }
 }

@@ -140,7 +140,7 @@ pub(super) static WEFT: &[Key] = &[
     )
     .shared()
     .served(),
-    key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, besides the two newest groups.")
+    key("logKeep", Duration(0, DAY), "4s", "How much media the stream's log keeps, besides the two newest groups. If unset, a standalone node drops what no reader could use.")
         .shared()
         .served(),
 ];

@@ -7,6 +7,7 @@ pub mod bind;
 mod faults;
 mod pool;
 pub mod proxy_protocol;
+pub mod read_batch;
 mod send_errors;
 pub mod tcp;
 mod turns;

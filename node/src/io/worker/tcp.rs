@@ -54,11 +54,15 @@ impl MaybeTlsStream {
 
     /// The local and the remote address.
     pub fn addresses(&self) -> io::Result<(SocketAddr, SocketAddr)> {
-        let stream = match self {
+        Ok((self.tcp().local_addr()?, self.tcp().peer_addr()?))
+    }
+
+    /// The underlying connection.
+    pub fn tcp(&self) -> &TcpStream {
+        match self {
             Self::Plain(stream) => stream,
             Self::Tls(stream) => stream.get_ref().0,
-        };
-        Ok((stream.local_addr()?, stream.peer_addr()?))
+        }
     }
 
     /// The writer to drain a [`WriteQueue`] into.

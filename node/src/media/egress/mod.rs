@@ -6,3 +6,4 @@ pub mod rtp_reader;
 #[cfg(test)]
 pub mod tests;
 pub mod ts;
+pub mod worker_cache;

@@ -19,6 +19,10 @@ use weft_proto::rtp::pack::{PacketSink, pack};
 use weft_proto::rtp::{HEADER_BYTES, Header};
 use weft_proto::sdp::payload_type;
 
+use super::worker_cache::{EgressId, WorkerCache};
+
+thread_local!(static PACKED: WorkerCache<Position, Weak<PackedUnit>> = const { WorkerCache::new() });
+
 /// Size of the interleaved frame header (RFC 2326 section 10.12).
 pub const FRAME_BYTES: usize = 4;
 
@@ -117,6 +121,7 @@ pub struct RtpStream {
 /// A stream's RTP packets.
 #[derive(Debug)]
 pub struct RtpEgress {
+    id: EgressId,
     packet_bytes_max: usize,
     state: Mutex<State>,
 }
@@ -165,7 +170,7 @@ impl RtpEgress {
         };
         tracks.iter().for_each(|(id, track)| state.add_rtp_stream(id, track));
         state.map = tracks.iter().map(|(id, _)| id).collect();
-        Self { packet_bytes_max, state: Mutex::new(state) }
+        Self { id: EgressId::default(), packet_bytes_max, state: Mutex::new(state) }
     }
 
     /// Returns the RTP stream for each track that a reader joined with.
@@ -180,6 +185,17 @@ impl RtpEgress {
 
     /// Returns the packets for a log entry.
     pub fn pack(&self, entry: &Entry) -> Arc<PackedUnit> {
+        PACKED.with(|cache| {
+            cache.get(self.id, &entry.position).and_then(|packed| packed.upgrade()).unwrap_or_else(|| {
+                let packed = self.pack_locked(entry);
+                cache.insert(self.id, entry.position, Arc::downgrade(&packed));
+                packed
+            })
+        })
+    }
+
+    /// Like [`Self::pack`], but always takes the lock that all workers share.
+    pub fn pack_locked(&self, entry: &Entry) -> Arc<PackedUnit> {
         let mut state = self.state.lock();
         if entry.generation > state.generation {
             state.follow(entry);

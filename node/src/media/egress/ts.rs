@@ -14,6 +14,10 @@ use weft_proto::id::Position;
 use weft_proto::media::{Kind, Tracks, Unit};
 use weft_proto::ts::{PACKET_BYTES, TsContinuity, TsMuxer, TsRenumberer};
 
+use super::worker_cache::{EgressId, WorkerCache};
+
+thread_local!(static MUXED: WorkerCache<Position, (MuxedUnit, Weak<Bytes>)> = const { WorkerCache::new() });
+
 /// Number of units whose counters are remembered: the longest GOP, as for RTP.
 const REMEMBERED_MAX: usize = 2560;
 
@@ -32,6 +36,7 @@ pub struct TsEgresses {
 /// One reader's transport stream.
 #[derive(Debug)]
 pub struct TsReader {
+    egress: EgressId,
     shared: Arc<Mutex<SharedTs>>,
     own: TsProgram,
     renumberer: TsRenumberer,
@@ -40,10 +45,11 @@ pub struct TsReader {
 
 #[derive(Debug, Default)]
 struct SharedTs {
+    id: EgressId,
     program: TsProgram,
     remembered: VecDeque<MuxedUnit>,
     /// The packets of the last units in `remembered`.
-    warm: VecDeque<Bytes>,
+    warm: VecDeque<Arc<Bytes>>,
     warm_bytes: usize,
     tables_at: Option<i64>,
 }
@@ -78,23 +84,38 @@ impl TsEgresses {
 
 impl TsReader {
     fn new(shared: Arc<Mutex<SharedTs>>) -> Self {
-        Self { shared, own: TsProgram::default(), renumberer: TsRenumberer::default(), has_tables: false }
+        let egress = shared.lock().id;
+        Self { egress, shared, own: TsProgram::default(), renumberer: TsRenumberer::default(), has_tables: false }
     }
 
     /// The packets of a unit; `None` if MPEG-TS cannot carry its track.
     pub fn packets(&mut self, delivery: &Delivery) -> Option<Bytes> {
-        let (muxed, shared) = self.shared.lock().find_or_mux(&delivery.entry);
+        let (muxed, shared) = self.find_or_mux(&delivery.entry);
         let has_tables = muxed.is_some_and(|muxed| muxed.has_tables);
         let is_retimed = delivery.squeeze.is_some() || delivery.shift_micros != 0;
         let packets = match shared.filter(|_| !is_retimed && (has_tables || self.has_tables)) {
             Some(shared) => {
                 self.own = TsProgram::default();
-                shared
+                Bytes::clone(&shared)
             }
             None => self.mux(delivery, muxed)?,
         };
         self.has_tables = true;
         Some(self.renumberer.pass(packets))
+    }
+
+    /// Asks this worker's cache, and then the shared muxer.
+    fn find_or_mux(&self, entry: &Entry) -> (Option<MuxedUnit>, Option<Arc<Bytes>>) {
+        MUXED.with(|cache| {
+            if let Some((muxed, packets)) = cache.get(self.egress, &entry.position) {
+                return (Some(muxed), packets.upgrade());
+            }
+            let (muxed, packets) = self.shared.lock().find_or_mux(entry);
+            if let Some((muxed, packets)) = muxed.zip(packets.as_ref()) {
+                cache.insert(self.egress, entry.position, (muxed, Arc::downgrade(packets)));
+            }
+            (muxed, packets)
+        })
     }
 
     fn mux(&mut self, delivery: &Delivery, muxed: Option<MuxedUnit>) -> Option<Bytes> {
@@ -113,7 +134,7 @@ impl TsReader {
 
 impl SharedTs {
     /// Returns the record of a unit, unless it was passed over, and its packets if they are still there.
-    fn find_or_mux(&mut self, entry: &Entry) -> (Option<MuxedUnit>, Option<Bytes>) {
+    fn find_or_mux(&mut self, entry: &Entry) -> (Option<MuxedUnit>, Option<Arc<Bytes>>) {
         if self.remembered.back().is_none_or(|last| last.position < entry.position) {
             self.mux(entry);
         }
@@ -139,7 +160,7 @@ impl SharedTs {
         }
         let packets = mux_unit(muxer, has_tables, unit);
         self.warm_bytes += packets.len();
-        self.warm.push_back(packets);
+        self.warm.push_back(Arc::new(packets));
         self.remembered.push_back(MuxedUnit { position: *position, before, has_tables });
         if self.remembered.len() > REMEMBERED_MAX {
             self.remembered.pop_front();

@@ -141,6 +141,9 @@ impl RtpIngress {
         let Some(input) = self.inputs.get_mut(usize::from(track.0)) else { return PacketOutcome::Foreign };
         self.last_media = now;
         input.partial_bytes += bytes.len();
+        if self.publication.has_arrival_window() {
+            input.receiver.skip_jitter();
+        }
         let (first, held) = (self.held.len(), &mut self.held);
         let hold = &mut |received| held.push(UnalignedUnit { track, received, arrived: now, lost_before: false });
         let verdict = input.receiver.rtp(bytes, now, hold);

@@ -19,6 +19,10 @@ use weft_proto::rtmp::OutboundMessage;
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, write_unit};
 
+use crate::media::egress::worker_cache::{EgressId, WorkerCache};
+
+thread_local!(static CHUNKED: WorkerCache<(Position, TagFormat), Weak<ChunkedMessage>> = const { WorkerCache::new() });
+
 /// Outbound chunk size, the same for all clients. Most frames fit in one chunk, and other servers use this size too.
 pub const CHUNK_BYTES: u32 = 60_000;
 
@@ -102,6 +106,7 @@ impl ChunkedMessage {
 
 /// The chunked messages of one stream.
 pub struct ChunkEgress {
+    id: EgressId,
     state: Mutex<State>,
 }
 
@@ -131,13 +136,23 @@ impl Default for ChunkEgress {
             warm: VecDeque::new(),
             warm_bytes: 0,
         };
-        Self { state: Mutex::new(state) }
+        Self { id: EgressId::default(), state: Mutex::new(state) }
     }
 }
 
 impl ChunkEgress {
     /// Returns the message for a log entry, or `None` if RTMP cannot carry it.
     pub fn pack(&self, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
+        CHUNKED.with(|cache| {
+            cache.get(self.id, &(entry.position, form)).and_then(|packed| packed.upgrade()).or_else(|| {
+                let packed = self.pack_locked(entry, form)?;
+                cache.insert(self.id, (entry.position, form), Arc::downgrade(&packed));
+                Some(packed)
+            })
+        })
+    }
+
+    fn pack_locked(&self, entry: &Entry, form: TagFormat) -> Option<Arc<ChunkedMessage>> {
         let mut state = self.state.lock();
         let place = (entry.position, form);
         let found = state.cached.binary_search_by(|known| known.place.cmp(&place));

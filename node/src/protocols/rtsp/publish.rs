@@ -137,7 +137,12 @@ impl Publisher {
         }
         let verdict = match &mut self.ingress {
             Ingress::Tracks(ingress) => ingress.rtp(track, bytes, now),
-            Ingress::Demuxed(demuxing) => demuxing.stream.rtp(bytes, now),
+            Ingress::Demuxed(demuxing) => {
+                if demuxing.stream.ingress.publication().is_some_and(|publication| publication.has_arrival_window()) {
+                    demuxing.stream.receiver.skip_jitter();
+                }
+                demuxing.stream.rtp(bytes, now)
+            }
         };
         let counter =
             if verdict == PacketOutcome::Taken { &counters.inbound_packets } else { &counters.inbound_in_error };

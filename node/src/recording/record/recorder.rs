@@ -118,13 +118,22 @@ impl Recorder {
     }
 
     /// Records until the publisher has gone or recording is switched off, and completes the last segment.
-    pub(super) async fn run(mut self, fabric: &Fabric, conversions: &Arc<Conversions>, from: Start) {
+    pub(super) async fn run(
+        mut self,
+        fabric: &Fabric,
+        conversions: &Arc<Conversions>,
+        from: Start,
+        tolerates_delay: bool,
+    ) {
         let (waker, mut woken) = (WorkerWaker::new(), Vec::new());
         let subscription = match self.publisher.subscribe(fabric, &self.path, from, &waker).await {
             Ok(subscription) => subscription,
             // The publisher has already left, or the node is stopping.
             Err(error) => return debug!(path = %self.path, "nothing to record: {error}"),
         };
+        if tolerates_delay {
+            subscription.tolerate_delay();
+        }
         let audio = conversions.settings(&self.path).map_or(AudioChoice::Original, |audio| audio.record);
         let mut subscription = conversions.apply(subscription, audio, |_| true).await;
         if self.config.enabled {

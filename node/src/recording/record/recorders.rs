@@ -30,8 +30,8 @@ use super::recorder::Recorder;
 use super::storage::LEDGER;
 use super::writer::{OpenFiles, SegmentWriter};
 use crate::base::limits::{RECORDING_COPIES_PER_PATH_MAX, RECORDING_EVENTS_MAX};
-use crate::config::Config;
 use crate::config::record::RecordConfig;
+use crate::config::{Config, Mode};
 use crate::hooks::Hooks;
 use crate::media::convert::Conversions;
 use crate::serve::session::Services;
@@ -248,8 +248,10 @@ impl Recorders {
                 let recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
                 let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
                 let conversions = self.conversions.clone();
+                // In a cluster, input that still waits in a socket would leave a hole when the path moves.
+                let tolerates_delay = self.config.load().mode == Mode::Standalone;
                 self.thread.spawn(async move {
-                    recorder.run(&fabric, &conversions, from).await;
+                    recorder.run(&fabric, &conversions, from, tolerates_delay).await;
                     drop(running);
                 });
                 publisher.recorder = Some(sender);

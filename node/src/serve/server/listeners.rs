@@ -176,7 +176,7 @@ impl<S: StreamSession, F: Fn(Accepted) -> S> SessionAcceptor<F> {
             StreamLoop::new((self.open)(accepted), admitted, reader, writer).run().await;
         } else {
             let (reader, writer) = stream.split();
-            StreamLoop::new((self.open)(accepted), admitted, reader, writer).run().await;
+            StreamLoop::new((self.open)(accepted), admitted, reader, writer).with_socket(AsRef::as_ref).run().await;
         }
     }
 }

@@ -48,3 +48,17 @@ fn merged_writes_delay_and_lose_nothing() {
     assert!(report["times_ms"]["latency"]["p50"].as_f64() > Some(50.0), "{report}");
     assert!(report["loss"]["units"].as_u64() > Some(0) && report["loss"]["units_lost"] == 0, "{report}");
 }
+
+/// With this many publishers, those without a reader are read in batches. Half of the readers join after that began.
+#[test]
+fn readers_join_publishers_that_are_read_in_batches() {
+    let _limit = Deadline::seconds(120);
+    let server = Server::with("hls: no\n");
+    for url in [server.rtsp("live/rtsp"), server.rtmp("live/rtmp")] {
+        let mut chaos = Command::new(tools::chaos());
+        chaos.args("load --json --quiet --bitrate 200k --gop 400ms --late 10s --warmup 200ms --duration 1s".split(' '));
+        chaos.args("--publishers 20 --readers 20 --join-rate 5/s --publish".split(' ')).arg(url);
+        let report: Value = serde_json::from_str(&tools::run(&mut chaos)).unwrap();
+        assert!(report["loss"]["units"].as_u64() > Some(0) && report["loss"]["units_lost"] == 0, "{report}");
+    }
+}

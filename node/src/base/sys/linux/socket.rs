@@ -3,6 +3,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd;
+use std::time::Duration;
 
 use libc::{c_int, socklen_t};
 use socket2::{Socket, Type};
@@ -24,6 +25,22 @@ fn set(socket: &impl AsRawFd, (level, name): (c_int, c_int), value: c_int) -> io
 /// Limits the unsent data that the kernel buffers for a TCP connection.
 pub fn limit_unsent(socket: &impl AsRawFd, bytes: u32) -> io::Result<()> {
     set(socket, (libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT), c_int::try_from(bytes).unwrap_or(c_int::MAX))
+}
+
+/// Reports a TCP connection as readable only once it has `bytes` or is closed. Reads return less all the same.
+pub fn set_read_threshold(socket: &impl AsRawFd, bytes: u16) -> io::Result<()> {
+    set(socket, (libc::SOL_SOCKET, libc::SO_RCVLOWAT), bytes.into())
+}
+
+/// The time since a TCP connection last received data, to within a kernel tick.
+pub fn since_last_data(socket: &impl AsRawFd) -> io::Result<Duration> {
+    // SAFETY: the struct consists of integers.
+    let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
+    let (value, mut length) = ((&raw mut info).cast(), size_of_val(&info) as socklen_t);
+    // SAFETY: the descriptor is open for the call, and the kernel writes at most `length` bytes.
+    let got =
+        unsafe { libc::getsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_INFO, value, &raw mut length) };
+    if got == 0 { Ok(Duration::from_millis(info.tcpi_last_data_recv.into())) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Allows fragmentation of datagrams that exceed the path MTU. `quinn-udp` disables it because QUIC discovers the MTU

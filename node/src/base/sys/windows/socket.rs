@@ -4,6 +4,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::windows::io::AsRawSocket;
 use std::ptr::null_mut;
+use std::time::Duration;
 
 use socket2::{Socket, Type};
 pub use weft_cluster::sys::SPREADS_PEERS;
@@ -29,6 +30,16 @@ fn check(result: i32) -> io::Result<()> {
 /// Does nothing. Windows sizes the send buffer by the connection's speed, and setting a size would turn that off.
 pub const fn limit_unsent(_: &impl AsRawSocket, _: u32) -> io::Result<()> {
     Ok(())
+}
+
+/// Fails, because Windows has no such threshold.
+pub fn set_read_threshold(_: &impl AsRawSocket, _: u16) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Fails, because Windows does not report this.
+pub fn since_last_data(_: &impl AsRawSocket) -> io::Result<Duration> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Allows fragmentation of datagrams that exceed the path MTU. `quinn-udp` disables it because QUIC discovers the MTU

@@ -1,11 +1,13 @@
 //! Feeds a source's packets into the fabric through the [`Publisher`] that RTSP publishers use.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::net::TcpStream;
 use weft_proto::sdp::MediaDescription;
 use weft_proto::time::Now;
 
@@ -13,6 +15,7 @@ use super::super::play::CNAME;
 use super::super::publish::{Publisher, announced};
 use super::super::session::REPORT_INTERVAL;
 use super::AttemptError;
+use crate::io::worker::read_batch::ReadBatcher;
 use crate::serve::pull::{PullContext, SourceEnd, publication_end};
 use crate::serve::session::registry::SessionCounters;
 
@@ -30,6 +33,11 @@ pub(super) trait PacketSource {
 
     /// Sends receiver reports: media section and packet.
     fn report(&mut self, reports: Vec<(usize, Bytes)>);
+
+    /// The connection that carries the packets, if there is an accessible one.
+    fn socket(&self) -> Option<&TcpStream> {
+        None
+    }
 
     /// Ends the session at the server.
     async fn teardown(&mut self);
@@ -81,6 +89,7 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
     let mut tick_at = clock.now().after(TICK);
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     let mut timer_at = Now::from_micros(0);
+    let mut batcher = ReadBatcher::new(clock);
     loop {
         if let Some((_, tracks)) = recording.take_claim() {
             match pull.claim(tracks).await {
@@ -97,16 +106,27 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
             biased;
             () = pull.stop.cancelled() => return SourceEnd::Stopped,
             end = publication_end(recording.publication()) => return end,
+            () = poll_fn(|cx| batcher.poll_due(cx)) => {
+                if let Some(Err(error)) = feed.socket().map(|socket| batcher.release(socket)) {
+                    return error.into();
+                }
+            }
             got = feed.receive(&mut inbound) => {
                 if let Err(end) = got {
                     return end;
                 }
                 let now = clock.now();
+                if let Some((socket, publication)) = feed.socket().zip(recording.publication()) {
+                    batcher.note_read(socket, publication, now);
+                }
                 for InboundPacket { section, is_rtcp, bytes } in inbound.drain(..) {
                     recording.packet(section, is_rtcp, bytes, now);
                 }
                 if let Err(error) = recording.flush(now) {
                     return error.into();
+                }
+                if let Some(publication) = recording.publication() {
+                    publication.set_arrival_window(None);
                 }
             }
             () = &mut timer => {

@@ -7,6 +7,7 @@ use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::AsyncWrite;
+use tokio::net::TcpStream;
 use url::{Position, Url};
 use uuid::Uuid;
 use weft_proto::rtsp::Method;
@@ -82,6 +83,11 @@ impl ServerLink {
     /// The local and the remote address.
     pub(super) fn addresses(&self) -> io::Result<(SocketAddr, SocketAddr)> {
         self.socket.addresses()
+    }
+
+    /// The connection that carries the input.
+    pub(super) fn tcp(&self) -> &TcpStream {
+        self.socket.tcp()
     }
 
     /// Queues a whole message.

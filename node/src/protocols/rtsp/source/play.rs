@@ -1,6 +1,7 @@
 //! The playing state of Weft's client: receives packets, and sends keep-alives and reports.
 
 use bytes::Bytes;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 use weft_proto::rtsp::machine::ClientEvent;
 use weft_proto::rtsp::{Method, RtspMessage, write_interleaved_header};
@@ -88,6 +89,10 @@ impl PacketSource for PlaySession {
                 self.client.link.send([&header[..], &packet].concat());
             }
         }
+    }
+
+    fn socket(&self) -> Option<&TcpStream> {
+        self.datagrams.is_none().then(|| self.client.link.tcp())
     }
 
     async fn teardown(&mut self) {

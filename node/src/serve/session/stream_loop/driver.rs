@@ -1,11 +1,13 @@
 //! Polls everything that a connection can wait for, and calls its session.
 
 use std::future::poll_fn;
+use std::io;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tracing::debug;
 use weft_cluster::path::PublisherEvent;
 use weft_proto::time::Now;
@@ -15,6 +17,7 @@ use crate::base::limits::{
     HANDSHAKE_TIMEOUT, PUBLISHER_CHUNK_BYTES, READ_AHEAD_BYTES_MAX, REQUEST_CHUNK_BYTES, THROTTLE_RETRY_INTERVAL,
 };
 use crate::io::worker::admission::AdmissionGuard;
+use crate::io::worker::read_batch::ReadBatcher;
 use crate::io::worker::tcp::poll_read_chunk;
 use crate::serve::session::permit::Role;
 use crate::serve::session::{SessionEnd, SessionTimer};
@@ -43,6 +46,10 @@ pub struct StreamLoop<S, R, W> {
     has_input: bool,
     /// Bytes read and written that were already added to the record.
     counted: (u64, u64),
+    /// Finds the socket in the read half, if it is accessible.
+    socket_of: Option<fn(&R) -> &TcpStream>,
+    /// Created when a client with such a socket publishes.
+    batcher: Option<Box<ReadBatcher>>,
 }
 
 /// Ready when a step made progress or the session has ended.
@@ -55,7 +62,26 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         debug!(peer = %connection.record.peer, "{} connection opened", connection.record.kind.protocol);
         let (timer, opened_at) = (SessionTimer::new(connection.services.fabric.clock()), connection.now());
         let session = Box::new(session);
-        Self { session, reader, writer, admitted, timer, opened_at, closed_at: None, has_input: false, counted: (0, 0) }
+        Self {
+            session,
+            reader,
+            writer,
+            admitted,
+            timer,
+            opened_at,
+            closed_at: None,
+            has_input: false,
+            counted: (0, 0),
+            socket_of: None,
+            batcher: None,
+        }
+    }
+
+    /// Lets the loop read a publisher in batches.
+    #[must_use]
+    pub const fn with_socket(mut self, socket_of: fn(&R) -> &TcpStream) -> Self {
+        self.socket_of = Some(socket_of);
+        self
     }
 
     /// Runs until the session ends, and logs why it did.
@@ -96,6 +122,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
             || self.poll_deferred(cx)?.is_ready()
             || is_drained && self.poll_media(cx)?.is_ready()
             || self.poll_publication(cx)?.is_ready()
+            || self.poll_batch(cx)?.is_ready()
             || self.poll_input(cx)?.is_ready()
             || self.session.poll_receive_datagrams(cx)?.is_ready()
             || self.session.connection().record.poll_stopped(cx).is_ready();
@@ -185,6 +212,11 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         Poll::Ready(Ok(()))
     }
 
+    fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some((batcher, socket_of)) = self.batcher.as_mut().zip(self.socket_of) else { return Poll::Pending };
+        batcher.poll_due(cx).map(|()| batcher.release(socket_of(&self.reader)))
+    }
+
     fn poll_input(&mut self, cx: &mut Context<'_>) -> StepPoll {
         let connection = self.session.connection();
         if connection.write_queue.is_backlogged() || connection.is_throttled {
@@ -195,6 +227,7 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
         }
         if !self.has_input {
             ready!(self.poll_read(cx))?;
+            self.note_read();
         }
         while self.has_input && !self.session.connection().write_queue.is_backlogged() {
             self.has_input = self.session.on_message()?;
@@ -202,7 +235,20 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
                 break;
             }
         }
-        Poll::Ready(self.session.flush())
+        let flushed = self.session.flush();
+        if let Some(publication) = self.session.publication() {
+            publication.set_arrival_window(None);
+        }
+        Poll::Ready(flushed)
+    }
+
+    fn note_read(&mut self) {
+        let connection = self.session.connection();
+        let (clock, now) = (connection.services.fabric.clock(), connection.read_at);
+        if let Some((publication, socket_of)) = self.session.publication().zip(self.socket_of) {
+            let batcher = self.batcher.get_or_insert_with(|| Box::new(ReadBatcher::new(clock)));
+            batcher.note_read(socket_of(&self.reader), publication, now);
+        }
     }
 
     /// Reads a little ahead while a request is pending, only to detect a hang-up.
