@@ -18,7 +18,7 @@ mod schedule;
 pub(crate) mod schema;
 mod select;
 mod suite;
-mod target;
+pub(crate) mod target;
 mod verdict;
 mod workload;
 

@@ -2,12 +2,13 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::experiment::target::ports::PortBlock;
 use crate::sys::process;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,16 +30,18 @@ pub(super) struct LocalServer {
     pub(super) address: SocketAddr,
     child: Child,
     folder: PathBuf,
+    _ports: PortBlock,
 }
 
 impl LocalServer {
     /// Starts a program in a folder of its own, and waits until it listens.
     pub(super) fn start(program: &Path) -> io::Result<Self> {
-        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+        let ports = PortBlock::reserve().map_err(io::Error::other)?;
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports.port(0)));
         let folder = std::env::temp_dir().join(format!("weft-chaos-load-{:08x}", rand::random::<u32>()));
         process::create_private_folder(&folder)?;
         let child = spawn(program, &folder, address).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
-        let (mut server, begun) = (Self { address, child, folder }, Instant::now());
+        let (mut server, begun) = (Self { address, child, folder, _ports: ports }, Instant::now());
         while TcpStream::connect(address).is_err() {
             if server.child.try_wait()?.is_some() || begun.elapsed() > START_TIMEOUT {
                 let log = fs::read_to_string(server.folder.join("log"))?;

@@ -8,7 +8,7 @@ mod line;
 mod local;
 mod network;
 mod node;
-mod ports;
+pub(crate) mod ports;
 mod remote;
 
 use std::path::PathBuf;

@@ -11,13 +11,13 @@ const FIRST: u16 = 10_000;
 const BLOCK_PORTS: u16 = 50;
 const BLOCKS: u16 = 440;
 
-pub(super) struct PortBlock {
+pub(crate) struct PortBlock {
     first: u16,
     _lock: UdpSocket,
 }
 
 impl PortBlock {
-    pub(super) fn reserve() -> Result<Self> {
+    pub(crate) fn reserve() -> Result<Self> {
         let at = |port| (Ipv4Addr::LOCALHOST, port);
         let take = |block: u16| {
             let first = FIRST + block % BLOCKS * BLOCK_PORTS;
@@ -30,7 +30,7 @@ impl PortBlock {
     }
 
     /// An even index gives an even port.
-    pub(super) const fn port(&self, index: u16) -> u16 {
+    pub(crate) const fn port(&self, index: u16) -> u16 {
         self.first + 2 + index
     }
 }
