@@ -71,5 +71,7 @@ fn spawn(program: &Path, folder: &Path, address: SocketAddr) -> io::Result<Child
     command.arg("server.yml").current_dir(folder).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     // Weft's default data folder may be that of a real node.
     command.env("WEFT_DATADIR", folder.join("data"));
+    // MediaMTX listens for MoQ on all addresses. Its older releases would refuse the key in the file.
+    command.env("MTX_MOQ", "no");
     process::spawn_dependent(&mut command)
 }

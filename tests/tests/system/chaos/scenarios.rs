@@ -1,5 +1,7 @@
 //! `weft-chaos load --scenario` compares two servers, and `mergeWrite` loses nothing.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use serde_json::Value;
@@ -34,6 +36,18 @@ fn scenario_prints_ratios() {
         let message = String::from_utf8_lossy(&refused.stderr);
         assert!(refused.status.code() == Some(2) && message.contains(cause), "{message}");
     }
+}
+
+#[test]
+fn scenario_turns_off_the_moq_listener_of_mediamtx() {
+    let _limit = Deadline::seconds(60);
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("server");
+    fs::write(&program, "#!/bin/sh\necho moq=$MTX_MOQ\n").unwrap();
+    fs::set_permissions(&program, Permissions::from_mode(0o700)).unwrap();
+    let refused = load("--scenario cameras --weft").arg(program).output().unwrap();
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(message.contains("moq=no"), "{message}");
 }
 
 #[test]
