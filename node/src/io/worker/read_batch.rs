@@ -108,7 +108,7 @@ impl Drop for ReadBatcher {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use std::future::poll_fn;
     use std::io::Write as _;
