@@ -72,15 +72,14 @@ impl Client {
         }
     }
 
-    /// Publishes the media received so far.
+    /// Publishes the media received so far, even if the end of the stream or an error follows it.
     async fn feed(&mut self, pull: &PullContext, publishing: &mut Publisher, now: Now) -> Result<(), SourceEnd> {
-        self.take()?;
-        for event in std::mem::take(&mut self.events) {
-            match event {
-                ClientEvent::Media(media) => publishing.media(media, now),
-                event => self.act(event)?,
-            }
-        }
+        let taken = self.take();
+        let handled = std::mem::take(&mut self.events).into_iter().try_for_each(|event| {
+            let ClientEvent::Media(media) = event else { return self.act(event) };
+            publishing.media(media, now);
+            Ok(())
+        });
         while let Some(codec) = publishing.take_foreign() {
             warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
         }
@@ -92,7 +91,7 @@ impl Client {
             publishing.begin(claimed.map_err(SourceEnd::Refused)?);
             info!(path = %pull.path, source = "rtmpSource", tracks = labels(&tracks), "source ready");
         }
-        Ok(())
+        handled.and(taken)
     }
 }
 

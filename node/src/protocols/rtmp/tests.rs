@@ -91,6 +91,10 @@ impl TestClient for RtmpTestClient {
         chunked(OutboundMessage::event(event::PING_REQUEST, 0), 0, CHUNK_BYTES).into()
     }
 
+    fn malformed() -> Vec<u8> {
+        chunked(OutboundMessage::number(kind::SET_CHUNK_SIZE, 0), 0, CHUNK_BYTES).into()
+    }
+
     fn connection(&mut self) -> &mut TestConnection {
         &mut self.connection
     }

@@ -87,6 +87,9 @@ impl Session {
             }
             Action::Record { pending, .. } => self.start_recording(pending),
             Action::Pause { pending } => {
+                if let Activity::Recording(recording) = &mut self.activity {
+                    recording.flush(self.connection.now())?;
+                }
                 self.activity = Activity::Idle;
                 self.reply(pending, Outcome::Accepted);
             }

@@ -16,7 +16,7 @@ use super::session::Session;
 use crate::base::limits::HANDSHAKE_TIMEOUT;
 use crate::serve::session::SessionEnd;
 use crate::serve::session::permit::Role;
-use crate::serve::session::stream_loop::tests::shared_cases;
+use crate::serve::session::stream_loop::tests::{assert_frames_are_published_before, shared_cases};
 use crate::serve::session::stream_loop::{Accepted, StreamLoop};
 use crate::serve::session::testing::{FRAME_BYTES, SDP, TestClient, TestConnection, TestNode, push_frame};
 
@@ -28,10 +28,14 @@ struct RtspTestClient {
 }
 
 impl RtspTestClient {
-    /// Sends a request. `rest` holds any further header lines, the blank line and the body.
+    /// Formats a request. `rest` holds any further header lines, the blank line and the body.
+    fn request(&self, method: &str, path: &str, rest: &str) -> Vec<u8> {
+        format!("{method} rtsp://localhost/{path} RTSP/1.0\r\nCSeq: 1\r\n{}{rest}", self.headers).into()
+    }
+
     async fn send(&mut self, method: &str, path: &str, rest: &str) {
-        let request = format!("{method} rtsp://localhost/{path} RTSP/1.0\r\nCSeq: 1\r\n{}{rest}", self.headers);
-        self.connection.stream.write_all(request.as_bytes()).await.unwrap();
+        let request = self.request(method, path, rest);
+        self.connection.stream.write_all(&request).await.unwrap();
     }
 
     async fn next(&mut self) -> RtspMessage {
@@ -105,12 +109,26 @@ impl TestClient for RtspTestClient {
         b"OPTIONS rtsp://localhost/cam RTSP/1.0\r\nCSeq: 1\r\n\r\n".into()
     }
 
+    fn malformed() -> Vec<u8> {
+        b"OPTIONS * RTSP/1.0\r\nCSeq: 1\r\nContent-Length: 999999999\r\n\r\n".into()
+    }
+
     fn connection(&mut self) -> &mut TestConnection {
         &mut self.connection
     }
 }
 
 shared_cases!(RtspTestClient);
+
+#[actix::test]
+async fn frames_before_teardown_are_published() {
+    assert_frames_are_published_before(|client: &RtspTestClient| client.request("TEARDOWN", "cam", "\r\n")).await;
+}
+
+#[actix::test]
+async fn frames_before_pause_are_published() {
+    assert_frames_are_published_before(|client: &RtspTestClient| client.request("PAUSE", "cam", "\r\n")).await;
+}
 
 #[actix::test]
 async fn pipelined_requests_yield_to_other_clients() {

@@ -81,6 +81,9 @@ pub(crate) trait TestClient: Sized {
     /// A request that is always answered.
     fn ping() -> Vec<u8>;
 
+    /// Input that ends the session.
+    fn malformed() -> Vec<u8>;
+
     fn connection(&mut self) -> &mut TestConnection;
 }
 

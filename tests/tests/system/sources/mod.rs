@@ -4,6 +4,7 @@ mod hls_discontinuities;
 mod hls_failover;
 mod hls_low_latency;
 mod hls_pull;
+mod last_frames;
 mod pull;
 mod rebalancing;
 mod socket_sources;

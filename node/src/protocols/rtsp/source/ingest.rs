@@ -28,7 +28,7 @@ pub(super) struct InboundPacket {
 
 /// Where packets come from.
 pub(super) trait PacketSource {
-    /// Waits for packets and appends all available ones. Must be cancel-safe.
+    /// Waits for packets and appends all available ones, including those before an error. Must be cancel-safe.
     async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd>;
 
     /// Sends receiver reports: media section and packet.
@@ -112,9 +112,6 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
                 }
             }
             got = feed.receive(&mut inbound) => {
-                if let Err(end) = got {
-                    return end;
-                }
                 let now = clock.now();
                 if let Some((socket, publication)) = feed.socket().zip(recording.publication()) {
                     batcher.note_read(socket, publication, now);
@@ -122,8 +119,8 @@ async fn run(pull: &PullContext, recording: &mut Publisher, feed: &mut impl Pack
                 for InboundPacket { section, is_rtcp, bytes } in inbound.drain(..) {
                     recording.packet(section, is_rtcp, bytes, now);
                 }
-                if let Err(error) = recording.flush(now) {
-                    return error.into();
+                if let Err(end) = got.and(recording.flush(now).map_err(SourceEnd::from)) {
+                    return end;
                 }
                 if let Some(publication) = recording.publication() {
                     publication.set_arrival_window(None);

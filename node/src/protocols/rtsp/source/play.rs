@@ -54,13 +54,13 @@ impl PlaySession {
 impl PacketSource for PlaySession {
     async fn receive(&mut self, inbound: &mut Vec<InboundPacket>) -> Result<(), SourceEnd> {
         loop {
-            self.take(inbound)?;
+            let taken = self.take(inbound);
             inbound.retain_mut(|InboundPacket { section, is_rtcp, bytes }| {
                 let plain = self.client.srtp.unprotect(*section, *is_rtcp, core::mem::take(bytes));
                 plain.map(|plain| *bytes = plain).is_some()
             });
-            if !inbound.is_empty() {
-                return Ok(());
+            if taken.is_err() || !inbound.is_empty() {
+                return taken;
             }
             let datagrams = self.datagrams.as_mut();
             let from_datagrams = async {

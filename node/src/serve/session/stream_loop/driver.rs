@@ -229,17 +229,23 @@ impl<S: StreamSession, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> StreamLoop<S
             ready!(self.poll_read(cx))?;
             self.note_read();
         }
+        let handled = self.handle_messages();
+        // Even if a message has ended the session, the media before it is published.
+        let flushed = self.session.flush();
+        if let Some(publication) = self.session.publication() {
+            publication.set_arrival_window(None);
+        }
+        Poll::Ready(handled.and(flushed))
+    }
+
+    fn handle_messages(&mut self) -> Result<(), SessionEnd> {
         while self.has_input && !self.session.connection().write_queue.is_backlogged() {
             self.has_input = self.session.on_message()?;
             if self.session.connection().is_waiting() {
                 break;
             }
         }
-        let flushed = self.session.flush();
-        if let Some(publication) = self.session.publication() {
-            publication.set_arrival_window(None);
-        }
-        Poll::Ready(flushed)
+        Ok(())
     }
 
     fn note_read(&mut self) {

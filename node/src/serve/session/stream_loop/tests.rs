@@ -22,6 +22,7 @@ macro_rules! shared_cases {
     ($client:ty) => {
         $crate::serve::session::stream_loop::tests::shared_cases!($client:
             frames_reach_the_reader,
+            frames_before_malformed_input_are_published,
             unread_replies_apply_backpressure,
             slow_authenticator_is_awaited,
             hung_authenticator_times_out,
@@ -106,6 +107,27 @@ pub(crate) async fn frames_reach_the_reader<C: TestClient>() {
     }
     let states = [&mut publisher, &mut reader].map(|client| client.connection().record.status().state());
     assert_eq!(states, ["publish", "read"]);
+}
+
+/// Sends two frames so that the server reads them together with `ending`, and expects them at a reader.
+pub(crate) async fn assert_frames_are_published_before<C: TestClient>(ending: impl FnOnce(&C) -> Vec<u8>) {
+    let node = TestNode::start("");
+    let mut publisher: C = started(&node, Publisher).await;
+    send_frames(&mut publisher).await;
+    let mut reader: C = started(&node, Reader).await;
+    publisher.send_frame(250).await;
+    while reader.next_frame().await.unwrap() < 250 {}
+    let ending = ending(&publisher);
+    publisher.send_frame(251).await;
+    publisher.send_frame(252).await;
+    publisher.connection().stream.write_all(&ending).await.unwrap();
+    assert_eq!(reader.next_frame().await, Some(251));
+    assert_eq!(reader.next_frame().await, Some(252));
+    assert_eq!(reader.next_frame().await, None, "the stream ends");
+}
+
+pub(crate) async fn frames_before_malformed_input_are_published<C: TestClient>() {
+    assert_frames_are_published_before(|_: &C| C::malformed()).await;
 }
 
 pub(crate) async fn unread_replies_apply_backpressure<C: TestClient>() {
