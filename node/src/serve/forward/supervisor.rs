@@ -173,7 +173,7 @@ impl ForwardSupervisor {
         Some(ForwardedPath { forwards, is_exclusive: path.forward.is_exclusive, has_filler: path.filler.is_some() })
     }
 
-    /// Starts and stops a path's tasks. Returns whether this node still forwards the path.
+    /// Starts and stops a path's tasks. Returns whether this node still forwards the path, or is about to.
     fn supervise(&mut self, name: &PathName, path: &mut ForwardedPath, is_fenced: bool) -> bool {
         let fabric = &self.services.fabric;
         let (is_elsewhere, is_published) = (fabric.is_owned_elsewhere(name), fabric.is_published_here(name));
@@ -190,7 +190,8 @@ impl ForwardSupervisor {
             }
         }
         let is_held = path.forwards.iter().flat_map(|slot| &slot.task).any(|task| !task.alive.is_closed());
-        !is_elsewhere && (is_published || is_held)
+        // The leader can grant a claim before this node has applied it, and no event follows when it does.
+        is_published || is_held && !is_elsewhere
     }
 
     fn spawn(&mut self, status: Arc<ForwardStatus>, url: String) -> Option<ForwardTaskHandle> {

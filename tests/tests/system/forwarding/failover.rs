@@ -64,3 +64,23 @@ fn owner_moves_is_cut_off_and_is_killed() {
         assert_timing!(overlap < Duration::from_secs(1), "two nodes forwarded for {overlap:?}");
     }
 }
+
+/// The leader grants a claim before the claiming node has applied it. A slow disk widens that interval.
+#[test]
+fn new_owner_forwards_after_its_state_catches_up() {
+    let (_limit, sink) = (Deadline::seconds(120), RtmpSink::start());
+    let key = forward_key(&[&sink.url("live#key")]);
+    let cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", &key)));
+    let (leader, mut publishers) = (cluster.leader(), Vec::new());
+    for (who, follower) in (1..=4).zip([(leader + 1) % 3, (leader + 2) % 3].into_iter().cycle()) {
+        let node = &cluster.nodes[follower];
+        let starts = || node.log().matches("forward started").count();
+        let before = starts();
+        node.slow_disk(500);
+        publishers.push(cluster.publish_numbered(follower, "cam", who));
+        node.heal();
+        cluster.wait(&format!("publisher {who} to be forwarded"), |_| starts() > before);
+        cluster.wait_owner("cam", Some(&node.name));
+    }
+    sink.wait_flowing();
+}
