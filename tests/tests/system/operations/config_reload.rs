@@ -2,8 +2,11 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
+use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, Instant};
 
+use weft_proto::media::Kind;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::{Process, code};
 use weft_tests::rtsp::Player;
@@ -25,6 +28,14 @@ fn load(server: &Server, readers: u32, seconds: u32) -> Process {
 /// Waits until the port is closed. Each worker closes its own socket, so this is not immediate.
 fn wait_closed(address: SocketAddr) {
     wait::until("the old port to be closed", 10, || TcpStream::connect(address).is_err().then_some(()));
+}
+
+/// Reports each video frame until the stream stops. The server would drop a reader that pauses while the test waits.
+fn read_in_background(mut player: Player) -> mpsc::Receiver<()> {
+    let (sender, frames) = mpsc::channel();
+    let units = std::iter::from_fn(move || player.next(Instant::now() + Duration::from_secs(10)).ok().flatten());
+    thread::spawn(move || units.filter(|unit| unit.kind == Kind::Video).try_for_each(|_| sender.send(())));
+    frames
 }
 
 #[test]
@@ -85,7 +96,7 @@ fn listeners_change_host_on_same_port() {
     let server = Server::start();
     let _publisher = ffmpeg::publish_rtsp(&server, "cam", 1, "udp");
     server.wait_ready("cam");
-    let mut player = Player::start(server.rtsp_address(), &server.rtsp("cam"));
+    let frames = read_in_background(Player::start(server.rtsp_address(), &server.rtsp("cam")));
     let here = server.ports().configuration("");
     for (times, host, elsewhere) in [(1, "", true), (2, "127.0.0.1", false), (3, "0.0.0.0", true)] {
         server.rewrite(&here.replace("Address: 127.0.0.1:", &format!("Address: {host}:")));
@@ -96,9 +107,8 @@ fn listeners_change_host_on_same_port() {
             let other = (std::net::Ipv4Addr::new(127, 0, 0, 2), port).into();
             if elsewhere { drop(TcpStream::connect(other).expect("the other address")) } else { wait_closed(other) }
         }
-        for _ in 0..50 {
-            player.video(5);
-        }
+        frames.try_iter().for_each(drop);
+        assert_eq!(frames.iter().take(50).count(), 50, "the reader stopped after reload {times}");
         // New sessions, including UDP ones, use the new sockets.
         let path = format!("cam-{times}");
         let _publisher = ffmpeg::publish_rtsp(&server, &path, 1, "udp");

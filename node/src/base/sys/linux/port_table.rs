@@ -1,6 +1,8 @@
 //! Looks up a port's sockets in `/proc/net/*`, and then the process with a descriptor for one of their inodes. Only root
 //! can inspect other users' processes.
 
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
@@ -42,15 +44,28 @@ pub fn holder(inodes: &[u64]) -> Option<(u32, String)> {
 
 /// Returns the address and inode of every socket on a port.
 pub fn sockets(port: u16, proto: IpProtocol) -> Vec<(IpAddr, u64)> {
-    // The kernel's names: 0A is LISTEN; 07 is CLOSE, which for UDP means bound and not connected.
-    let (tables, state) = match proto {
-        IpProtocol::Tcp => (["/proc/net/tcp", "/proc/net/tcp6"], "0A"),
-        IpProtocol::Udp => (["/proc/net/udp", "/proc/net/udp6"], "07"),
+    let tables = match proto {
+        IpProtocol::Tcp => ["/proc/net/tcp", "/proc/net/tcp6"],
+        IpProtocol::Udp => ["/proc/net/udp", "/proc/net/udp6"],
     };
-    let texts = tables.iter().filter_map(|table| std::fs::read_to_string(table).ok());
-    texts
-        .flat_map(|text| text.lines().skip(1).filter_map(|line| socket(line, port, state)).collect::<Vec<_>>())
-        .collect()
+    let lines = |table| BufReader::new(table).lines().map_while(Result::ok).skip(1);
+    let tables = tables.into_iter().filter_map(|table| File::open(table).ok());
+    tables.flat_map(|table| bound_sockets(lines(table), port, proto)).collect()
+}
+
+/// Returns the sockets in a table's rows that accept new peers on a port.
+fn bound_sockets(rows: impl Iterator<Item = String>, port: u16, proto: IpProtocol) -> Vec<(IpAddr, u64)> {
+    const LISTEN: &str = "0A";
+    /// For UDP, this means bound and not connected.
+    const CLOSE: &str = "07";
+    match proto {
+        // The kernel lists listeners first. The connections after them take seconds to read on a busy server.
+        IpProtocol::Tcp => rows
+            .take_while(|row| row.split_whitespace().nth(3) == Some(LISTEN))
+            .filter_map(|row| socket(&row, port, LISTEN))
+            .collect(),
+        IpProtocol::Udp => rows.filter_map(|row| socket(&row, port, CLOSE)).collect(),
+    }
 }
 
 /// Parses `sl local_address rem_address st tx:rx tr:when retrnsmt uid timeout inode …`. Addresses are hexadecimal.
@@ -90,6 +105,17 @@ fn inode(descriptor: &Path) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tcp_table_is_read_only_up_to_its_connections() {
+        let row = |(state, inode)| format!("0: 0100007F:216A 00000000:0000 {state} 0:0 0:0 0 1000 0 {inode}");
+        let inodes = |sockets: Vec<(IpAddr, u64)>| sockets.into_iter().map(|(_, inode)| inode).collect::<Vec<_>>();
+        let mut rows = [("0A", 1), ("0A", 2), ("01", 3), ("06", 4), ("01", 5)].map(row).into_iter();
+        assert_eq!(inodes(bound_sockets(&mut rows, 0x216A, IpProtocol::Tcp)), [1, 2]);
+        assert_eq!(rows.len(), 2);
+        let rows = [("07", 1), ("01", 2), ("07", 3)].map(row).into_iter();
+        assert_eq!(inodes(bound_sockets(rows, 0x216A, IpProtocol::Udp)), [1, 3]);
+    }
 
     #[test]
     fn parses_proc_net_line() {
