@@ -16,8 +16,9 @@ steadyState:
     - {probe: metric, metric: weft_record_open_segments, tolerance: 1}
     - {probe: metric, metric: weft_record_stopped_paths, tolerance: 0}
 method:
-  - {action: disk-fill, selector: {role: owner-of(cam)}, at: 1500ms..2s, duration: 4s}
-  - {action: check, at: 2s, duration: 4s, probes: [{probe: metric, metric: weft_record_stopped_paths, tolerance: 1}]}
+  # Longer than one attempt to resume. Playback bridges the hole of 3 s that a shorter fault can leave.
+  - {action: disk-fill, selector: {role: owner-of(cam)}, at: 1500ms..2s, duration: 6s}
+  - {action: check, at: 2s, duration: 8s, probes: [{probe: metric, metric: weft_record_stopped_paths, tolerance: 1}]}
 verdict:
   expect: pass
   probes:
@@ -26,8 +27,8 @@ verdict:
     # A leader that cannot write its log steps down, as in disk-full.
     - {probe: leader-changes, tolerance: 0}
     - {probe: claim-gap, tolerance: [0, 2000]}
-    # 4 s of fault, up to 1 s to fill the disk, a part of 1 s, 2 s until the next attempt, and 1 s until a keyframe.
-    - {probe: recorded-gap-max, tolerance: [3000, 9000]}
+    # 6 s of fault, up to 1 s to fill the disk, a part of 1 s, 2 s until the next attempt, and 1 s until a keyframe.
+    - {probe: recorded-gap-max, tolerance: [4000, 11000]}
     - {probe: recorded-clips, tolerance: 2}
     - {probe: recorded-frames-duplicated, tolerance: 0}
     - {probe: recorded-frames-corrupt, tolerance: 0}
