@@ -135,7 +135,8 @@ struct State {
     map: Vec<TrackId>,
     remembered: VecDeque<SequenceRecord>,
     recent: VecDeque<(Position, Weak<PackedUnit>)>,
-    warm: VecDeque<Arc<PackedUnit>>,
+    /// The newest units, in log order.
+    warm: VecDeque<(Position, Arc<PackedUnit>)>,
     warm_bytes: usize,
     warm_bytes_max: usize,
 }
@@ -201,22 +202,19 @@ impl RtpEgress {
             state.follow(entry);
         }
         let rtp_stream = state.rtp_stream_for(entry);
-        let sequence = match state.known(entry.position) {
+        let next_sequence = state.rtp_streams[usize::from(rtp_stream.0)].next_sequence;
+        let (first_sequence, is_newest) = match state.known(entry.position) {
             CacheLookup::Packed(packed) => return packed,
-            CacheLookup::Numbered(sequence) => Some(sequence),
-            CacheLookup::Next => None,
+            CacheLookup::Numbered(sequence) => (sequence, false),
+            CacheLookup::Next => (next_sequence, true),
             // This unit was skipped when the numbers were assigned, so its reader renumbers the packets.
-            CacheLookup::Never => {
-                let sequence = state.rtp_streams[usize::from(rtp_stream.0)].next_sequence;
-                return Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, sequence));
-            }
+            CacheLookup::Never => (next_sequence, false),
         };
-        let first = sequence.unwrap_or(state.rtp_streams[usize::from(rtp_stream.0)].next_sequence);
-        let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first));
-        // Do not cache a repacketized unit: it is old and would evict units that many readers need now.
-        if sequence.is_none() {
+        let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first_sequence));
+        if is_newest {
             state.remember(entry.position, &packed);
         }
+        state.keep_warm(entry.position, &packed);
         packed
     }
 }
@@ -276,6 +274,9 @@ impl State {
         if let Some(packed) = recent.and_then(|(_, packed)| packed.upgrade()) {
             return CacheLookup::Packed(packed);
         }
+        if let Ok(at) = self.warm.binary_search_by_key(&position, |(known, _)| *known) {
+            return CacheLookup::Packed(self.warm[at].1.clone());
+        }
         match self.remembered.binary_search_by(|known| known.position.cmp(&position)) {
             Ok(at) => CacheLookup::Numbered(self.remembered[at].first_sequence),
             Err(_) => CacheLookup::Never,
@@ -312,18 +313,20 @@ impl State {
         if self.remembered.len() > REMEMBERED_MAX {
             self.remembered.pop_front();
         }
-        self.keep_warm(packed);
         self.recent.push_back((position, Arc::downgrade(packed)));
         if self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
         }
     }
 
-    fn keep_warm(&mut self, packed: &Arc<PackedUnit>) {
+    /// Units come out of order when audio overtakes video that waits for bandwidth, and that video must be available for
+    /// retransmission too. Evicting in log order keeps old units from displacing those that many readers need now.
+    fn keep_warm(&mut self, position: Position, packed: &Arc<PackedUnit>) {
         self.warm_bytes += packed.framed.len();
-        self.warm.push_back(packed.clone());
+        let at = self.warm.iter().rposition(|(known, _)| *known < position).map_or(0, |before| before + 1);
+        self.warm.insert(at, (position, packed.clone()));
         while self.warm_bytes > self.warm_bytes_max && self.warm.len() > 1 {
-            if let Some(cold) = self.warm.pop_front() {
+            if let Some((_, cold)) = self.warm.pop_front() {
                 self.warm_bytes -= cold.framed.len();
             }
         }

@@ -6,7 +6,7 @@ use weft_cluster::Subscription;
 use weft_cluster::stream::{Delivery, Join, Start, Times};
 use weft_proto::media::{Payload, Tracks};
 
-use super::rtp::{RtpEgress, RtpEgresses, WARM_BYTES};
+use super::rtp::{HISTORY_BYTES, RtpEgress, RtpEgresses, WARM_BYTES};
 use super::ts::{TsEgresses, TsReader};
 use crate::serve::session::testing::{SDP, TestNode, cam, frame, session_info, tracks};
 
@@ -60,6 +60,26 @@ async fn repacked_unit_keeps_sequence_numbers() {
     let before = pack_all();
     assert!(first.upgrade().is_none(), "unused packets are freed");
     assert_eq!(pack_all(), before);
+}
+
+/// Readers keep only weak references for retransmission.
+#[actix::test]
+async fn history_has_overtaken_units_and_serves_late_readers() {
+    let (subscription, all) = delivered(&[160; 200]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, HISTORY_BYTES);
+    let send = |delivery: &Delivery| Arc::downgrade(&egress.pack(&delivery.entry));
+    send(&all[100]);
+    let sent: Vec<_> = all.iter().map(send).collect();
+    assert!(sent.iter().all(|packed| packed.upgrade().is_some()));
+    assert!(all.iter().map(send).zip(&sent).all(|(late, first)| late.ptr_eq(first)));
+}
+
+#[actix::test]
+async fn old_units_do_not_displace_new_ones() {
+    let (subscription, all) = delivered(&[1_000; 10]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, 3_500);
+    let sent = [7, 9, 0, 8, 1].map(|index| Arc::downgrade(&egress.pack(&all[index].entry)));
+    assert_eq!(sent.map(|packed| packed.upgrade().is_some()), [true, true, false, true, false]);
 }
 
 fn mux_all<'a>(reader: &mut TsReader, deliveries: impl IntoIterator<Item = &'a Delivery>) -> Vec<bytes::Bytes> {
