@@ -68,9 +68,10 @@ fn count(server: &Server, state: &str, counter: &str) -> u64 {
 fn camera_video_survives_packet_loss() {
     let _limit = Deadline::seconds(150);
     let server = start_server();
-    let _publisher = ffmpeg::publish_rtmp(&server, PATH, 25);
-    server.wait_ready(PATH);
+    // A browser that starts late would get most of the long group at once, and rightly skip a part of it.
     let reader = reader(&server);
+    reader.wait_for("the page to open", 60, |_| true);
+    let _publisher = ffmpeg::publish_rtmp(&server, PATH, 25);
     wait_frames(&reader, 25.0, 60);
     inject(&server, json!({"loss": 0.05, "durationSeconds": 120}));
     let state = wait_frames(&reader, 150.0, 60);
