@@ -108,7 +108,9 @@ fn listeners_change_host_on_same_port() {
             if elsewhere { drop(TcpStream::connect(other).expect("the other address")) } else { wait_closed(other) }
         }
         frames.try_iter().for_each(drop);
-        assert_eq!(frames.iter().take(50).count(), 50, "the reader stopped after reload {times}");
+        for _ in 0..50 {
+            wait::until(format!("a video frame after reload {times}"), 5, || frames.try_recv().ok());
+        }
         // New sessions, including UDP ones, use the new sockets.
         let path = format!("cam-{times}");
         let _publisher = ffmpeg::publish_rtsp(&server, &path, 1, "udp");
