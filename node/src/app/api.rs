@@ -16,13 +16,14 @@ use weft_proto::time::WallClock;
 
 use super::drain::Drain;
 use super::moves::SourceMoves;
-use super::policy::ConfigPolicy;
 use crate::admin::api::{
     ApiFuture, ApiSource, CodecProps, ConversionInfo, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef,
     Readiness, RelayRef, StandbyRef, Timestamp, TrackInfo,
 };
 use crate::config::PathSource;
 use crate::config::audio::AudioTarget;
+use crate::config::policy::ConfigPolicy;
+use crate::media::convert::source_track;
 use crate::serve::forward::{ForwardRegistry, ForwardView};
 use crate::serve::http::HealthProbes;
 use crate::serve::pull::SourceRegistry;
@@ -101,7 +102,7 @@ impl NodeApi {
         let info = |target: AudioTarget| {
             let status = self.services.conversions.status_of(&stream, target)?;
             Some(ConversionInfo {
-                from: target.source(&stream.tracks()?)?.1.codec.label(),
+                from: source_track(target, &stream.tracks()?)?.1.codec.label(),
                 to: target.label(),
                 node: self.fabric.node().to_owned(),
                 converting: status.is_running,

@@ -37,7 +37,8 @@ const WEBHOOKS: CollectionKind = CollectionKind::by_id("webhooks", "webhook").wi
 
 /// Starts the hooks on a thread of their own.
 pub(super) fn start(config: Arc<ArcSwap<Config>>, fabric: &Fabric, cluster: &Cluster) -> Arc<Hooks> {
-    let hooks = Hooks::new(config, fabric.node(), actix_rt::Arbiter::new().handle(), Some(Box::new(cluster.clone())));
+    let peers = Box::new(ClusterPeers(cluster.clone()));
+    let hooks = Hooks::new(config, fabric.node(), actix_rt::Arbiter::new().handle(), Some(peers));
     hooks.follow(fabric);
     hooks
 }
@@ -67,18 +68,21 @@ pub(super) fn answer(hooks: &Hooks, request: &ReaderQueryRequest) -> Option<Vec<
     serde_json::to_vec(&hooks.local_query(&request.path()?)).ok()
 }
 
+/// Lets hooks query the other nodes.
+struct ClusterPeers(Cluster);
+
 #[async_trait]
-impl HookPeers for Cluster {
+impl HookPeers for ClusterPeers {
     async fn reader_query(&self, path: &PathName) -> Option<String> {
         let question = serde_json::to_vec(&ReaderQueryRequest { reader_query_of: path.to_string() }).ok()?;
-        let responses = self.query_client().query_all(&question, QUERY_TIMEOUT).await;
+        let responses = self.0.query_client().query_all(&question, QUERY_TIMEOUT).await;
         let mut queries = responses.parts.iter().filter_map(|part| serde_json::from_slice::<String>(&part.answer).ok());
         queries.find(|query| !query.is_empty())
     }
 
     fn is_first_node(&self) -> bool {
-        let state = self.state().read();
+        let state = self.0.state().read();
         state.members().iter().filter(|(id, member)| member.is_serving() && !state.is_edge(*id)).map(|(id, _)| id).min()
-            == Some(self.id())
+            == Some(self.0.id())
     }
 }

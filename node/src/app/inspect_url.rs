@@ -9,9 +9,9 @@ use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
 use weft_cluster::{Clock, Fabric, FabricConfig};
 use weft_proto::id::{Epoch, PathName};
 
-use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
 use crate::auth::AuthManager;
+use crate::config::policy::ConfigPolicy;
 use crate::config::{Config, PathSource};
 use crate::hooks::Hooks;
 use crate::media::convert::Conversions;

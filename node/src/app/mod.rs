@@ -16,7 +16,6 @@ mod load;
 mod moves;
 mod offers;
 mod peer_queries;
-pub(crate) mod policy;
 mod preflight;
 mod reload;
 mod reload_guard;
@@ -42,7 +41,6 @@ pub(crate) use self::cluster::secret;
 pub(crate) use self::control::API_ADDRESS_FILE;
 pub use self::inspect_url::inspect_source;
 pub use self::preflight::{doubtful, missing};
-pub use self::servers::register_protocols;
 pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
@@ -52,6 +50,7 @@ use crate::auth::AuthManager;
 use crate::base::exit::Exit;
 use crate::base::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
 use crate::base::sys::{machine, service, signal};
+use crate::config::policy::ConfigPolicy;
 use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
 use crate::hooks::Hooks;
 use crate::io::telemetry::logs::LogLevels;
@@ -118,7 +117,7 @@ struct Node {
     delayed_reload: Option<reload::DelayedReload>,
     levels: LogLevels,
     fabric: Fabric,
-    policy: Arc<policy::ConfigPolicy>,
+    policy: Arc<ConfigPolicy>,
     auth: Arc<AuthManager>,
     pool: WorkerPool,
     /// One for each of [`servers::PROTOCOLS`].

@@ -7,9 +7,9 @@ use weft_cluster::membership::{Cluster, RouteScope, ViewerRoute};
 use weft_proto::id::PathName;
 
 use super::moves::{Rebalancer, SourceMoves};
-use super::policy::ConfigPolicy;
 use super::sites;
 use crate::admin::api::{BalanceSource, ClusterError, ClusterFuture, LoadView, RebalanceView, RouteView};
+use crate::config::policy::ConfigPolicy;
 use crate::config::section::viewer_urls;
 use crate::serve::http::authority;
 

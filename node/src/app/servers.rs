@@ -1,10 +1,9 @@
 //! The only place that imports the protocols. A new protocol needs a line here; port flags and metric groups name
 //! the protocols separately.
 
-use crate::config::section;
 use crate::serve::server::Protocol;
 
-/// The protocols, in the order in which the documentation lists their keys.
+/// A server for each section of [`crate::config::protocols`].
 pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<crate::protocols::rtsp::RtspServer>(),
     Protocol::of::<crate::protocols::rtmp::RtmpServer>(),
@@ -15,7 +14,14 @@ pub(super) static PROTOCOLS: &[Protocol] = &[
     Protocol::of::<crate::protocols::socket_source::RtpSource>(),
 ];
 
-/// Registers the protocols' configuration keys. Must be called before a configuration is loaded.
-pub fn register_protocols() {
-    section::register(PROTOCOLS.iter().map(|protocol| protocol.section));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_section_has_a_server() {
+        let served: Vec<&str> = PROTOCOLS.iter().map(|protocol| protocol.section.title).collect();
+        let declared: Vec<&str> = crate::config::protocols::sections().map(|section| section.title).collect();
+        assert_eq!(served, declared);
+    }
 }

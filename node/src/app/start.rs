@@ -13,7 +13,6 @@ use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
-use super::policy::ConfigPolicy;
 use super::servers::PROTOCOLS;
 use super::{
     Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, load, moves, offers, peer_queries,
@@ -23,6 +22,7 @@ use crate::admin::acme::AcmeService;
 use crate::admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
 use crate::auth::AuthManager;
 use crate::base::sys::machine;
+use crate::config::policy::ConfigPolicy;
 use crate::config::{Config, LoadSource, LoadedConfig, Mode};
 use crate::hooks::HookAuthenticator;
 use crate::io::telemetry::logs::LogLevels;

@@ -48,7 +48,6 @@ pub fn run<T>(arguments: T, serve: impl FnOnce(LoadedConfig, LoadSource) -> Exit
 where
     T: IntoIterator<Item: Into<OsString> + Clone>,
 {
-    crate::app::register_protocols();
     let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
     if let Some(message) = arguments.get(1).and_then(|first| args::no_command(first)) {
         complain(&message);

@@ -1,6 +1,16 @@
-//! The keys that control audio conversion.
+//! The keys that control audio conversion, and the codecs that they name.
+
+use bytes::Bytes;
+use weft_proto::media::{AacConfig, Codec, OpusConfig, Track};
+use weft_proto::time::ClockRate;
 
 use super::key_set::KeySet;
+
+/// Converted audio is always stereo at this rate, so readers need not reconnect when the original's format changes.
+pub const OUTPUT_RATE: ClockRate = ClockRate::new(48_000).unwrap();
+
+/// The AudioSpecificConfig of AAC-LC in that format.
+const AAC_CONFIG: &[u8] = &[0x11, 0x90];
 
 /// A codec that audio can be converted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,6 +42,28 @@ pub struct AudioConfig {
     pub reader: AudioChoice,
     /// `recordAudio`.
     pub record: AudioChoice,
+}
+
+impl AudioTarget {
+    /// All targets, in order of preference.
+    pub const ALL: [Self; 2] = [Self::Aac, Self::Opus];
+
+    /// The converted track.
+    pub const fn track(self) -> Track {
+        let codec = match self {
+            Self::Aac => {
+                let asc = Bytes::from_static(AAC_CONFIG);
+                Codec::Aac(AacConfig { asc, sample_rate: OUTPUT_RATE.hertz(), channels: 2 })
+            }
+            Self::Opus => Codec::Opus(OpusConfig { channels: 2 }),
+        };
+        Track { codec, clock_rate: OUTPUT_RATE }
+    }
+
+    /// The codec's name in the API and in metrics.
+    pub fn label(self) -> &'static str {
+        self.track().codec.label()
+    }
 }
 
 impl AudioChoice {

@@ -21,9 +21,10 @@ use super::model::{
     PathSource, StreamConfig,
 };
 use super::paths::Paths;
+use super::protocols::sections;
 use super::record::RecordConfig;
 use super::redirect::RedirectTarget;
-use super::section::{SourceKind, sections};
+use super::section::SourceKind;
 use super::shared::KeyValues;
 use super::sources::{self, OnDemandConfig, SourceConfig};
 use super::stored_keys::StoredKeys;

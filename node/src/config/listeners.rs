@@ -6,8 +6,9 @@ use super::error::{Origin, Problem};
 use super::key_set::KeySet;
 use super::layers::Layers;
 use super::model::{Config, Mode};
+use super::protocols::sections;
 use super::rules::origin;
-use super::section::{Declaration, sections};
+use super::section::Declaration;
 use super::value::Address;
 
 /// A socket that a node opens.

@@ -5,8 +5,8 @@
 //! between keys. [`Config::load`] runs all these steps.
 //!
 //! A [`Document`] holds the settings that a cluster shares. [`EffectiveConfig`] combines it with the node's local
-//! settings, and a [`Draft`] turns [`Edit`]s into the next document. This module does not implement any key: each protocol
-//! declares its keys and rules in a [`section`].
+//! settings, and a [`Draft`] turns [`Edit`]s into the next document. This module does not implement any key. Each
+//! protocol's keys and rules are a [`section`] in [`protocols`].
 
 pub mod acme;
 pub mod audio;
@@ -46,7 +46,9 @@ pub mod network;
 mod paths;
 mod pattern;
 pub mod pem;
+pub mod policy;
 pub mod protected;
+pub mod protocols;
 mod rebuild;
 pub mod record;
 pub mod redirect;
@@ -58,6 +60,8 @@ mod shared;
 mod source_url;
 mod sources;
 mod stored_keys;
+#[cfg(test)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod tree;

@@ -11,7 +11,8 @@ use super::layers::{DeferredProblem, Layers, Setting, Values};
 use super::listeners;
 use super::model::{Config, Mode, PathConfig, PathSource};
 use super::paths::is_catch_all;
-use super::section::{TrustedProxies, Violation, sections};
+use super::protocols::sections;
+use super::section::{TrustedProxies, Violation};
 use super::sources::{self, SourceConfig};
 use super::value::{Address, Value};
 

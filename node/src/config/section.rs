@@ -4,7 +4,6 @@
 //! file watching all iterate over these declarations, so none of them can miss a server.
 
 use std::path::PathBuf;
-use std::sync::OnceLock;
 
 use weft_proto::media::marks::Cadence;
 
@@ -12,6 +11,7 @@ use super::key_set::KeySet;
 use super::keys::Key;
 use super::listeners::Listener;
 use super::network::IpRange;
+use super::protocols::sections;
 
 /// A protocol's part of the configuration.
 #[derive(Debug)]
@@ -158,20 +158,7 @@ pub const fn no_rules(_: &KeySet) -> Vec<Violation> {
     Vec::new()
 }
 
-static SECTIONS: OnceLock<Vec<&'static ProtocolSection>> = OnceLock::new();
-
-/// Adds the protocols' sections to the table of keys. Call it before loading anything; later calls are ignored.
-pub fn register(sections: impl Iterator<Item = &'static ProtocolSection>) {
-    SECTIONS.get_or_init(|| sections.collect());
-}
-
 /// The kinds of URL of all protocols.
 pub fn viewer_urls() -> impl Iterator<Item = &'static ViewerUrl> {
     sections().flat_map(|section| section.viewer_urls)
-}
-
-pub(super) fn sections() -> impl Iterator<Item = &'static ProtocolSection> {
-    #[cfg(test)]
-    super::tests::register_protocols();
-    SECTIONS.get().expect("protocols are registered before a configuration is loaded").iter().copied()
 }

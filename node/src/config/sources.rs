@@ -6,7 +6,8 @@ use url::Url;
 
 use super::key_set::KeySet;
 use super::keys::Key;
-use super::section::{SourceKind, sections};
+use super::protocols::sections;
+use super::section::SourceKind;
 use super::source_url;
 
 /// The URL and settings of a path's source.

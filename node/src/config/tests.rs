@@ -343,7 +343,7 @@ authInternalUsers: [{user: joe, pass: x}]
     let loaded = case.load();
     let config = &loaded.config;
     let servers: Vec<_> =
-        config.protocol_keys.records("webrtcICEServers2").iter().map(crate::protocols::webrtc::IceServer::of).collect();
+        config.protocol_keys.records("webrtcICEServers2").iter().map(protocols::webrtc::IceServer::of).collect();
     let servers: Vec<_> = servers.iter().map(|one| (&*one.url, &*one.username, one.client_only)).collect();
     assert_eq!(
         servers,
@@ -446,11 +446,6 @@ fn every_served_address_is_a_declared_listener() {
 
 fn transports(keys: &KeySet) -> Vec<&'static str> {
     ["udp", "multicast", "tcp"].into_iter().filter(|transport| keys.lists("rtspTransports", transport)).collect()
-}
-
-/// Registers the protocols, because unit tests have no `main` to do it.
-pub(super) fn register_protocols() {
-    crate::app::register_protocols();
 }
 
 #[test]

@@ -5,7 +5,8 @@ use std::net::TcpListener;
 use super::*;
 use crate::base::limits::{COMMANDS_WAITING_MAX, CONNECTION_COMMANDS_MAX, WEBHOOK_QUEUE_MAX};
 use crate::config::LoadSource;
-use crate::serve::session::testing::{TestNode, cam};
+use crate::media::testing::cam;
+use crate::serve::session::testing::TestNode;
 
 /// A node whose webhook never answers.
 fn with_silent_webhook() -> (Arc<Hooks>, TcpListener) {

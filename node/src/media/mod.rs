@@ -7,3 +7,5 @@ pub mod ingress;
 pub mod inspect;
 pub mod snapshot;
 pub mod srtp;
+#[cfg(test)]
+pub mod testing;

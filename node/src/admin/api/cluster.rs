@@ -76,7 +76,7 @@ pub trait ClusterSource: Send + Sync {
     /// Rotates the cluster's keys and returns the number of nodes.
     fn rekey(&self) -> ClusterFuture<'_, usize>;
 
-    /// Exports the replicated state for [`weft cluster restore`](crate::cli), without keys and join tokens.
+    /// Exports the replicated state for `weft cluster restore`, without keys and join tokens.
     fn backup(&self) -> ClusterFuture<'_, Vec<u8>>;
 }
 

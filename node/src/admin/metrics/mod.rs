@@ -28,6 +28,7 @@ use self::filter::ScrapeFilter;
 use self::page::MetricsPage;
 pub use self::request::ScrapeHandler;
 use crate::auth::AuthManager;
+use crate::config::policy::ConfigPolicy;
 use crate::serve::pull::SourceRegistry;
 use crate::serve::server::{RunningServer, ThreadedServer};
 use crate::serve::session::Services;
@@ -40,6 +41,12 @@ pub type MetricsServer = ThreadedServer<ScrapeHandler>;
 pub trait ConfiguredPaths: Send + Sync {
     /// Their names.
     fn names(&self) -> Arc<[PathName]>;
+}
+
+impl ConfiguredPaths for ConfigPolicy {
+    fn names(&self) -> Arc<[PathName]> {
+        self.named()
+    }
 }
 
 /// The data sources of a scrape.

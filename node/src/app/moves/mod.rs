@@ -24,7 +24,7 @@ use weft_proto::id::PathName;
 pub(super) use self::drain_queue::DrainQueue;
 pub(super) use self::rebalancer::{RebalanceRequest, Rebalancer};
 use super::offers::SourceOffers;
-use super::policy::ConfigPolicy;
+use crate::config::policy::ConfigPolicy;
 use crate::serve::pull::SourceRegistry;
 
 /// The most sources with the same restrictions that a node lists for one plan, and the most in all.

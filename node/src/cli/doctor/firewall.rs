@@ -41,7 +41,6 @@ mod tests {
     use crate::config::LoadSource;
 
     fn rules_for(text: &str) -> Vec<String> {
-        crate::app::register_protocols();
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         let loaded = Config::load(&LoadSource::file(file.path())).unwrap();

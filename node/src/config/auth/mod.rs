@@ -1,4 +1,4 @@
-//! The authentication settings. [`crate::auth`] enforces them.
+//! The authentication settings. `weft_serve::auth` enforces them.
 
 mod permission;
 mod read;

@@ -5,13 +5,6 @@ use weft_proto::id::PathName;
 use super::*;
 use crate::config::{LoadedConfig, load};
 
-impl AuthConfig {
-    /// Loads the authentication settings from YAML.
-    pub(crate) fn from_yaml(text: &str) -> Self {
-        loaded(text).config.auth
-    }
-}
-
 fn loaded(text: &str) -> LoadedConfig {
     load::text("weft.yml", text).unwrap_or_else(|errors| panic!("{errors}"))
 }

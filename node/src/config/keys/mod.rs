@@ -13,7 +13,7 @@ mod servers;
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};
 
-use super::section::sections;
+use super::protocols::sections;
 use super::value::Value;
 
 pub use deprecated::{DeprecatedKey, Replacement};

@@ -1,5 +1,5 @@
-//! Keys of the API, metrics and playback servers, and of MediaMTX's servers that this version lacks. Protocol servers
-//! declare their own keys.
+//! Keys of the API, metrics and playback servers, and of MediaMTX's servers that this version lacks. The protocols'
+//! keys are in [`crate::config::protocols`].
 
 use std::convert::identity;
 

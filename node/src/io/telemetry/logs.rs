@@ -170,7 +170,7 @@ mod tests {
     use parking_lot::Mutex;
 
     fn config() -> LogConfig {
-        crate::serve::session::testing::config("cluster: {node: a}").log
+        crate::config::testing::config("cluster: {node: a}").log
     }
 
     fn logged(level: LogLevel, structured: bool, log: impl FnOnce()) -> Vec<String> {

@@ -119,7 +119,8 @@ mod tests {
     use weft_cluster::stream::{Join, Start, Times};
 
     use super::*;
-    use crate::serve::session::testing::{TestNode, cam, push_frame, session_info, tracks};
+    use crate::media::testing::{cam, push_frame, session_info, tracks};
+    use crate::serve::session::testing::TestNode;
 
     const INTERVAL: Duration = Duration::from_micros(INTERVAL_MICROS);
     const JOIN: Join = Join { from: Start::Everything, times: Times::True, pace: None };

@@ -1,65 +1,34 @@
 //! Decides whether a reader gets converted audio, and which tracks it then sees. Does no I/O.
 
-use bytes::Bytes;
-use weft_proto::media::{AacConfig, Codec, Kind, OpusConfig, Track, TrackId, Tracks};
-use weft_proto::time::ClockRate;
+use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 
 use super::codecs::is_decodable;
 use crate::config::audio::{AudioChoice, AudioTarget};
 
-/// Converted audio is always stereo at this rate, so readers need not reconnect when the original's format changes.
-pub const OUTPUT_RATE: ClockRate = ClockRate::new(48_000).unwrap();
-
-/// The AudioSpecificConfig of AAC-LC in that format.
-const AAC_CONFIG: &[u8] = &[0x11, 0x90];
-
-impl AudioTarget {
-    /// All targets, in order of preference.
-    pub const ALL: [Self; 2] = [Self::Aac, Self::Opus];
-
-    /// The converted track.
-    pub const fn track(self) -> Track {
-        let codec = match self {
-            Self::Aac => {
-                let asc = Bytes::from_static(AAC_CONFIG);
-                Codec::Aac(AacConfig { asc, sample_rate: OUTPUT_RATE.hertz(), channels: 2 })
-            }
-            Self::Opus => Codec::Opus(OpusConfig { channels: 2 }),
-        };
-        Track { codec, clock_rate: OUTPUT_RATE }
-    }
-
-    /// The codec's name in the API and in metrics.
-    pub fn label(self) -> &'static str {
-        self.track().codec.label()
-    }
-
-    /// The track that is converted: the first one that can be decoded, unless the stream has this codec already.
-    pub fn source(self, tracks: &Tracks) -> Option<(TrackId, &Track)> {
-        let is_target =
-            |track: &Track| matches!((self, &track.codec), (Self::Aac, Codec::Aac(_)) | (Self::Opus, Codec::Opus(_)));
-        let source = tracks.iter().find(|(_, track)| is_decodable(&track.codec));
-        source.filter(|_| !tracks.iter().any(|(_, track)| is_target(track)))
-    }
-
-    /// The tracks after conversion.
-    pub fn tracks(self, tracks: &Tracks) -> Tracks {
-        let Some((source, _)) = self.source(tracks) else { return tracks.clone() };
-        let converted = tracks.iter().map(|(id, track)| if id == source { self.track() } else { track.clone() });
-        Tracks::new(converted.collect()).unwrap_or_else(|_| tracks.clone())
-    }
+/// The track that is converted: the first one that can be decoded, unless the stream has the target's codec already.
+pub fn source_track(target: AudioTarget, tracks: &Tracks) -> Option<(TrackId, &Track)> {
+    let is_target = |track: &Track| {
+        matches!((target, &track.codec), (AudioTarget::Aac, Codec::Aac(_)) | (AudioTarget::Opus, Codec::Opus(_)))
+    };
+    let source = tracks.iter().find(|(_, track)| is_decodable(&track.codec));
+    source.filter(|_| !tracks.iter().any(|(_, track)| is_target(track)))
 }
 
-impl AudioChoice {
-    /// Returns the conversion for a reader, if it needs one. A codec that it does not accept counts as automatic.
-    pub fn target(self, tracks: &Tracks, accepts: impl Fn(&Track) -> bool) -> Option<AudioTarget> {
-        let is_possible = |target: &AudioTarget| target.source(tracks).is_some() && accepts(&target.track());
-        match self {
-            Self::Original => None,
-            Self::Codec(target) if is_possible(&target) => Some(target),
-            _ if tracks.iter().any(|(_, track)| track.kind() == Kind::Audio && accepts(track)) => None,
-            _ => AudioTarget::ALL.into_iter().find(is_possible),
-        }
+/// The tracks after conversion.
+pub fn converted_tracks(target: AudioTarget, tracks: &Tracks) -> Tracks {
+    let Some((source, _)) = source_track(target, tracks) else { return tracks.clone() };
+    let converted = tracks.iter().map(|(id, track)| if id == source { target.track() } else { track.clone() });
+    Tracks::new(converted.collect()).unwrap_or_else(|_| tracks.clone())
+}
+
+/// Returns the conversion for a reader, if it needs one. A codec that it does not accept counts as automatic.
+pub fn choose_target(choice: AudioChoice, tracks: &Tracks, accepts: impl Fn(&Track) -> bool) -> Option<AudioTarget> {
+    let is_possible = |target: &AudioTarget| source_track(*target, tracks).is_some() && accepts(&target.track());
+    match choice {
+        AudioChoice::Original => None,
+        AudioChoice::Codec(target) if is_possible(&target) => Some(target),
+        _ if tracks.iter().any(|(_, track)| track.kind() == Kind::Audio && accepts(track)) => None,
+        _ => AudioTarget::ALL.into_iter().find(is_possible),
     }
 }
 
@@ -80,7 +49,7 @@ impl TrackMapper {
     pub fn map(&mut self, tracks: &Tracks) -> (&Tracks, Option<TrackId>) {
         self.latest.take_if(|(known, ..)| !known.is_same_list(tracks));
         let (_, converted, id) = self.latest.get_or_insert_with(|| {
-            (tracks.clone(), self.target.tracks(tracks), self.target.source(tracks).map(|(id, _)| id))
+            (tracks.clone(), converted_tracks(self.target, tracks), source_track(self.target, tracks).map(|(id, _)| id))
         });
         (converted, *id)
     }
@@ -111,7 +80,8 @@ mod tests {
         ] {
             let tracks = Tracks::new(tracks).unwrap();
             let accepts = |track: &Track| accepted.contains(&track.codec.label());
-            assert_eq!(AudioChoice::named(choice).unwrap().target(&tracks, accepts), expected, "{choice} {tracks:?}");
+            let target = choose_target(AudioChoice::named(choice).unwrap(), &tracks, accepts);
+            assert_eq!(target, expected, "{choice} {tracks:?}");
         }
     }
 }

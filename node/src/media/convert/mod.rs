@@ -22,7 +22,7 @@ use weft_proto::id::{PathName, Position};
 use weft_proto::media::{Track, Tracks};
 use weft_proto::query::parameter;
 
-pub use self::choice::TrackMapper;
+pub use self::choice::{TrackMapper, choose_target, converted_tracks, source_track};
 use crate::config::Config;
 use crate::config::audio::{AudioChoice, AudioConfig, AudioTarget};
 
@@ -101,20 +101,21 @@ impl Conversions {
         choice: AudioChoice,
         accepts: impl Fn(&Track) -> bool,
     ) -> Subscription {
-        let Some(target) = choice.target(subscription.tracks(), accepts) else { return subscription };
+        let Some(target) = choose_target(choice, subscription.tracks(), accepts) else { return subscription };
         let Some(conversion) = self.start(subscription.stream(), target) else { return subscription };
         // A reader that came before the backlog would find no keyframe to start with.
         if conversion.reached.clone().wait_for(Option::is_some).await.is_err() {
             return subscription;
         }
         let reader = self.count_reader(subscription.stream().path(), target);
-        let tracks = target.tracks(subscription.tracks());
+        let tracks = converted_tracks(target, subscription.tracks());
         subscription.switched_to(conversion.output.clone(), tracks, (conversion, reader))
     }
 
     /// The tracks that [`Self::adapt`] would give a reader that accepts every codec.
     pub fn tracks(&self, path: &PathName, query: &str, tracks: &Tracks) -> Tracks {
-        self.choice(path, query).target(tracks, |_| true).map_or_else(|| tracks.clone(), |target| target.tracks(tracks))
+        let target = choose_target(self.choice(path, query), tracks, |_| true);
+        target.map_or_else(|| tracks.clone(), |target| converted_tracks(target, tracks))
     }
 
     /// Returns a stream's conversion, and starts it if necessary. `None` if there is no thread for it.

@@ -4,6 +4,6 @@ pub mod reader_start;
 pub mod rtp;
 pub mod rtp_reader;
 #[cfg(test)]
-pub mod tests;
+mod tests;
 pub mod ts;
 pub mod worker_cache;

@@ -3,40 +3,17 @@
 use std::sync::Arc;
 
 use weft_cluster::Subscription;
-use weft_cluster::stream::{Delivery, Join, Start, Times};
-use weft_proto::media::{Payload, Tracks};
+use weft_cluster::stream::Delivery;
+use weft_proto::media::Tracks;
 
 use super::rtp::{HISTORY_BYTES, RtpEgress, RtpEgresses, WARM_BYTES};
 use super::ts::{TsEgresses, TsReader};
-use crate::serve::session::testing::{SDP, TestNode, cam, frame, session_info, tracks};
-
-/// Publishes frames of the given sizes and returns a reader's deliveries.
-pub async fn delivered(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
-    delivered_on(tracks(), sizes).await
-}
+use crate::media::testing::{SDP, delivered, delivered_on};
 
 /// Like [`delivered`], with MPEG audio, because MPEG-TS cannot carry G.711.
 async fn delivered_for_ts(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
     let track = weft_proto::sdp::parse(SDP.replace("AVP 0", "AVP 14").as_bytes()).unwrap().media.remove(0).track;
     delivered_on(Tracks::new(vec![track]).unwrap(), sizes).await
-}
-
-async fn delivered_on(tracks: Tracks, sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
-    let node = TestNode::start("");
-    let mut publication = node.services.fabric.publish_source(cam(), session_info(), tracks).await.unwrap();
-    for (number, size) in (0..).zip(sizes) {
-        let mut unit = frame(number);
-        unit.payload = Payload::single(vec![number; *size].into());
-        publication.push(unit);
-    }
-    publication.flush().unwrap();
-    let join = Join { from: Start::Everything, times: Times::True, pace: None };
-    let mut subscription =
-        node.services.fabric.subscribe(cam(), session_info(), join, node.worker.gate()).await.unwrap();
-    let mut all = Vec::new();
-    while subscription.read(&mut all).more {}
-    assert_eq!(all.len(), sizes.len());
-    (subscription, all)
 }
 
 #[actix::test]

@@ -20,7 +20,7 @@ use weft_proto::id::PathName;
 
 use self::meter::StreamMeter;
 use crate::config::audio::AudioTarget;
-use crate::media::convert::Conversions;
+use crate::media::convert::{Conversions, source_track};
 
 /// Default inspection duration, in seconds.
 pub const SECONDS_DEFAULT: u64 = 5;
@@ -153,7 +153,7 @@ pub async fn watch(
     }
     let tracks = stream.tracks().filter(|_| converts);
     let conversions = AudioTarget::ALL.into_iter().filter_map(|target| {
-        let from = target.source(tracks.as_ref()?)?.1.codec.label().to_owned();
+        let from = source_track(target, tracks.as_ref()?)?.1.codec.label().to_owned();
         Some(ConversionReport { from, to: target.label().to_owned(), readers: 0 })
     });
     let report =

@@ -6,7 +6,7 @@ use weft_proto::time::ClockRate;
 
 use super::meter::TrackMeter;
 use super::*;
-use crate::serve::session::testing::{SDP, TestNode, cam, frame, session_info};
+use crate::media::testing::{SDP, TestFabric, cam, frame, session_info};
 
 /// Measures 160 frames at 25 fps: 1,000 bytes each, 11,000 for keyframes. `times` returns dts and pts in frame units.
 fn video(group: i64, times: impl Fn(i64) -> (i64, i64)) -> TrackReport {
@@ -63,8 +63,8 @@ fn each_fault_gets_one_finding() {
 #[test]
 fn counts_loss_and_clock_jumps() {
     actix_rt::System::new().block_on(async {
-        let node = TestNode::start("");
-        let mut publication = node.publish().await;
+        let node = TestFabric::start("");
+        let mut publication = crate::media::testing::publish(&node.fabric).await;
         let publish = async {
             for number in 0..20 {
                 sleep(Duration::from_millis(20)).await;
@@ -74,12 +74,8 @@ fn counts_loss_and_clock_jumps() {
                 publication.flush().unwrap();
             }
         };
-        let report = tokio::join!(
-            watch(&node.services.fabric, &node.services.conversions, cam(), Duration::from_secs(1)),
-            publish
-        )
-        .0
-        .unwrap();
+        let report =
+            tokio::join!(watch(&node.fabric, &node.conversions, cam(), Duration::from_secs(1)), publish).0.unwrap();
         assert_eq!((report.tracks[0].frames, report.lost_frames, report.clock_leaps), (20, 3, 1));
     });
 }
@@ -89,10 +85,10 @@ fn frames_before_keyframe_are_not_loss() {
     // The first 10 of 20 frames are in the backlog, so this covers both a stored and a live keyframe.
     for keyframe in [5, 15] {
         actix_rt::System::new().block_on(async {
-            let node = TestNode::start("");
+            let node = TestFabric::start("");
             let sound = weft_proto::sdp::parse(SDP.as_bytes()).unwrap().media.remove(0).track;
             let video = Track { codec: Codec::H264(H264Config::default()), ..sound };
-            let (fabric, tracks) = (&node.services.fabric, Tracks::new(vec![sound, video]).unwrap());
+            let (fabric, tracks) = (&node.fabric, Tracks::new(vec![sound, video]).unwrap());
             let mut publication = fabric.publish_source(cam(), session_info(), tracks).await.unwrap();
             let mut publish = async |numbers: std::ops::Range<u8>| {
                 for number in numbers {
@@ -110,10 +106,9 @@ fn frames_before_keyframe_are_not_loss() {
             // Let the first keyframe expire, so that the log starts with audio.
             sleep(Duration::from_secs(60)).await;
             publish(1..10).await;
-            let report =
-                tokio::join!(watch(fabric, &node.services.conversions, cam(), Duration::from_secs(1)), publish(10..20))
-                    .0
-                    .unwrap();
+            let report = tokio::join!(watch(fabric, &node.conversions, cam(), Duration::from_secs(1)), publish(10..20))
+                .0
+                .unwrap();
             assert_eq!([report.tracks[0].frames, report.tracks[1].frames], [19, 20 - u64::from(keyframe)]);
             assert_eq!(report.lost_frames, 0);
         });

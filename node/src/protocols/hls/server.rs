@@ -15,12 +15,13 @@ use tracing::debug;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 
-use super::config::{SECTION, Settings};
+use super::config::Settings;
 use super::playback::{self, ResponseBody};
 use super::segments::{AudioOffer, MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
 use super::{api, duplicates, request};
 use crate::config::Config;
+use crate::config::protocols::hls::SECTION;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::{Worker, WorkerPool};
 use crate::serve::http::{self, HttpHandler, HttpOptions};

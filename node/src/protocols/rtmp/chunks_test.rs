@@ -8,7 +8,7 @@ use weft_proto::rtmp::tag::TagFormat;
 use weft_proto::rtmp::{ChunkReader, OutboundMessage};
 
 use super::chunks::{CHUNK_BYTES, ChunkEgresses, chunked};
-use crate::media::egress::tests::delivered;
+use crate::media::testing::delivered;
 
 #[actix::test]
 async fn shared_message_has_per_reader_header() {

@@ -10,7 +10,6 @@ mod chunks;
 mod chunks_test;
 mod client;
 mod colors;
-mod config;
 mod forward;
 mod login;
 mod parse_errors;

@@ -9,12 +9,13 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 use weft_proto::time::Now;
 
+use super::api;
 use super::chunks::ChunkEgresses;
 use super::colors::ColorRegistry;
 use super::session::Session;
-use super::{api, config};
 use crate::auth::RecentMap;
 use crate::config::Config;
+use crate::config::protocols::rtmp::SECTION;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::Worker;
 use crate::serve::forward::ForwardClient;
@@ -38,7 +39,7 @@ pub struct RtmpServer {
 }
 
 impl ProtocolServer for RtmpServer {
-    const SECTION: &'static ProtocolSection = &config::SECTION;
+    const SECTION: &'static ProtocolSection = &SECTION;
 
     /// `rtmpAuthChallenge`.
     type Settings = bool;

@@ -8,9 +8,10 @@ use weft_proto::rtmp::{ChunkReader, ClientEvent, ClientMachine, MediaMessage, Ou
 
 use super::chunks::chunked;
 use super::session::Session;
+use crate::media::testing::FRAME_BYTES;
 use crate::serve::session::permit::Role;
-use crate::serve::session::stream_loop::tests::shared_cases;
-use crate::serve::session::testing::{FRAME_BYTES, TestClient, TestConnection, TestNode};
+use crate::serve::session::stream_loop::cases::shared_cases;
+use crate::serve::session::testing::{TestClient, TestConnection, TestNode};
 
 /// Size of C1, C2, S1 and S2 (RTMP 1.0 section 5.2).
 const HANDSHAKE_BYTES: usize = 1536;

@@ -9,12 +9,13 @@ use weft_proto::rtsp::Ports;
 use weft_proto::rtsp::machine::ServerCapabilities;
 
 use super::api::{self, Details};
-use super::config::{SECTION, Settings};
+use super::config::Settings;
 use super::multicast::MulticastGroups;
 use super::session::Session;
 use super::tunnel::HttpTunnels;
 use super::udp::{PortKind, RtspRouters};
 use crate::config::Config;
+use crate::config::protocols::rtsp::SECTION;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::Worker;
 use crate::io::worker::udp::UdpPort;

@@ -14,11 +14,12 @@ use weft_proto::rtsp::{MessageReader, Method, RtspMessage, StatusCode};
 use super::server::LocalServer;
 use super::session::Session;
 use crate::base::limits::HANDSHAKE_TIMEOUT;
+use crate::media::testing::{FRAME_BYTES, SDP, push_frame};
 use crate::serve::session::SessionEnd;
 use crate::serve::session::permit::Role;
-use crate::serve::session::stream_loop::tests::{assert_frames_are_published_before, shared_cases};
+use crate::serve::session::stream_loop::cases::{assert_frames_are_published_before, shared_cases};
 use crate::serve::session::stream_loop::{Accepted, StreamLoop};
-use crate::serve::session::testing::{FRAME_BYTES, SDP, TestClient, TestConnection, TestNode, push_frame};
+use crate::serve::session::testing::{TestClient, TestConnection, TestNode};
 
 struct RtspTestClient {
     connection: TestConnection,

@@ -13,8 +13,9 @@ use super::server::LocalServer;
 use super::session::Session;
 use crate::base::limits::{READ_AHEAD_BYTES_MAX, RTSP_TUNNEL_POSTS_MAX};
 use crate::media::srtp::counter::SrtpReceiver;
+use crate::media::testing::{FRAME_BYTES, SDP, cam, push_frame};
 use crate::serve::session::stream_loop::Accepted;
-use crate::serve::session::testing::{FRAME_BYTES, SDP, TestConnection, TestNode, cam, push_frame};
+use crate::serve::session::testing::{TestConnection, TestNode};
 
 struct Peer {
     connection: TestConnection,
@@ -96,7 +97,7 @@ impl Peer {
 #[actix::test]
 async fn http_tunnel_publishes_during_slow_claim() {
     let rig = start();
-    *rig.0.backend.claim_delay.lock() = Duration::from_secs(2);
+    *rig.0.ownership.claim_delay.lock() = Duration::from_secs(2);
     let mut get = Peer::open(&rig, &TunnelRequest::Get("c".into())).await;
     assert_eq!(get.http_status().await, 200);
     Peer::open(&rig, &TunnelRequest::Post("c".into())).await.send(encode_post(announce().as_bytes())).await;

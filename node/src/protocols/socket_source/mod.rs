@@ -15,10 +15,9 @@ use futures_util::future::LocalBoxFuture;
 
 use self::address::ListenAddress;
 use self::payload::{RtpInput, TsInput};
-use crate::config::keys::Kind::Text;
-use crate::config::keys::key;
-use crate::config::section::{Declaration, ProtocolSection, SourceKind, Violation, no_rules};
-use crate::config::{Config, KeySet};
+use crate::config::Config;
+use crate::config::protocols::socket_source::{MPEGTS, RTP};
+use crate::config::section::ProtocolSection;
 use crate::io::worker::Worker;
 use crate::serve::pull::{PullContext, SourceEnd};
 use crate::serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
@@ -35,34 +34,6 @@ pub type RtpSource = SocketSource<true>;
 pub struct SocketSource<const IS_RTP: bool> {
     services: Arc<Services>,
 }
-
-const MPEGTS: ProtocolSection = ProtocolSection {
-    title: "MPEG-TS sources",
-    keys: &[],
-    path_keys: &[],
-    declare: |_| Declaration::default(),
-    check: no_rules,
-    source: Some(SourceKind {
-        name: "mpegtsSource",
-        schemes: &["udp", "udp+mpegts", "unix+mpegts"],
-        has_cuts: false,
-        check: no_rules,
-    }),
-    forward_schemes: &[],
-    viewer_urls: &[],
-};
-
-const RTP: ProtocolSection = ProtocolSection {
-    title: "RTP sources",
-    path_keys: &[key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared().since("0.2.0")],
-    source: Some(SourceKind {
-        name: "rtpSource",
-        schemes: &["udp+rtp", "unix+rtp"],
-        has_cuts: false,
-        check: check_sdp,
-    }),
-    ..MPEGTS
-};
 
 impl<const IS_RTP: bool> ProtocolServer for SocketSource<IS_RTP> {
     const SECTION: &'static ProtocolSection = if IS_RTP { &RTP } else { &MPEGTS };
@@ -114,9 +85,4 @@ impl<const IS_RTP: bool> SocketSource<IS_RTP> {
             Err(receive::run(pull, pull.step("no socket", open).await?, TsInput::new(pull)).await)
         }
     }
-}
-
-fn check_sdp(keys: &KeySet) -> Vec<Violation> {
-    let problem = payload::described(keys).err();
-    problem.map(|message| Violation::warning(&["rtpSDP", "source"], message)).into_iter().collect()
 }

@@ -7,12 +7,11 @@ use weft_proto::media::{TrackId, Tracks};
 use weft_proto::rtp::header::{is_rtcp, payload_start};
 use weft_proto::rtp::split::PacketSplitter;
 use weft_proto::rtp::{HEADER_BYTES, Header};
-use weft_proto::sdp;
 use weft_proto::time::Now;
 use weft_proto::ts::PACKET_BYTES;
 
 use crate::base::limits::RTP_SOURCE_EARLY_BYTES_MAX;
-use crate::config::KeySet;
+use crate::config::protocols::socket_source::described;
 use crate::media::ingress::rtp::{REORDER_WAIT, RtpIngress, TrackSpec};
 use crate::media::ingress::ts::{TsIngress, TsIngressError};
 use crate::serve::pull::{PullContext, SourceEnd};
@@ -91,23 +90,11 @@ pub(super) struct RtpInput {
     has_media: bool,
 }
 
-/// Parses `rtpSDP`.
-pub(super) fn described(keys: &KeySet) -> Result<(Vec<TrackSpec>, Tracks), String> {
-    let invalid = |error: &dyn std::fmt::Display| format!("an RTP source needs its description in `rtpSDP`: {error}");
-    let media = sdp::parse(keys.text("rtpSDP").as_bytes()).map_err(|error| invalid(&error))?.media;
-    let specs: Vec<TrackSpec> = media.iter().map(TrackSpec::from).collect();
-    if (1..specs.len()).any(|at| specs[..at].iter().any(|other| other.payload_type == specs[at].payload_type)) {
-        return Err("the tracks in `rtpSDP` share one port, so each needs its own payload type".into());
-    }
-    let tracks = Tracks::new(media.into_iter().map(|media| media.track).collect()).map_err(|error| invalid(&error))?;
-    Ok((specs, tracks))
-}
-
 impl RtpInput {
     pub(super) fn new(pull: &PullContext, is_stream: bool) -> Result<Self, String> {
-        let (specs, tracks) = described(&pull.config.protocol_keys)?;
+        let (media, tracks) = described(&pull.config.protocol_keys)?;
         Ok(Self {
-            specs,
+            specs: media.iter().map(TrackSpec::from).collect(),
             unclaimed: Some(tracks),
             splitter: is_stream.then(PacketSplitter::default),
             early: (Vec::new(), 0),

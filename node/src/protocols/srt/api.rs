@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use weft_proto::srt::{PacketTally, SrtStats};
 use weft_proto::time::Now;
 
-use super::config::ADDRESS;
 use crate::base::clock::rfc3339;
+use crate::config::protocols::srt::ADDRESS;
 use crate::serve::session::permit::Role;
 use crate::serve::session::registry::{
     Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord, SessionTable,

@@ -1,70 +1,13 @@
-//! SRT configuration keys.
+//! The settings of an SRT connection.
 
 use std::time::Duration;
 
-use weft_proto::id::PathName;
-use weft_proto::srt::{LinkOptions, SrtDirection, SrtStreamId};
+use weft_proto::srt::{LinkOptions, SrtDirection};
 
-use crate::config::keys::Kind::{self, Bool, Records, Secret};
-use crate::config::keys::{DAY, Key, key};
-use crate::config::section::{Declaration, ProtocolSection, SourceKind, ViewerUrl, Violation, no_rules};
-use crate::config::value::Address;
-use crate::config::{KeySet, Listener};
-
-pub(super) static SECTION: ProtocolSection = ProtocolSection {
-    title: "SRT",
-    keys: KEYS,
-    path_keys: PATH_KEYS,
-    declare,
-    check,
-    source: Some(SourceKind { name: "srtSource", schemes: &["srt"], has_cuts: false, check: no_rules }),
-    forward_schemes: &["srt"],
-    viewer_urls: &[ViewerUrl { name: "srt", key: ADDRESS, scheme: "srt", target: "?streamid=read:{path}" }],
-};
-
-pub(super) const ADDRESS: &str = "srtAddress";
-pub(super) const PATH_PORTS: &str = "srtPathPorts";
-
-static KEYS: &[Key] = &[
-    key("srt", Bool, "yes", "The SRT server.").since("0.2.0"),
-    key(ADDRESS, Kind::Address, ":8890", "SRT over UDP. If the default port is taken, the node runs without it.")
-        .since("0.2.0"),
-    key(
-        PATH_PORTS,
-        Records(&["address", "path", "action", "query"]),
-        "[]",
-        "Ports that each serve one path, for devices that send no stream id. `action` is `publish` (default) or `read`.",
-    )
-    .since("0.2.0"),
-];
-
-static PATH_KEYS: &[Key] = &[
-    key("srtPublishPassphrase", Secret, "", "Passphrase for SRT publishers; 10 to 79 characters.")
-        .shared()
-        .since("0.2.0"),
-    key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared().since("0.2.0"),
-    key("srtLatency", Kind::Duration(0, 65_535), "120ms", "Minimum time for repairing loss. A peer may ask for more.")
-        .shared()
-        .since("0.2.0"),
-    key("srtIdleTimeout", Kind::Duration(0, DAY), "0s", "How long an SRT peer may be silent; 0 uses `readTimeout`.")
-        .shared()
-        .since("0.2.0"),
-];
+use crate::config::KeySet;
 
 /// The shortest idle timeout. Peers send a keep-alive once a second.
 const IDLE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
-
-/// An entry of `srtPathPorts`.
-pub(super) struct PathPort {
-    pub(super) address: Address,
-    /// Takes the place of the caller's stream id.
-    pub(super) stream_id: SrtStreamId,
-}
-
-/// The valid entries of `srtPathPorts`.
-pub(super) fn path_ports(keys: &KeySet) -> Vec<PathPort> {
-    keys.records(PATH_PORTS).iter().filter_map(|record| PathPort::of(record).ok()).collect()
-}
 
 /// The settings of a connection on a path with these keys.
 pub(super) fn link_options(keys: &KeySet, direction: SrtDirection, datagram_bytes_max: usize) -> LinkOptions {
@@ -79,47 +22,4 @@ pub(super) fn link_options(keys: &KeySet, direction: SrtDirection, datagram_byte
 
 pub(super) fn idle_timeout(keys: &KeySet, read_timeout: Duration) -> Duration {
     Some(keys.duration("srtIdleTimeout")).filter(|own| !own.is_zero()).unwrap_or(read_timeout).max(IDLE_TIMEOUT_MIN)
-}
-
-impl PathPort {
-    /// The error says what the entry needs.
-    fn of(record: &serde_json::Value) -> Result<Self, &'static str> {
-        let text = |field: &str| match &record[field] {
-            serde_json::Value::Null => String::new(),
-            value => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
-        };
-        let address = Address::parse(&text("address")).filter(|address| address.port != 0);
-        let address = address.ok_or("an `address` like `:9000`")?;
-        let path = PathName::new(&text("path")).map_err(|_| "a valid `path`")?.to_string();
-        let is_publisher = match text("action").as_str() {
-            "" | "publish" => true,
-            "read" => false,
-            _ => return Err("an `action` of `publish` or `read`"),
-        };
-        Ok(Self { address, stream_id: SrtStreamId { is_publisher, path, query: text("query"), credentials: None } })
-    }
-}
-
-fn declare(keys: &KeySet) -> Declaration {
-    let Some(main) = Listener::udp(keys, ADDRESS, "SRT") else { return Declaration::default() };
-    let own = |port: PathPort| Listener { key: PATH_PORTS, address: port.address, ..main.clone() };
-    let mut listeners: Vec<_> = path_ports(keys).into_iter().map(own).collect();
-    listeners.insert(0, main.optional_by_default(keys));
-    Declaration { listeners, ..Declaration::default() }
-}
-
-fn check(keys: &KeySet) -> Vec<Violation> {
-    let mut ports = Vec::new();
-    let mistake = |record| match PathPort::of(record) {
-        Err(need) => Some(format!("each entry of `{PATH_PORTS}` needs {need}")),
-        Ok(PathPort { address, .. }) if ports.contains(&address.port) => {
-            Some(format!("`{PATH_PORTS}` lists port {} twice", address.port))
-        }
-        Ok(PathPort { address, .. }) => {
-            ports.push(address.port);
-            None
-        }
-    };
-    let records = keys.records(PATH_PORTS);
-    records.iter().filter_map(mistake).map(|message| Violation::error(&[PATH_PORTS], message)).collect()
 }

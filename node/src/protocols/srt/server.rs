@@ -12,10 +12,10 @@ use weft_proto::srt::{IncomingCall, ListenerInput, Rejection, SrtStreamId, SrtUr
 
 use super::api::{self, LinkDetails};
 use super::calls::{CallLookup, CallTable, CookieSecret};
-use super::config::{self, ADDRESS, PATH_PORTS};
 use super::outlet::Outlet;
 use super::session::Session;
 use crate::config::Config;
+use crate::config::protocols::srt::{ADDRESS, PATH_PORTS, SECTION, path_ports};
 use crate::config::section::ProtocolSection;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::io::worker::Worker;
@@ -44,12 +44,12 @@ pub struct SrtServer {
 type SrtPorts = HashMap<SocketAddr, Option<SrtStreamId>>;
 
 impl ProtocolServer for SrtServer {
-    const SECTION: &'static ProtocolSection = &config::SECTION;
+    const SECTION: &'static ProtocolSection = &SECTION;
 
     type Settings = SrtPorts;
 
     fn prepare(config: &Config, sockets: &Sockets) -> Result<SrtPorts, ServerError> {
-        let path_ports = config::path_ports(&config.protocol_keys).into_iter().filter_map(|port| {
+        let path_ports = path_ports(&config.protocol_keys).into_iter().filter_map(|port| {
             let address = sockets.local_addrs(PATH_PORTS).find(|bound| bound.port() == port.address.port)?;
             Some((address, Some(port.stream_id)))
         });

@@ -15,7 +15,7 @@ use tracing::warn;
 use weft_proto::webrtc::answer::{Candidate, CandidateKind};
 use weft_proto::webrtc::server_url::{ServerKind, ServerTransport, ServerUrl};
 
-use super::config::IceServer;
+use crate::config::protocols::webrtc::IceServer;
 
 /// A server to query.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -45,6 +45,4 @@ const CNAME: &str = "weft";
 /// them.
 const TAKES_REORDERED: &str = "weft-takes-reordered";
 
-#[cfg(test)]
-pub(crate) use config::IceServer;
 pub use server::WebrtcServer;

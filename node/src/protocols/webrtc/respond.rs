@@ -12,8 +12,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use weft_cluster::{PublishError, SubscribeError};
 
-use super::config::IceServer;
 use crate::auth::AuthError;
+use crate::config::protocols::webrtc::IceServer;
 use crate::serve::http::{self, Body};
 use crate::serve::session::permit::Refusal;
 

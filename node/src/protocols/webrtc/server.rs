@@ -14,13 +14,14 @@ use weft_cluster::ownership::NodeId;
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 
-use super::config::{SECTION, Settings};
+use super::config::Settings;
 use super::dtls::DtlsCertificate;
 use super::ice_servers::{IceServers, stun, turn};
 use super::mux::Mux;
 use super::registry::Details;
 use super::{api, request, session_request, tcp};
 use crate::config::Config;
+use crate::config::protocols::webrtc::SECTION;
 use crate::config::section::ProtocolSection;
 use crate::io::worker::udp::UdpPort;
 use crate::io::worker::{Worker, WorkerPool};

@@ -146,7 +146,8 @@ impl<T> Drop for PreRoll<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::session::testing::{TestNode, cam};
+    use crate::media::testing::cam;
+    use crate::serve::session::testing::TestNode;
 
     const fn at(seconds: u64) -> Now {
         Now::from_micros(seconds * 1_000_000)

@@ -42,7 +42,7 @@ pub(super) async fn all_pages<F: Future<Output = Result<RecordingResponse, Archi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::session::testing::cam;
+    use crate::media::testing::cam;
 
     fn request() -> RecordingRequest {
         RecordingRequest::PagedSummaries((cam(), 0..10, None))

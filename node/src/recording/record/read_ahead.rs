@@ -206,7 +206,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
-    use crate::serve::session::testing::cam;
+    use crate::media::testing::cam;
 
     const ROUND_TRIP: Duration = Duration::from_millis(50);
 

@@ -15,7 +15,8 @@ use super::cleaner::{Cleaner, KeptSegments};
 use super::writer::{OpenFiles, SegmentWriter, WriteError};
 use super::{search, store};
 use crate::base::clock::from_unix_micros;
-use crate::serve::session::testing::{TestNode, cam};
+use crate::media::testing::cam;
+use crate::serve::session::testing::TestNode;
 
 mod retention;
 mod verification;

@@ -21,6 +21,7 @@ use crate::config::forward::Destination;
 use crate::config::{Config, parse_fingerprint};
 use crate::io::worker::Worker;
 use crate::io::worker::tcp::WriteQueue;
+use crate::media::convert::choose_target;
 use crate::serve::pull::Dialer;
 use crate::serve::session::reading::Reading;
 
@@ -115,7 +116,8 @@ impl ForwardContext {
         if checked.as_ref().is_some_and(|checked| checked.is_same_list(current)) {
             return Ok(());
         }
-        let needs_conversion = self.audio.target(current, |track| self.client.accepts_audio(&track.codec)).is_some();
+        let needs_conversion =
+            choose_target(self.audio, current, |track| self.client.accepts_audio(&track.codec)).is_some();
         // At first, this is the stream that the subscription began with. Its conversion may have been impossible.
         if needs_conversion && checked.is_some() || has_new_track(&*self.client, joined, current) {
             return Err(ForwardEnd::Fabric(EndReason::TracksChanged));

@@ -18,7 +18,7 @@ pub mod reading;
 pub mod registry;
 pub mod stream_loop;
 #[cfg(test)]
-pub(crate) mod testing;
+pub mod testing;
 mod timer;
 pub mod token;
 pub mod token_key;

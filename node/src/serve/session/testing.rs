@@ -11,61 +11,58 @@ use tokio::io::DuplexStream;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use uuid::Uuid;
-use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
-use weft_cluster::path::SessionInfo;
-use weft_cluster::{Clock, Fabric, FabricConfig, Publication};
-use weft_proto::id::{Epoch, PathName};
-use weft_proto::media::{Payload, TrackId, Tracks, Unit};
+use weft_cluster::Publication;
 
 use super::permit::{Permit, Role};
 use super::registry::{SessionCounters, SessionKind, SessionRecord};
 use super::stream_loop::{Accepted, StreamLoop, StreamSession};
 use super::{Services, SessionEnd};
-use crate::app::policy::ConfigPolicy;
 use crate::auth::{AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease};
-use crate::config::{Config, LoadSource};
 use crate::io::worker::Worker;
+use crate::media::testing::{TestFabric, TestOwnership, cam, publish};
 use crate::serve::server::{ProtocolServer, Sockets};
 
 /// The address of all test clients. Nothing is sent to it.
-pub(crate) const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 5000);
+pub const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 5000);
 
 /// Bytes that an in-memory connection holds in each direction.
 const PIPE_BYTES: usize = 8 << 10;
 
-/// The stream of all tests: G.711, which every protocol carries and none has to parse.
-pub(crate) const SDP: &str =
-    "v=0\r\no=- 0 0 IN IP4 0.0.0.0\r\ns=-\r\nt=0 0\r\nm=audio 0 RTP/AVP 0\r\na=control:trackID=0\r\n";
-
-/// Length of one frame, in bytes and in ticks.
-pub(crate) const FRAME_BYTES: usize = 160;
-
 /// A fabric and one worker, on the test's thread.
-pub(crate) struct TestNode {
-    pub(crate) services: Arc<Services>,
-    pub(crate) worker: Rc<Worker>,
-    pub(crate) backend: Arc<TestBackend>,
+pub struct TestNode {
+    /// What sessions use.
+    pub services: Arc<Services>,
+    /// The worker that runs the sessions.
+    pub worker: Rc<Worker>,
+    /// Decides who is admitted.
+    pub backend: Arc<TestBackend>,
+    /// Answers the claims of paths.
+    pub ownership: Arc<TestOwnership>,
 }
 
-/// Stands in for the authenticator and the cluster.
+/// Stands in for the authenticator.
 #[derive(Default)]
-pub(crate) struct TestBackend {
-    pub(crate) auth_delay: Mutex<Duration>,
-    pub(crate) claim_delay: Mutex<Duration>,
+pub struct TestBackend {
+    /// How long a decision takes.
+    pub auth_delay: Mutex<Duration>,
     /// The required password; `None` admits everyone.
-    pub(crate) password: Mutex<Option<&'static str>>,
-    pub(crate) revoker: tokio::sync::watch::Sender<()>,
+    pub password: Mutex<Option<&'static str>>,
+    /// A message on it revokes all permits.
+    pub revoker: tokio::sync::watch::Sender<()>,
 }
 
 /// The client's end of a session.
-pub(crate) struct TestConnection {
-    pub(crate) stream: DuplexStream,
-    pub(crate) record: Arc<SessionRecord>,
-    pub(crate) task: JoinHandle<SessionEnd>,
+pub struct TestConnection {
+    /// The bytes to and from the server.
+    pub stream: DuplexStream,
+    /// The session as the API lists it.
+    pub record: Arc<SessionRecord>,
+    /// The session's task.
+    pub task: JoinHandle<SessionEnd>,
 }
 
 /// A protocol client for the shared test cases. It uses the path `cam`.
-pub(crate) trait TestClient: Sized {
+pub trait TestClient: Sized {
     /// Connects, up to the first request that needs a permit.
     async fn connect(node: &TestNode) -> Self;
 
@@ -84,27 +81,20 @@ pub(crate) trait TestClient: Sized {
     /// Input that ends the session.
     fn malformed() -> Vec<u8>;
 
+    /// The client's end of the session.
     fn connection(&mut self) -> &mut TestConnection;
 }
 
 impl TestNode {
     /// Pauses the runtime's clock: from now on time passes only while all tasks wait.
-    pub(crate) fn start(yaml: &str) -> Self {
-        tokio::time::pause();
-        let (policy, backend) = (Arc::new(ConfigPolicy::new(config(yaml))), Arc::<TestBackend>::default());
-        let (config, clock) = (policy.config.clone(), Clock::start());
-        let fabric = Fabric::start(FabricConfig {
-            node: "a".into(),
-            claimant: backend.clone(),
-            budget_bytes: 64 << 20,
-            policy,
-            clock,
-        });
+    pub fn start(yaml: &str) -> Self {
+        let TestFabric { fabric, config, conversions, ownership } = TestFabric::start(yaml);
+        let backend = Arc::<TestBackend>::default();
         let hooks = crate::hooks::Hooks::new(config.clone(), "a", actix_rt::Arbiter::current(), None);
         let services = Services {
             fabric,
             authenticator: backend.clone(),
-            conversions: crate::media::convert::Conversions::new(config.clone(), clock),
+            conversions,
             config,
             admission: Arc::default(),
             hooks,
@@ -115,15 +105,17 @@ impl TestNode {
             signer: super::token::TokenSigner::default(),
             capacity: super::capacity::NodeCapacity::default(),
         };
-        Self { services: Arc::new(services), worker: Worker::start(0), backend }
+        Self { services: Arc::new(services), worker: Worker::start(0), backend, ownership }
     }
 
-    pub(crate) fn server<S: ProtocolServer>(&self) -> Arc<S> {
+    /// Creates a server without sockets.
+    pub fn server<S: ProtocolServer>(&self) -> Arc<S> {
         let settings = S::prepare(&self.services.config.load(), &Sockets::default()).unwrap();
         Arc::new(S::new(self.services.clone(), settings).unwrap())
     }
 
-    pub(crate) fn connect<S: StreamSession>(&self, open: impl FnOnce(Accepted) -> S) -> TestConnection {
+    /// Starts a session on an in-memory connection.
+    pub fn connect<S: StreamSession>(&self, open: impl FnOnce(Accepted) -> S) -> TestConnection {
         let (stream, server_end) = tokio::io::duplex(PIPE_BYTES);
         let (reader, writer) = tokio::io::split(server_end);
         let mut session = open(Accepted { peer: PEER, is_proxied: false, local_port: 554, is_encrypted: false });
@@ -137,14 +129,14 @@ impl TestNode {
     }
 
     /// Publishes `cam` without a protocol.
-    pub(crate) async fn publish(&self) -> Publication {
-        self.services.fabric.publish_source(cam(), session_info(), tracks()).await.unwrap()
+    pub async fn publish(&self) -> Publication {
+        publish(&self.services.fabric).await
     }
 }
 
 impl TestConnection {
     /// Waits up to `seconds` for the session to end, and returns the reason.
-    pub(crate) async fn ended_within(&mut self, seconds: u64) -> SessionEnd {
+    pub async fn ended_within(&mut self, seconds: u64) -> SessionEnd {
         tokio::time::timeout(Duration::from_secs(seconds), &mut self.task).await.expect("the session ends").unwrap()
     }
 }
@@ -167,69 +159,8 @@ impl Authenticator for TestBackend {
     }
 }
 
-impl OwnershipClient for TestBackend {
-    fn claim(&self, _: &PathName, _: bool) -> ClaimFuture {
-        let delay = *self.claim_delay.lock();
-        Box::pin(async move {
-            sleep(delay).await;
-            Ok(Epoch(1))
-        })
-    }
-
-    fn let_go(&self, _: &PathName) {}
-
-    fn owner(&self, _: &PathName) -> Option<(String, Epoch)> {
-        None
-    }
-
-    fn elsewhere(&self) -> Option<String> {
-        Some("b.example".into())
-    }
-}
-
-/// The tracks of [`SDP`].
-pub(crate) fn tracks() -> Tracks {
-    Tracks::new(vec![weft_proto::sdp::parse(SDP.as_bytes()).unwrap().media.remove(0).track]).unwrap()
-}
-
-pub(crate) fn cam() -> PathName {
-    PathName::new("cam").unwrap()
-}
-
-/// Session info for a dummy protocol.
-pub(crate) fn session_info() -> SessionInfo {
-    SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()).info()
-}
-
-/// A frame whose bytes are all `number`.
-pub(crate) fn frame(number: u8) -> Unit {
-    let (ticks, payload) = (i64::from(number) * FRAME_BYTES as i64, Payload::single(vec![number; FRAME_BYTES].into()));
-    Unit {
-        track: TrackId(0),
-        pts: ticks,
-        dts: ticks,
-        captured: None,
-        random_access: true,
-        discardable: false,
-        marker: false,
-        payload,
-    }
-}
-
-pub(crate) fn push_frame(publication: &mut Publication, number: u8) {
-    publication.push(frame(number));
-    publication.flush().unwrap();
-}
-
-/// Loads a configuration from YAML text.
-pub(crate) fn config(yaml: &str) -> Config {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, yaml).unwrap();
-    Config::load(&LoadSource::file(file.path())).unwrap_or_else(|errors| panic!("{errors}")).config
-}
-
 /// A publisher's record in which no two values are the same, for tests of the API's shapes.
-pub(crate) fn sample_record<D>(kind: &'static SessionKind, details: D) -> SessionRecord<D> {
+pub fn sample_record<D>(kind: &'static SessionKind, details: D) -> SessionRecord<D> {
     let mut record = SessionRecord::new(kind, PEER, details);
     (record.id, record.parent, record.created) = (Uuid::from_u128(9), Some(Uuid::from_u128(2)), UNIX_EPOCH);
     record.grant(&Permit { path: cam(), query: "a=b".into(), user: "joe".into(), lease: None });

@@ -16,8 +16,7 @@ pub(super) use self::decode::is_decodable;
 use self::decode::{AudioDecoder, StereoSamples};
 use self::encode::AudioEncoder;
 use self::resample::TimedResampler;
-use super::choice::OUTPUT_RATE;
-use crate::config::audio::AudioTarget;
+use crate::config::audio::{AudioTarget, OUTPUT_RATE};
 
 /// Converts one track, across changes of its format and publisher.
 pub(super) struct Transcoder {

@@ -4,32 +4,32 @@ use weft_proto::time::ClockRate;
 use weft_proto::ts::TsMuxer;
 
 use super::*;
-use crate::serve::session::testing::{TestNode, cam, session_info};
+use crate::media::testing::{TestFabric, cam, session_info};
 
 const H264_AAC: &[u8] = include_bytes!("../../../../../proto/src/ts/testdata/ffmpeg5_h264_aac.ts");
 const HEVC_OPUS: &[u8] = include_bytes!("../../../../../proto/src/ts/testdata/ffmpeg9_hevc_opus.ts");
 
 /// An ingress whose claims succeed at once.
 struct Rig {
-    node: TestNode,
+    node: TestFabric,
     ingress: TsIngress,
     claims: Vec<String>,
 }
 
 impl Rig {
     fn new(keys: &str) -> Self {
-        let node = TestNode::start(&format!("paths: {{cam: {{{keys}}}}}"));
-        let config = node.services.config.load();
+        let node = TestFabric::start(&format!("paths: {{cam: {{{keys}}}}}"));
+        let config = node.config.load();
         let (_, path) = config.paths.iter().next().unwrap();
-        let ingress = TsIngress::new(cam(), &path.protocol_keys, node.services.fabric.clock().now());
+        let ingress = TsIngress::new(cam(), &path.protocol_keys, node.fabric.clock().now());
         Self { node, ingress, claims: Vec::new() }
     }
 
     async fn feed(&mut self, bytes: &[u8]) -> Result<(), TsIngressError> {
-        let fabric = &self.node.services.fabric;
+        let fabric = &self.node.fabric;
         self.ingress.push(bytes, fabric.clock().now());
         while let Some(tracks) = self.ingress.advance(fabric.clock().now())? {
-            self.claims.push(crate::serve::pull::labels(&tracks));
+            self.claims.push(tracks.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", "));
             self.ingress.begin(fabric.publish_source(cam(), session_info(), tracks).await.unwrap());
         }
         Ok(())
@@ -43,7 +43,7 @@ impl Rig {
     }
 
     fn published_bytes(&self) -> u64 {
-        self.node.services.fabric.describe(&cam()).unwrap().inbound_bytes
+        self.node.fabric.describe(&cam()).unwrap().inbound_bytes
     }
 }
 
@@ -56,7 +56,7 @@ async fn payload_size_loses_no_frame() {
     for size in [188, 1_264, 1_316, 65_000] {
         let mut rig = Rig::new("");
         rig.feed_in(size, H264_AAC).await.unwrap();
-        rig.ingress.finish(rig.node.services.fabric.clock().now());
+        rig.ingress.finish(rig.node.fabric.clock().now());
         assert_eq!(rig.claims, ["H264, MPEG-4 Audio"]);
         assert_eq!((rig.published_bytes(), rig.ingress.buffered_bytes()), (expected as u64, 0), "{size}");
         tokio::time::resume();
@@ -82,7 +82,7 @@ async fn silent_track_is_added_later() {
     let mut frame = |track| {
         let (mut bytes, payload) = (Vec::new(), Payload::single(Bytes::from_static(&[0x78, 1, 2])));
         muxer.tables(&mut bytes);
-        muxer.unit(&Unit { track: TrackId(track), payload, ..crate::serve::session::testing::frame(0) }, &mut bytes);
+        muxer.unit(&Unit { track: TrackId(track), payload, ..crate::media::testing::frame(0) }, &mut bytes);
         bytes
     };
     let mut rig = Rig::new("");

@@ -18,7 +18,7 @@ use weft_proto::wire::window::{AudioRequest, ConvertedAudio, ConvertedFrame, Hls
 
 use super::task::input_of;
 use crate::config::audio::{AudioChoice, AudioTarget};
-use crate::media::convert::{Conversion, TrackMapper};
+use crate::media::convert::{Conversion, TrackMapper, choose_target};
 use crate::serve::session::Services;
 
 /// How long the owner may take to respond. It may first have to convert its backlog.
@@ -61,7 +61,7 @@ impl AudioOffer {
             choice => choice,
         };
         let needs_aac = |accepts: &dyn Fn(&Codec) -> bool| {
-            choice.target(tracks, |track| accepts(&track.codec)) == Some(AudioTarget::Aac)
+            choose_target(choice, tracks, |track| accepts(&track.codec)) == Some(AudioTarget::Aac)
         };
         match () {
             () if needs_aac(&|codec| variant.carries(codec)) => Self::Converted,

@@ -42,6 +42,7 @@ use self::peers::{PeerClient, PeerWindow};
 use crate::config::audio::AudioTarget;
 use crate::io::worker::Worker;
 use crate::media::convert;
+use crate::media::convert::converted_tracks;
 use crate::serve::session::Services;
 
 /// Muxer settings.
@@ -215,7 +216,7 @@ impl Muxers {
     /// The tracks of the converted rendition. A later publisher may send AAC itself.
     fn converted_tracks(&self, path: &PathName, tracks: &Tracks) -> Option<Tracks> {
         self.services.conversions.settings(path).filter(|_| convert::IS_BUILT_IN)?;
-        let tracks = AudioTarget::Aac.tracks(tracks);
+        let tracks = converted_tracks(AudioTarget::Aac, tracks);
         let has_aac = tracks.iter().any(|(_, track)| matches!(track.codec, Codec::Aac(_)));
         has_aac.then_some(tracks)
     }

@@ -13,12 +13,12 @@ use weft_proto::rtsp::{Channels, MessageReader, Method, Request, Response, RtspM
 use weft_proto::sdp::{MediaDescription, SessionDescription};
 
 use super::super::srtp::SrtpTracks;
-use super::config::Settings;
 use super::ingest::{self, InboundPacket, SessionTracks};
 use super::link::ServerLink;
 use super::play::PlaySession;
 use super::udp::UdpReceiver;
 use super::{AttemptError, AttemptResult, RtpTransport, setup};
+use crate::config::protocols::rtsp_source::RtspSourceSettings;
 use crate::serve::pull::http::AGENT;
 use crate::serve::pull::{PullContext, SourceEnd, login};
 
@@ -47,8 +47,8 @@ pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransp
     client.uses_srtp = is_encrypted && offers_srtp(&session);
     // Without SRTP, media over UDP would leave the protection of TLS.
     let rtp_transport = if is_encrypted && !client.uses_srtp { RtpTransport::Connection } else { rtp_transport };
-    let mut datagrams =
-        (rtp_transport != RtpTransport::Connection).then(|| UdpReceiver::new(Settings::of(pull).any_port));
+    let mut datagrams = (rtp_transport != RtpTransport::Connection)
+        .then(|| UdpReceiver::new(RtspSourceSettings::of(&pull.config.protocol_keys).any_port));
     let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await;
     let sections = sections.map_err(AttemptError::in_setup)?;
     client.play(pull).await.map_err(AttemptError::in_setup)?;
@@ -134,7 +134,7 @@ impl Client {
 
     async fn play(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
         loop {
-            let Settings { range, scale, .. } = Settings::of(pull);
+            let RtspSourceSettings { range, scale, .. } = RtspSourceSettings::of(&pull.config.protocol_keys);
             let play = self.machine.play_from(range.as_deref(), scale.as_deref());
             match pull.step("no answer to PLAY", self.ask(play)).await {
                 Err(failed) if failed.is_url() && self.machine.try_other_session_url() => {}

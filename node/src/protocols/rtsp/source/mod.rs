@@ -6,7 +6,6 @@
 //! and the source remembers what worked. Both pass packets to [`ingest`], which treats them like a publisher's.
 
 pub(super) mod client;
-pub(super) mod config;
 pub(super) mod error;
 mod ingest;
 pub(super) mod link;
@@ -21,8 +20,8 @@ use std::fmt;
 use tracing::{debug, info};
 use url::Url;
 
+use crate::config::protocols::rtsp_source::{RtspClient, RtspSourceSettings, RtspSourceTransport};
 use crate::serve::pull::{PullContext, SourceEnd};
-use config::{RtspClient, RtspSourceTransport, Settings};
 use error::AttemptError;
 use link::TunnelKind;
 
@@ -99,7 +98,7 @@ fn may_follow(from: &Url, to: &str) -> Result<(), SourceEnd> {
 fn backends(pull: &PullContext, url: &Url) -> Vec<ClientBackend> {
     use RtpTransport::{Connection, Datagrams, Group};
     let (settings, is_encrypted, is_tunnel) =
-        (Settings::of(pull), url.scheme() == "rtsps", TunnelKind::of(pull).is_some());
+        (RtspSourceSettings::of(&pull.config.protocol_keys), url.scheme() == "rtsps", TunnelKind::of(pull).is_some());
     let transports: &[RtpTransport] = match settings.transport {
         _ if is_tunnel => &[Connection],
         RtspSourceTransport::Automatic => &[Connection, Datagrams, Group],

@@ -10,10 +10,10 @@ use weft_proto::sdp::{MediaDescription, SessionDescription};
 use weft_proto::time::WallClock;
 
 use super::client::Client;
-use super::config::Settings;
 use super::multicast::MulticastTarget;
 use super::udp::UdpReceiver;
 use super::{AttemptError, RtpTransport};
+use crate::config::protocols::rtsp_source::RtspSourceSettings;
 use crate::serve::pull::{PullContext, SourceEnd};
 
 /// Sets up all tracks and returns the accepted sections. Video is required; a rejected audio or data track, such as a
@@ -74,7 +74,8 @@ async fn one(
         return Ok(datagrams.join(section, MulticastTarget::of(&given, local.ip())?, senders(&given, server))?);
     }
     // Each track gets its own even/odd port pair.
-    offer.client_port = Some(datagrams.bind(section, local.ip(), Settings::of(pull).udp_ports)?);
+    offer.client_port =
+        Some(datagrams.bind(section, local.ip(), RtspSourceSettings::of(&pull.config.protocol_keys).udp_ports)?);
     let given = ask(client, track, &offer).await?.unwrap_or_default();
     Ok(datagrams.expect(senders(&given, server), given.server_port)?)
 }

@@ -9,7 +9,7 @@ use weft_proto::time::WallClock;
 use super::folder::SMALL_ENTRIES_MAX;
 use super::*;
 use crate::base::sys::time_zone::offset_seconds;
-use crate::serve::session::testing::cam;
+use crate::media::testing::cam;
 
 const START: i64 = 1_800_000_000_000_000;
 const SECOND: i64 = 1_000_000;

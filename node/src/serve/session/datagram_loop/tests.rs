@@ -8,9 +8,10 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::*;
+use crate::media::testing::session_info;
 use crate::serve::session::permit::{PermitRequest, Role};
 use crate::serve::session::registry::{SessionKind, StopReason};
-use crate::serve::session::testing::{PEER, TestNode, session_info};
+use crate::serve::session::testing::{PEER, TestNode};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -54,11 +55,7 @@ impl DatagramSession for TestPublisher {
                 PermitRequest { role, path, query: "", protocol: "", peer, credentials, id: None, user_agent: "" };
             let permit = services.permit(request).await.unwrap();
             record.grant(&permit);
-            services
-                .fabric
-                .publish(permit.path, session_info(), crate::serve::session::testing::tracks())
-                .await
-                .unwrap()
+            services.fabric.publish(permit.path, session_info(), crate::media::testing::tracks()).await.unwrap()
         };
         self.flow.defer(work, |session, publication| {
             session.publication = Some(publication);
@@ -109,7 +106,7 @@ impl DatagramSession for TestPublisher {
 fn start() -> (TestNode, TestFlow) {
     let node = TestNode::start("writeTimeout: 5s");
     *node.backend.auth_delay.lock() = 2 * SECOND;
-    *node.backend.claim_delay.lock() = 2 * SECOND;
+    *node.ownership.claim_delay.lock() = 2 * SECOND;
     let record: Arc<SessionRecord> =
         Arc::new(SessionRecord::new(&SessionKind { name: "test", protocol: "test" }, PEER, ()));
     let (inbox, observed) = (Arc::<UdpInbox<()>>::default(), Rc::<Observed>::default());
@@ -120,7 +117,7 @@ fn start() -> (TestNode, TestFlow) {
 }
 
 fn is_published(node: &TestNode) -> bool {
-    node.services.fabric.is_published_here(&crate::serve::session::testing::cam())
+    node.services.fabric.is_published_here(&crate::media::testing::cam())
 }
 
 #[actix::test]

@@ -10,10 +10,10 @@
 //! - media is read from the log only after all earlier media is written;
 //! - a client is dropped if it is never authorized, stops reading, or never completes a frame.
 
+#[cfg(test)]
+pub mod cases;
 mod connection;
 mod driver;
-#[cfg(test)]
-pub(crate) mod tests;
 
 use std::io;
 use std::task::{Context, Poll};

@@ -10,7 +10,6 @@ use weft_cluster::stream::{History, LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
-use crate::admin::metrics::ConfiguredPaths;
 use crate::config::hooks::HookKind;
 use crate::config::{Config, Mode, PathConfig, PathSet, PathSource};
 
@@ -18,21 +17,22 @@ use crate::config::{Config, Mode, PathConfig, PathSet, PathSource};
 const FILLER_HOLD: Duration = Duration::from_secs(10);
 
 /// Derives path policies from the current configuration.
-pub(crate) struct ConfigPolicy {
+pub struct ConfigPolicy {
     /// Shared with the sessions.
-    pub(crate) config: Arc<ArcSwap<Config>>,
+    pub config: Arc<ArcSwap<Config>>,
     /// The paths that always have an owner.
     always: ArcSwap<Arc<[PathName]>>,
 }
 
 impl ConfigPolicy {
-    pub(crate) fn new(config: Config) -> Self {
+    /// Starts with the node's first configuration.
+    pub fn new(config: Config) -> Self {
         let always = ArcSwap::from_pointee(listed(config.paths.always_placed()));
         Self { config: Arc::new(ArcSwap::from_pointee(config)), always }
     }
 
     /// Replaces the configuration.
-    pub(super) fn set(&self, config: Config) {
+    pub fn set(&self, config: Config) {
         if !config.paths.always_placed().ptr_eq(self.config.load().paths.always_placed()) {
             self.always.store(Arc::new(listed(config.paths.always_placed())));
         }
@@ -40,7 +40,7 @@ impl ConfigPolicy {
     }
 
     /// Returns the paths configured by name, sorted. Operators see them even before any client connects.
-    pub(super) fn named(&self) -> Arc<[PathName]> {
+    pub fn named(&self) -> Arc<[PathName]> {
         self.config.load().paths.names().collect()
     }
 }
@@ -53,12 +53,6 @@ fn listed(paths: &PathSet) -> Arc<[PathName]> {
 fn hosted(path: &PathConfig) -> Option<PulledSource> {
     let has_command = path.hooks.get(HookKind::Init).is_some() || path.hooks.on_demand.is_some();
     if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }
-}
-
-impl ConfiguredPaths for ConfigPolicy {
-    fn names(&self) -> Arc<[PathName]> {
-        self.named()
-    }
 }
 
 impl Policy for ConfigPolicy {

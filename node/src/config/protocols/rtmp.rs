@@ -1,4 +1,4 @@
-//! RTMP configuration keys.
+//! The keys of the RTMP server.
 
 use crate::config::keys::Kind::{self, Address, Bool, Text, Texts};
 use crate::config::keys::{Key, key};
@@ -7,7 +7,8 @@ use crate::config::section::{
 };
 use crate::config::{Encryption, KeySet, Listener};
 
-pub(super) static SECTION: ProtocolSection = ProtocolSection {
+/// RTMP and RTMPS.
+pub static SECTION: ProtocolSection = ProtocolSection {
     title: "RTMP",
     keys: KEYS,
     path_keys: &[],

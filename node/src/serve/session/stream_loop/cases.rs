@@ -1,6 +1,7 @@
 //! Test cases that every protocol on the stream loop runs with its own client: see [`shared_cases`].
 //!
 //! The runtime's clock is paused, so waits are instant and exact.
+#![allow(missing_docs, reason = "each case is a test, and its name says what it checks")]
 
 use std::time::Duration;
 
@@ -10,17 +11,18 @@ use weft_cluster::Occupants;
 use weft_cluster::path::EndReason;
 
 use crate::base::limits::{HANDSHAKE_TIMEOUT, PERMIT_TIMEOUT};
+use crate::media::testing::{FRAME_BYTES, cam, frame, push_frame};
 use crate::serve::session::SessionEnd;
 use crate::serve::session::permit::Role::{self, Publisher, Reader};
 use crate::serve::session::registry::StopReason;
-use crate::serve::session::testing::{FRAME_BYTES, TestClient, TestNode, cam, frame, push_frame};
+use crate::serve::session::testing::{TestClient, TestNode};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Generates a test from each case for one [`TestClient`].
 macro_rules! shared_cases {
     ($client:ty) => {
-        $crate::serve::session::stream_loop::tests::shared_cases!($client:
+        $crate::serve::session::stream_loop::cases::shared_cases!($client:
             frames_reach_the_reader,
             frames_before_malformed_input_are_published,
             unread_replies_apply_backpressure,
@@ -46,7 +48,7 @@ macro_rules! shared_cases {
     ($client:ty: $($case:ident),*) => {$(
         #[actix::test]
         async fn $case() {
-            let case = $crate::serve::session::stream_loop::tests::$case::<$client>();
+            let case = $crate::serve::session::stream_loop::cases::$case::<$client>();
             tokio::time::timeout(std::time::Duration::from_secs(300), case).await.expect("the case hangs");
         }
     )*};
@@ -91,9 +93,9 @@ async fn send_frames<C: TestClient>(client: &mut C) {
     }
 }
 
-pub(crate) async fn frames_reach_the_reader<C: TestClient>() {
+pub async fn frames_reach_the_reader<C: TestClient>() {
     let node = TestNode::start("");
-    *node.backend.claim_delay.lock() = SECOND / 2;
+    *node.ownership.claim_delay.lock() = SECOND / 2;
     let mut publisher: C = started(&node, Publisher).await;
     send_frames(&mut publisher).await;
     let path = node.services.fabric.describe(&cam()).unwrap();
@@ -110,7 +112,7 @@ pub(crate) async fn frames_reach_the_reader<C: TestClient>() {
 }
 
 /// Sends two frames so that the server reads them together with `ending`, and expects them at a reader.
-pub(crate) async fn assert_frames_are_published_before<C: TestClient>(ending: impl FnOnce(&C) -> Vec<u8>) {
+pub async fn assert_frames_are_published_before<C: TestClient>(ending: impl FnOnce(&C) -> Vec<u8>) {
     let node = TestNode::start("");
     let mut publisher: C = started(&node, Publisher).await;
     send_frames(&mut publisher).await;
@@ -126,18 +128,18 @@ pub(crate) async fn assert_frames_are_published_before<C: TestClient>(ending: im
     assert_eq!(reader.next_frame().await, None, "the stream ends");
 }
 
-pub(crate) async fn frames_before_malformed_input_are_published<C: TestClient>() {
+pub async fn frames_before_malformed_input_are_published<C: TestClient>() {
     assert_frames_are_published_before(|_: &C| C::malformed()).await;
 }
 
-pub(crate) async fn unread_replies_apply_backpressure<C: TestClient>() {
+pub async fn unread_replies_apply_backpressure<C: TestClient>() {
     let node = TestNode::start("writeTimeout: 3s");
     let mut client = C::connect(&node).await;
     flood(&mut client).await;
     assert!(matches!(client.connection().ended_within(5).await, SessionEnd::TimedOut(_)));
 }
 
-pub(crate) async fn slow_authenticator_is_awaited<C: TestClient>() {
+pub async fn slow_authenticator_is_awaited<C: TestClient>() {
     let node = slow_node();
     let mut publication = node.publish().await;
     let mut reader: C = started(&node, Reader).await;
@@ -145,7 +147,7 @@ pub(crate) async fn slow_authenticator_is_awaited<C: TestClient>() {
     assert_eq!(reader.next_frame().await, Some(1));
 }
 
-pub(crate) async fn hung_authenticator_times_out<C: TestClient>() {
+pub async fn hung_authenticator_times_out<C: TestClient>() {
     let node = TestNode::start("");
     *node.backend.auth_delay.lock() = 3600 * SECOND;
     let asked = Instant::now();
@@ -153,7 +155,7 @@ pub(crate) async fn hung_authenticator_times_out<C: TestClient>() {
     assert_eq!(asked.elapsed().as_secs(), PERMIT_TIMEOUT.as_secs());
 }
 
-pub(crate) async fn timer_runs_during_auth<C: TestClient>() {
+pub async fn timer_runs_during_auth<C: TestClient>() {
     let mut client: C = waiting(&slow_node()).await;
     let counters = client.connection().record.counters.clone();
     assert_eq!(counters.snapshot().inbound_bytes, 0);
@@ -161,7 +163,7 @@ pub(crate) async fn timer_runs_during_auth<C: TestClient>() {
     assert!(counters.snapshot().inbound_bytes > 0, "the tick counts what was read");
 }
 
-pub(crate) async fn kick_works_during_auth<C: TestClient>() {
+pub async fn kick_works_during_auth<C: TestClient>() {
     let mut client: C = waiting(&slow_node()).await;
     let kicked = Instant::now();
     client.connection().record.stop(StopReason::Kicked);
@@ -169,17 +171,17 @@ pub(crate) async fn kick_works_during_auth<C: TestClient>() {
     assert_eq!(kicked.elapsed(), Duration::ZERO);
 }
 
-pub(crate) async fn hang_up_is_detected_during_auth<C: TestClient>() {
+pub async fn hang_up_is_detected_during_auth<C: TestClient>() {
     let mut client: C = waiting(&slow_node()).await;
     client.connection().stream.shutdown().await.unwrap();
     assert!(matches!(client.connection().ended_within(2).await, SessionEnd::Closed));
 }
 
-pub(crate) async fn flood_is_not_read_during_auth<C: TestClient>() {
+pub async fn flood_is_not_read_during_auth<C: TestClient>() {
     flood(&mut waiting::<C>(&slow_node()).await).await;
 }
 
-pub(crate) async fn drain_does_not_wait_for_auth<C: TestClient>() {
+pub async fn drain_does_not_wait_for_auth<C: TestClient>() {
     let node = slow_node();
     let mut client = C::connect(&node).await;
     let drain = async {
@@ -190,7 +192,7 @@ pub(crate) async fn drain_does_not_wait_for_auth<C: TestClient>() {
     assert_eq!(tokio::join!(client.begin(Publisher, None), drain), (false, Occupants::default()));
 }
 
-pub(crate) async fn only_correct_password_is_accepted<C: TestClient>() {
+pub async fn only_correct_password_is_accepted<C: TestClient>() {
     let node = TestNode::start("");
     *node.backend.password.lock() = Some("secret");
     let _publication = node.publish().await;
@@ -203,7 +205,7 @@ pub(crate) async fn only_correct_password_is_accepted<C: TestClient>() {
     }
 }
 
-pub(crate) async fn revoked_permit_ends_the_session<C: TestClient>() {
+pub async fn revoked_permit_ends_the_session<C: TestClient>() {
     let node = TestNode::start("");
     let _publication = node.publish().await;
     let mut reader: C = started(&node, Reader).await;
@@ -213,9 +215,9 @@ pub(crate) async fn revoked_permit_ends_the_session<C: TestClient>() {
     assert_eq!(node.services.fabric.occupants().readers, 0);
 }
 
-pub(crate) async fn kick_during_claim_frees_the_path<C: TestClient>() {
+pub async fn kick_during_claim_frees_the_path<C: TestClient>() {
     let node = TestNode::start("");
-    *node.backend.claim_delay.lock() = 8 * SECOND;
+    *node.ownership.claim_delay.lock() = 8 * SECOND;
     let mut client = C::connect(&node).await;
     let publish = async {
         client.begin(Publisher, None).await;
@@ -232,7 +234,7 @@ pub(crate) async fn kick_during_claim_frees_the_path<C: TestClient>() {
 const ON_DEMAND: &str =
     "paths: {cam: {source: 'rtsp://localhost/x', sourceOnDemand: yes, sourceOnDemandStartTimeout: 30s}}";
 
-pub(crate) async fn early_hang_up_leaves_no_reader<C: TestClient>() {
+pub async fn early_hang_up_leaves_no_reader<C: TestClient>() {
     let node = TestNode::start(ON_DEMAND);
     drop(waiting::<C>(&node).await);
     sleep(3 * SECOND).await;
@@ -241,7 +243,7 @@ pub(crate) async fn early_hang_up_leaves_no_reader<C: TestClient>() {
     assert!(!publication.is_read());
 }
 
-pub(crate) async fn on_demand_start_outlasts_handshake_timeout<C: TestClient>() {
+pub async fn on_demand_start_outlasts_handshake_timeout<C: TestClient>() {
     let node = TestNode::start(ON_DEMAND);
     let source = async {
         sleep(2 * HANDSHAKE_TIMEOUT).await;
@@ -252,13 +254,13 @@ pub(crate) async fn on_demand_start_outlasts_handshake_timeout<C: TestClient>() 
     assert_eq!(reader.next_frame().await, Some(1));
 }
 
-pub(crate) async fn idle_client_is_dropped<C: TestClient>() {
+pub async fn idle_client_is_dropped<C: TestClient>() {
     let mut client = C::connect(&TestNode::start("")).await;
     let end = client.connection().ended_within(HANDSHAKE_TIMEOUT.as_secs() + 2).await;
     assert!(matches!(end, SessionEnd::TimedOut(_)));
 }
 
-pub(crate) async fn idle_publisher_is_dropped<C: TestClient>() {
+pub async fn idle_publisher_is_dropped<C: TestClient>() {
     let node = TestNode::start("readTimeout: 4s");
     let mut publisher: C = started(&node, Publisher).await;
     send_frames(&mut publisher).await;
@@ -267,7 +269,7 @@ pub(crate) async fn idle_publisher_is_dropped<C: TestClient>() {
     assert_eq!(node.services.fabric.occupants().publishers, 0);
 }
 
-pub(crate) async fn stalled_reader_is_dropped<C: TestClient>() {
+pub async fn stalled_reader_is_dropped<C: TestClient>() {
     let node = TestNode::start("writeTimeout: 2s");
     let mut publication = node.publish().await;
     let mut reader: C = started(&node, Reader).await;
@@ -278,7 +280,7 @@ pub(crate) async fn stalled_reader_is_dropped<C: TestClient>() {
     assert!(matches!(reader.connection().ended_within(4).await, SessionEnd::TimedOut(_)));
 }
 
-pub(crate) async fn latency_includes_socket_wait<C: TestClient>() {
+pub async fn latency_includes_socket_wait<C: TestClient>() {
     let seconds = || {
         let families = weft_cluster::metrics::gather();
         let family = families.iter().find(|family| family.name() == "weft_frame_latency_seconds").unwrap();
@@ -296,7 +298,7 @@ pub(crate) async fn latency_includes_socket_wait<C: TestClient>() {
     assert!(seconds() - before > 20.0);
 }
 
-pub(crate) async fn readers_end_when_publisher_is_gone<C: TestClient>() {
+pub async fn readers_end_when_publisher_is_gone<C: TestClient>() {
     let node = TestNode::start("");
     let publication = node.publish().await;
     let mut reader: C = started(&node, Reader).await;

@@ -5,16 +5,15 @@ use crate::config::keys::Kind::{Bool, Choice, Numbers, Text};
 use crate::config::keys::{Key, key};
 use crate::config::section::{SourceKind, Violation};
 use crate::config::value::parse_duration;
-use crate::serve::pull::PullContext;
 
-pub(in crate::protocols::rtsp) const KIND: SourceKind = SourceKind {
+pub(super) const KIND: SourceKind = SourceKind {
     name: "rtspSource",
     schemes: &["rtsp", "rtsps", "rtsp+http", "rtsps+http", "rtsp+ws", "rtsps+ws"],
     has_cuts: false,
     check,
 };
 
-pub(in crate::protocols::rtsp) static KEYS: &[Key] = &[
+pub(super) static KEYS: &[Key] = &[
     key("rtspDemuxMpegts", Bool, "no", "Split an RTSP publisher's or source's single MPEG-TS track into its tracks.")
         .shared()
         .since("0.2.0"),
@@ -42,30 +41,35 @@ pub(in crate::protocols::rtsp) static KEYS: &[Key] = &[
 ];
 
 /// How one source is pulled.
-pub(super) struct Settings {
-    pub(super) client: RtspClient,
-    pub(super) transport: RtspSourceTransport,
+pub struct RtspSourceSettings {
+    /// The implementation that pulls it.
+    pub client: RtspClient,
+    /// The transport of its media.
+    pub transport: RtspSourceTransport,
     /// Accept packets from ports that the server did not announce.
-    pub(super) any_port: bool,
+    pub any_port: bool,
     /// The `Range` header; none for live.
-    pub(super) range: Option<String>,
+    pub range: Option<String>,
     /// The `Scale` header.
-    pub(super) scale: Option<String>,
+    pub scale: Option<String>,
     /// The first and the last local port for media over UDP.
-    pub(super) udp_ports: (u16, u16),
+    pub udp_ports: (u16, u16),
 }
 
 /// The values of `rtspClient`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RtspClient {
+pub enum RtspClient {
+    /// Try Weft's own client, then retina.
     Auto,
+    /// Weft's own client.
     Weft,
+    /// The `retina` crate.
     Retina,
 }
 
 /// The values of `rtspTransport`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RtspSourceTransport {
+pub enum RtspSourceTransport {
     /// Try TCP, then UDP, then multicast.
     Automatic,
     /// UDP to this node.
@@ -76,18 +80,15 @@ pub(super) enum RtspSourceTransport {
     Tcp,
 }
 
-impl Settings {
-    pub(super) fn of(pull: &PullContext) -> Self {
-        Self::from_keys(&pull.config.protocol_keys)
-    }
-
+impl RtspSourceSettings {
     /// retina is used only over TCP, and cannot send `Range` or `Scale`.
-    pub(super) const fn suits_retina(&self) -> bool {
+    pub const fn suits_retina(&self) -> bool {
         let allows_tcp = matches!(self.transport, RtspSourceTransport::Automatic | RtspSourceTransport::Tcp);
         allows_tcp && self.range.is_none() && self.scale.is_none()
     }
 
-    fn from_keys(keys: &KeySet) -> Self {
+    /// Reads the keys of a path.
+    pub fn of(keys: &KeySet) -> Self {
         Self {
             client: match keys.text("rtspClient").as_str() {
                 "weft" => RtspClient::Weft,
@@ -118,7 +119,7 @@ fn check(keys: &KeySet) -> Vec<Violation> {
         let message = "`rtspUDPSourcePortRange` expects the first and the last port of a range";
         found.push(Violation::error(&["rtspUDPSourcePortRange"], message));
     }
-    let settings = Settings::from_keys(keys);
+    let settings = RtspSourceSettings::of(keys);
     if settings.client == RtspClient::Retina && !settings.suits_retina() {
         let message = "`rtspClient: retina` supports only TCP, without `rtspRangeType` or `rtspScale`: \
                        use `auto` or `weft` for this path";

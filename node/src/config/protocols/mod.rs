@@ -1,0 +1,30 @@
+//! The keys of each protocol, with their rules and listeners.
+//!
+//! They are declared here, not beside the servers, because a file can be loaded only with the whole table of keys. Each
+//! server derives its own settings from them.
+
+pub mod hls;
+pub mod rtmp;
+pub mod rtsp;
+pub mod rtsp_source;
+pub mod socket_source;
+pub mod srt;
+pub mod webrtc;
+
+use super::section::ProtocolSection;
+
+/// All sections, in the order in which the documentation lists their keys.
+static SECTIONS: [&ProtocolSection; 7] = [
+    &rtsp::SECTION,
+    &rtmp::SECTION,
+    &hls::SECTION,
+    &webrtc::SECTION,
+    &srt::SECTION,
+    &socket_source::MPEGTS,
+    &socket_source::RTP,
+];
+
+/// The sections of all protocols.
+pub fn sections() -> impl Iterator<Item = &'static ProtocolSection> {
+    SECTIONS.into_iter()
+}
