@@ -2,14 +2,16 @@
 
 use std::process::ExitCode;
 
-use weft_node::heap::{self, CountingAllocator};
-use weft_node::{Exit, logs, panics};
+use weft_base::exit::Exit;
+use weft_base::sys::run_main;
+use weft_serve::io::telemetry::heap::{self, CountingAllocator};
+use weft_serve::io::telemetry::{logs, panics};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator<mimalloc::MiMalloc> = CountingAllocator(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
-    weft_node::run_main(weft)
+    run_main(weft)
 }
 
 fn weft() -> ExitCode {

@@ -4,12 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use tracing::{debug, info, warn};
-
-use crate::auth::{Action, AuthManager, local_token};
-use crate::config::Config;
-use crate::config::auth::AuthMethod;
-use crate::config::network::is_public;
-use crate::io::worker::admission::Admission;
+use weft_config::Config;
+use weft_config::auth::AuthMethod;
+use weft_config::network::is_public;
+use weft_serve::auth::{Action, AuthManager, local_token};
+use weft_serve::io::worker::admission::Admission;
 
 /// Creates the node's authenticator.
 pub(super) fn start(config: &Config, admission: Arc<Admission>) -> Arc<AuthManager> {

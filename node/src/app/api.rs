@@ -6,29 +6,29 @@ use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
+use weft_admin::api::{
+    ApiFuture, ApiSource, CodecProps, ConversionInfo, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef,
+    Readiness, RelayRef, StandbyRef, Timestamp, TrackInfo,
+};
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
+use weft_config::PathSource;
+use weft_config::audio::AudioTarget;
+use weft_config::policy::ConfigPolicy;
+use weft_media::convert::source_track;
 use weft_proto::bitstream::{CodecProp, codec_props};
 use weft_proto::id::PathName;
 use weft_proto::media::Codec;
 use weft_proto::time::WallClock;
+use weft_serve::forward::{ForwardRegistry, ForwardView};
+use weft_serve::http::HealthProbes;
+use weft_serve::pull::SourceRegistry;
+use weft_serve::session::Services;
+use weft_serve::session::registry::Collection;
 
 use super::drain::Drain;
 use super::moves::SourceMoves;
-use crate::admin::api::{
-    ApiFuture, ApiSource, CodecProps, ConversionInfo, DrainCommand, DrainView, NodeInfo, PathInfo, PeerRef, ReaderRef,
-    Readiness, RelayRef, StandbyRef, Timestamp, TrackInfo,
-};
-use crate::config::PathSource;
-use crate::config::audio::AudioTarget;
-use crate::config::policy::ConfigPolicy;
-use crate::media::convert::source_track;
-use crate::serve::forward::{ForwardRegistry, ForwardView};
-use crate::serve::http::HealthProbes;
-use crate::serve::pull::SourceRegistry;
-use crate::serve::session::Services;
-use crate::serve::session::registry::Collection;
 
 /// This node's [`ApiSource`].
 pub(super) struct NodeApi {

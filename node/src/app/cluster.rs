@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tracing::error;
+use weft_base::sys::machine;
+use weft_base::sys::ports::{self, IpProtocol};
 use weft_cluster::liveness::LivenessTimings;
 use weft_cluster::membership::{
     AdaptiveTimings, BootstrapMode, BootstrapOptions, BootstrapProgress, Cluster, ClusterConfig, MemberConfig,
@@ -16,12 +18,10 @@ use weft_cluster::ownership::MemberInfo;
 use weft_cluster::raft::{Disk, MemoryDisk, Observer, RaftTimings};
 use weft_cluster::relay::{RelayConfig, Relays};
 use weft_cluster::{Clock, Fabric, NodeState, Storage};
+use weft_config::{BootstrapConfig, ClusterTimings, Config, Mode};
+use weft_serve::io::worker::WorkerPool;
 
 use super::StartError;
-use crate::base::sys::machine;
-use crate::base::sys::ports::{self, IpProtocol};
-use crate::config::{BootstrapConfig, ClusterTimings, Config, Mode};
-use crate::io::worker::WorkerPool;
 
 /// The node's label.
 pub(super) fn name(config: &Config) -> String {

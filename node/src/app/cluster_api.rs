@@ -4,6 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
+use weft_admin::api::{
+    ClusterError, ClusterFuture, ClusterSource, DetourView, LoadView, MoveTarget, NamedNode, NodeView, PathView,
+    RelayLinkView, StatusView, Timestamp, TokenView, WhyView,
+};
 use weft_cluster::membership::{Cluster, Detour, InviteError, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::{
     Entry, EntryRefusal, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State,
@@ -15,10 +19,6 @@ use weft_proto::time::WallClock;
 
 use super::offers::SourceOffers;
 use super::sites;
-use crate::admin::api::{
-    ClusterError, ClusterFuture, ClusterSource, DetourView, LoadView, MoveTarget, NamedNode, NodeView, PathView,
-    RelayLinkView, StatusView, Timestamp, TokenView, WhyView,
-};
 
 /// Serves this node's view of the cluster.
 pub(super) struct ClusterApi {

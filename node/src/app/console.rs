@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use weft_admin::api::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
 use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::{NodeId, OwnedBy, OwnershipClient as _, PublisherKind};
 use weft_cluster::{Fabric, PathSample};
@@ -10,7 +11,6 @@ use weft_proto::id::PathName;
 
 use super::cluster_api::label;
 use super::control::ApiBackends;
-use crate::admin::api::{Console, ConsoleBackends, ConsoleSource, PathOwnerView, PathOwners, PathTraffic};
 
 /// Starts the console's tasks on this thread.
 pub(super) fn start(api: &ApiBackends, fabric: &Fabric) -> Arc<Console> {

@@ -15,19 +15,18 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tower::ServiceExt as _;
 use tracing::debug;
+use weft_admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
+use weft_base::sys::{self, machine};
+use weft_config::Config;
+use weft_recording::record::Archive;
+use weft_serve::auth::AuthManager;
+use weft_serve::http::{self, HttpHandler, HttpOptions};
+use weft_serve::io::worker::admission::Admission;
+use weft_serve::limits::HALF_OPEN_API_ADDRESS_MAX;
+use weft_serve::server::{Generation, ServerError, Sockets};
 
 use super::configuration::ConfigManager;
 use super::{api, cluster_api, faults, peer_queries, routing};
-use crate::admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
-use crate::auth::AuthManager;
-use crate::base::limits::HALF_OPEN_API_ADDRESS_MAX;
-use crate::base::sys::{self, machine};
-use crate::config::Config;
-use crate::io::worker::admission::Admission;
-
-use crate::recording::record::Archive;
-use crate::serve::http::{self, HttpHandler, HttpOptions};
-use crate::serve::server::{Generation, ServerError, Sockets};
 
 /// The file in the data folder that holds the API's address. Admin commands send the folder's token only there.
 pub(crate) const API_ADDRESS_FILE: &str = "api.address";

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, sleep_until};
 use tracing::{info, warn};
+use weft_admin::api::{DrainCommand, DrainView, take_source};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberState, OwnedBy, OwnershipClient as _};
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_cluster::{Fabric, Occupants};
 
 use super::moves::DrainQueue;
-use crate::admin::api::{DrainCommand, DrainView, take_source};
 
 /// Controls this node's drain. Cheap to clone.
 #[derive(Clone)]

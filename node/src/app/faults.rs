@@ -3,16 +3,15 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use weft_admin::api::{
+    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
+};
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::faults::{
     Bandwidth, BurstLoss, Fault, FaultDirection, FaultLease, FaultRefused, FaultTarget, Faults,
 };
 use weft_cluster::ownership::{NodeId, State};
 use weft_cluster::{Clock, DiskFault, DiskFaultLease, DiskFaults};
-
-use crate::admin::api::{
-    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
-};
 
 /// The faults of this node.
 pub(super) struct NodeFaults {
@@ -242,7 +241,7 @@ mod tests {
     use weft_cluster::mesh::faults::{Bandwidth, BurstLoss, Fault};
 
     use super::{fault, kind};
-    use crate::admin::api::{FaultError, FaultKind};
+    use weft_admin::api::{FaultError, FaultKind};
 
     #[test]
     fn fault_conversion_round_trips() {

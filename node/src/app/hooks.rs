@@ -10,11 +10,10 @@ use serde_json::Value;
 use uuid::Uuid;
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
+use weft_config::Config;
 use weft_proto::id::PathName;
-
-use crate::config::Config;
-use crate::hooks::{HookPeers, Hooks};
-use crate::serve::session::registry::{Collection, CollectionKind, CollectionRow, FieldType};
+use weft_serve::hooks::{HookPeers, Hooks};
+use weft_serve::session::registry::{Collection, CollectionKind, CollectionRow, FieldType};
 
 /// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
 #[derive(Serialize, Deserialize)]

@@ -7,23 +7,23 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
 use weft_cluster::{Clock, Fabric, FabricConfig};
+use weft_config::policy::ConfigPolicy;
+use weft_config::{Config, PathSource};
+use weft_media::convert::Conversions;
+use weft_media::inspect::{self, StreamReport};
 use weft_proto::id::{Epoch, PathName};
+use weft_serve::auth::AuthManager;
+use weft_serve::hooks::Hooks;
+use weft_serve::http::{HealthProbes, PlaybackLink};
+use weft_serve::pull::{PullContext, SourceRegistry};
+use weft_serve::session::Services;
+use weft_serve::session::capacity::NodeCapacity;
+use weft_serve::session::token::TokenSigner;
 
 use super::servers::PROTOCOLS;
-use crate::auth::AuthManager;
-use crate::config::policy::ConfigPolicy;
-use crate::config::{Config, PathSource};
-use crate::hooks::Hooks;
-use crate::media::convert::Conversions;
-use crate::media::inspect::{self, StreamReport};
-use crate::serve::http::{HealthProbes, PlaybackLink};
-use crate::serve::pull::{PullContext, SourceRegistry};
-use crate::serve::session::Services;
-use crate::serve::session::capacity::NodeCapacity;
-use crate::serve::session::token::TokenSigner;
 
 /// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
-pub fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
+pub(crate) fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
     const NO_CLIENT: &str = "this version has no client for such URLs";
     let Some(PathSource::Pulled(source)) = config.path(&path).map(|(_, path)| path.source.clone()) else {
         return Err(NO_CLIENT.into());

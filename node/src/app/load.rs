@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
+use weft_base::sys::usage::ProcessUsage;
 use weft_cluster::membership::{Cluster, LOAD_INTERVAL};
+use weft_config::Config;
+use weft_config::section::viewer_urls;
 use weft_proto::wire::load::{LoadReport, PathFilter, ViewerPort};
+use weft_serve::session::Services;
 
 use super::api::NodeApi;
-use crate::base::sys::usage::ProcessUsage;
-use crate::config::Config;
-use crate::config::section::viewer_urls;
-use crate::serve::session::Services;
 
 /// Rates are averaged over this many intervals, because keyframes and segments come in bursts.
 const WINDOW_INTERVALS: usize = 5;

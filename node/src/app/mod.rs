@@ -34,33 +34,33 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch as channel};
 use tracing::{error, info, warn};
+use weft_admin::acme::AcmeService;
+use weft_admin::metrics::MetricsServer;
+use weft_base::exit::Exit;
+use weft_base::sys::{machine, service, signal};
 use weft_cluster::Fabric;
 use weft_cluster::membership::{Cluster, MemberExit};
+use weft_config::policy::ConfigPolicy;
+use weft_config::{EffectiveConfig, LoadSource, LoadedConfig};
+use weft_recording::playback::PlaybackServer;
+use weft_recording::record::Recorders;
+use weft_serve::auth::AuthManager;
+use weft_serve::forward::Forwarder;
+use weft_serve::hooks::Hooks;
+use weft_serve::io::telemetry::logs::LogLevels;
+use weft_serve::io::telemetry::traces::Traces;
+use weft_serve::io::worker::WorkerPool;
+use weft_serve::io::worker::bind::BindError;
+use weft_serve::server::{RunningServer, ServerError};
 
 pub(crate) use self::cluster::secret;
 pub(crate) use self::control::API_ADDRESS_FILE;
-pub use self::inspect_url::inspect_source;
-pub use self::preflight::{doubtful, missing};
+pub(crate) use self::inspect_url::inspect_source;
+pub(crate) use self::preflight::{doubtful, missing};
 pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
-use crate::admin::acme::AcmeService;
-use crate::admin::metrics::MetricsServer;
-use crate::auth::AuthManager;
-use crate::base::exit::Exit;
-use crate::base::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
-use crate::base::sys::{machine, service, signal};
-use crate::config::policy::ConfigPolicy;
-use crate::config::{EffectiveConfig, LoadSource, LoadedConfig};
-use crate::hooks::Hooks;
-use crate::io::telemetry::logs::LogLevels;
-use crate::io::telemetry::traces::Traces;
-use crate::io::worker::WorkerPool;
-use crate::io::worker::bind::BindError;
-use crate::recording::playback::PlaybackServer;
-use crate::recording::record::Recorders;
-use crate::serve::forward::Forwarder;
-use crate::serve::server::{RunningServer, ServerError};
+use crate::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
 
 /// Runs a node until a termination signal arrives. The configuration is reloaded from `source` when it changes.
 pub fn serve(loaded: LoadedConfig, source: LoadSource, levels: LogLevels) -> Exit {

@@ -7,21 +7,21 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
+use weft_admin::acme::{AcmeQuery, AcmeState};
+use weft_admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::IncomingQuery;
 use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::query::QueryResponses;
+use weft_media::snapshot::SnapshotQuery;
 use weft_proto::id::PathName;
+use weft_serve::hooks::Hooks;
+use weft_serve::server::PeerResponder;
 
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
 use super::moves::{MoveQuery, RebalanceRequest};
 use super::offers::{OfferRequest, SourceOffers};
-use crate::admin::acme::{AcmeQuery, AcmeState};
-use crate::admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
-use crate::hooks::Hooks;
-use crate::media::snapshot::SnapshotQuery;
-use crate::serve::server::PeerResponder;
 
 /// Any query. Only the inner value is on the wire, so the inner names must be unique.
 #[derive(Deserialize)]

@@ -7,15 +7,16 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, absolute};
 
+use weft_admin::acme::PRIVILEGED_PORT_HINT;
+use weft_base::sys::ports::{self, IpProtocol};
+use weft_config::section::CertificateFiles;
+use weft_config::{LoadedConfig, Problem, pem};
+use weft_serve::server::{check_certificate, resolve};
+
 use super::cluster;
-use crate::admin::acme::PRIVILEGED_PORT_HINT;
-use crate::base::sys::ports::{self, IpProtocol};
-use crate::config::section::CertificateFiles;
-use crate::config::{LoadedConfig, Problem, pem};
-use crate::serve::server::{check_certificate, resolve};
 
 /// Lists the missing prerequisites, each with the key that requires it.
-pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
+pub(crate) fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
     // TLS configurations need a provider. If one is already installed, it is the same one.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let config = &loaded.config;
@@ -55,7 +56,7 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
         missing.push(problem("acmeCAFile", format!("`acmeCAFile`: {error}")));
     }
     missing.extend(challenge_port(loaded).and_then(|(problem, is_certain)| is_certain.then_some(problem)));
-    for (name, mistake) in crate::media::filler::unplayable(config) {
+    for (name, mistake) in weft_media::filler::unplayable(config) {
         missing.push(problem(&format!("paths.{name}.alwaysAvailableFile"), format!("path `{name}`: {mistake}")));
     }
     missing.dedup();
@@ -63,7 +64,7 @@ pub fn missing(loaded: &LoadedConfig) -> Vec<Problem> {
 }
 
 /// Returns a possible startup problem that cannot be confirmed with this user's privileges.
-pub fn doubtful(loaded: &LoadedConfig) -> Option<Problem> {
+pub(crate) fn doubtful(loaded: &LoadedConfig) -> Option<Problem> {
     challenge_port(loaded).and_then(|(problem, is_certain)| (!is_certain).then_some(problem))
 }
 
@@ -99,7 +100,7 @@ fn is_folder(folder: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Config, LoadSource};
+    use weft_config::{Config, LoadSource};
 
     #[test]
     fn missing_prerequisites_are_reported() {

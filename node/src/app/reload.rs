@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 use weft_cluster::ownership::OwnershipClient as _;
 use weft_cluster::trace::{SpanKey, Trace};
+use weft_config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
+use weft_serve::server::{PreparedServer, ServerError, Sockets};
 
 use super::reload_guard::{CONFIRM_AFTER, ReloadRisk};
 use super::{Node, access, control};
-use crate::config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
-use crate::serve::server::{PreparedServer, ServerError, Sockets};
 
 /// The resources that the servers need for the next configuration.
 pub(super) struct PreparedReload {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::auth::Action;
-use crate::config::EffectiveConfig;
-use crate::config::auth::{AuthConfig, AuthMethod};
+use weft_config::EffectiveConfig;
+use weft_config::auth::{AuthConfig, AuthMethod};
+use weft_serve::auth::Action;
 
 /// How long a file that relaxes access must stay unchanged. Generators that pause while writing finish well within it.
 pub(super) const CONFIRM_AFTER: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::config::{Config, Document, LoadSource, LocalConfig};
+    use weft_config::{Config, Document, LoadSource, LocalConfig};
 
     fn effective(text: Option<&str>) -> EffectiveConfig {
         let folder = tempfile::tempdir().unwrap();

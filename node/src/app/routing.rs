@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use weft_admin::api::{BalanceSource, ClusterError, ClusterFuture, LoadView, RebalanceView, RouteView};
 use weft_cluster::membership::{Cluster, RouteScope, ViewerRoute};
+use weft_config::policy::ConfigPolicy;
+use weft_config::section::viewer_urls;
 use weft_proto::id::PathName;
+use weft_serve::http::authority;
 
 use super::moves::{Rebalancer, SourceMoves};
 use super::sites;
-use crate::admin::api::{BalanceSource, ClusterError, ClusterFuture, LoadView, RebalanceView, RouteView};
-use crate::config::policy::ConfigPolicy;
-use crate::config::section::viewer_urls;
-use crate::serve::http::authority;
 
 /// Chooses nodes for viewers, and passes requests on to the rebalancer.
 pub(super) struct BalanceApi {

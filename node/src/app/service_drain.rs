@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use tracing::info;
+use weft_admin::api::{ApiSource as _, DrainCommand};
 use weft_cluster::Occupants;
 
 use super::Node;
-use crate::admin::api::{ApiSource as _, DrainCommand};
 
 /// How often to check for remaining clients.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

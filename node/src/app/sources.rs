@@ -10,15 +10,14 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error};
 use weft_cluster::{Assignment, Fabric};
+use weft_config::{Config, PathSource, SourceConfig};
+use weft_media::filler::Fillers;
 use weft_proto::id::PathName;
-
-use crate::config::{Config, PathSource, SourceConfig};
-use crate::hooks::Hooks;
-use crate::io::worker::WorkerPool;
-use crate::media::filler::Fillers;
-use crate::serve::pull::{PullContext, SourceRegistry, run_with_retries};
-use crate::serve::server::ProtocolClient;
-use crate::serve::session::Services;
+use weft_serve::hooks::Hooks;
+use weft_serve::io::worker::WorkerPool;
+use weft_serve::pull::{PullContext, SourceRegistry, run_with_retries};
+use weft_serve::server::ProtocolClient;
+use weft_serve::session::Services;
 
 /// The protocol clients, by source kind.
 type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;

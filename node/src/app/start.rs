@@ -7,10 +7,30 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tracing::{info, warn};
+use weft_admin::acme::AcmeService;
+use weft_admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
+use weft_base::sys::machine;
 use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
 use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
+use weft_config::policy::ConfigPolicy;
+use weft_config::{Config, LoadSource, LoadedConfig, Mode};
+use weft_media::convert::Conversions;
+use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
+use weft_recording::record::{Archive, Recorders};
+use weft_serve::auth::AuthManager;
+use weft_serve::forward::{ForwardRegistry, Forwarder};
+use weft_serve::hooks::HookAuthenticator;
+use weft_serve::http::{HealthProbes, PlaybackLink};
+use weft_serve::io::telemetry::logs::LogLevels;
+use weft_serve::io::telemetry::traces::Traces;
+use weft_serve::io::worker::WorkerPool;
+use weft_serve::pull::SourceRegistry;
+use weft_serve::server::{RunningServer, Sockets};
+use weft_serve::session::capacity::NodeCapacity;
+use weft_serve::session::token::TokenSigner;
+use weft_serve::session::{Services, token_key};
 
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
 use super::servers::PROTOCOLS;
@@ -18,26 +38,6 @@ use super::{
     Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, load, moves, offers, peer_queries,
     routing, sources,
 };
-use crate::admin::acme::AcmeService;
-use crate::admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
-use crate::auth::AuthManager;
-use crate::base::sys::machine;
-use crate::config::policy::ConfigPolicy;
-use crate::config::{Config, LoadSource, LoadedConfig, Mode};
-use crate::hooks::HookAuthenticator;
-use crate::io::telemetry::logs::LogLevels;
-use crate::io::telemetry::traces::Traces;
-use crate::io::worker::WorkerPool;
-use crate::media::convert::Conversions;
-use crate::recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
-use crate::recording::record::{Archive, Recorders};
-use crate::serve::forward::{ForwardRegistry, Forwarder};
-use crate::serve::http::{HealthProbes, PlaybackLink};
-use crate::serve::pull::SourceRegistry;
-use crate::serve::server::{RunningServer, Sockets};
-use crate::serve::session::capacity::NodeCapacity;
-use crate::serve::session::token::TokenSigner;
-use crate::serve::session::{Services, token_key};
 
 impl Node {
     pub(super) async fn start(

@@ -3,9 +3,8 @@
 use std::path::absolute;
 
 use tracing::{info, warn};
-
-use crate::base::sys::machine;
-use crate::config::LoadedConfig;
+use weft_base::sys::machine;
+use weft_config::LoadedConfig;
 
 /// Logs these lines and the configuration's warnings, before anything can fail.
 pub fn greet(loaded: &LoadedConfig) {
@@ -23,7 +22,7 @@ pub fn greet(loaded: &LoadedConfig) {
         info!("{limitations}");
     }
     info!("{}", super::access::summary(&loaded.config));
-    if loaded.file.is_some() && !loaded.layers.file_has_paths {
+    if loaded.file.is_some() && !loaded.file_has_paths() {
         info!("the configuration has no `paths`: any path name is allowed");
     }
     loaded.warnings.iter().for_each(|warning| warn!("{warning}"));

@@ -16,9 +16,8 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
-
-use crate::base::sys;
-use crate::base::sys::signal::ReloadSignal;
+use weft_base::sys;
+use weft_base::sys::signal::ReloadSignal;
 
 /// Debounce time, because editors write a file in several steps.
 const DEBOUNCE: Duration = Duration::from_millis(200);

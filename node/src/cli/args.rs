@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use weft_config::value::parse_duration;
+use weft_config::{LoadSource, Override, OverrideValue, suggestion};
 
 use super::credentials::CredentialArgs;
 use super::inspect::InspectArgs;
@@ -14,8 +16,6 @@ use super::service::ServiceCommand;
 use super::sessions::SessionFilter;
 use super::top::TopArgs;
 use super::trust::TrustArgs;
-use crate::config::value::parse_duration;
-use crate::config::{LoadSource, Override, OverrideValue, suggestion};
 
 /// Clustered live-media server.
 #[derive(Debug, Parser)]

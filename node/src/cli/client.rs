@@ -11,11 +11,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 use url::{Position, Url};
+use weft_config::LoadSource;
+use weft_serve::io::client::{HttpClient, HttpClientError, Trust};
 
 use super::args::ApiArgs;
 use super::local_node;
-use crate::config::LoadSource;
-use crate::io::client::{HttpClient, HttpClientError, Trust};
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]

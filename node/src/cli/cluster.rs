@@ -6,17 +6,17 @@ use std::path::Path;
 
 use axum::http::Method;
 use serde_json::{Value, json};
+use weft_base::exit::Exit;
 use weft_cluster::membership::levels;
 use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
 use weft_cluster::{NodeState, Storage};
+use weft_config::{Config, LoadSource};
 
 use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
 use super::{balance, complain, drain, reach, refuse, say};
-use crate::base::exit::Exit;
-use crate::config::{Config, LoadSource};
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -190,7 +190,7 @@ fn backup(client: &ApiClient, file: &Path) -> Result<String, String> {
         }
         _ => format!("cannot write {}: {error}", file.display()),
     };
-    let out = crate::base::sys::fs::private_file().create_new(true).open(file);
+    let out = weft_base::sys::fs::private_file().create_new(true).open(file);
     let mut out = out.map_err(cannot)?;
     out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;
     Ok(format!("{} bytes written to {}", bytes.len(), file.display()))

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use weft_base::exit::Exit;
+use weft_config::{Config, ConfigErrors, LoadSource, docs, sample};
+
 use super::{complain, refuse, say};
 use crate::app;
-use crate::base::exit::Exit;
-use crate::config::{Config, ConfigErrors, LoadSource, docs, sample};
 
 /// Validates a file with the current environment and flags, and checks its prerequisites on this machine.
 pub(super) fn check(file: Option<PathBuf>, mut source: LoadSource) -> Exit {

@@ -5,14 +5,14 @@ use std::path::Path;
 
 use axum::http::Method;
 use serde_json::{Value, json};
+use weft_base::exit::Exit;
+use weft_config::encoding;
 
 use super::args::ChangeArgs;
 use super::change_summary::ChangeSummary;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{some, table, text, time};
 use super::{complain, say};
-use crate::base::exit::Exit;
-use crate::config::encoding;
 
 /// Imports a file's shared keys into the cluster.
 pub(super) fn import(client: &ApiClient, file: &Path, args: ChangeArgs) -> Exit {

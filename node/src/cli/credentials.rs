@@ -6,8 +6,7 @@ use axum::http::HeaderValue;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-
-use crate::config::encoding;
+use weft_config::encoding;
 
 // clap does not read the variables: it would let one of them conflict with another flag, which should win.
 #[derive(Debug, Default, PartialEq, Args)]

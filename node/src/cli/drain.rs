@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use axum::http::Method;
 use serde_json::{Value, json};
+use weft_base::exit::Exit;
 
 use super::client::ApiClient;
 use super::cluster::finish;
 use super::config::count;
 use super::say;
 use super::table::text;
-use crate::base::exit::Exit;
 
 /// How often the drain's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

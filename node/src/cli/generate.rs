@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use clap_complete::Shell;
+use weft_base::exit::Exit;
 
 use super::{args, complain, say};
-use crate::base::exit::Exit;
 
 pub(super) fn completions(shell: Shell) -> Exit {
     let mut script = Vec::new();

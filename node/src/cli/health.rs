@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use weft_base::exit::Exit;
 
 use super::client::{ApiClient, ApiClientError};
 use super::table::text;
 use super::{complain, say};
-use crate::base::exit::Exit;
 
 /// Health checks run often and should fail fast. A healthy node responds within milliseconds, although `/ready` may
 /// briefly wait for other nodes.

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use clap::Args;
+use weft_base::exit::Exit;
+use weft_config::{Config, LoadSource, Override, OverrideValue};
+use weft_media::inspect::{ConversionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
 use weft_proto::id::PathName;
 
 use super::client::{ApiClient, ApiClientError};
 use super::table::{bit_rate, wrapped};
 use super::{finish, say};
 use crate::app;
-use crate::base::exit::Exit;
-use crate::config::{Config, LoadSource, Override, OverrideValue};
-use crate::media::inspect::{ConversionReport, SECONDS_DEFAULT, SECONDS_MAX, StreamReport, TrackReport};
 
 #[derive(Debug, Args)]
 pub(super) struct InspectArgs {

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use axum::http::HeaderValue;
 use url::{Host, Url};
+use weft_base::sys::fs::data_search;
+use weft_config::{Config, LoadSource};
 
 use super::credentials::{bearer, only_line};
 use crate::app::API_ADDRESS_FILE;
-use crate::base::sys::fs::data_search;
-use crate::config::{Config, LoadSource};
 
 /// Returns a URL's address if it is certainly local. Names are not resolved, because a later lookup might differ.
 pub(super) fn address(url: &Url) -> Option<SocketAddr> {
@@ -30,7 +30,7 @@ pub(super) fn tokens(url: &Url, source: &LoadSource) -> Vec<HeaderValue> {
     let token = |folder: PathBuf| {
         let listens: SocketAddr = only_line(&folder.join(API_ADDRESS_FILE)).ok()?.parse().ok()?;
         let is_asked = listens == asked || listens.ip().is_unspecified() && listens.port() == asked.port();
-        bearer(&only_line(&folder.join(crate::auth::local_token::FILE)).ok()?).ok().filter(|_| is_asked)
+        bearer(&only_line(&folder.join(weft_serve::auth::local_token::FILE)).ok()?).ok().filter(|_| is_asked)
     };
     let mut tokens: Vec<HeaderValue> = folders(source).into_iter().filter_map(token).collect();
     tokens.dedup();

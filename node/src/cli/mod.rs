@@ -32,10 +32,10 @@ use std::ffi::OsString;
 use std::io::Write;
 
 use clap::error::ErrorKind;
+use weft_base::exit::Exit;
+use weft_base::sys;
+use weft_config::{Config, ConfigErrors, LoadSource, LoadedConfig};
 
-use crate::base::exit::Exit;
-use crate::base::sys;
-use crate::config::{Config, ConfigErrors, LoadSource, LoadedConfig};
 use args::{CliCommand, ConfigCommand};
 use client::{ApiClient, ApiClientError};
 
@@ -102,7 +102,7 @@ fn usage(error: &clap::Error) -> Exit {
 /// Converts a read-only command's result to an exit code. The error is escaped because it may quote a camera.
 fn finish(result: Result<(), ApiClientError>) -> Exit {
     let Err(error) = result else { return Exit::Ok };
-    error.to_string().lines().for_each(|line| complain(&crate::base::text::sanitize(line)));
+    error.to_string().lines().for_each(|line| complain(&weft_base::text::sanitize(line)));
     Exit::Failure
 }
 

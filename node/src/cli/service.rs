@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use serde_json::json;
+use weft_base::exit::Exit;
+use weft_base::sys::fs::replace_file;
+use weft_base::sys::service::{self, LOG_HINT, RIGHTS_HINT, ServiceLayout, ServiceState};
+use weft_config::{Config, LoadSource};
 
 use super::{complain, refuse, say};
-use crate::base::exit::Exit;
-use crate::base::sys::fs::replace_file;
-use crate::base::sys::service::{self, LOG_HINT, RIGHTS_HINT, ServiceLayout, ServiceState};
-use crate::config::{Config, LoadSource};
 
 /// Subcommands of `weft service`.
 #[derive(Clone, Copy, Debug, Subcommand)]

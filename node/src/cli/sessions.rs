@@ -4,13 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use clap::Args;
 use serde_json::Value;
+use weft_base::text::redact_query;
+use weft_config::network::IpRange;
 
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
 use super::table::{age, bytes, table, text};
-use crate::base::text::redact_query;
-use crate::config::network::IpRange;
 
 #[derive(Debug, Args)]
 pub(super) struct SessionFilter {

@@ -6,9 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use serde_json::Value;
-
-use crate::base::clock;
-use crate::base::text::sanitize;
+use weft_base::clock;
+use weft_base::text::sanitize;
 
 /// Formats a JSON value for a table cell.
 pub(super) fn text(value: &Value) -> String {

@@ -1,7 +1,8 @@
 //! Tests that run command lines and check the resulting exit codes and configurations.
 
+use weft_config::value::Address;
+
 use super::*;
-use crate::config::value::Address;
 
 fn config_of(arguments: &[&str]) -> Result<Config, Exit> {
     let mut found = None;
@@ -45,7 +46,7 @@ fn flags_set_keys() {
         (any(9000), any(9001))
     );
     assert_eq!(config.api.listener.address, Address { host: "127.0.0.1".into(), port: 1 });
-    assert_eq!(config.log.level, crate::config::LogLevel::Debug);
+    assert_eq!(config.log.level, weft_config::LogLevel::Debug);
 }
 
 #[test]
@@ -101,7 +102,7 @@ fn positional_config_file_is_accepted() {
         level = Some((loaded.config.log.level, source.file == loaded.file));
         Exit::PortTaken
     });
-    assert_eq!((exit, level), (Exit::PortTaken, Some((crate::config::LogLevel::Error, true))));
+    assert_eq!((exit, level), (Exit::PortTaken, Some((weft_config::LogLevel::Error, true))));
 }
 
 #[test]

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use clap::Args;
 use rustls::RootCertStore;
-
-use crate::config::{parse_fingerprint, pem};
-use crate::io::client::Trust;
+use weft_config::{parse_fingerprint, pem};
+use weft_serve::io::client::Trust;
 
 #[derive(Debug, Default, PartialEq, Args)]
 #[group(multiple = false)]

@@ -7,10 +7,10 @@ use tokio::sync::watch;
 use tracing::{error, info, warn};
 use weft_cluster::membership::Cluster;
 use weft_cluster::trace::Trace;
+use weft_config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
 use super::stored::StoredRevision;
 use crate::app::Node;
-use crate::config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, Problem};
 
 /// Returns the configuration at startup: the latest known revision on top of the loaded file.
 pub(in crate::app) fn begin(

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::{debug, info};
+use weft_admin::api::{ConfigSource, WriteRequest};
 use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::{MemberState, NodeId};
+use weft_config::Edit;
 
 use super::ConfigManager;
-use crate::admin::api::{ConfigSource, WriteRequest};
-use crate::config::Edit;
 
 /// How often to check which node should import, until one has.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -6,9 +6,8 @@
 
 use std::time::Duration;
 
+use weft_admin::api::ConfigError;
 use weft_proto::time::Now;
-
-use crate::admin::api::ConfigError;
 
 /// A leaky bucket of wrong guesses.
 #[derive(Default)]

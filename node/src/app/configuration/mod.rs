@@ -20,6 +20,8 @@ use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
+use weft_admin::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+use weft_config::{Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, RevisionInfo, RevisionNote};
 
 use weft_cluster::Clock;
 
@@ -32,10 +34,6 @@ use self::guesses::GuessThrottle;
 use self::plan::RequestedChange;
 use self::stored::StoredRevision;
 use self::writer::{QueuedChange, WrittenChange};
-use crate::admin::api::{
-    ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse,
-};
-use crate::config::{Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, RevisionInfo, RevisionNote};
 
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;

@@ -5,13 +5,13 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use tracing::{error, warn};
+use weft_admin::api::ConfigError;
+use weft_base::sys;
+use weft_config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
 
 use super::LocalEditRequest;
-use crate::admin::api::ConfigError;
 use crate::app::Node;
 use crate::app::reload_guard::ReloadRisk;
-use crate::base::sys;
-use crate::config::{Config, ConfigErrors, EditError, KeyValues, LoadSource, LoadedConfig};
 
 /// The file's name in the data folder.
 const FILE: &str = "edits.json";

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use weft_admin::api::{ConfigError, WriteRequest};
 use weft_cluster::limits::{AMENDMENT_BYTES_MAX, DOCUMENT_BYTES_MAX};
 use weft_cluster::ownership::{Amendment, Entry, State};
+use weft_config::{Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
 use weft_proto::wire::SCALE_LEVEL;
-
-use crate::admin::api::{ConfigError, WriteRequest};
-use crate::config::{Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
 
 /// A requested change.
 #[derive(Debug)]

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use weft_cluster::ownership::{EntryResponse, MemberInfo, NodeId};
+use weft_config::{Config, LoadSource, LocalConfig};
 
 use super::super::stored::{self, StoredRevision};
 use super::*;
-use crate::config::{Config, LoadSource, LocalConfig};
 
 struct Replica {
     state: State,

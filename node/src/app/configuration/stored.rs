@@ -4,8 +4,7 @@
 
 use weft_cluster::limits::REVISIONS_KEPT;
 use weft_cluster::ownership::{ItemChange, State};
-
-use crate::config::{Document, EffectiveConfig, RevisionNote};
+use weft_config::{Document, EffectiveConfig, RevisionNote};
 
 /// A revision that has not been parsed yet.
 pub(super) struct StoredRevision {

@@ -10,15 +10,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::warn;
 use uuid::Uuid;
+use weft_admin::api::{ConfigError, WriteResponse};
 use weft_cluster::limits::{DOCUMENT_BYTES_MAX, ITEMS_BYTES_MAX};
 use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse};
 use weft_cluster::raft::ProposeError;
+use weft_config::{Edit, RevisionInfo};
 use weft_proto::wire::SCALE_LEVEL;
 
 use super::plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
 use super::{ConfigManager, blocking};
-use crate::admin::api::{ConfigError, WriteResponse};
-use crate::config::{Edit, RevisionInfo};
 
 /// A change and its waiting caller.
 pub(super) struct QueuedChange {
@@ -270,7 +270,7 @@ fn unavailable(cause: &str, is_proposed: bool) -> ConfigError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::api::WriteRequest;
+    use weft_admin::api::WriteRequest;
 
     #[test]
     fn only_plain_path_changes_of_one_user_share_a_revision() {

@@ -19,13 +19,13 @@ use serde::{Deserialize, Serialize};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{NodeId, SourceRule};
 use weft_cluster::{Assignment, Fabric, Policy as _};
+use weft_config::policy::ConfigPolicy;
 use weft_proto::id::PathName;
+use weft_serve::pull::SourceRegistry;
 
 pub(super) use self::drain_queue::DrainQueue;
 pub(super) use self::rebalancer::{RebalanceRequest, Rebalancer};
 use super::offers::SourceOffers;
-use crate::config::policy::ConfigPolicy;
-use crate::serve::pull::SourceRegistry;
 
 /// The most sources with the same restrictions that a node lists for one plan, and the most in all.
 const GROUP_PATHS_MAX: usize = 1000;

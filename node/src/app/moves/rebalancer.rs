@@ -13,13 +13,13 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use tracing::{info, warn};
+use weft_admin::api::{ClusterError, PlannedMove, PlannedNode, RebalanceView};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::placement::{SourceGroup, SourceMove, Tolerance, is_busy, rebalance};
 use weft_proto::id::PathName;
 
 use super::schedule::RebalanceSchedule;
 use super::{MovableGroup, MoveQuery, SourceMoves};
-use crate::admin::api::{ClusterError, PlannedMove, PlannedNode, RebalanceView};
 use crate::app::cluster_api::label;
 
 /// How many sources move at once, and the pause after them.

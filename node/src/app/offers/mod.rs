@@ -18,9 +18,9 @@ use weft_cluster::ownership::{Entry, NodeId};
 use weft_cluster::{Assignment, Fabric};
 use weft_proto::id::PathName;
 use weft_proto::wire::SITES_LEVEL;
+use weft_serve::pull::{SourceRegistry, Unreachable};
 
 use self::plan::OfferPlan;
-use crate::serve::pull::{SourceRegistry, Unreachable};
 
 /// How often the sources are checked.
 const SCAN_INTERVAL: Duration = Duration::from_millis(250);

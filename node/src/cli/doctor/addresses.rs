@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use weft_base::sys::machine;
+use weft_config::network::is_public;
+use weft_config::value::Address;
+use weft_config::{Config, Mode};
+
 use super::{CheckStatus, Diagnosis, or_ok};
-use crate::base::sys::machine;
-use crate::config::network::is_public;
-use crate::config::value::Address;
-use crate::config::{Config, Mode};
 
 /// Returns the local URL of the configured API.
 pub(super) fn own_api(config: &Config) -> String {

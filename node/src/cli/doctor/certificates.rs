@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use weft_admin::acme;
+use weft_config::{Config, pem};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 use x509_parser::time::ASN1Time;
 
 use super::{CheckStatus, Diagnosis, data_folder, or_ok};
-use crate::admin::acme;
-use crate::config::{Config, pem};
 
 /// Skips unreadable files, which the configuration check reports.
 pub(super) fn check(config: &Config, folder: &Path) -> Vec<Diagnosis> {

@@ -5,9 +5,10 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf, absolute};
 use std::time::{Duration, Instant};
 
+use weft_base::sys::fs::private_file;
+use weft_base::sys::{machine, resources};
+
 use super::{CheckStatus, Diagnosis, or_ok};
-use crate::base::sys::fs::private_file;
-use crate::base::sys::{machine, resources};
 use crate::cli::table::bytes;
 
 pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use weft_base::sys::firewall;
+use weft_config::{Config, Listener, Mode};
+
 use super::{CheckStatus, Diagnosis, or_ok};
-use crate::base::sys::firewall;
-use crate::config::{Config, Listener, Mode};
 
 /// These ports stay closed, because most operators use them only locally.
 const PRIVATE_KEYS: [&str; 2] = ["apiAddress", "metricsAddress"];
@@ -38,7 +39,7 @@ fn commands(listeners: &[Listener]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::LoadSource;
+    use weft_config::LoadSource;
 
     fn rules_for(text: &str) -> Vec<String> {
         let file = tempfile::NamedTempFile::new().unwrap();

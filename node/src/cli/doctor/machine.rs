@@ -4,14 +4,15 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 
+use weft_base::sys::ports::{self, IpProtocol};
+use weft_base::sys::resources::{descriptor_limit, has_file_open_in, sysctl};
+use weft_base::sys::socket::PERMISSION_HINT;
+use weft_config::{Config, Listener};
+use weft_serve::io::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
+use weft_serve::limits::CONNECTIONS_MAX;
+use weft_serve::server::resolve;
+
 use super::{CheckStatus, Diagnosis, or_ok};
-use crate::base::limits::CONNECTIONS_MAX;
-use crate::base::sys::ports::{self, IpProtocol};
-use crate::base::sys::resources::{descriptor_limit, has_file_open_in, sysctl};
-use crate::base::sys::socket::PERMISSION_HINT;
-use crate::config::{Config, Listener};
-use crate::io::worker::bind::{BACKLOG, UDP_BUFFER_BYTES};
-use crate::serve::server::resolve;
 
 /// Finds the process that holds one of the ports and uses this data folder.
 pub(super) fn running_node(config: &Config, folder: &Path) -> Option<u32> {

@@ -11,15 +11,15 @@ mod machine;
 use std::path::PathBuf;
 
 use serde::Serialize;
+use weft_base::exit::Exit;
+use weft_base::sys::resources::HAS_KERNEL_LIMITS;
+use weft_config::{Config, LoadSource, LoadedConfig};
 
 use super::args::{API_DEFAULT, ApiArgs};
 use super::client::ApiClient;
 use super::table::wrapped;
 use super::{local_node, refuse, say};
 use crate::app;
-use crate::base::exit::Exit;
-use crate::base::sys::resources::HAS_KERNEL_LIMITS;
-use crate::config::{Config, LoadSource, LoadedConfig};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

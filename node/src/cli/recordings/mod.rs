@@ -11,15 +11,15 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
+use weft_base::clock::{from_unix_micros, rfc3339};
+use weft_base::exit::Exit;
+use weft_config::LoadSource;
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 
 use super::args::{ApiArgs, duration};
 use super::client::{ApiClient, ApiClientError};
 use super::{finish, table};
-use crate::base::clock::{from_unix_micros, rfc3339};
-use crate::base::exit::Exit;
-use crate::config::LoadSource;
 
 /// The timeout of a request that makes nodes search or read their disks.
 const DISK_TIMEOUT: Duration = Duration::from_secs(330);

@@ -12,13 +12,13 @@ use crossterm::cursor::{Hide, MoveTo, Show};
 use crossterm::style::{Print, Stylize as _};
 use crossterm::terminal::{self, Clear, ClearType, EnterAlternateScreen, LeaveAlternateScreen};
 use crossterm::{execute, queue};
+use weft_base::sys::signal;
+use weft_base::text::sanitize;
 
 use self::view::{ClusterSample, SortColumn, TopView};
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
-use crate::base::sys::signal;
-use crate::base::text::sanitize;
 
 #[derive(Debug, Args)]
 pub(super) struct TopArgs {

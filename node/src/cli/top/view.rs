@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 use serde_json::{Value, json};
+use weft_base::text::sanitize;
 
-use crate::base::text::sanitize;
 use crate::cli::filter::ListFilter;
 use crate::cli::list::ItemList;
 use crate::cli::paths;

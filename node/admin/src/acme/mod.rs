@@ -1,0 +1,199 @@
+//! Automatic certificates by ACME (RFC 8555), on the control thread.
+//!
+//! `renewal` decides when a certificate is needed, and `rate_limit` when it may be ordered. `account` and `order` talk to the authority
+//! through `client`, and `listener` answers its challenges. `peers` shares account, challenges, certificates and failures between nodes.
+//! Keys are kept in files (`store`) and travel only over the mesh, never through Raft.
+
+mod account;
+mod certificate;
+mod client;
+mod listener;
+mod order;
+mod peers;
+mod rate_limit;
+mod renewal;
+mod store;
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rustls::pki_types::CertificateDer;
+use tokio::task::JoinHandle;
+use tracing::error;
+use weft_cluster::membership::Cluster;
+use weft_config::Config;
+use weft_config::acme::AcmeConfig;
+use weft_serve::server::{Generation, ManagedCertificate, ServerError, Sockets};
+
+use self::account::StoredAccount;
+use self::certificate::{CertificateSpec, IssuedCertificate};
+pub use self::listener::PRIVILEGED_PORT_HINT;
+pub use self::peers::AcmeQuery;
+use self::peers::RenewalPhase;
+use self::rate_limit::OrderHistory;
+use self::store::AcmeStore;
+
+/// The listener for challenges and the task that renews. It does nothing while `acme` is off.
+pub struct AcmeService {
+    state: Rc<AcmeState>,
+    sockets: Sockets,
+    _generation: Generation,
+    renewal: Option<(AcmeConfig, JoinHandle<()>)>,
+}
+
+/// The node's certificate, account and renewal state, which peers can query.
+pub struct AcmeState {
+    managed: Arc<ManagedCertificate>,
+    store: AcmeStore,
+    issued: RefCell<Option<IssuedCertificate>>,
+    account: RefCell<Option<StoredAccount>>,
+    history: RefCell<Option<OrderHistory>>,
+    wanted: RefCell<Option<(AcmeConfig, RenewalPhase)>>,
+}
+
+/// Reads the ACME certificate stored in a data folder.
+pub fn stored_certificate(folder: &Path) -> Option<CertificateDer<'static>> {
+    AcmeStore::in_folder(folder).read::<IssuedCertificate>(store::CERTIFICATE)?.leaf()
+}
+
+impl AcmeService {
+    /// Binds the listener and loads the stored certificate. Nothing is ordered before [`Self::start`].
+    pub fn bind(config: &Config) -> Result<Self, ServerError> {
+        let state = Rc::new(AcmeState {
+            managed: Arc::default(),
+            store: AcmeStore::in_folder(&config.data_dir),
+            issued: RefCell::default(),
+            account: RefCell::default(),
+            history: RefCell::default(),
+            wanted: RefCell::default(),
+        });
+        let sockets = listener::bind(config, &Sockets::unbound(state.managed.clone()))?;
+        if let Some(acme) = &config.acme {
+            state.restore(acme);
+        }
+        Ok(Self { state, sockets, _generation: Generation::default(), renewal: None })
+    }
+
+    /// Returns an empty socket set with the managed certificate, for the other servers to bind from.
+    pub fn unbound(&self) -> Sockets {
+        Sockets::unbound(self.state.managed.clone())
+    }
+
+    /// Returns the state that answers peer queries.
+    pub fn state(&self) -> Rc<AcmeState> {
+        self.state.clone()
+    }
+
+    /// Answers challenges, and keeps the certificate valid.
+    pub fn start(&mut self, config: &Config, cluster: &Cluster) {
+        self._generation = listener::serve(&mut self.sockets, self.state.managed.clone(), config.write_timeout);
+        // Other reloads must not cut a pause short: authorities limit failed orders.
+        if self.renewal.as_ref().map(|(running, _)| running) == config.acme.as_ref() {
+            return;
+        }
+        if let Some((_, task)) = self.renewal.take() {
+            task.abort();
+        }
+        self.state.wanted.take();
+        if let Some(acme) = &config.acme {
+            self.sockets.announce();
+            self.state.restore(acme);
+            let task = actix_rt::spawn(renewal::run(self.state(), acme.clone(), cluster.clone()));
+            self.renewal = Some((acme.clone(), task));
+        }
+    }
+
+    /// Runs the fallible part of a reload.
+    pub fn prepare(&self, config: &Config) -> Result<Sockets, ServerError> {
+        listener::bind(config, &self.sockets)
+    }
+
+    /// Applies a prepared reload.
+    pub fn commit(&mut self, config: &Config, sockets: Sockets, cluster: &Cluster) {
+        self.sockets = sockets;
+        self.start(config, cluster);
+    }
+}
+
+impl AcmeState {
+    /// Serves the stored certificate. Without one it serves a self-signed one, so that health checks and admin commands connect.
+    fn restore(&self, config: &AcmeConfig) {
+        self.set_phase(config, RenewalPhase::Waiting);
+        if self.account.borrow().is_none() {
+            self.account.replace(self.store.read(store::ACCOUNT));
+        }
+        if self.history.borrow().is_none() {
+            self.history.replace(self.store.read(store::FAILURES));
+        }
+        let load = || self.store.read(store::CERTIFICATE).is_some_and(|stored| self.install(stored).is_ok());
+        if self.issued.borrow().is_some() {
+            return;
+        }
+        if !load() {
+            match certificate::self_signed(config.domains.clone(), None) {
+                Ok(placeholder) => self.managed.set(placeholder),
+                Err(error) => error!("cannot make a temporary certificate: {error}"),
+            }
+        }
+    }
+
+    fn install(&self, issued: IssuedCertificate) -> Result<(), AcmeError> {
+        self.managed.set(issued.certified_key()?);
+        self.issued.replace(Some(issued));
+        Ok(())
+    }
+
+    fn set_phase(&self, config: &AcmeConfig, phase: RenewalPhase) {
+        self.wanted.replace(Some((config.clone(), phase)));
+    }
+
+    /// The certificate in use, if it is for these names and from this authority.
+    fn issued_for(&self, spec: &CertificateSpec) -> Option<IssuedCertificate> {
+        self.issued.borrow().clone().filter(|issued| issued.spec == *spec)
+    }
+
+    /// The known failures to obtain this certificate.
+    fn history_of(&self, spec: &CertificateSpec) -> OrderHistory {
+        let known = self.history.borrow().clone().filter(|history| history.spec == *spec);
+        known.unwrap_or_else(|| OrderHistory::new(spec.clone()))
+    }
+
+    /// Changes the history of the configured certificate, and stores it if it differs.
+    async fn update_history(&self, config: &AcmeConfig, change: impl FnOnce(&mut OrderHistory)) -> OrderHistory {
+        let before = self.history_of(&CertificateSpec::of(config));
+        let mut history = before.clone();
+        change(&mut history);
+        if history != before {
+            self.history.replace(Some(history.clone()));
+            self.store.write(store::FAILURES, &history).await;
+        }
+        history
+    }
+}
+
+/// An error while obtaining a certificate.
+#[derive(Debug, thiserror::Error)]
+enum AcmeError {
+    #[error(transparent)]
+    Authority(#[from] instant_acme::Error),
+    #[error("the authority could not validate {0}; port {1} of that name must lead to `acmeAddress`")]
+    Validation(String, u16),
+    #[error("the authority does not offer the challenge: change `acmeChallenge`")]
+    ChallengeNotOffered,
+    #[error("the authority did not finish the order in time")]
+    Timeout,
+    #[error("the new certificate is already due for renewal: check this machine's clock")]
+    AlreadyDue,
+    #[error("the stored account is damaged: delete acme-account.json on every node")]
+    DamagedAccount,
+    #[error("`acmeCAFile`: {0}")]
+    Roots(String),
+    #[error("cannot make a key or a certificate: {0}")]
+    Generate(#[from] rcgen::Error),
+    #[error("the certificate is not valid PEM: {0}")]
+    Pem(#[from] rustls::pki_types::pem::Error),
+    #[error("the certificate cannot be used: {0}")]
+    Unusable(#[from] rustls::Error),
+}

@@ -1,0 +1,213 @@
+//! Access control for the API: credentials, the client's address and cross-origin requests.
+//!
+//! Permissions are granted by user or by address. An address is weak evidence: a browser sends requests on behalf of
+//! any open page, and a local proxy on behalf of anyone. So a proxied request never counts as local. A browser
+//! without credentials must use one of this machine's names, and must not be acting for a cross-origin page that is
+//! missing from `apiAllowOrigins`.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, HOST,
+    ORIGIN, USER_AGENT, VARY,
+};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use weft_config::auth::is_localhost;
+use weft_config::network::{IpRange, UNKNOWN_CLIENT};
+use weft_proto::credentials::ClientCredentials;
+use weft_serve::auth::web::{LoginPrompt, is_named};
+use weft_serve::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
+use weft_serve::http::ProxyTrust;
+use weft_serve::io::telemetry::refusals::RefusedClient;
+
+use super::{ErrorBody, failure};
+
+/// The authenticated user, if any.
+#[derive(Clone, Debug)]
+pub(super) struct User(pub(super) Option<Arc<str>>);
+
+/// Marks a direct request from this machine. Even trusted proxies are excluded, because a caller admitted by address
+/// can change which proxies are trusted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LocalCaller;
+
+/// Marks a response to a user who sent a token. Browsers never add tokens automatically, so the page may read it.
+#[derive(Clone, Copy, Debug)]
+struct TokenAuthenticated;
+
+/// The settings that requests are checked against.
+pub(super) struct AccessRules {
+    pub(super) authenticator: Arc<dyn Authenticator>,
+    /// Origins that may use the API. `*` does not count as listing an origin.
+    pub(super) allow_origins: Vec<String>,
+    /// Host names of this machine, besides `localhost`.
+    pub(super) hosts: Vec<String>,
+    pub(super) trusted_proxies: Vec<IpRange>,
+    pub(super) client_address_header: Option<HeaderName>,
+}
+
+/// The initiator of a request (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for the user.
+const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// The mode of a request; `navigate` means that the response is shown to the user.
+const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
+
+/// Admits a request if the authenticator accepts it and it is not a cross-site forgery.
+pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
+    let authorization = text(request.headers(), &AUTHORIZATION);
+    let trust = ProxyTrust { proxies: &rules.trusted_proxies, header: rules.client_address_header.as_ref() };
+    let (credentials, peer) = (ClientCredentials::from_header(authorization), client(&request, trust));
+    let auth_request = AuthRequest {
+        action: Action::Api,
+        path: None,
+        query: request.uri().query().unwrap_or_default(),
+        protocol: "",
+        peer,
+        credentials: credentials.as_ref().map(Credentials::from),
+        id: None,
+        user_agent: text(request.headers(), &USER_AGENT),
+    };
+    let prompt = LoginPrompt::of(request.headers());
+    let mut response = match rules.authenticator.check(&auth_request).await {
+        AuthDecision::Allow { user, lease, .. } => {
+            // Browsers add saved passwords automatically, but never bearer tokens.
+            let has_bearer_token =
+                user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
+            if !has_bearer_token && rules.is_foreign_page(request.headers()) {
+                return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
+            }
+            if user.is_none() && may_be_browser(peer, request.headers()) && !rules.is_this_machine(&request) {
+                return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
+            }
+            if peer.ip().to_canonical().is_loopback() {
+                request.extensions_mut().insert(LocalCaller);
+            }
+            request.extensions_mut().insert(User(user));
+            request.extensions_mut().insert(lease);
+            let mut response = next.run(request).await;
+            if has_bearer_token {
+                response.extensions_mut().insert(TokenAuthenticated);
+            }
+            response
+        }
+        AuthDecision::Refuse(error) => {
+            RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.log(hint(error));
+            refusal(error)
+        }
+    };
+    prompt.apply(&mut response);
+    response
+}
+
+/// Returns MediaMTX's error string, which clients match on, plus a hint.
+fn refusal(error: AuthError) -> Response {
+    let (status, header) = error.http_status();
+    let body = ErrorBody { status: "error", error: "authentication error".into(), hint: Some(hint(error)) };
+    (status, header.map(|header| [header]), Json(body)).into_response()
+}
+
+const fn hint(error: AuthError) -> &'static str {
+    match error {
+        AuthError::NoCredentials => "authentication required: send a user or token that has the permission `api`",
+        error => error.as_str(),
+    }
+}
+
+/// Backends on other hosts are exempt from the host check: they may use any name, such as a Compose service's.
+/// Browsers send `Origin` with every write.
+fn may_be_browser(peer: SocketAddr, headers: &HeaderMap) -> bool {
+    is_localhost(peer.ip()) || headers.contains_key(ORIGIN) || text(headers, &USER_AGENT).starts_with("Mozilla/")
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
+
+const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's origin to apiAllowOrigins";
+
+const FOREIGN_HOST: &str = "API request refused because its Host header is not a name of this machine: use localhost or an IP address, or \
+     add the name to apiAllowOrigins";
+
+/// The client's address. Fails closed if the connection has none.
+fn client(request: &Request, trust: ProxyTrust<'_>) -> SocketAddr {
+    request
+        .extensions()
+        .get::<ConnectInfo<SocketAddr>>()
+        .map_or(SocketAddr::new(UNKNOWN_CLIENT, 0), |ConnectInfo(peer)| {
+            trust.admin_client(*peer, request.version(), request.headers())
+        })
+}
+
+impl AccessRules {
+    /// Whether the request comes from a cross-origin page whose origin is not listed.
+    fn is_foreign_page(&self, headers: &HeaderMap) -> bool {
+        let Some(origin) = headers.get(ORIGIN) else {
+            // Browsers omit `Origin` on safe requests. Following a link is allowed: no page can read the response.
+            let is_other = |site: &HeaderValue| site == "cross-site" || site == "same-site";
+            return headers.get(SEC_FETCH_SITE).is_some_and(is_other)
+                && headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode != "navigate");
+        };
+        let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+        let at = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, at)| at);
+        !is_named(&self.allow_origins, origin) && (at.is_none() || at != host)
+    }
+
+    /// Whether `Host` names this machine. With DNS rebinding, a page can point its own name at the loopback address
+    /// and become same-origin with the API. That is impossible with a literal IP address.
+    fn is_this_machine(&self, request: &Request) -> bool {
+        let Some(host) = request.headers().get(HOST) else { return true };
+        let Some(host) = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok()) else { return false };
+        let name = host.host().trim_end_matches('.').to_ascii_lowercase();
+        let named = |origin: &String| origin.split_once("://").is_some_and(|(_, at)| at == host.as_str() || at == name);
+        name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || name == "localhost"
+            || name.ends_with(".localhost")
+            || self.hosts.iter().any(|known| known.eq_ignore_ascii_case(&name))
+            || self.allow_origins.iter().any(named)
+    }
+
+    /// Whether this origin may read the response: it is listed, or `*` is listed and the request has a token.
+    fn allows(&self, origin: &HeaderValue, has_token: bool) -> bool {
+        is_named(&self.allow_origins, origin) || has_token && self.allow_origins.iter().any(|pattern| pattern == "*")
+    }
+}
+
+/// Whether a preflight request announces an `Authorization` header.
+fn announces_credentials(headers: &HeaderMap) -> bool {
+    let names = headers.get(ACCESS_CONTROL_REQUEST_HEADERS).and_then(|names| names.to_str().ok()).unwrap_or_default();
+    names.split(',').any(|name| name.trim().eq_ignore_ascii_case("authorization"))
+}
+
+/// Adds CORS headers and answers preflight requests.
+pub(super) async fn cross_origin(State(rules): State<Arc<AccessRules>>, request: Request, next: Next) -> Response {
+    let is_preflight =
+        request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+    let origin = request.headers().get(ORIGIN).cloned();
+    let announces_token = is_preflight && announces_credentials(request.headers());
+    let mut response = if is_preflight { preflight() } else { next.run(request).await };
+    let has_token = announces_token || response.extensions().get::<TokenAuthenticated>().is_some();
+    let headers = response.headers_mut();
+    headers.insert(VARY, HeaderValue::from_static("Origin"));
+    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
+    if let Some(origin) = origin.filter(|origin| rules.allows(origin, has_token)) {
+        headers.insert("cross-origin-resource-policy", HeaderValue::from_static("cross-origin"));
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+        headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+    }
+    response
+}
+
+fn preflight() -> Response {
+    let headers = [
+        (ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, POST, PATCH, DELETE"),
+        (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, If-Match, Idempotency-Key"),
+    ];
+    (StatusCode::NO_CONTENT, headers).into_response()
+}

@@ -1,0 +1,279 @@
+//! Merges this node's data with that of its peers into cluster-wide responses.
+//!
+//! Peers have 200 ms plus a few round trips to respond.
+//! Peers that miss the deadline are reported as missing.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use serde_json::Value;
+use weft_cluster::ownership::NodeId;
+use weft_cluster::query::{NodeResponse, QueryResponses};
+use weft_serve::session::registry::{CollectionKind, KickScope};
+
+use super::config::{Caller, has_credentials};
+use super::fan_out::FanOut;
+use super::rows::{self, LocalRow, PATHS, PeerRequest, Queries, Row, SortKey};
+use super::source::{ApiError, ApiSource};
+
+/// Sends requests to the other nodes.
+pub trait PeerNodes: Send + Sync {
+    /// Sends the same request to every peer.
+    fn query_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+
+    /// Sends a separate request to each of the given peers.
+    fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
+
+    /// Returns the label of a path's committed owner.
+    fn owner(&self, path: &str) -> Option<String>;
+
+    /// If this node is an edge, returns a message that refers changes to the core nodes.
+    fn referral(&self) -> Option<String> {
+        None
+    }
+}
+
+/// How long peers have to respond.
+pub(super) const PEER_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// Runs list, get and kick requests across the cluster.
+#[derive(Clone)]
+pub(super) struct Aggregator {
+    pub(super) source: Arc<dyn ApiSource>,
+    pub(super) others: Option<Arc<dyn PeerNodes>>,
+    queries: Queries,
+}
+
+/// Labels of the nodes that did not respond.
+pub(super) type MissingNodes = BTreeSet<String>;
+
+/// One page of a merged list.
+#[derive(Debug, Default)]
+pub(super) struct MergedPage {
+    pub(super) count: usize,
+    pub(super) items: Vec<Value>,
+    pub(super) missing: MissingNodes,
+}
+
+/// The node that holds a row.
+pub(super) enum RowLocation {
+    Here(LocalRow),
+    There(NodeId, Option<Value>),
+}
+
+/// The rows of one item, with their nodes' labels. See [`is_on_several_nodes`].
+pub(super) type MergedRow = (SortKey, Vec<(String, RowLocation)>);
+
+impl Aggregator {
+    pub(super) const fn new(source: Arc<dyn ApiSource>, others: Option<Arc<dyn PeerNodes>>) -> Self {
+        Self { source, others, queries: Queries::Redacted }
+    }
+
+    /// Shows a caller with credentials the secrets in queries, by which a backend recognises its sessions.
+    pub(super) fn for_caller(self, caller: &Caller) -> Self {
+        Self { queries: if has_credentials(caller) { Queries::Verbatim } else { Queries::Redacted }, ..self }
+    }
+
+    /// Returns one page of a sorted list.
+    pub(super) async fn list(
+        &self,
+        kind: CollectionKind,
+        (skip, take): (usize, usize),
+        local: bool,
+    ) -> Result<MergedPage, ApiError> {
+        let mut fan_out = FanOut::begin(self.queries);
+        let node = self.source.info().node;
+        let mut own = rows::own(&*self.source, kind.name).await?;
+        if kind == PATHS {
+            // All nodes share the configuration, so only this one adds the configured paths.
+            own = rows::with_names(own, self.source.configured_paths());
+        }
+        let mut all: Vec<(SortKey, String, RowLocation)> =
+            own.into_iter().map(|own| (own.sort_key.clone(), node.clone(), RowLocation::Here(own))).collect();
+        if let Some(others) = self.others.as_ref().filter(|_| !local) {
+            all.extend(fan_out.list(&**others, kind, skip.saturating_add(take)).await);
+        }
+        let entries = grouped(kind, all);
+        let count = entries.len();
+        let mut page: Vec<MergedRow> = entries.into_iter().skip(skip).take(take).collect();
+        if let Some(others) = &self.others {
+            fan_out.fill(&**others, kind, &mut page).await;
+        }
+        let mut items = Vec::with_capacity(page.len());
+        for (_, parts) in page {
+            items.extend(self.item(kind, parts).await?);
+        }
+        Ok(MergedPage { count, items, missing: fan_out.missing })
+    }
+
+    async fn item(&self, kind: CollectionKind, parts: Vec<(String, RowLocation)>) -> Result<Option<Value>, ApiError> {
+        let mut values = Vec::with_capacity(parts.len());
+        for (node, found) in parts {
+            let value = match found {
+                RowLocation::Here(own) => own.whole(&*self.source, &node, self.queries).await?,
+                RowLocation::There(_, value) => value,
+            };
+            values.extend(value.map(|value| (node, value)));
+        }
+        Ok(merge_views(kind, values))
+    }
+
+    /// Returns one item by name or id.
+    pub(super) async fn get(
+        &self,
+        kind: CollectionKind,
+        name: &str,
+        local: bool,
+    ) -> Result<(Value, MissingNodes), ApiError> {
+        let own = rows::get(&*self.source, kind.name, name, self.queries).await?;
+        let mut fan_out = FanOut::begin(self.queries);
+        let others = self.others.as_ref().filter(|_| !local);
+        // Most sessions are on one node only.
+        let (own, others) = match (own, others) {
+            (Some(own), _) if !is_on_several_nodes(kind) => return Ok((own, MissingNodes::new())),
+            (own, Some(others)) => (own, others),
+            (Some(own), None) => return Ok((own, MissingNodes::new())),
+            (None, None) => return Err(ApiError::not_found(kind)),
+        };
+        let request =
+            PeerRequest::Get { kind: kind.name.to_owned(), names: vec![name.to_owned()], queries: self.queries };
+        let mut parts: Vec<(String, Value)> = own.map(|own| (self.source.info().node, own)).into_iter().collect();
+        for (_, from, rows) in fan_out.rows(others.query_all(encode_request(&request), PEER_TIMEOUT).await) {
+            parts.extend(rows.rows.into_iter().filter_map(|Row(_, body)| Some((from.clone(), body?))));
+        }
+        parts.sort_by(|a, b| a.0.cmp(&b.0));
+        // A path that is only configured here may be live on a node that did not respond.
+        let is_found = |value: &Value| kind != PATHS || value["node"] != "";
+        match merge_views(kind, parts) {
+            Some(value) if is_found(&value) => Ok((value, fan_out.missing)),
+            _ if self.may_be_missing(kind, name, &fan_out.missing) => {
+                Err(maybe_on_missing_node(kind, &fan_out.missing))
+            }
+            Some(value) => Ok((value, fan_out.missing)),
+            None => Err(ApiError::not_found(kind)),
+        }
+    }
+
+    /// Whether the item could be on a missing node. For a path, only its committed owner counts.
+    pub(super) fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
+        let owner = || self.others.as_ref().and_then(|others| others.owner(name));
+        !missing.is_empty() && (kind != PATHS || owner().is_some_and(|owner| missing.contains(&owner)))
+    }
+
+    /// Kicks a session on whichever node has it.
+    pub(super) async fn kick(&self, kind: CollectionKind, name: &str, local: bool) -> Result<(), ApiError> {
+        let was_here = rows::kick(&*self.source, kind.name, name);
+        if was_here && kind.kick != Some(KickScope::AllNodes) {
+            return Ok(());
+        }
+        let Some(others) = self.others.as_ref().filter(|_| !local) else {
+            return if was_here { Ok(()) } else { Err(ApiError::not_found(kind)) };
+        };
+        if let Some(referral) = others.referral() {
+            return if was_here { Ok(()) } else { Err(ApiError::BadRequest(referral)) };
+        }
+        let request = PeerRequest::Kick { kind: kind.name.to_owned(), name: name.to_owned() };
+        let QueryResponses { parts, missing } = others.query_all(encode_request(&request), PEER_TIMEOUT).await;
+        let mut missing: MissingNodes = missing.into_iter().collect();
+        let mut was_anywhere = was_here;
+        for NodeResponse { name, answer, .. } in parts {
+            match serde_json::from_slice::<bool>(&answer) {
+                Ok(was_there) => was_anywhere |= was_there,
+                Err(_) => drop(missing.insert(name)),
+            }
+        }
+        if was_anywhere {
+            return Ok(());
+        }
+        if missing.is_empty() { Err(ApiError::not_found(kind)) } else { Err(maybe_on_missing_node(kind, &missing)) }
+    }
+}
+
+fn maybe_on_missing_node(kind: CollectionKind, missing: &MissingNodes) -> ApiError {
+    let names: Vec<&str> = missing.iter().map(String::as_str).collect();
+    let (one, names) = (kind.noun, names.join(", "));
+    ApiError::Unavailable(format!("{one} not found, but it may be on a node that does not answer: {names}"))
+}
+
+pub(super) fn encode_request(request: &PeerRequest) -> Vec<u8> {
+    // Requests contain only numbers and strings, so serialization cannot fail.
+    serde_json::to_vec(request).unwrap_or_default()
+}
+
+/// Whether several nodes can list the same item: a path, or a session whose client may send each request to another node.
+fn is_on_several_nodes(kind: CollectionKind) -> bool {
+    kind == PATHS || kind.kick == Some(KickScope::AllNodes)
+}
+
+/// Sorts the rows and groups those that describe the same item, at the place of the first.
+fn grouped(kind: CollectionKind, mut all: Vec<(SortKey, String, RowLocation)>) -> Vec<MergedRow> {
+    all.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
+    let mut entries: Vec<MergedRow> = Vec::with_capacity(all.len());
+    let mut places = HashMap::new();
+    for (sort_key, node, found) in all {
+        let place = is_on_several_nodes(kind).then(|| *places.entry(sort_key.1.clone()).or_insert(entries.len()));
+        match place.and_then(|place| entries.get_mut(place)) {
+            Some((_, parts)) => parts.push((node, found)),
+            None => entries.push((sort_key, vec![(node, found)])),
+        }
+    }
+    entries
+}
+
+/// Merges several nodes' views of one item. For a path, this is the owner's view plus the readers, relays, standbys,
+/// conversions and sent bytes of all nodes. For a session, it is the oldest view with the sent bytes of all.
+fn merge_views(kind: CollectionKind, mut parts: Vec<(String, Value)>) -> Option<Value> {
+    if !is_on_several_nodes(kind) || parts.len() < 2 {
+        return parts.into_iter().next().map(|(_, value)| value);
+    }
+    let all = |key: &str| -> Vec<Value> {
+        parts.iter().filter_map(|(_, value)| value[key].as_array()).flatten().cloned().collect()
+    };
+    let sum = |key: &str| parts.iter().filter_map(|(_, value)| value[key].as_u64()).sum::<u64>();
+    let (sent, legacy_sent, omitted) = (sum("outboundBytes"), sum("bytesSent"), sum("readersOmitted"));
+    if kind != PATHS {
+        let (_, mut session) = parts.into_iter().min_by_key(|(_, value)| value["created"].to_string())?;
+        session["outboundBytes"] = sent.into();
+        return Some(session);
+    }
+    let mut readers = all("readers");
+    let optional_lists = ["relays", "standbys", "conversions"].map(|key| (key, all(key)));
+    // Nodes take a moment to agree on which of them lists a reader that they share.
+    let mut listed = BTreeSet::new();
+    readers.retain(|reader| reader["id"].as_str().is_none_or(|id| listed.insert(id.to_owned())));
+    let takeovers = sum("takeovers");
+    let owner = parts.iter().position(|(node, value)| value["node"] == node.as_str());
+    // Prefer a node where the path is active over one where it is only configured.
+    let owner = owner.or_else(|| parts.iter().position(|(_, value)| value["node"] != "")).unwrap_or(0);
+    let (_, mut path) = parts.swap_remove(owner);
+    path["readers"] = readers.into();
+    path["outboundBytes"] = sent.into();
+    path["bytesSent"] = legacy_sent.into();
+    for (key, list) in optional_lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+        path[key] = list.into();
+    }
+    if takeovers > 0 {
+        path["takeovers"] = takeovers.into();
+    }
+    if omitted > 0 {
+        path["readersOmitted"] = omitted.into();
+    }
+    Some(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn active_path_wins_over_configured() {
+        let part = |node: &str, of: &str| (node.to_owned(), json!({"node": of, "readers": [], "online": of == "c"}));
+        let merged = |parts| merge_views(PATHS, parts).unwrap();
+        assert_eq!(merged(vec![part("a", ""), part("b", "c")])["online"], true);
+        assert_eq!(merged(vec![part("a", ""), part("b", "")])["node"], "");
+    }
+}

@@ -1,0 +1,417 @@
+//! MediaMTX's `/v3/config/…` routes. Changes apply to the whole cluster, except for node-local global keys, which
+//! apply to the node that receives the request.
+//!
+//! Responses carry the revision as `ETag`. A change with `If-Match` is applied only if that revision is still the
+//! latest (412 otherwise). A change with an `Idempotency-Key` is applied once, however often it is sent.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Extension, Path, Query, State};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use weft_config::protected::is_protected;
+use weft_config::{
+    Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, check_own, keys,
+    split, without_nulls,
+};
+
+use super::access::User;
+use super::aggregate::{MergedPage, MissingNodes};
+use super::list::{PageQuery, is_set};
+use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
+use super::source::ApiSource;
+use super::{OK, OkBody, failure, needs_credentials};
+use super::{config_batch, revisions};
+use crate::limits::HTTP_BODY_BYTES_MAX;
+
+/// The pending result of a configuration operation.
+pub type ConfigFuture<'a, T> = BoxFuture<'a, Result<T, ConfigError>>;
+
+/// Why a configuration request failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// The change is invalid (400), or its path does not exist (404).
+    #[error(transparent)]
+    Edit(#[from] EditError),
+    /// The caller has no credentials, and this key needs them (401).
+    #[error("changing `{0}` needs credentials")]
+    Protected(String),
+    /// The caller has no credentials, and asks for secrets (401).
+    #[error("`secrets=true` needs credentials")]
+    SecretsHidden,
+    /// Callers without credentials may be guessing secrets (429).
+    #[error("too many requests without credentials have touched secrets or protected keys: wait, or send credentials")]
+    Throttled,
+    /// The revision has been discarded or never existed (404).
+    #[error("revision {0} is not in the history")]
+    NoRevision(u64),
+    /// The configuration has changed in the meantime and is now at this revision (412).
+    #[error("the configuration has changed: it is now at revision {0}")]
+    OtherRevision(u64),
+    /// Another change was made under the same `Idempotency-Key` (422).
+    #[error("another change was made under this Idempotency-Key")]
+    OtherChange,
+    /// This node is an edge, and the message names the core nodes (409).
+    #[error("{0}")]
+    OnEdge(String),
+    /// The cluster cannot reach consensus right now (503).
+    #[error("{0}")]
+    Unavailable(String),
+    /// An internal error, which is logged (500).
+    #[error("{0}")]
+    Internal(String),
+}
+
+/// The caller and preconditions of a change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WriteRequest {
+    /// Apply the change only if this is the latest revision.
+    pub expected: Option<u64>,
+    /// The idempotency key.
+    pub id: Option<String>,
+    /// The authenticated user, if any.
+    pub user: Option<String>,
+    /// Whether the caller may change [protected keys](weft_config::protected).
+    pub is_privileged: bool,
+}
+
+/// A change that was made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteResponse {
+    /// The new revision, or the current one if nothing changed.
+    pub revision: u64,
+    /// Warnings for the user.
+    pub warnings: Vec<String>,
+}
+
+/// The result of a dry run.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DryRunResponse {
+    /// The revision that the change was checked against.
+    pub revision: u64,
+    /// The keys that would change.
+    pub differences: Vec<Difference>,
+    /// Warnings for the user.
+    pub warnings: Vec<String>,
+}
+
+/// A stored revision.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Revision {
+    /// Its number.
+    pub number: u64,
+    /// Its description.
+    pub note: RevisionNote,
+}
+
+/// The backend of the configuration routes.
+pub trait ConfigSource: Send + Sync {
+    /// Returns the configuration in effect on this node.
+    fn in_force(&self) -> Arc<EffectiveConfig>;
+
+    /// Changes the shared configuration. Completes once the change is committed and applied on this node.
+    fn write(&self, edit: Edit, write_request: WriteRequest) -> ConfigFuture<'_, WriteResponse>;
+
+    /// Sets and unsets node-local keys.
+    fn write_own(&self, set: KeyValues, unset: Vec<String>) -> ConfigFuture<'_, ()>;
+
+    /// Validates a change and reports its effects without applying it. See [`WriteRequest`] for `is_privileged`.
+    fn dry_run(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
+
+    /// Returns the newest revisions, oldest first.
+    fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
+
+    /// Returns the contents of a revision.
+    fn document(&self, revision: u64) -> ConfigFuture<'_, Document>;
+}
+
+/// Maximum length of an `Idempotency-Key`. Keys are stored with the configuration.
+const KEY_MAX: usize = 64;
+
+/// Identifies a request so that retries are applied only once.
+const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+
+pub(super) type ConfigState = State<Arc<dyn ConfigSource>>;
+pub(super) type ConfigResult = Result<Response, ConfigError>;
+/// The caller's identity, if known.
+pub(super) type Caller = Option<Extension<User>>;
+
+/// Builds the `/v3/config` and `/cluster/config` routes.
+pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>> {
+    let (global_keys, path_keys) =
+        (|| Schema::Keys(KeyLevelSchema::GlobalConf), || Schema::Keys(KeyLevelSchema::PathConf));
+    let change = |operation| conditional(operation).returns(Schema::of::<OkBody>());
+    let of_path = |operation| change(operation).may_take(path_keys());
+    let with_secrets = |operation: Operation| operation.query("secrets", "boolean", "Show the password in `source`");
+    let mut routes = Routes::default()
+        .route(get("/v3/config/global/get", "The global keys").returns(global_keys()), global)
+        .route(change(patch("/v3/config/global/patch", "Change global keys")).may_take(global_keys()), patch_global)
+        .route(with_secrets(get("/v3/config/pathdefaults/get", "The path defaults")).returns(path_keys()), defaults)
+        .route(of_path(patch("/v3/config/pathdefaults/patch", "Change path defaults")), patch_defaults)
+        .route(with_secrets(get("/v3/config/paths/list", "List the configured paths")).lists(path_keys()), paths)
+        .route(with_secrets(get("/v3/config/paths/get/{*name}", "The keys of a path")).returns(path_keys()), path)
+        .route(of_path(post("/v3/config/paths/add/{*name}", "Add a path")), add_path)
+        .route(of_path(patch("/v3/config/paths/patch/{*name}", "Change keys of a path")), patch_path)
+        .route(of_path(post("/v3/config/paths/replace/{*name}", "Replace or add a path")), replace_path)
+        .route(change(delete("/v3/config/paths/delete/{*name}", "Delete a path")), delete_path)
+        .merge(config_batch::routes())
+        .merge(revisions::routes());
+    routes.router = routes.router.layer(DefaultBodyLimit::max(HTTP_BODY_BYTES_MAX));
+    routes.with_state(source)
+}
+
+/// Describes the headers that [`write_request`] reads.
+pub(super) fn conditional(operation: Operation) -> Operation {
+    let header = |name, description| json!({"in": "header", "name": name, "description": description, "schema": {"type": "string"}});
+    operation
+        .parameter(header("If-Match", "Only if this ETag is still the current revision; otherwise 412"))
+        .parameter(header("Idempotency-Key", "A request that is sent again with this key is applied once"))
+}
+
+async fn global(State(source): ConfigState) -> Response {
+    let in_force = source.in_force();
+    tagged(in_force.revision, in_force.shown_global())
+}
+
+async fn defaults(State(source): ConfigState, caller: Caller, Query(secrets): Query<SecretsQuery>) -> ConfigResult {
+    let (in_force, with_password) = (source.in_force(), secrets.is_granted(&caller)?);
+    Ok(tagged(in_force.revision, with_source(in_force.shown_defaults(), &in_force, with_password)))
+}
+
+async fn paths(
+    State(source): ConfigState,
+    caller: Caller,
+    Query(query): Query<PageQuery>,
+    Query(secrets): Query<SecretsQuery>,
+) -> ConfigResult {
+    let window = query.window().map_err(|error| EditError::Invalid(error.to_string()))?;
+    let (in_force, with_password) = (source.in_force(), secrets.is_granted(&caller)?);
+    let names = &in_force.shared.paths;
+    let (skip, take) = window.range();
+    let page = names.keys().skip(skip).take(take).filter_map(|name| in_force.shown_path(name));
+    let items = page.map(|path| with_source(path, &in_force, with_password)).collect();
+    let listed = MergedPage { count: names.size(), items, missing: MissingNodes::new() };
+    Ok(tagged(in_force.revision, window.page(listed)))
+}
+
+async fn path(
+    State(source): ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    Query(secrets): Query<SecretsQuery>,
+) -> ConfigResult {
+    let (in_force, with_password) = (source.in_force(), secrets.is_granted(&caller)?);
+    let shown = in_force.shown_path(&name).ok_or(EditError::NotFound)?;
+    Ok(tagged(in_force.revision, with_source(shown, &in_force, with_password)))
+}
+
+/// `?secrets=true`: show the password in `source`.
+#[derive(Deserialize)]
+struct SecretsQuery {
+    secrets: Option<String>,
+}
+
+impl SecretsQuery {
+    fn is_granted(&self, caller: &Caller) -> Result<bool, ConfigError> {
+        match is_set(self.secrets.as_deref()) {
+            true if !has_credentials(caller) => Err(ConfigError::SecretsHidden),
+            is_wanted => Ok(is_wanted),
+        }
+    }
+}
+
+fn with_source(mut keys: EditFields, in_force: &EffectiveConfig, with_password: bool) -> Value {
+    let source = in_force.source_with_password(keys.get("name").and_then(Value::as_str));
+    keys.extend(source.filter(|_| with_password).map(|source| ("source".to_owned(), source)));
+    Value::Object(keys)
+}
+
+/// Whether the caller authenticated as a user, rather than being admitted by address.
+pub(super) fn has_credentials(caller: &Caller) -> bool {
+    caller.as_ref().is_some_and(|Extension(User(user))| user.is_some())
+}
+
+async fn patch_global(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    let in_force = source.in_force();
+    let mut fields = patch_fields(&in_force, &keys::GLOBAL, &body)?;
+    // Clients send back what they read. Drop these keys if unchanged, or the request would be refused.
+    let shown = in_force.shown_global();
+    let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode");
+    fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
+    let (shared, own) = split(fields)?;
+    let write_request = write_request(&headers, caller)?;
+    let before = in_force.local.own();
+    let (set, unset) = check_own(&own, &before)?;
+    // Unsetting an edit exposes the file's value, which may be anything.
+    let mut touched = set.keys().chain(unset.iter().filter(|key| before.contains_key(*key)));
+    if let Some(key) = touched.find(|key| is_protected(key) && !write_request.is_privileged) {
+        return Err(ConfigError::Protected(key.clone()));
+    }
+    let mut revision = in_force.revision;
+    if !shared.is_empty() {
+        revision = source.write(Edit::Global(shared), write_request).await?.revision;
+    }
+    if !own.is_empty() {
+        source.write_own(set, unset).await?;
+    }
+    Ok(tagged(revision, OK))
+}
+
+async fn patch_defaults(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    patch_path_keys(source, None, caller, &headers, &body).await
+}
+
+async fn add_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ConfigResult {
+    change(source, Edit::AddPath(name, fields(&body)?), caller, &headers).await
+}
+
+async fn patch_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ConfigResult {
+    patch_path_keys(source, Some(name), caller, &headers, &body).await
+}
+
+async fn replace_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> ConfigResult {
+    change(source, Edit::ReplacePath(name, fields(&body)?), caller, &headers).await
+}
+
+async fn delete_path(
+    source: ConfigState,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> ConfigResult {
+    change(source, Edit::DeletePath(name), caller, &headers).await
+}
+
+pub(super) async fn change(
+    State(source): ConfigState,
+    edit: Edit,
+    caller: Caller,
+    headers: &HeaderMap,
+) -> ConfigResult {
+    let written = source.write(edit, write_request(headers, caller)?).await?;
+    Ok(tagged(written.revision, OK))
+}
+
+/// Patches a path, or else `pathDefaults`.
+async fn patch_path_keys(
+    source: ConfigState,
+    path: Option<String>,
+    caller: Caller,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> ConfigResult {
+    let in_force = source.in_force();
+    let fields = patch_fields(&in_force, &keys::PATH, body)?;
+    let before = match &path {
+        Some(name) => in_force.shared.paths.get(name).and_then(|keys| keys.values().remove("source")),
+        None => in_force.shared.path_defaults.get("source").cloned(),
+    };
+    let removes_source =
+        fields.get("source").is_some_and(Value::is_null) && before.is_some_and(|source| source != "publisher");
+    let edit = match path.clone() {
+        Some(name) => Edit::PatchPath(name, fields),
+        None => Edit::Defaults(fields),
+    };
+    let response = change(source, edit, caller, headers).await?;
+    if removes_source {
+        tracing::warn!(
+            path,
+            "a PATCH with `\"source\": null` removed the source; `apiPatchNull: ignore` would keep it"
+        );
+    }
+    Ok(response)
+}
+
+fn patch_fields(in_force: &EffectiveConfig, table: &keys::KeyTable, body: &[u8]) -> Result<EditFields, ConfigError> {
+    fields(body).map(|fields| if in_force.config.patch_ignores_null { without_nulls(table, fields) } else { fields })
+}
+
+/// Parses the fields of a request. An empty body has none.
+fn fields(body: &[u8]) -> Result<EditFields, ConfigError> {
+    if body.is_empty() {
+        return Ok(EditFields::new());
+    }
+    let read = serde_json::from_slice(body);
+    read.map_err(|error| EditError::Invalid(format!("the body is not a JSON object: {error}")).into())
+}
+
+pub(super) fn write_request(headers: &HeaderMap, caller: Caller) -> Result<WriteRequest, ConfigError> {
+    let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    let invalid = |message: &str| ConfigError::Edit(EditError::Invalid(message.to_owned()));
+    let expected = match text(&header::IF_MATCH) {
+        None | Some("*") => None,
+        Some(tag) => {
+            let number = tag.trim_start_matches("W/").trim_matches('"').parse();
+            Some(number.map_err(|_| invalid("If-Match expects a revision number, as given in ETag"))?)
+        }
+    };
+    let id = match text(&IDEMPOTENCY_KEY) {
+        Some(id) if id.is_empty() || id.len() > KEY_MAX => {
+            return Err(invalid("Idempotency-Key expects up to 64 characters"));
+        }
+        id => id.map(str::to_owned),
+    };
+    let user = caller.and_then(|Extension(User(user))| user).map(|user| user.to_string());
+    Ok(WriteRequest { expected, id, is_privileged: user.is_some(), user })
+}
+
+/// Builds a JSON response with the revision as its `ETag`.
+pub(super) fn tagged(revision: u64, body: impl Serialize) -> Response {
+    let mut response = Json(body).into_response();
+    if let Ok(tag) = HeaderValue::from_str(&format!("\"{revision}\"")) {
+        response.headers_mut().insert(header::ETAG, tag);
+    }
+    response
+}
+
+impl IntoResponse for ConfigError {
+    fn into_response(self) -> Response {
+        let status = match &self {
+            Self::Edit(EditError::Invalid(_)) => StatusCode::BAD_REQUEST,
+            Self::Edit(EditError::Exists) => {
+                let hint = Some("path already exists: to change it, use `replace` or `patch` instead of `add`");
+                let body = super::ErrorBody { status: "error", error: self.to_string(), hint };
+                return (StatusCode::BAD_REQUEST, Json(body)).into_response();
+            }
+            Self::Edit(EditError::NotFound) | Self::NoRevision(_) => StatusCode::NOT_FOUND,
+            Self::Protected(_) | Self::SecretsHidden => return needs_credentials(&self.to_string()),
+            Self::Throttled => {
+                return ([(header::RETRY_AFTER, "1")], failure(StatusCode::TOO_MANY_REQUESTS, &self.to_string()))
+                    .into_response();
+            }
+            Self::OtherRevision(_) => StatusCode::PRECONDITION_FAILED,
+            Self::OnEdge(_) => StatusCode::CONFLICT,
+            Self::OtherChange => StatusCode::UNPROCESSABLE_ENTITY,
+            Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Internal(error) => {
+                tracing::error!(error, "API request failed");
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
+        };
+        failure(status, &self.to_string())
+    }
+}

@@ -1,0 +1,88 @@
+//! The console's static files. They contain no data, so they need no authentication.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use serde::Serialize;
+use utoipa::ToSchema;
+use weft_config::Config;
+use weft_serve::http::page::{CODECS, TIMELINE, TIMELINE_STYLE};
+
+use super::Console;
+
+macro_rules! files {
+    ($($name:literal)*) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
+}
+
+const FILES: &[(&str, &str)] = files!(
+    "index.html" "icon.svg" "base.css" "views.css" "actions.js" "api.js" "charts.js" "configuration.js" "details.js"
+    "dom.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "recordings.js" "route.js" "thumbnails.js"
+    "topology.js" "wall.js"
+);
+
+/// The files that the HLS page has too.
+const SHARED_FILES: &[(&str, &str)] =
+    &[("codecs.js", CODECS), ("timeline.js", TIMELINE), ("timeline.css", TIMELINE_STYLE)];
+
+/// The page runs only its own files, talks only to this node, cannot be framed, and cannot turn text into markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; \
+     media-src 'self' blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+     require-trusted-types-for 'script'";
+
+/// The listeners that have a player page for each path, the preferred one first.
+const PLAYER_LISTENERS: [&str; 2] = ["webrtcAddress", "hlsAddress"];
+
+/// Where this node serves player pages.
+#[derive(Serialize, ToSchema)]
+pub(super) struct PlayerPort {
+    /// The protocol.
+    name: &'static str,
+    scheme: &'static str,
+    port: u16,
+}
+
+impl PlayerPort {
+    pub(super) fn all(config: &Config) -> Vec<Self> {
+        let listeners = config.listeners();
+        let find = |key| {
+            let listener = listeners.iter().find(|listener| listener.key == key && listener.address.port != 0)?;
+            let scheme = if listener.is_encrypted { "https" } else { "http" };
+            Some(Self { name: listener.name, scheme, port: listener.address.port })
+        };
+        PLAYER_LISTENERS.into_iter().filter_map(find).collect()
+    }
+}
+
+pub(in crate::api) fn router<S>(console: Arc<Console>) -> Router<S> {
+    // Relative, because a proxy may serve the API under a path prefix.
+    let redirect = get(async || Redirect::temporary("console/"));
+    let mut router = Router::new().route("/", redirect.clone()).route("/console", redirect);
+    for (name, text) in FILES.iter().chain(SHARED_FILES) {
+        let handler = move |State(console): State<Arc<Console>>| async move { file(&console, name, text) };
+        router = router.route(&format!("/console/{}", name.trim_end_matches("index.html")), get(handler));
+    }
+    router.with_state(console)
+}
+
+fn file(console: &Console, name: &str, text: &'static str) -> Response {
+    let media_type = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    let players = PlayerPort::all(&console.backends.config.in_force().config);
+    let frames: String = players.iter().map(|player| format!(" {}://*:{}", player.scheme, player.port)).collect();
+    let policy = format!("{POLICY}; frame-src{frames}");
+    let headers = [
+        ("content-type", media_type),
+        ("content-security-policy", &policy),
+        ("x-frame-options", "DENY"),
+        ("referrer-policy", "same-origin"),
+        ("cache-control", "no-cache"),
+    ];
+    (headers, text).into_response()
+}

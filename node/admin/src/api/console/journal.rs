@@ -1,0 +1,195 @@
+//! The console's event log, derived by comparing successive views of the cluster. It is kept in memory only.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use serde::Serialize;
+use utoipa::ToSchema;
+use weft_config::EffectiveConfig;
+
+use self::EventLevel::{Error, Info, Notice, Warning};
+use super::{ConsoleSource, PathOwners};
+use crate::api::{NodeView, StatusView, Timestamp};
+
+/// An entry of the event log.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub(super) struct ClusterEvent {
+    /// A sequence number that restarts with this node.
+    id: u64,
+    time: Timestamp,
+    level: EventLevel,
+    pub(super) text: String,
+    /// Its cause or consequence; may be empty.
+    pub(super) detail: String,
+    /// The nodes involved.
+    #[serde(skip)]
+    pub(super) nodes: Vec<String>,
+    /// The paths involved, up to [`EVENT_PATHS_MAX`].
+    #[serde(skip)]
+    pub(super) paths: Arc<[String]>,
+}
+
+/// The severity of an event. `info` is for paths that start and stop.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+enum EventLevel {
+    Info,
+    Notice,
+    Warning,
+    Error,
+}
+
+/// Recent events, and the previous view of the cluster to compare against.
+#[derive(Default)]
+pub(super) struct Journal {
+    events: Vec<ClusterEvent>,
+    status: Option<Arc<StatusView>>,
+    owners: Arc<PathOwners>,
+    revision: Option<u64>,
+    /// The last known leader; kept during an election.
+    leader: Option<String>,
+}
+
+/// How many `info` events are kept, and separately how many others, so that publisher churn cannot evict a failure.
+pub(super) const EVENTS_MAX: usize = 100;
+
+/// Maximum number of paths that an event is indexed by.
+const EVENT_PATHS_MAX: usize = 256;
+
+impl Journal {
+    /// Oldest first.
+    pub(super) fn events(&self) -> &[ClusterEvent] {
+        &self.events
+    }
+
+    pub(super) fn owners(&self) -> Arc<PathOwners> {
+        self.owners.clone()
+    }
+
+    pub(super) fn observe_cluster(&mut self, status: &Arc<StatusView>, source: &dyn ConsoleSource, now: SystemTime) {
+        let Some(before) = self.status.replace(status.clone()) else {
+            (self.owners, self.leader) = (Arc::new(source.owners()), status.leader.clone());
+            return self.add_for_node(now, Notice, &status.node, "started", "Its event log begins here.");
+        };
+        for node in &status.nodes {
+            if let Some((level, what, detail)) = member_change(before.nodes.iter().find(|old| old.id == node.id), node)
+            {
+                self.add_for_node(now, level, &node.name, what, detail);
+            }
+        }
+        for gone in before.nodes.iter().filter(|old| status.nodes.iter().all(|node| node.id != old.id)) {
+            self.add_for_node(now, Notice, &gone.name, "was removed", "It is no longer a member.");
+        }
+        match (before.quorum, status.quorum) {
+            (true, false) => self.add_for_node(
+                now,
+                Error,
+                &status.node,
+                "lost the quorum",
+                "It cannot reach a leader backed by a majority of the voters.",
+            ),
+            (false, true) => self.add_for_node(now, Notice, &status.node, "has a quorum", "It accepts new publishers."),
+            _ => {}
+        }
+        self.observe_leader(status, now);
+        // Ownership changes only through log entries.
+        if before.log != status.log {
+            self.observe_owners(status, source, now);
+        }
+    }
+
+    pub(super) fn observe_configuration(&mut self, config: &EffectiveConfig, now: SystemTime) {
+        if self.revision.replace(config.revision).is_some_and(|before| before != config.revision) {
+            let write = &config.document.write;
+            let user = write.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
+            let detail = format!("Revision {}{user} on node {}: {}.", config.revision, write.node, write.what);
+            self.add(now, Notice, "The configuration changed".into(), detail);
+        }
+    }
+
+    fn observe_leader(&mut self, status: &StatusView, now: SystemTime) {
+        let Some(leader) = status.leader.as_ref().filter(|_| status.leader != self.leader) else { return };
+        let previous = self.leader.replace(leader.clone());
+        let detail = match status.nodes.iter().find(|node| Some(&node.name) == previous.as_ref()) {
+            Some(old) if old.state != "up" => format!("The previous leader, {}, is {}.", old.name, old.state),
+            _ => format!("It won the election of term {}.", status.term),
+        };
+        self.add_for_node(now, Notice, leader, "is the leader", &detail);
+    }
+
+    /// Records ownership changes. Paths with the same change share one event.
+    fn observe_owners(&mut self, status: &StatusView, source: &dyn ConsoleSource, now: SystemTime) {
+        let after = Arc::new(source.owners());
+        let before = std::mem::replace(&mut self.owners, after.clone());
+        let mut changes = BTreeMap::<_, Vec<String>>::new();
+        for path in before.keys().filter(|path| !after.contains_key(*path)).chain(after.keys()) {
+            let (old, new) = (before.get(path), after.get(path));
+            if old != new {
+                let (from, to) = (old.map(|old| &*old.node), new.map(|new| (&*new.node, new.is_pulled)));
+                changes.entry((from, to, source.previous_owner(path))).or_default().push(path.to_string());
+            }
+        }
+        for ((from, to, previous), paths) in changes {
+            let subject = match paths.as_slice() {
+                [one, two] => format!("Paths {one} and {two}"),
+                [one, _, _, ..] => format!("{one} and {} other paths", paths.len() - 1),
+                one => format!("Path {}", one.concat()),
+            };
+            let has_failed = |node: &NodeView| Some(&*node.name) == from && matches!(node.state, "down" | "suspect");
+            let (level, text) = match (from, to) {
+                (Some(from), Some((to, _))) => (Notice, format!("{subject} moved from {from} to {to}")),
+                (None, Some((to, _))) => (Info, format!("{subject} started on {to}")),
+                (_, None) => (Info, format!("{subject} stopped")),
+            };
+            let detail = match (previous, to) {
+                (Some((node, cause)), _) if from.is_some() => format!("Node {node} lost ownership because {cause}."),
+                (Some((node, cause)), _) => format!("Earlier, node {node} lost ownership because {cause}."),
+                (None, Some((_, true))) => "The node was assigned the source.".into(),
+                (None, Some((_, false))) => "A publisher connected.".into(),
+                (None, None) => String::new(),
+            };
+            let event = self.add(now, if status.nodes.iter().any(has_failed) { Warning } else { level }, text, detail);
+            event.nodes = from.into_iter().chain(to.map(|(to, _)| to)).map(str::to_owned).collect();
+            event.paths = paths.into_iter().take(EVENT_PATHS_MAX).collect();
+        }
+    }
+
+    fn add_for_node(&mut self, now: SystemTime, level: EventLevel, node: &str, what: &str, detail: &str) {
+        self.add(now, level, format!("Node {node} {what}"), detail.into()).nodes.push(node.into());
+    }
+
+    fn add(&mut self, now: SystemTime, level: EventLevel, text: String, detail: String) -> &mut ClusterEvent {
+        let id = self.events.last().map_or(0, |last| last.id + 1);
+        let mut alike = (0..self.events.len()).filter(|at| (self.events[*at].level == Info) == (level == Info));
+        if let Some(oldest) = alike.nth_back(EVENTS_MAX - 1) {
+            self.events.remove(oldest);
+        }
+        self.events.push_mut(ClusterEvent {
+            id,
+            time: Timestamp(now),
+            level,
+            text,
+            detail,
+            nodes: Vec::new(),
+            paths: Arc::default(),
+        })
+    }
+}
+
+/// Describes a member's state change and its cause.
+fn member_change(old: Option<&NodeView>, new: &NodeView) -> Option<(EventLevel, &'static str, &'static str)> {
+    let Some(old) = old else { return Some((Notice, "joined the cluster", "")) };
+    Some(match (old.state, new.state) {
+        ("joined", "up") => (Notice, "is up", ""),
+        (_, "up") if old.incarnation != new.incarnation => (Notice, "is back", "It restarted, or regained contact."),
+        (before, after) if before == after => return None,
+        (_, "suspect") if new.has_stopped => return None,
+        (_, "down") if new.has_stopped => (Notice, "stopped", "It was shut down cleanly."),
+        (_, "down") => (Error, "is down", "A majority of the voters lost contact with it."),
+        (_, "suspect") => (Warning, "is suspected", "Its heartbeats are late, or its connection has closed."),
+        (_, "draining") => (Warning, "is draining", "It was asked to drain or stop, and refuses new clients."),
+        ("draining", _) => (Notice, "is back in service", "Its drain was cancelled."),
+        _ => (Notice, "is responding again", ""),
+    })
+}

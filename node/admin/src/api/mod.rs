@@ -1,0 +1,324 @@
+//! The HTTP API: MediaMTX's `/v3` with the same shapes, plus `/cluster`, `/health`, `/ready` and the console.
+//!
+//! [`router`] queries an [`ApiSource`] and renders the results as JSON. It is stateless, sees sessions only as rows
+//! and names no protocol. Serve it with `into_make_service_with_connect_info::<SocketAddr>()`: a request without a
+//! peer address is treated as remote.
+
+mod access;
+#[cfg(test)]
+mod access_test;
+mod aggregate;
+#[cfg(test)]
+mod aggregate_test;
+mod auth;
+mod balance;
+mod cluster;
+mod config;
+mod config_batch;
+mod console;
+mod drain;
+mod fan_out;
+mod faults;
+#[cfg(test)]
+mod faults_test;
+mod forwards;
+mod inspect;
+mod list;
+mod move_path;
+mod openapi;
+mod recording_events;
+mod recordings;
+mod revisions;
+mod rows;
+mod secrets_guard;
+mod shapes;
+mod snapshot;
+mod source;
+mod startup;
+#[cfg(test)]
+mod tests;
+mod v3;
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, Router};
+use http_body::Body as _;
+use serde::Serialize;
+use tokio::sync::Semaphore;
+use utoipa::ToSchema;
+use weft_config::network::IpRange;
+use weft_recording::record::Archive;
+use weft_serve::auth::{AuthManager, Authenticator};
+
+use self::openapi::{Routes, Schema, get};
+use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOUT, HTTP_LARGE_BODIES_MAX};
+
+pub use aggregate::PeerNodes;
+pub use auth::{AuthPeerRequest, answer_auth};
+pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
+pub use cluster::{
+    ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, TokenView,
+    WhyView,
+};
+pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+pub use console::{
+    Console, ConsoleBackends, ConsoleSource, HistoryRequest, PathOwnerView, PathOwners, PathTraffic, ReportRequest,
+};
+pub use drain::{DrainCommand, DrainView, NamedNode};
+pub use faults::{
+    Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
+};
+pub use move_path::{MoveTarget, take_source};
+pub use rows::{PeerRequest, answer};
+pub use shapes::{
+    CodecProps, ConversionInfo, PathInfo, PeerRef, ReaderRef, RelayRef, StandbyRef, Timestamp, TrackInfo,
+};
+pub use source::{ApiError, ApiFuture, ApiSource, NodeInfo, Readiness};
+pub use startup::{WaitReason, waiting};
+
+/// Access rules and optional backends of the API.
+#[derive(Clone)]
+pub struct RouterOptions {
+    /// Checks every request except those for `/health`, `/ready` and the console's files.
+    pub authenticator: Arc<dyn Authenticator>,
+    /// Enables the routes for login counters and JWKS refresh.
+    pub auth: Option<Arc<AuthManager>>,
+    /// Web origins that may use the API. `*` allows any origin that sends a token.
+    pub allow_origins: Vec<String>,
+    /// This machine's names, besides `localhost`. Browsers without credentials must use one of them or an IP address.
+    pub hosts: Vec<String>,
+    /// Proxies that are trusted to report the client's address.
+    pub trusted_proxies: Vec<IpRange>,
+    /// The only header in which they report it, if one is configured.
+    pub client_address_header: Option<axum::http::HeaderName>,
+    /// Enables `/cluster`.
+    pub cluster: Option<Arc<dyn ClusterSource>>,
+    /// Enables `/cluster/route` and `/cluster/rebalance`.
+    pub balance: Option<Arc<dyn BalanceSource>>,
+    /// Enables `/v3/config` and `/cluster/config`.
+    pub config: Option<Arc<dyn ConfigSource>>,
+    /// Enables the console and `/cluster/live`.
+    pub console: Option<Arc<Console>>,
+    /// The peers whose data is merged into responses. Without them, responses cover only this node.
+    pub others: Option<Arc<dyn PeerNodes>>,
+    /// Enables `/cluster/inspect` and `/cluster/snapshot`.
+    pub services: Option<Arc<weft_serve::session::Services>>,
+    /// Enables `/v3/recordings`.
+    pub recordings: Option<Archive>,
+    /// Enables `/cluster/faults`.
+    pub faults: Option<Arc<dyn FaultSource>>,
+    /// The keys of the open listeners. A server's lists have routes only while it listens.
+    pub listeners: Vec<&'static str>,
+}
+
+#[cfg(test)]
+impl Default for RouterOptions {
+    /// Has no users, so only local clients are admitted.
+    fn default() -> Self {
+        Self {
+            authenticator: Arc::new(AuthManager::new(
+                weft_config::auth::AuthConfig::from_yaml(""),
+                Arc::default(),
+                None,
+            )),
+            allow_origins: vec!["*".into()],
+            hosts: Vec::new(),
+            trusted_proxies: Vec::new(),
+            client_address_header: None,
+            auth: None,
+            cluster: None,
+            balance: None,
+            config: None,
+            console: None,
+            others: None,
+            services: None,
+            recordings: None,
+            faults: None,
+            listeners: Vec::new(),
+        }
+    }
+}
+
+/// Builds the API's router.
+pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
+    let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
+    let (node, others) = (source.info().node, access.others.clone());
+    let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
+    let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
+    let playback = access.services.clone().map(|services| console::playback(services, access.trusted_proxies.clone()));
+    let routes = v3::routes(source.clone(), &access)
+        .merge(auth.unwrap_or_default())
+        .merge(cluster.unwrap_or_default())
+        .merge(access.balance.map(balance::routes).unwrap_or_default())
+        .merge(
+            access
+                .services
+                .as_ref()
+                .map(|it| snapshot::routes(it.fabric.clone(), it.snapshots.clone()))
+                .unwrap_or_default(),
+        )
+        .merge(access.services.map(|services| inspect::routes(services, aggregator)).unwrap_or_default())
+        .merge(access.config.map(config::routes).unwrap_or_default())
+        .merge(access.recordings.map(recordings::routes).unwrap_or_default())
+        .merge(access.console.clone().map(console::routes).unwrap_or_default())
+        .merge(access.faults.map(faults::routes).unwrap_or_default());
+    let rules = Arc::new(access::AccessRules {
+        authenticator: access.authenticator,
+        allow_origins: access.allow_origins,
+        hosts: access.hosts,
+        trusted_proxies: access.trusted_proxies,
+        client_address_header: access.client_address_header,
+    });
+    let probes = probes();
+    let operations: Arc<[_]> = probes.operations.into_iter().chain(routes.operations).collect();
+    let protected = routes
+        .router
+        .route("/openapi.json", axum::routing::get(move || async move { Json(openapi::document(&operations)) }))
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(map_response(rejection_as_json))
+        .layer(from_fn(buffer_body))
+        .layer(from_fn_with_state(rules.clone(), access::authenticate));
+    probes
+        .router
+        .merge(access.console.map(console::assets).unwrap_or_default())
+        .merge(playback.unwrap_or_default())
+        .merge(protected)
+        .layer(from_fn_with_state(rules, access::cross_origin))
+        .layer(map_response(no_sniffing))
+        .with_state(source)
+}
+
+fn probes() -> Routes<Arc<dyn ApiSource>> {
+    let readiness = Schema::of::<ReadyBody>;
+    Routes::default()
+        .route(get("/health", "The process is alive").public().returns(Schema::of::<HealthBody>()), health)
+        .route(
+            get("/ready", "The node accepts clients").public().returns(readiness()).or_unavailable(readiness()),
+            ready,
+        )
+}
+
+#[derive(Serialize, ToSchema)]
+struct HealthBody {
+    status: &'static str,
+    version: String,
+    /// In seconds.
+    uptime: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReadyBody {
+    status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// Problems of a node that is ready nevertheless.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+/// A success without content.
+#[derive(Serialize, ToSchema)]
+struct OkBody {
+    status: &'static str,
+}
+
+const OK: OkBody = OkBody { status: "ok" };
+
+#[derive(Serialize, ToSchema)]
+struct ErrorBody {
+    status: &'static str,
+    error: String,
+    /// Advice for the caller, where `error` is a fixed string.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<&'static str>,
+}
+
+async fn health(State(source): State<Arc<dyn ApiSource>>) -> Json<HealthBody> {
+    let NodeInfo { version, uptime, .. } = source.info();
+    Json(HealthBody { status: "up", version, uptime: uptime.as_secs() })
+}
+
+async fn ready(State(source): State<Arc<dyn ApiSource>>) -> (StatusCode, Json<ReadyBody>) {
+    match source.readiness().await {
+        Readiness::Ready => (StatusCode::OK, Json(ReadyBody { status: "ready", reason: None, warnings: Vec::new() })),
+        Readiness::Impaired(warnings) => (StatusCode::OK, Json(ReadyBody { status: "ready", reason: None, warnings })),
+        Readiness::NotReady(reason) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            Json(ReadyBody { status: "not ready", reason: Some(reason), warnings: Vec::new() }),
+        ),
+    }
+}
+
+async fn unknown_route() -> Response {
+    failure(StatusCode::NOT_FOUND, "not found")
+}
+
+async fn wrong_method() -> Response {
+    failure(StatusCode::METHOD_NOT_ALLOWED, "method not allowed")
+}
+
+/// Buffers the body before the handler runs, so that an endless body cannot tie up a handler. Routes may apply
+/// their own, lower size limits.
+async fn buffer_body(request: Request, next: Next) -> Response {
+    static LARGE: Semaphore = Semaphore::const_new(HTTP_LARGE_BODIES_MAX);
+    let (parts, body) = request.into_parts();
+    let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > HTTP_BODY_SMALL_BYTES);
+    let whole = async {
+        let _permit = if is_large { LARGE.acquire().await.ok() } else { None };
+        to_bytes(body, HTTP_BODY_BYTES_MAX).await
+    };
+    match tokio::time::timeout(HTTP_BODY_TIMEOUT, whole).await {
+        Ok(Ok(body)) => next.run(Request::from_parts(parts, Body::from(body))).await,
+        Ok(Err(_)) => failure(StatusCode::PAYLOAD_TOO_LARGE, "the request's body is too long, or ended early"),
+        Err(_) => failure(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
+    }
+}
+
+/// Responses contain client-supplied strings, so browsers must not interpret them as HTML.
+async fn no_sniffing(mut response: Response) -> Response {
+    let value = axum::http::HeaderValue::from_static("nosniff");
+    response.headers_mut().insert(axum::http::header::X_CONTENT_TYPE_OPTIONS, value);
+    response
+}
+
+/// `{"status":"error","error":…}`.
+fn failure(status: StatusCode, error: &str) -> Response {
+    (status, Json(ErrorBody { status: "error", error: error.to_owned(), hint: None })).into_response()
+}
+
+/// Refuses a caller who was admitted without credentials. Some clients send theirs only after this challenge.
+fn needs_credentials(what: &str) -> Response {
+    let error = format!(
+        "{what}: send those of a user with the `api` permission, or the file api.token of the node's data folder as a \
+         Bearer token"
+    );
+    ([(WWW_AUTHENTICATE, "Basic realm=\"mediamtx\"")], failure(StatusCode::UNAUTHORIZED, &error)).into_response()
+}
+
+/// axum rejects a malformed path or query in plain text; clients expect every error as JSON.
+async fn rejection_as_json(response: Response) -> Response {
+    let status = response.status();
+    let is_text = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
+    if !is_text || !status.is_client_error() {
+        return response;
+    }
+    let text = to_bytes(response.into_body(), HTTP_BODY_BYTES_MAX).await.unwrap_or_default();
+    failure(status, &String::from_utf8_lossy(&text))
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        match self {
+            Self::BadRequest(error) => failure(StatusCode::BAD_REQUEST, &error),
+            Self::NotFound(error) => failure(StatusCode::NOT_FOUND, &error),
+            Self::Unavailable(error) => failure(StatusCode::SERVICE_UNAVAILABLE, &error),
+        }
+    }
+}

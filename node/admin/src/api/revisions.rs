@@ -1,0 +1,260 @@
+//! `/cluster/config/…`: history, diff, import and rollback of the shared configuration. Any node can serve these.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Path, Query, State};
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use utoipa::ToSchema;
+use weft_config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import};
+
+use super::config::{
+    Caller, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional, tagged,
+    write_request,
+};
+use super::openapi::{Routes, Schema, get, post};
+use super::shapes::Timestamp;
+
+/// Builds the `/cluster/config` routes.
+pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
+    let change = |path, summary| conditional(post(path, summary)).returns(Schema::of::<ChangeResponse>());
+    let comparison = get("/cluster/config/diff", "Compare two revisions")
+        .query("from", "integer", "If omitted, the current revision is compared with this node's file")
+        .query("to", "integer", "Defaults to the current revision");
+    let one = Schema::of::<RevisionView>;
+    Routes::default()
+        .route(get("/cluster/config", "The current revision").returns(one()), document)
+        .route(get("/cluster/config/history", "List the revisions").returns(Schema::list_of::<RevisionView>()), history)
+        .route(get("/cluster/config/revisions/{number}", "One revision").returns(one()), revision)
+        .route(comparison.returns(Schema::of::<DiffView>()), diff)
+        .route(change("/cluster/config/import", "Import a file").takes(Schema::of::<ImportRequest>()), import_file)
+        .route(
+            change("/cluster/config/rollback", "Restore a revision").takes(Schema::of::<RollbackRequest>()),
+            rollback,
+        )
+}
+
+/// The author, time and changes of a revision.
+#[derive(Default, Serialize, ToSchema)]
+struct RevisionView {
+    revision: u64,
+    time: Option<Timestamp>,
+    node: String,
+    user: Option<String>,
+    what: String,
+    changed: Vec<String>,
+    /// How many more keys have changed.
+    more: usize,
+    /// Whether the revision replaces the file instead of overlaying it.
+    whole: bool,
+    /// Only for the current revision: `global`, `pathDefaults`, and the number of `paths`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    shared: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<FileView>,
+    /// Only for a revision requested by number: its values, by dotted key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    says: Option<Value>,
+}
+
+/// This node's file, and the keys in which it differs from the cluster's configuration.
+#[derive(Serialize, ToSchema)]
+struct FileView {
+    name: Option<String>,
+    counts: bool,
+    differs: Vec<String>,
+}
+
+/// The configuration of the responding node.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ConfigStatus {
+    revision: u64,
+    file: FileView,
+}
+
+impl ConfigStatus {
+    pub(super) fn of(in_force: &EffectiveConfig) -> Self {
+        Self { revision: in_force.revision, file: file(in_force) }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct DiffView {
+    from: u64,
+    /// A revision, or `file`.
+    to: Value,
+    differences: Vec<Difference>,
+}
+
+/// Returns the latest revision known to this node.
+async fn document(State(source): ConfigState) -> ConfigResult {
+    let in_force = source.in_force();
+    let revision = Revision { number: in_force.revision, note: RevisionNote::of(&in_force.document) };
+    let mut shown = described(&revision);
+    shown.shared = Some(json!({
+        "global": redacted(&in_force, |shared| &shared.global),
+        "pathDefaults": redacted(&in_force, |shared| &shared.path_defaults),
+        "paths": in_force.shared.paths.size(),
+    }));
+    shown.file = Some(file(&in_force));
+    Ok(tagged(in_force.revision, shown))
+}
+
+fn redacted(in_force: &EffectiveConfig, part: impl Fn(&SharedConfig) -> &KeyValues) -> Value {
+    let all = [in_force.shown_global(), in_force.shown_defaults()];
+    let shown = |key: &String| all.iter().find_map(|keys| keys.get(key)).cloned().unwrap_or_default();
+    part(&in_force.shared).keys().map(|key| (key.clone(), shown(key))).collect::<serde_json::Map<_, _>>().into()
+}
+
+fn file(in_force: &EffectiveConfig) -> FileView {
+    let differs: Vec<String> = in_force.file_differs().into_iter().map(|difference| difference.key).collect();
+    let name = in_force.local.file.as_ref().map(|file| file.display().to_string());
+    FileView { name, counts: in_force.document.whole.is_none(), differs }
+}
+
+async fn history(State(source): ConfigState) -> ConfigResult {
+    let revisions = source.revisions().await?;
+    let items: Vec<RevisionView> = revisions.iter().map(described).collect();
+    Ok(Json(items).into_response())
+}
+
+/// Returns a revision's metadata, without its values.
+fn described(revision: &Revision) -> RevisionView {
+    let write = revision.note.write.clone();
+    let at = SystemTime::UNIX_EPOCH + Duration::from_micros(u64::try_from(write.at_micros).unwrap_or(0));
+    RevisionView {
+        revision: revision.number,
+        time: (write.at_micros != 0).then_some(Timestamp(at)),
+        node: write.node,
+        user: write.user,
+        what: write.what,
+        changed: write.changed,
+        more: write.more,
+        whole: revision.note.whole,
+        ..RevisionView::default()
+    }
+}
+
+async fn revision(State(source): ConfigState, Path(number): Path<u64>) -> ConfigResult {
+    let document = source.document(number).await?;
+    let mut shown = described(&Revision { number, note: RevisionNote::of(&document) });
+    let nothing = SharedConfig::default();
+    let says = nothing.differences(&document.over(&source.in_force().local.shared));
+    shown.says = Some(says.into_iter().map(|one| (one.key, one.to.unwrap_or_default())).collect());
+    Ok(tagged(number, shown))
+}
+
+/// The revisions to compare. Without `from`, the effective configuration is compared with this node's file.
+#[derive(Debug, Deserialize)]
+struct DiffQuery {
+    from: Option<u64>,
+    to: Option<u64>,
+}
+
+async fn diff(State(source): ConfigState, Query(DiffQuery { from, to }): Query<DiffQuery>) -> ConfigResult {
+    let in_force = source.in_force();
+    let local = &in_force.local.shared;
+    let Some(from) = from else {
+        let differences = in_force.shared.differences(local);
+        let shown = DiffView { from: in_force.revision, to: "file".into(), differences };
+        return Ok(Json(shown).into_response());
+    };
+    let before = source.document(from).await?.over(local);
+    let (number, after) = match to {
+        Some(to) => (to, source.document(to).await?.over(local)),
+        None => (in_force.revision, in_force.shared.clone()),
+    };
+    let shown = DiffView { from, to: number.into(), differences: before.differences(&after) };
+    Ok(Json(shown).into_response())
+}
+
+/// A file to be imported.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ImportRequest {
+    /// Its name, for messages and the history.
+    name: String,
+    /// Its contents.
+    text: String,
+    /// Only report what would change.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+/// The result of an import or a rollback, or of its dry run.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct ChangeResponse {
+    revision: u64,
+    dry_run: bool,
+    differences: Vec<Difference>,
+    /// Node-local keys in the file, which were not imported.
+    own: Vec<String>,
+    warnings: Vec<String>,
+}
+
+async fn import_file(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    let ImportRequest { name, text, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
+    let read = tokio::task::spawn_blocking(move || (import(&name, &text), name)).await;
+    let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
+    let imported = imported.map_err(|errors| EditError::Invalid(errors.to_string()))?;
+    let warnings = imported.warnings.iter().map(ToString::to_string).collect();
+    apply_change(
+        source,
+        Edit::Import(name, imported.shared),
+        write_request(&headers, caller)?,
+        (dry_run, imported.own, warnings),
+    )
+    .await
+}
+
+/// A revision to roll back to.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct RollbackRequest {
+    revision: u64,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+async fn rollback(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+    let RollbackRequest { revision, dry_run } = request(&body, "{\"revision\": n}")?;
+    let old = source.document(revision).await?;
+    let in_force = source.in_force();
+    if old.whole.is_none() && in_force.document.whole.is_some() {
+        let message = format!("cannot roll back to revision {revision}: it was made before this node was in a cluster");
+        return Err(EditError::Invalid(message).into());
+    }
+    let edit = Edit::Rollback(revision, old.over(&in_force.local.shared));
+    apply_change(source, edit, write_request(&headers, caller)?, (dry_run, Vec::new(), Vec::new())).await
+}
+
+async fn apply_change(
+    source: Arc<dyn ConfigSource>,
+    edit: Edit,
+    write_request: WriteRequest,
+    (dry_run, own, mut warnings): (bool, Vec<String>, Vec<String>),
+) -> ConfigResult {
+    let tried = source.dry_run(edit.clone(), write_request.is_privileged).await?;
+    warnings.extend(
+        tried
+            .warnings
+            .into_iter()
+            .filter(|warning| !warnings.iter().any(|known| known.contains(warning)))
+            .collect::<Vec<_>>(),
+    );
+    let revision = if dry_run { tried.revision } else { source.write(edit, write_request).await?.revision };
+    Ok(tagged(revision, ChangeResponse { revision, dry_run, differences: tried.differences, own, warnings }))
+}
+
+fn request<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {
+    let read = serde_json::from_slice(body);
+    read.map_err(|error| EditError::Invalid(format!("expected {expected}: {error}")).into())
+}

@@ -1,0 +1,43 @@
+//! `/cluster/snapshot/PATH`: a JPEG image of a live path, for the console's thumbnails. It never starts a source or a
+//! relay, so looking at the cluster does not change it.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, Query, State};
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use serde::Deserialize;
+use weft_cluster::Fabric;
+use weft_media::snapshot::{SnapshotError, SnapshotFormat, Snapshots};
+use weft_proto::id::PathName;
+use weft_serve::snapshot::{if_none_match, success};
+
+use super::openapi::{Routes, Schema, get};
+use super::{ApiError, failure};
+
+#[derive(Deserialize)]
+struct WidthQuery {
+    width: Option<String>,
+}
+
+pub(super) fn routes<S>(fabric: Fabric, snapshots: Arc<Snapshots>) -> Routes<S> {
+    let operation = get("/cluster/snapshot/{*path}", "The newest keyframe of a live path as an image")
+        .query("width", "integer", "The greatest width in pixels, from 16 to 8192")
+        .returns(Schema::Jpeg);
+    Routes::default().route(operation, snapshot).with_state((fabric, snapshots))
+}
+
+async fn snapshot(
+    State((fabric, snapshots)): State<(Fabric, Arc<Snapshots>)>,
+    Path(path): Path<String>,
+    Query(query): Query<WidthQuery>,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    let path = PathName::new(&path).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    let response = async {
+        let format = SnapshotFormat::jpeg(query.width.as_deref())?;
+        let snapshot = snapshots.of_live_path(&fabric, &path, format).await?;
+        Ok(success(snapshot, format, if_none_match(&headers).as_deref()).into_response())
+    };
+    Ok(response.await.unwrap_or_else(|error: SnapshotError| failure(error.status(), &error.to_string())))
+}

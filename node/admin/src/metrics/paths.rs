@@ -1,0 +1,93 @@
+//! The series of paths.
+
+use weft_cluster::PathSample;
+use weft_cluster::ownership::{OwnedBy, OwnershipClient as _};
+use weft_media::convert::{ConversionStatus, Conversions};
+use weft_proto::id::PathName;
+
+use super::MetricSources;
+use super::filter::{ItemFilter, ScrapeFilter};
+use super::page::{LabelSet, MetricsPage};
+
+pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filter: &ScrapeFilter) {
+    let live = sources.services.fabric.samples();
+    if let Some(wanted) = filter.of("paths") {
+        // Only its owner reports a path. A `notReady` from here would raise false alerts.
+        let is_idle = |name: &&PathName| {
+            live.binary_search_by(|(other, _)| other.cmp(name)).is_err()
+                && sources.cluster.standing(name).owner != OwnedBy::Other
+        };
+        let (configured, unused) = (sources.configured.names(), PathSample::default());
+        let idle = configured.iter().filter(is_idle).map(|name| (name.as_str(), &unused));
+        let all = live.iter().map(|(name, path)| (name.as_str(), path)).chain(idle);
+        let paths: Vec<_> = all.filter(|(name, _)| wanted.matches(name)).collect();
+        if wanted == ItemFilter::All || !paths.is_empty() {
+            write_counters(page, &paths).await;
+            write_readers(page, &paths);
+        }
+    }
+    if filter.wants_own() {
+        write_totals(page, &live);
+        write_conversions(page, &sources.services.conversions);
+        let failing = sources.pulled.failing();
+        page.gauge("weft_source_failing", "1 for each source that this node tries to pull and cannot.")
+            .by("name", failing.iter().map(|name| (name.as_str(), 1)));
+    }
+}
+
+async fn write_counters(page: &mut MetricsPage, paths: &[(&str, &PathSample)]) {
+    let paths: Vec<_> =
+        paths.iter().map(|&(name, path)| (LabelSet::new([("name", name), ("state", state(path))]), path)).collect();
+    page.gauge("paths", "1 for each path on this node.").each_or_zero(&paths, |_| 1).await;
+    for name in ["paths_inbound_bytes", "paths_bytes_received"] {
+        page.counter(name, "Bytes of media received.").each_or_zero(&paths, |path| path.inbound_bytes).await;
+    }
+    for name in ["paths_outbound_bytes", "paths_bytes_sent"] {
+        page.counter(name, "Bytes sent to readers.").each_or_zero(&paths, |path| path.outbound_bytes).await;
+    }
+    page.counter("paths_inbound_frames_in_error", "Frames lost or damaged on the way in.")
+        .each_or_zero(&paths, |path| path.inbound_units_in_error)
+        .await;
+}
+
+fn write_readers(page: &mut MetricsPage, paths: &[(&str, &PathSample)]) {
+    let mut family = page.gauge("paths_readers", "Readers on this node.");
+    if paths.is_empty() {
+        return family.value(0);
+    }
+    for &(name, path) in paths {
+        let readers = if path.readers.is_empty() { &[("", 0)] } else { path.readers.as_slice() };
+        for &(kind, count) in readers {
+            family.series(&LabelSet::new([("name", name), ("readerType", kind), ("state", state(path))]), count);
+        }
+    }
+}
+
+fn write_totals(page: &mut MetricsPage, live: &[(PathName, PathSample)]) {
+    let sum = |count: fn(&PathSample) -> usize| live.iter().map(|(_, path)| count(path)).sum::<usize>();
+    let relays = [("in", sum(|path| path.is_relayed.into())), ("out", sum(|path| path.relays))];
+    page.gauge("weft_relays", "Copies of paths from and to other nodes.").by("direction", relays);
+    let relayed = live.iter().filter(|(_, path)| path.is_relayed).map(|(name, _)| (name.as_str(), 1));
+    page.gauge("weft_path_relayed", "1 for each path that comes from another node.").by("name", relayed);
+    page.gauge("weft_standbys", "Publishers that wait to take over.").value(sum(|path| path.standbys));
+}
+
+fn write_conversions(page: &mut MetricsPage, conversions: &Conversions) {
+    let all = conversions.status();
+    let mut write = |name, help, value: fn(&ConversionStatus) -> usize| {
+        let mut family = page.gauge(name, help);
+        for ((path, target), status) in &all {
+            family.series(&LabelSet::new([("codec", target.label()), ("name", path.as_str())]), value(status));
+        }
+    };
+    write("weft_audio_conversions", "1 for each path and codec that this node converts audio to.", |it| {
+        it.is_running.into()
+    });
+    write("weft_audio_conversion_readers", "Readers that get converted audio from this node.", |it| it.readers);
+    page.counter("weft_audio_conversion_errors_total", "Audio frames that could not be converted and became silence.")
+        .value(conversions.damaged_frames());
+}
+
+const fn state(path: &PathSample) -> &'static str {
+    if path.is_ready { "ready" } else { "notReady" }
+}

@@ -1,0 +1,9 @@
+//! Time, text, exit codes and operating system calls, for all crates of a node.
+//!
+//! Start with [`sys`]: it holds all code that differs between Linux and Windows.
+
+pub mod clock;
+pub mod exit;
+pub mod rate;
+pub mod sys;
+pub mod text;

@@ -1,0 +1,68 @@
+//! Cross-checks the authentication keys, and warns about settings that may not do what the operator intends.
+
+use std::time::Duration;
+
+use super::read::{ignored_users, path_credentials, read};
+use super::{Action, AuthMethod};
+use crate::layers::Layers;
+use crate::rules::{origin, warn};
+use crate::{Config, KeySet, Problem, keys};
+
+/// Adds problems and warnings to the layers.
+pub(crate) fn check(layers: &mut Layers, config: &Config) {
+    let (_, problems) = read(layers, &config.paths);
+    layers.problems.extend(problems);
+    let keys = KeySet::of(&keys::GLOBAL, &[&layers.global]);
+    if keys.bool("rtsp") && keys.lists("rtspAuthMethods", "digest") && !config.auth.accepts_proofs() {
+        let message = "`digest` needs `authMethod: internal` and users that are not hashed: write `[basic]`";
+        layers.problem(&origin(layers, "rtspAuthMethods"), message);
+    }
+    if keys.bool("rtmpAuthChallenge") && !config.auth.accepts_proofs() {
+        let message = "`rtmpAuthChallenge` needs `authMethod: internal` and users that are not hashed";
+        layers.problem(&origin(layers, "rtmpAuthChallenge"), message);
+    }
+    if config.auth.users().iter().any(|user| user.password.is_none()) {
+        let message =
+            "a user has no password, so any password is accepted; a password that begins with `#` needs quotes";
+        warn(layers, "authInternalUsers", message);
+    }
+    if let AuthMethod::Http(endpoint) = &config.auth.method
+        && endpoint.recheck_interval.is_some_and(|every| every < Duration::from_secs(1))
+    {
+        let key = "authHTTPRecheckInterval";
+        layers.problem(&origin(layers, key), format!("`{key}` expects 0s, or at least 1s"));
+    }
+    keys_of_other_methods(layers, &keys);
+    open_api(layers, config);
+}
+
+fn keys_of_other_methods(layers: &mut Layers, keys: &KeySet) {
+    let method = keys.text("authMethod");
+    for (key, needed) in [("authHTTPAddress", "http"), ("authJWTJWKS", "jwt")] {
+        if method != needed && !keys.text(key).is_empty() {
+            warn(layers, key, &format!("`{key}` has no effect without `authMethod: {needed}`"));
+        }
+    }
+    if method != "http" && keys.bool("authHTTPStreamKeys") {
+        warn(layers, "authHTTPStreamKeys", "`authHTTPStreamKeys` has no effect without `authMethod: http`");
+    }
+    if let Some(message) = ignored_users(keys) {
+        warn(layers, "authInternalUsers", message);
+    }
+    if let Some((key, setting)) = path_credentials(layers).filter(|_| method != "internal") {
+        let warning = Problem::new(&setting.origin, format!("`{key}` has no effect with `authMethod: {method}`"));
+        layers.warnings.push(warning);
+    }
+}
+
+fn open_api(layers: &mut Layers, config: &Config) {
+    if !config.api.enabled || !config.auth.is_open(Action::Api) {
+        return;
+    }
+    let key = config.auth.anonymous_key();
+    let effect = match config.auth.is_api_explicit {
+        true => "with `api: yes`, every host that reaches the API may use it; remove the action to close it",
+        false => "this holds only for this machine, unless the configuration also says `api: yes`",
+    };
+    warn(layers, key, &format!("`{key}` allows the action `api` without credentials: {effect}"));
+}

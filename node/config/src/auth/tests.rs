@@ -1,0 +1,121 @@
+//! Tests of the authentication settings in realistic files.
+
+use weft_proto::id::PathName;
+
+use super::*;
+use crate::{LoadedConfig, load};
+
+fn loaded(text: &str) -> LoadedConfig {
+    load::text("weft.yml", text).unwrap_or_else(|errors| panic!("{errors}"))
+}
+
+fn is_open(config: &AuthConfig, action: Action, path: &str, address: &str) -> bool {
+    let path = PathName::new(path).ok();
+    config.allows_anonymous(&Access { action, path: path.as_ref(), address: address.parse().unwrap() })
+}
+
+#[test]
+fn default_is_open_media_and_local_api() {
+    let config = AuthConfig::from_yaml("api: yes");
+    for (address, is_local) in [("127.8.9.1", true), ("::1", true), ("::ffff:127.0.0.1", true), ("192.0.2.1", false)] {
+        assert!([Action::Publish, Action::Read].iter().all(|&action| is_open(&config, action, "cam", address)));
+        for action in [Action::Api, Action::Metrics, Action::Pprof] {
+            assert_eq!(is_open(&config, action, "", address), is_local, "{address}");
+        }
+    }
+}
+
+#[test]
+fn blanket_permission_needs_explicit_api() {
+    for file in [
+        "authMethod: http\nauthHTTPAddress: http://localhost/\nauthHTTPExclude: [{action: api}, {action: pprof}]",
+        "authMethod: jwt\nauthJWTJWKS: http://localhost/\nauthJWTExclude: [{action: api}]",
+        "authInternalUsers: [{user: any, permissions: [{action: api}]}]",
+    ] {
+        for (more, opens, warning) in [("", false, "only for this machine"), ("api: yes", true, "every host")] {
+            let loaded = loaded(&format!("{file}\n{more}"));
+            assert!(is_open(&loaded.config.auth, Action::Api, "", "127.0.0.1"));
+            assert_eq!(is_open(&loaded.config.auth, Action::Api, "", "192.0.2.1"), opens, "{file} {more}");
+            assert!(loaded.warnings[0].message.contains(warning));
+        }
+    }
+    let named = "authInternalUsers: [{user: any, ips: [192.0.2.0/24], permissions: [{action: api}]}]";
+    assert!(is_open(&AuthConfig::from_yaml(named), Action::Api, "", "192.0.2.1"));
+}
+
+#[test]
+fn open_catch_all_keeps_passwords_enforced() {
+    let config = AuthConfig::from_yaml(
+        "paths:\n  cam: {publishUser: a, publishPass: 1234, readIPs: [10.0.0.0/8]}\n  ~^x: {readUser: b, readPass: c}\n  \
+         all:\n    publishUser:\n    publishIPs:\n    readIPs: []\n",
+    );
+    for (action, path, address, expected) in [
+        (Action::Publish, "cam", "10.0.0.1", false),
+        (Action::Read, "cam", "10.0.0.1", true),
+        (Action::Read, "cam", "192.0.2.1", false),
+        (Action::Read, "x1", "10.0.0.1", false),
+        (Action::Publish, "other", "2001:db8::1", true),
+        (Action::Api, "", "::1", true),
+    ] {
+        assert_eq!(is_open(&config, action, path, address), expected, "{action:?} {path} {address}");
+    }
+}
+
+#[test]
+fn deprecated_endpoint_key_selects_http_method() {
+    let method = |text| AuthConfig::from_yaml(text).method;
+    assert!(matches!(
+        method("externalAuthenticationURL: http://localhost/\nauthMethod: internal"),
+        AuthMethod::Http(_)
+    ));
+    assert!(matches!(method("externalAuthenticationURL:\nlogLevel: info"), AuthMethod::Internal(_)));
+    assert!(matches!(method("externalAuthenticationURL: ''"), AuthMethod::Internal(_)));
+}
+
+#[test]
+fn user_revision_is_stable_across_releases() {
+    let config = AuthConfig::from_yaml("authInternalUsers: [{user: a, pass: b}]");
+    assert!(matches!(config.method, AuthMethod::Internal(users) if users[0].revision == 0x59b2_71ae_1bbc_b1d3));
+}
+
+#[test]
+fn errors_do_not_reveal_secrets() {
+    let user = |fields: &str| format!("authInternalUsers: [{{{fields}}}]");
+    for (file, expected) in [
+        (user("pass: s3cret"), "`user` is missing"),
+        (user("user: any, pass: s3cret"), "other than `any`"),
+        (user("user: a, pass: [s3cret]"), "put it in quotes"),
+        (user("user: a, pass: 'sha256:s3cret'"), "expects base64"),
+        (user("user: a, pass: 'argon2:s3cret'"), "expects a hash like"),
+        (user("user: a, pass: 'argon2:$argon2id$v=19$m=4000000,t=3,p=1$c2FsdHNhbHQ$c2FsdHNhbHRzYWx0'"), "at most"),
+        (user("user: a, ips: [lan]"), "found `lan`"),
+        (user("user: a, permissions: [read]"), "is a map like"),
+        (user("user: a, permissions: [{action: raed}]"), "found `raed`"),
+        (user("user: a, permissions: [{action: read, paths: cam}]"), "not `paths`"),
+        (user("user: a, permissions: [{action: read, path: [a, b]}]"), "one name"),
+        (user("user: a, permissions: [{action: read, path: '~('}]"), "not a regular expression"),
+        (user("user: a") + "\npaths: {cam: {readUser: a, readPass: s3cret}}", "cannot be used beside"),
+        ("paths: {cam: {readPass: s3cret}}".into(), "needs a user"),
+        ("authMethod: http".into(), "`authHTTPAddress` expects a URL"),
+        ("authMethod: jwt\nauthJWTIssuers: [{jwks: 'http://localhost/'}]".into(), "`issuer` is missing"),
+        ("authMethod: jwt\nauthJWTJWKS: http://localhost/\nrtspAuthMethods: [digest]".into(), "`digest` needs"),
+    ] {
+        let errors = load::text("weft.yml", &file).map(drop).expect_err(&file).to_string();
+        assert!(errors.contains(expected) && !errors.contains("s3cret"), "{errors}");
+    }
+}
+
+#[test]
+fn users_beside_an_endpoint_are_opt_in() {
+    let file = "authMethod: http\nauthHTTPAddress: http://localhost/\nauthInternalUsers: [{user: a, pass: b}, \
+        {user: any, permissions: [{action: read}]}, {user: any, ips: [10.0.0.1], permissions: [{action: read}]}]";
+    for (more, users, warning) in
+        [("", 0, "authInternalUsersFirst"), ("authInternalUsersFirst: yes", 1, "without `ips`")]
+    {
+        let LoadedConfig { config, warnings, .. } = loaded(&format!("{file}\n{more}"));
+        assert_eq!((config.auth.users().len(), warnings.len()), (users, 1));
+        assert!(warnings[0].message.contains(warning), "{warnings:?}");
+        assert_eq!(is_open(&config.auth, Action::Read, "cam", "10.0.0.1"), users == 1);
+        assert!(!is_open(&config.auth, Action::Read, "cam", "192.0.2.1"));
+    }
+}

@@ -1,0 +1,171 @@
+//! The `forward` key: its types and its rules.
+//!
+//! Mistakes are only warnings, because 0.1.0 accepted any entry. The API shows such an entry as failed.
+
+use std::fmt;
+
+use serde_json::Value as Json;
+
+use super::forward_url::{parse_template, redacted};
+use super::json::REDACTED;
+use super::key_set::KeySet;
+use super::layers::Layers;
+use super::model::Config;
+use super::protocols::sections;
+use super::rules::report;
+use super::section::Violation;
+use super::source_url;
+use super::sources::fingerprint;
+use crate::limits::FORWARDS_PER_PATH_MAX;
+
+/// Where a path is forwarded to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForwardConfig {
+    /// `forward`, including the entries that have a mistake.
+    pub destinations: Vec<Destination>,
+    /// `forwardExclusive`: stop while the node is cut off from its cluster.
+    pub is_exclusive: bool,
+}
+
+/// An entry of `forward`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Destination {
+    /// `dest`, with its variables.
+    template: String,
+    /// `destFingerprint`, as written.
+    pub fingerprint: String,
+    /// `whipBearerToken`.
+    pub bearer_token: String,
+    /// Why the entry cannot be used. It quotes no secret.
+    pub mistake: Option<String>,
+}
+
+impl ForwardConfig {
+    pub(super) fn of(keys: &KeySet) -> Self {
+        let mut destinations: Vec<Destination> = Vec::new();
+        let records = if keys.is_set("forward") { keys.records("forward") } else { Vec::new() };
+        // One entry beyond the limit is kept, to report it.
+        for record in records.iter().take(FORWARDS_PER_PATH_MAX + 1) {
+            let mut destination = Destination::of(record);
+            destination.mistake = destination.find_mistake(&destinations);
+            destinations.push(destination);
+        }
+        Self { destinations, is_exclusive: !keys.is_set("forwardExclusive") || keys.bool("forwardExclusive") }
+    }
+}
+
+impl Destination {
+    /// The URL's scheme, if a protocol supports it.
+    pub fn scheme(&self) -> Option<&'static str> {
+        let (scheme, _) = self.template.split_once("://")?;
+        schemes().find(|known| *known == scheme)
+    }
+
+    /// Expands `$MTX_PATH` and `$G1`, `$G2`, …; `None` if the name would lead to an unintended host or folder.
+    pub fn url_for(&self, name: &str, groups: &[String]) -> Option<String> {
+        source_url::with_path(&self.template, name, groups)
+    }
+
+    /// `dest` without its secrets.
+    pub fn shown_url(&self) -> String {
+        redacted(&self.template).shown
+    }
+
+    /// `whipBearerToken` as the API shows it.
+    pub fn shown_token(&self) -> &'static str {
+        if self.bearer_token.is_empty() { "" } else { REDACTED }
+    }
+
+    /// The secrets that a server could quote, given a result of [`Self::url_for`].
+    pub fn secrets(&self, url: &str) -> Vec<String> {
+        let mut secrets = redacted(url).secrets;
+        secrets.push(self.bearer_token.clone());
+        secrets
+    }
+
+    fn of(record: &Json) -> Self {
+        let text = |field: &str| record[field].as_str().unwrap_or_default().to_owned();
+        Self {
+            template: text("dest"),
+            fingerprint: text("destFingerprint"),
+            bearer_token: text("whipBearerToken"),
+            mistake: None,
+        }
+    }
+
+    fn find_mistake(&self, earlier: &[Self]) -> Option<String> {
+        if earlier.len() == FORWARDS_PER_PATH_MAX {
+            return Some(format!("a path can have at most {FORWARDS_PER_PATH_MAX} destinations"));
+        }
+        if self.scheme().is_none() {
+            let schemes: Vec<_> = schemes().map(|scheme| format!("`{scheme}://`")).collect();
+            return Some(format!("`dest` expects a URL that starts with one of {}", schemes.join(", ")));
+        }
+        if let Err(error) = parse_template(&self.template) {
+            return Some(format!("the URL in `dest` is invalid: {error}"));
+        }
+        if !self.fingerprint.is_empty() && fingerprint(&self.fingerprint).is_none() {
+            return Some("`destFingerprint` expects the 64 hexadecimal digits of a SHA-256".into());
+        }
+        let is_same = |other: &Self| (&other.template, &other.bearer_token) == (&self.template, &self.bearer_token);
+        earlier.iter().any(is_same).then(|| "an earlier entry has the same `dest`".into())
+    }
+}
+
+impl fmt::Debug for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Destination").field("url", &self.shown_url()).finish_non_exhaustive()
+    }
+}
+
+/// Warns about entries that cannot work.
+pub(super) fn check(layers: &mut Layers, config: &Config) {
+    for (name, path) in config.paths.iter() {
+        for (number, destination) in (1..).zip(&path.forward.destinations) {
+            let Some(mistake) = &destination.mistake else { continue };
+            let message = format!("path `{name}`: entry {number} of `forward` is ignored: {mistake}");
+            report(layers, Some(name), Violation::warning(&["forward"], message));
+        }
+    }
+}
+
+fn schemes() -> impl Iterator<Item = &'static str> {
+    sections().flat_map(|section| section.forward_schemes).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn destination(url: &str) -> Destination {
+        Destination::of(&json!({"dest": url}))
+    }
+
+    #[test]
+    fn mistakes_name_the_fix_and_no_secret() {
+        let earlier = [destination("rtmp://h/live#hidden")];
+        for (record, part) in [
+            (json!({}), "`whips://`"),
+            (json!({"dest": "http://h/hidden"}), "`rtmp://`"),
+            (json!({"dest": "rtmp://h:port/live#hidden"}), "invalid port number"),
+            (json!({"dest": "srt://:9000"}), "invalid"),
+            (json!({"dest": "rtsps://h/a", "destFingerprint": "00"}), "64 hexadecimal digits"),
+            (json!({"dest": "rtmp://h/live#hidden"}), "the same `dest`"),
+        ] {
+            let mistake = Destination::of(&record).find_mistake(&earlier).unwrap();
+            assert!(mistake.contains(part) && !mistake.contains("hidden"), "{mistake}");
+        }
+        for url in ["rtmp://h/live#other", "rtsp://$G1:$G2/$MTX_PATH", "srt://h:1?streamid=#!::r=a,m=publish"] {
+            assert_eq!(destination(url).find_mistake(&earlier), None, "{url}");
+        }
+    }
+
+    #[test]
+    fn variables_are_expanded() {
+        let url = destination("rtmp://$G1.lan/live#$MTX_PATH");
+        assert_eq!(url.url_for("a/b", &["a".into()]).unwrap(), "rtmp://a.lan/live#a/b");
+        assert_eq!(url.url_for("a/b", &["other.example/".into()]), None);
+    }
+}

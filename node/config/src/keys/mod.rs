@@ -1,0 +1,349 @@
+//! The table of keys: name, kind, default, scope, first supporting version, and a one-line description.
+//!
+//! The loader, the documentation and the defaults all use this table, so they cannot diverge. A key without `since` is
+//! accepted with a warning.
+
+mod auth;
+mod camera;
+mod deprecated;
+mod global;
+mod path;
+mod servers;
+
+use std::collections::HashMap;
+use std::sync::{LazyLock, OnceLock};
+
+use super::protocols::sections;
+use super::value::Value;
+
+pub use deprecated::{DeprecatedKey, Replacement};
+pub(crate) use global::{BOOTSTRAP, CLUSTER};
+pub(crate) use path::INGEST;
+
+/// A configuration key.
+#[derive(Debug)]
+pub struct Key {
+    /// The name in the file.
+    pub name: &'static str,
+    /// The type of its value.
+    pub kind: Kind,
+    /// The default, in the syntax of an environment variable.
+    pub default: &'static str,
+    /// Whether the key is local to a node or shared.
+    pub scope: Scope,
+    /// When a changed value takes effect in a running node.
+    pub reload: Reload,
+    /// The first version that supports the key; `None` if it is accepted but has no effect yet.
+    pub since: Option<&'static str>,
+    /// The description for the reference and the sample file.
+    pub doc: &'static str,
+}
+
+/// The type of a key's value.
+#[derive(Clone, Copy, Debug)]
+pub enum Kind {
+    /// `yes` or `no`.
+    Bool,
+    /// A whole number in a range.
+    Int(i64, i64),
+    /// A power of two.
+    PowerOfTwo,
+    /// A number.
+    Float,
+    /// Any string.
+    Text,
+    /// A string that must not be shown.
+    Secret,
+    /// A duration, with its minimum and maximum in milliseconds.
+    Duration(u64, u64),
+    /// A size in bytes, like `50M`.
+    Size,
+    /// `host:port`.
+    Address,
+    /// `host:port`, or empty to disable.
+    OptionalAddress,
+    /// A UDP or TCP port.
+    Port,
+    /// One of these words.
+    Choice(&'static [&'static str]),
+    /// `no`, `optional` or `strict`; booleans mean `no` and `strict`.
+    Encryption,
+    /// A block of multicast addresses.
+    MulticastRange,
+    /// Bytes or a percentage of memory.
+    Budget,
+    /// A list of strings.
+    Texts,
+    /// A list of any of these words.
+    Choices(&'static [&'static str]),
+    /// A list of exactly this many numbers.
+    Numbers(usize),
+    /// A list of maps with these fields.
+    Records(&'static [&'static str]),
+    /// A map with its own table.
+    Section(&'static [Key]),
+    /// Path keys.
+    PathKeys,
+    /// A map from path names to path keys.
+    Paths,
+}
+
+/// Whether a key is local to a node or shared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Each node has its own value.
+    Node,
+    /// Set in each node's file, because it is needed before the cluster forms. Should be the same on all nodes.
+    SameOnAllNodes,
+    /// All nodes of a cluster share it.
+    Cluster,
+}
+
+/// When a changed value takes effect in a running node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reload {
+    /// As soon as the file has changed.
+    Now,
+    /// For streams that start afterwards.
+    NextStream,
+    /// After a restart.
+    Restart,
+}
+
+/// A group of related keys.
+#[derive(Debug)]
+pub struct KeyGroup {
+    /// A heading.
+    pub title: &'static str,
+    /// Its keys.
+    pub keys: &'static [Key],
+}
+
+/// The keys of one level of the file.
+#[derive(Debug)]
+pub struct KeyTable {
+    /// The keys.
+    pub groups: &'static [KeyGroup],
+    /// The keys of older versions.
+    pub deprecated: &'static [DeprecatedKey],
+    /// Each key, with its default once that has been parsed.
+    by_name: HashMap<&'static str, (&'static Key, OnceLock<Option<Value>>)>,
+}
+
+impl KeyTable {
+    fn new(groups: impl Iterator<Item = KeyGroup>, deprecated: &'static [DeprecatedKey]) -> Self {
+        let mut table = Self { groups: groups.collect::<Vec<_>>().leak(), deprecated, by_name: HashMap::new() };
+        for key in table.keys().chain(table.kept()) {
+            table.by_name.entry(key.name).or_insert((key, OnceLock::new()));
+        }
+        table
+    }
+
+    /// Finds a key, including deprecated ones that keep their own value.
+    pub fn find(&self, name: &str) -> Option<&'static Key> {
+        self.by_name.get(name).map(|(key, _)| *key)
+    }
+
+    /// The default of a key, which `parse` reads the first time.
+    pub(super) fn default(&self, name: &str, parse: impl FnOnce(&Key) -> Option<Value>) -> Option<Value> {
+        let (key, default) = self.by_name.get(name)?;
+        default.get_or_init(|| parse(key)).clone()
+    }
+
+    /// The deprecated keys that keep their own values.
+    pub fn kept(&self) -> impl Iterator<Item = &'static Key> + use<> {
+        self.deprecated.iter().filter_map(|old| if let Replacement::Kept(key, _) = old.now { Some(key) } else { None })
+    }
+
+    /// Finds a key of an older version.
+    pub(crate) fn find_deprecated(&self, name: &str) -> Option<&'static DeprecatedKey> {
+        self.deprecated.iter().find(|old| old.name == name)
+    }
+
+    /// All keys in order.
+    pub fn keys(&self) -> impl Iterator<Item = &'static Key> + use<> {
+        self.groups.iter().flat_map(|group| group.keys)
+    }
+}
+
+/// The top level of the file.
+pub static GLOBAL: LazyLock<KeyTable> = LazyLock::new(|| {
+    let first = [
+        group("General", global::GENERAL),
+        group("Weft", global::WEFT),
+        group("Capacity and rebalancing", super::balance::KEYS),
+        group("Authentication", auth::AUTH),
+    ];
+    let groups = first
+        .into_iter()
+        .chain(server_groups())
+        .chain([group("Webhooks", super::webhooks::KEYS), group("Paths", global::PATHS)]);
+    KeyTable::new(groups, deprecated::GLOBAL)
+});
+
+/// The keys of `pathDefaults` and of each path.
+pub static PATH: LazyLock<KeyTable> = LazyLock::new(|| {
+    let first = [group("Source", path::SOURCE), group("Weft", path::WEFT), group("Recording", path::RECORD)];
+    let protocols = sections().map(|section| group(section.title, section.path_keys));
+    let last = [
+        group("MPEG-TS", INGEST),
+        group("Particular sources", path::PARTICULAR),
+        group("Raspberry Pi camera", camera::CAMERA),
+        group("Hooks", path::HOOKS),
+    ];
+    let groups = first.into_iter().chain(protocols).chain(last).filter(|group| !group.keys.is_empty());
+    KeyTable::new(groups, deprecated::PATH)
+});
+
+/// The groups whose first key enables a server.
+fn server_groups() -> impl Iterator<Item = KeyGroup> {
+    let http = [
+        group("API", servers::API),
+        group("Metrics", servers::METRICS),
+        group("Profiling", servers::PPROF),
+        group("Playback", servers::PLAYBACK),
+    ];
+    let protocols =
+        sections().filter(|section| !section.keys.is_empty()).map(|section| group(section.title, section.keys));
+    http.into_iter().chain(protocols).chain([group("MoQ", servers::MOQ), group("ACME", super::acme::KEYS)])
+}
+
+const fn group(title: &'static str, keys: &'static [Key]) -> KeyGroup {
+    KeyGroup { title, keys }
+}
+
+/// A day in milliseconds, for [`Kind::Duration`].
+pub(crate) const DAY: u64 = 86_400_000;
+
+/// The upper bound for durations that can mean "never", for which users write values like `87600h`.
+pub(crate) const CENTURY: u64 = 36_525 * DAY;
+
+/// A condition for a key to have any effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Precondition {
+    /// The server that this key enables is on.
+    Server(&'static str),
+    /// The path has this `source`.
+    Source(&'static str),
+}
+
+/// Declares a node-local key that is accepted but not served yet.
+pub(crate) const fn key(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
+    Key { name, kind, default, scope: Scope::Node, reload: Reload::Now, since: None, doc }
+}
+
+impl Key {
+    /// The condition for this key to have any effect; `None` if it always applies.
+    pub(crate) fn concerns(&'static self) -> Option<Precondition> {
+        if self.name.starts_with(camera::SOURCE) {
+            return Some(Precondition::Source(camera::SOURCE));
+        }
+        let group =
+            server_groups().map(|group| group.keys).find(|keys| keys.iter().any(|key| key.name == self.name))?;
+        group.first().filter(|switch| switch.name != self.name).map(|switch| Precondition::Server(switch.name))
+    }
+
+    /// Marks the key as served since the first version.
+    pub(crate) const fn served(mut self) -> Self {
+        self.since = Some("0.1.0");
+        self
+    }
+
+    /// Marks the key as served since a later version.
+    pub const fn since(mut self, version: &'static str) -> Self {
+        self.since = Some(version);
+        self
+    }
+
+    /// Changes take effect after a restart.
+    pub(crate) const fn at_restart(mut self) -> Self {
+        self.reload = Reload::Restart;
+        self
+    }
+
+    /// Changes apply to streams that start afterwards.
+    pub(crate) const fn for_new_streams(mut self) -> Self {
+        self.reload = Reload::NextStream;
+        self
+    }
+
+    /// The value should be the same in every node's file.
+    pub(crate) const fn same_on_all_nodes(mut self) -> Self {
+        self.scope = Scope::SameOnAllNodes;
+        self
+    }
+
+    /// The value is shared by all nodes of a cluster.
+    pub const fn shared(mut self) -> Self {
+        self.scope = Scope::Cluster;
+        self
+    }
+}
+
+impl Kind {
+    /// Whether the value is a list, which may be empty but not null.
+    pub const fn is_list(&self) -> bool {
+        matches!(self, Self::Texts | Self::Choices(_) | Self::Numbers(_) | Self::Records(_))
+    }
+
+    /// Describes the expected value, for error messages and documentation.
+    pub fn expected(&self) -> String {
+        match self {
+            Self::Bool => "yes or no".into(),
+            Self::Int(min, i64::MAX) => format!("a whole number, {min} or more"),
+            Self::Int(min, max) => format!("a whole number from {min} to {max}"),
+            Self::PowerOfTwo => "a power of two".into(),
+            Self::Float => "a number".into(),
+            Self::Text | Self::Secret => "a string".into(),
+            Self::Duration(..) => "a duration like `10s`, `1h30m` or `2d`".into(),
+            Self::Size => "a size like `50M`".into(),
+            Self::Address => "an address like `:8554` or `127.0.0.1:8554`".into(),
+            Self::OptionalAddress => "an address like `:8189`, or nothing".into(),
+            Self::Port => "a port from 0 to 65535".into(),
+            Self::Choice(words) => format!("one of {}", words.join(", ")),
+            Self::Encryption => "one of no, optional, strict".into(),
+            Self::MulticastRange => "a block of multicast addresses like `224.1.0.0/16`".into(),
+            Self::Budget => "a size like `512M` or a share of the memory like `25%`".into(),
+            Self::Texts => "a list of strings".into(),
+            Self::Choices(words) => format!("a list of {}", words.join(", ")),
+            Self::Numbers(count) => format!("a list of {count} numbers"),
+            Self::Records(fields) => format!("a list of maps with {}", fields.join(", ")),
+            Self::Section(_) | Self::PathKeys => "a map of keys".into(),
+            Self::Paths => "a map of path names".into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::HashSet;
+
+    #[test]
+    fn names_are_unique() {
+        for table in [&GLOBAL, &PATH] {
+            let mut seen = HashSet::new();
+            for name in table.keys().map(|key| key.name).chain(table.deprecated.iter().map(|old| old.name)) {
+                assert!(seen.insert(name), "{name} is declared twice");
+            }
+        }
+    }
+
+    #[test]
+    fn every_replacement_exists() {
+        for (table, old) in
+            [&GLOBAL, &PATH].iter().flat_map(|table| table.deprecated.iter().map(move |old| (table, old)))
+        {
+            let exists = match old.now {
+                Replacement::Is(name)
+                | Replacement::IsNot(name)
+                | Replacement::OneOf(name)
+                | Replacement::IceServers(name) => table.find(name).is_some(),
+                Replacement::PathDefault(name) => PATH.find(name).is_some(),
+                Replacement::See(name) | Replacement::Kept(_, name) => GLOBAL.find(name).is_some(),
+                Replacement::AuthEndpoint | Replacement::Gone => true,
+            };
+            assert!(exists, "the replacement of {} does not exist", old.name);
+        }
+    }
+}

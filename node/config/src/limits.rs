@@ -1,0 +1,13 @@
+//! Limits on what a configuration may ask for.
+
+/// Memory of one argon2 hash, in KiB; each core may compute one.
+pub(crate) const ARGON2_KIB_MAX: u32 = 256 << 10;
+
+/// Passes of one argon2 hash.
+pub(crate) const ARGON2_PASSES_MAX: u32 = 64;
+
+/// Maximum number of destinations in a path's `forward`. Each takes a connection and a copy of the stream's bandwidth.
+pub(crate) const FORWARDS_PER_PATH_MAX: usize = 64;
+
+/// Maximum number of `webhooks`.
+pub(crate) const WEBHOOKS_MAX: usize = 16;

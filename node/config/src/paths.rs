@@ -1,0 +1,197 @@
+//! The configured paths, and the lookup of a path's entry by name.
+//!
+//! On a running node most entries hold only the path's stored keys. The typed settings are built when the path is first
+//! used, and stay for as long as the entry does.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use regex::Regex;
+use weft_proto::id::PathName;
+
+use super::build::PathDefaults;
+use super::hooks::HookKind;
+use super::model::PathConfig;
+use super::record::RecordConfig;
+use super::shared::KeyValues;
+use super::stored_keys::{self, PathMap, StoredKeys};
+
+/// The name of the catch-all entry.
+pub(crate) const ALL_OTHERS: &str = "all_others";
+
+/// The entries that match every name. Only one of them is allowed.
+pub(super) const CATCH_ALLS: [&str; 3] = ["all", ALL_OTHERS, "~^.*$"];
+
+/// A sorted set of names whose copies share their entries.
+pub type PathSet = rpds::RedBlackTreeSetSync<PathName>;
+
+/// Configured paths by name. Names are path names, `~` and a regular expression, `all` or `all_others`. Copying it
+/// costs the same for any number of paths.
+#[derive(Clone, Debug, Default)]
+pub struct Paths {
+    named: PathMap<PathEntry>,
+    patterns: PathMap<Regex>,
+    /// The defaults of the stored entries; `None` if all entries were built at once.
+    defaults: Option<Arc<PathDefaults>>,
+    always_placed: PathSet,
+    unplaced_with_init: PathSet,
+}
+
+#[derive(Debug)]
+enum PathEntry {
+    Built(Box<PathConfig>),
+    Stored {
+        keys: StoredKeys,
+        defaults: Arc<PathDefaults>,
+        record: Arc<RecordConfig>,
+        built: OnceLock<Box<PathConfig>>,
+    },
+}
+
+impl PathEntry {
+    fn config(&self) -> &PathConfig {
+        match self {
+            Self::Built(config) => config,
+            Self::Stored { keys, defaults, built, .. } => built.get_or_init(|| Box::new(defaults.path(keys))),
+        }
+    }
+
+    fn record(&self) -> &RecordConfig {
+        match self {
+            Self::Built(config) => &config.record,
+            Self::Stored { record, .. } => record,
+        }
+    }
+}
+
+impl Paths {
+    /// Indexes the configured paths. An invalid expression, which the loader rejects, never matches.
+    pub(crate) fn new(named: BTreeMap<String, PathConfig>) -> Self {
+        let mut paths = Self::default();
+        for (name, config) in named {
+            if let Some(Ok(expression)) = name.strip_prefix('~').map(super::pattern::compile) {
+                paths.patterns.insert_mut(name.clone(), expression);
+            }
+            paths.index(&name, Some(&config));
+            paths.named.insert_mut(name, PathEntry::Built(Box::new(config)));
+        }
+        paths
+    }
+
+    /// Creates an empty set of stored entries.
+    pub(super) fn inheriting(defaults: PathDefaults) -> Self {
+        Self { defaults: Some(Arc::new(defaults)), ..Self::default() }
+    }
+
+    /// Whether the entries are stored ones that inherit these `pathDefaults`, so that they can be changed one by one.
+    pub(super) fn inherits(&self, path_defaults: &KeyValues) -> bool {
+        self.defaults.as_ref().is_some_and(|defaults| defaults.keys == *path_defaults)
+    }
+
+    /// Sets or removes a stored entry. `checked` has the same entry in its built form.
+    pub(super) fn store(&mut self, name: &str, keys: Option<&StoredKeys>, checked: &Self) {
+        let config = checked.named.get(name).map(PathEntry::config);
+        let entry = keys.zip(config).zip(self.defaults.clone()).map(|((keys, config), defaults)| {
+            let record = if config.record == defaults.record { &defaults.record } else { &config.record }.clone();
+            PathEntry::Stored { keys: keys.clone(), defaults, record, built: OnceLock::new() }
+        });
+        stored_keys::set(&mut self.named, name, entry);
+        stored_keys::splice(&mut self.patterns, [name], &checked.patterns);
+        self.index(name, config);
+    }
+
+    fn index(&mut self, name: &str, config: Option<&PathConfig>) {
+        let Some(name) = plain_name(name) else { return };
+        let is_placed = config.is_some_and(PathConfig::is_always_placed);
+        let has_init = config.is_some_and(|path| !path.is_disabled && path.hooks.get(HookKind::Init).is_some());
+        for (set, belongs) in
+            [(&mut self.always_placed, is_placed), (&mut self.unplaced_with_init, has_init && !is_placed)]
+        {
+            // An unchanged set keeps its identity.
+            match (set.contains(&name), belongs) {
+                (false, true) => set.insert_mut(name.clone()),
+                (true, false) => _ = set.remove_mut(&name),
+                _ => {}
+            }
+        }
+    }
+
+    /// See [`Config::path`](super::Config::path).
+    pub(crate) fn lookup(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
+        let exact = self.named.get_key_value(name.as_str()).filter(|(name, _)| !is_last(name));
+        let (name, entry) = exact.or_else(|| self.named.get_key_value(self.wildcard_entry(name)?))?;
+        Some((name, entry.config()))
+    }
+
+    /// The capture groups, in order, from matching `name` against the regular expression entry `conf_name`.
+    pub fn groups(&self, conf_name: &str, name: &PathName) -> Vec<String> {
+        let captures = self.patterns.get(conf_name).and_then(|expression| expression.captures(name.as_str()));
+        let text = |group: Option<regex::Match<'_>>| group.map_or_else(String::new, |group| group.as_str().to_owned());
+        captures.map(|captures| captures.iter().skip(1).map(text).collect()).unwrap_or_default()
+    }
+
+    fn wildcard_entry(&self, name: &PathName) -> Option<&str> {
+        let pattern = self.patterns.iter().find(|(_, expression)| expression.is_match(name.as_str()));
+        let catch_all = || ["all", ALL_OTHERS].into_iter().find(|name| self.named.contains_key(*name));
+        pattern.map(|(name, _)| name.as_str()).or_else(catch_all)
+    }
+
+    /// All entries, sorted by name. This builds the settings of each, so it is only for checking a configuration.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &PathConfig)> {
+        self.named.iter().map(|(name, entry)| (name.as_str(), entry.config()))
+    }
+
+    /// The paths that are configured by name rather than by pattern, sorted.
+    pub fn names(&self) -> impl Iterator<Item = PathName> {
+        self.named.keys().filter_map(|name| plain_name(name))
+    }
+
+    /// Whether a path is configured by name.
+    pub fn has_name(&self, name: &PathName) -> bool {
+        !is_last(name.as_str()) && self.named.contains_key(name.as_str())
+    }
+
+    /// The recording settings of all entries, sorted by name.
+    pub fn records(&self) -> impl Iterator<Item = (&str, &RecordConfig)> {
+        self.named.iter().map(|(name, entry)| (name.as_str(), entry.record()))
+    }
+
+    /// The named paths that always have an owner.
+    pub(crate) const fn always_placed(&self) -> &PathSet {
+        &self.always_placed
+    }
+
+    /// The named paths that have `runOnInit` but no permanent owner, such as on-demand paths.
+    pub const fn unplaced_with_init(&self) -> &PathSet {
+        &self.unplaced_with_init
+    }
+
+    /// How many entries have their settings built.
+    #[cfg(test)]
+    pub(super) fn built(&self) -> usize {
+        let is_stored = |entry: &&PathEntry| matches!(entry, PathEntry::Stored { built, .. } if built.get().is_none());
+        self.named.size() - self.named.values().filter(is_stored).count()
+    }
+}
+
+impl PartialEq for Paths {
+    fn eq(&self, other: &Self) -> bool {
+        // The other fields are derived from `named`.
+        self.iter().eq(other.iter())
+    }
+}
+
+/// The path that an entry names, unless it is a pattern.
+fn plain_name(entry: &str) -> Option<PathName> {
+    PathName::new(entry).ok().filter(|_| !is_last(entry))
+}
+
+/// Whether an entry is tried after all others. `~^.*$` is not: it keeps its position among the expressions.
+fn is_last(name: &str) -> bool {
+    matches!(name, "all" | "all_others")
+}
+
+/// Whether an entry matches every name.
+pub(crate) fn is_catch_all(name: &str) -> bool {
+    CATCH_ALLS.contains(&name)
+}

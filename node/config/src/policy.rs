@@ -1,0 +1,162 @@
+//! Adapts the configuration to the fabric's `Policy` interface.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use weft_cluster::ownership::SourceRule;
+use weft_cluster::path::{OnDemand, PathSettings};
+use weft_cluster::stream::{History, LogLimits, StartLimits, StreamSettings};
+use weft_cluster::{PathPolicy, Policy, PulledSource};
+use weft_proto::id::PathName;
+
+use crate::hooks::HookKind;
+use crate::{Config, Mode, PathConfig, PathSet, PathSource};
+
+/// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
+const FILLER_HOLD: Duration = Duration::from_secs(10);
+
+/// Derives path policies from the current configuration.
+pub struct ConfigPolicy {
+    /// Shared with the sessions.
+    pub config: Arc<ArcSwap<Config>>,
+    /// The paths that always have an owner.
+    always: ArcSwap<Arc<[PathName]>>,
+}
+
+impl ConfigPolicy {
+    /// Starts with the node's first configuration.
+    pub fn new(config: Config) -> Self {
+        let always = ArcSwap::from_pointee(listed(config.paths.always_placed()));
+        Self { config: Arc::new(ArcSwap::from_pointee(config)), always }
+    }
+
+    /// Replaces the configuration.
+    pub fn set(&self, config: Config) {
+        if !config.paths.always_placed().ptr_eq(self.config.load().paths.always_placed()) {
+            self.always.store(Arc::new(listed(config.paths.always_placed())));
+        }
+        self.config.store(Arc::new(config));
+    }
+
+    /// Returns the paths configured by name, sorted. Operators see them even before any client connects.
+    pub fn named(&self) -> Arc<[PathName]> {
+        self.config.load().paths.names().collect()
+    }
+}
+
+fn listed(paths: &PathSet) -> Arc<[PathName]> {
+    paths.iter().cloned().collect()
+}
+
+/// Returns the pseudo-source that places a pushed path on a node, if the path has a command or a filler.
+fn hosted(path: &PathConfig) -> Option<PulledSource> {
+    let has_command = path.hooks.get(HookKind::Init).is_some() || path.hooks.on_demand.is_some();
+    if has_command { Some(PulledSource::COMMAND) } else { path.filler.is_some().then_some(PulledSource::FILLER) }
+}
+
+impl Policy for ConfigPolicy {
+    fn path(&self, path: &PathName) -> Option<PathPolicy> {
+        let config = self.config.load();
+        let (conf_name, found) = config.path(path)?;
+        if found.is_disabled || matches!(found.source, PathSource::Redirect | PathSource::NotServed(_)) {
+            return None;
+        }
+        let pulled = match &found.source {
+            PathSource::Pulled(source) => Some(source),
+            _ => None,
+        };
+        let stream = &config.stream;
+        let bytes = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
+        Some(PathPolicy {
+            conf_name: conf_name.to_owned(),
+            life: PathSettings {
+                max_readers: found.max_readers.map_or(0, bytes),
+                override_publisher: found.override_publisher,
+                reader_hold: if found.filler.is_some() {
+                    found.reader_hold.max(FILLER_HOLD)
+                } else {
+                    found.reader_hold
+                },
+                standby: found.standby,
+                standby_return: found.standby_return,
+                on_demand: found.on_demand().map(|on_demand| OnDemand {
+                    start_timeout: on_demand.start_timeout,
+                    close_after: on_demand.close_after,
+                }),
+                has_cuts: pulled.is_some_and(|source| source.kind.has_cuts),
+            },
+            stream: StreamSettings {
+                log: LogLimits {
+                    keep: found.log_keep,
+                    group_bytes_max: bytes(stream.group_max_bytes),
+                    group_age_max: stream.group_max_age,
+                },
+                cadence: stream.cadence,
+            },
+            start: StartLimits {
+                bytes_max: bytes(stream.start_max_bytes),
+                age_max: stream.start_max_age,
+                beginning: found.reader_start,
+            },
+            source: match pulled {
+                Some(source) => Some(PulledSource {
+                    kind: source.kind.name,
+                    url: source.url_for(path.as_str(), &config.paths.groups(conf_name, path))?,
+                    exclusive: source.exclusive,
+                }),
+                None => hosted(found),
+            },
+        })
+    }
+
+    fn history(&self, path: &PathName) -> History {
+        let config = self.config.load();
+        // Relays and recorders resume at a position.
+        let has_only_players = |(_, found): (&str, &PathConfig)| !found.is_log_keep_explicit && !found.record.enabled;
+        if config.mode != Mode::Standalone || !config.path(path).is_some_and(has_only_players) {
+            History::Everything
+        } else if config.protocol_keys.bool("hls") {
+            History::WholeGroups
+        } else {
+            History::NewestGroup
+        }
+    }
+
+    fn source_rule(&self, path: &PathName) -> Option<SourceRule> {
+        let config = self.config.load();
+        let (_, found) = config.path(path)?;
+        let (is_exclusive, is_hosted) = match &found.source {
+            PathSource::Pulled(source) => (source.exclusive, false),
+            _ => (false, hosted(found).map(|_| true)?),
+        };
+        Some(SourceRule { zone: found.source_zone.clone(), nodes: found.source_nodes.clone(), is_exclusive, is_hosted })
+    }
+
+    fn sources(&self) -> Arc<[PathName]> {
+        self.always.load_full().as_ref().clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::LoadSource;
+
+    #[test]
+    fn history_follows_the_possible_readers() {
+        for (yaml, history) in [
+            ("hls: yes", History::WholeGroups),
+            ("hls: no", History::NewestGroup),
+            ("hls: no\npathDefaults: {logKeep: 4s}", History::Everything),
+            ("hls: no\npathDefaults: {record: yes}", History::Everything),
+            ("hls: no\nmode: cluster", History::Everything),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("weft.yml");
+            std::fs::write(&file, format!("{yaml}\npaths: {{cam: {{}}}}")).unwrap();
+            let policy = ConfigPolicy::new(Config::load(&LoadSource::file(&file)).unwrap().config);
+            assert_eq!(policy.history(&PathName::new("cam").unwrap()), history, "{yaml}");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The keys of the RTMP server.
+
+use crate::keys::Kind::{self, Address, Bool, Text, Texts};
+use crate::keys::{Key, key};
+use crate::section::{CertificateFiles, Declaration, ProtocolSection, SourceKind, TrustedProxies, ViewerUrl, no_rules};
+use crate::{Encryption, KeySet, Listener};
+
+/// RTMP and RTMPS.
+pub static SECTION: ProtocolSection = ProtocolSection {
+    title: "RTMP",
+    keys: KEYS,
+    path_keys: &[],
+    declare,
+    check: no_rules,
+    source: Some(SourceKind { name: "rtmpSource", schemes: &["rtmp", "rtmps"], has_cuts: false, check: no_rules }),
+    forward_schemes: &["rtmp", "rtmps"],
+    viewer_urls: &[
+        ViewerUrl { name: "rtmp", key: "rtmpAddress", scheme: "rtmp", target: "/{path}" },
+        ViewerUrl { name: "rtmps", key: "rtmpsAddress", scheme: "rtmp", target: "/{path}" },
+    ],
+};
+
+static KEYS: &[Key] = &[
+    key("rtmp", Bool, "yes", "The RTMP server.").served(),
+    key("rtmpEncryption", Kind::Encryption, "no", "Serve RTMP only, both RTMP and RTMPS, or RTMPS only.").served(),
+    key("rtmpAddress", Address, ":1935", "RTMP over TCP.").served(),
+    key("rtmpsAddress", Address, ":1936", "RTMPS over TCP.").served(),
+    key("rtmpServerKey", Text, "server.key", "File with the private key, for RTMPS.").served(),
+    key("rtmpServerCert", Text, "server.crt", "File with the certificate, for RTMPS.").served(),
+    key("rtmpAuthChallenge", Bool, "no", "Ask for passwords with Adobe's challenge, instead of in the stream key.")
+        .served(),
+    key("rtmpTrustedProxies", Texts, "[]", "Proxies trusted to report the client's address (PROXY protocol).").served(),
+];
+
+fn declare(keys: &KeySet) -> Declaration {
+    let encryption = keys.encryption("rtmpEncryption");
+    let plain = Listener::tcp(keys, "rtmpAddress", "RTMP").filter(|_| encryption != Encryption::Strict);
+    let encrypted = Listener::tls(keys, "rtmpsAddress", "RTMPS").filter(|_| encryption != Encryption::No);
+    Declaration {
+        listeners: plain.into_iter().chain(encrypted).collect(),
+        certificate: Some(CertificateFiles::of(keys, "rtmpEncryption", ["rtmpServerCert", "rtmpServerKey"])),
+        trusted_proxies: Some(TrustedProxies::of(keys, "rtmpTrustedProxies")),
+        ..Declaration::default()
+    }
+}

@@ -1,0 +1,56 @@
+//! The keys of sources that listen for MPEG-TS or RTP on a socket.
+
+use weft_proto::media::Tracks;
+use weft_proto::sdp::{self, MediaDescription};
+
+use crate::KeySet;
+use crate::keys::Kind::Text;
+use crate::keys::key;
+use crate::section::{Declaration, ProtocolSection, SourceKind, Violation, no_rules};
+
+/// MPEG-TS on a UDP port or a Unix socket.
+pub const MPEGTS: ProtocolSection = ProtocolSection {
+    title: "MPEG-TS sources",
+    keys: &[],
+    path_keys: &[],
+    declare: |_| Declaration::default(),
+    check: no_rules,
+    source: Some(SourceKind {
+        name: "mpegtsSource",
+        schemes: &["udp", "udp+mpegts", "unix+mpegts"],
+        has_cuts: false,
+        check: no_rules,
+    }),
+    forward_schemes: &[],
+    viewer_urls: &[],
+};
+
+/// RTP on a UDP port or a Unix socket.
+pub const RTP: ProtocolSection = ProtocolSection {
+    title: "RTP sources",
+    path_keys: &[key("rtpSDP", Text, "", "The SDP of a plain RTP source.").shared().since("0.2.0")],
+    source: Some(SourceKind {
+        name: "rtpSource",
+        schemes: &["udp+rtp", "unix+rtp"],
+        has_cuts: false,
+        check: check_sdp,
+    }),
+    ..MPEGTS
+};
+
+/// Parses `rtpSDP`.
+pub fn described(keys: &KeySet) -> Result<(Vec<MediaDescription>, Tracks), String> {
+    let invalid = |error: &dyn std::fmt::Display| format!("an RTP source needs its description in `rtpSDP`: {error}");
+    let media = sdp::parse(keys.text("rtpSDP").as_bytes()).map_err(|error| invalid(&error))?.media;
+    if (1..media.len()).any(|at| media[..at].iter().any(|other| other.payload_type == media[at].payload_type)) {
+        return Err("the tracks in `rtpSDP` share one port, so each needs its own payload type".into());
+    }
+    let tracks =
+        Tracks::new(media.iter().map(|media| media.track.clone()).collect()).map_err(|error| invalid(&error))?;
+    Ok((media, tracks))
+}
+
+fn check_sdp(keys: &KeySet) -> Vec<Violation> {
+    let problem = described(keys).err();
+    problem.map(|message| Violation::warning(&["rtpSDP", "source"], message)).into_iter().collect()
+}

@@ -1,0 +1,16 @@
+//! Configurations from text, for the tests of this crate and of those above it.
+
+use crate::auth::AuthConfig;
+use crate::{Config, load};
+
+/// Loads a configuration from YAML text. Panics if it has errors.
+pub fn config(yaml: &str) -> Config {
+    load::text("weft.yml", yaml).unwrap_or_else(|errors| panic!("{errors}")).config
+}
+
+impl AuthConfig {
+    /// Loads the authentication settings from YAML text.
+    pub fn from_yaml(yaml: &str) -> Self {
+        config(yaml).auth
+    }
+}

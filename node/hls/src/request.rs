@@ -1,0 +1,338 @@
+//! Routes and handles HLS requests.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use axum::http::header::{HeaderName, HeaderValue};
+use axum::http::{Method, Request};
+use weft_media::egress::reader_start::ClientLibrary;
+use weft_proto::hls::{BlockingReload, FileKind, MediaFile, Rendition};
+use weft_proto::id::PathName;
+use weft_proto::query::parameter;
+use weft_serve::http::{self, Body};
+use weft_serve::io::telemetry::refusals::RefusedClient;
+use weft_serve::session::capacity::{NewViewer, is_redirected};
+use weft_serve::snapshot::SnapshotFile;
+
+use super::head::RequestHead;
+use super::page;
+use super::respond::{
+    CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
+    redirect, refusal,
+};
+use super::segments::{AudioOffer, BrowserPlayer, Muxer, MuxerKey, MuxerResponse, OpenError};
+use super::server::{HlsServer, LocalServer};
+use super::viewer::shown_query;
+
+/// The requested resource.
+#[derive(Debug, PartialEq, Eq)]
+enum Route {
+    /// The path without a trailing slash.
+    Bare(PathName),
+    /// The player page.
+    Page(PathName),
+    /// The page's script.
+    Script(PathName),
+    Snapshot(PathName, SnapshotFile),
+    Multivariant(PathName),
+    Playlist(PathName, Rendition),
+    File(PathName, MediaFile),
+}
+
+/// Handles a request. The returned future does not hold the original request; see [`RequestHead`].
+pub(super) fn answer<B>(
+    local_server: Rc<LocalServer>,
+    request: Request<B>,
+    peer: SocketAddr,
+    secure: bool,
+) -> impl Future<Output = HttpResponse> {
+    let head = RequestHead::new(&local_server.server, &request, peer, secure);
+    drop(request);
+    async move {
+        if let Some(probe) = http::HealthProbe::at(&head.path) {
+            return Box::pin(local_server.server.services.probes.answer(probe)).await;
+        }
+        let mut response = match head.method {
+            Method::GET | Method::HEAD => {
+                head.serve(&local_server).await.unwrap_or_else(|failure| head.refuse(failure))
+            }
+            Method::DELETE => head.leave(&local_server.server).await.unwrap_or_else(|failure| head.refuse(failure)),
+            Method::OPTIONS if head.preflight => preflight(),
+            _ => HttpError::Method.into(),
+        };
+        head.login_prompt.apply(&mut response);
+        http::finish(response.headers_mut(), &local_server.server.settings.load().allow_origins, head.origin.as_ref());
+        response
+    }
+}
+
+impl Route {
+    fn of(path: &str) -> Result<Self, HttpError> {
+        let path = path.strip_prefix('/').unwrap_or(path);
+        if path.is_empty() || path == "favicon.ico" {
+            return Err(HttpError::NotFound("not found"));
+        }
+        let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string().into()));
+        if let Some(bare) = path.strip_suffix('/') {
+            return name(bare).map(Self::Page);
+        }
+        let Some((folder, file)) = path.rsplit_once('/') else { return name(path).map(Self::Bare) };
+        let unknown = || HttpError::NotFound("not found");
+        match file {
+            "index.m3u8" => name(folder).map(Self::Multivariant),
+            "player.js" => name(folder).map(Self::Script),
+            _ if let Some(file) = SnapshotFile::parse(file) => Ok(Self::Snapshot(name(folder)?, file)),
+            _ => match file.rsplit_once('.') {
+                Some((stem, "m3u8")) => {
+                    let rendition = stem.strip_suffix("_stream").and_then(|stream| stream.parse().ok());
+                    Ok(Self::Playlist(name(folder)?, rendition.ok_or_else(unknown)?))
+                }
+                Some((_, "mp4" | "mp" | "ts")) => {
+                    Ok(Self::File(name(folder)?, MediaFile::parse(file).ok_or_else(unknown)?))
+                }
+                _ => name(path).map(Self::Bare),
+            },
+        }
+    }
+}
+
+impl RequestHead {
+    fn refuse(&self, failure: HttpError) -> HttpResponse {
+        // Browsers request the favicon from every host, so it is not worth logging.
+        if let Some(why) = failure.why().filter(|_| &*self.path != "/favicon.ico") {
+            RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.log(why);
+        }
+        failure.into()
+    }
+
+    async fn serve(&self, local_server: &Rc<LocalServer>) -> Result<HttpResponse, HttpError> {
+        let server = &local_server.server;
+        let target = Route::of(&self.path)?;
+        if let Some(elsewhere) = self.elsewhere(server, &target) {
+            return Ok(moved(&elsewhere));
+        }
+        match target {
+            Route::Bare(_) => Ok(redirect(&http::folder(&self.path, &self.query))),
+            // The page moves too, because a browser would not send a login to another host.
+            Route::Page(path) if let Some(response) = self.redirect_if_full(server, &path) => Ok(response),
+            Route::Page(path) => match Box::pin(self.permit(server, &path, None)).await {
+                Err(HttpError::Auth(error)) => {
+                    self.login_prompt.refused_page(error, page::page(server.has_timeline())).map_err(HttpError::Auth)
+                }
+                permit => permit.map(|_| page::page(server.has_timeline())),
+            },
+            Route::Script(_) => Ok(page::script(server.has_timeline())),
+            Route::Snapshot(path, file) => Box::pin(self.snapshot(server, &path, file)).await,
+            // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
+            Route::Multivariant(path) => {
+                let response = Box::pin(self.multivariant(local_server, path.clone())).await;
+                response.or_else(|failure| self.fall_back(server, &path, failure))
+            }
+            Route::Playlist(path, rendition) => {
+                let reload =
+                    BlockingReload::parse(&self.query).map_err(|error| HttpError::Bad(error.to_string().into()))?;
+                let viewer = self.viewer(server, &path).await?;
+                let muxer = open(local_server, &MuxerKey::of(&path, rendition)).await?;
+                viewer.session.requests_playlist(&server.services.conversions, rendition);
+                // Apple's player follows the standard strictly.
+                let exact = self.user_agent.as_deref().is_some_and(|agent| agent.starts_with("AppleCoreMedia"));
+                let playlist = made(match self.browser_player() {
+                    Some(player) => {
+                        Box::pin(muxer.browser_playlist(rendition, reload, player, || viewer.session.next_part())).await
+                    }
+                    None => muxer.playlist(rendition, reload, exact && !muxer.has_ended()).await,
+                })?;
+                let cache = match (viewer.is_cdn, reload.segment) {
+                    (true, Some(_)) => CACHE_BRIEFLY,
+                    _ => NO_CACHE,
+                };
+                let mut response = viewer.playlist(&muxer, &playlist, cache);
+                if muxer.has_ended() {
+                    // Our own page reports this to the viewer; other players keep waiting.
+                    response.headers_mut().insert(PUBLISHER, HeaderValue::from_static("gone"));
+                }
+                Ok(response)
+            }
+            Route::File(path, file) => self.file(local_server, path, file).await,
+        }
+    }
+
+    /// Redirects a viewer that found no stream, if the path has a redirect target.
+    fn fall_back(&self, server: &HlsServer, path: &PathName, failure: HttpError) -> Result<HttpResponse, HttpError> {
+        let to =
+            http::redirect::location(&server.services.config.load(), path, "index.m3u8", &shown_query(&self.query));
+        to.filter(|_| matches!(failure, HttpError::NotFound(_))).map(|to| redirect(&to)).ok_or(failure)
+    }
+
+    /// Ends a viewer's session and frees its slot immediately. The token stays valid because a reloaded page reuses it.
+    async fn leave(&self, server: &HlsServer) -> Result<HttpResponse, HttpError> {
+        let Route::Multivariant(path) = Route::of(&self.path)? else { return Err(HttpError::Method) };
+        if let Some((token, _)) = self.token() {
+            server.services.signer.ready().await;
+            if let Some(claims) = server.services.signer.check(token, self.peer.ip(), path.as_str(), SystemTime::now())
+            {
+                server.sessions.leave(&claims.subject.id);
+            }
+        }
+        Ok(done())
+    }
+
+    /// While this node drains, returns the same URI on another node, where the viewer's token is valid too. Media files
+    /// are not redirected, because the last playlist still refers to them. Nor are the clients of a proxy, which may be
+    /// their only way to the nodes, or those that a full node has sent here.
+    fn elsewhere(&self, server: &HlsServer, target: &Route) -> Option<String> {
+        let must_stay = || self.is_proxied || matches!(target, Route::File(..)) || is_redirected(&self.query);
+        if !server.services.fabric.is_draining() || must_stay() {
+            return None;
+        }
+        let host = server.services.fabric.elsewhere()?;
+        Some(http::at_node(&host, self.secure, self.port, &self.path, &self.query))
+    }
+
+    /// Redirects a new viewer to a node that has capacity, if this one has none.
+    fn redirect_if_full(&self, server: &HlsServer, path: &PathName) -> Option<HttpResponse> {
+        let Self { port, secure: is_encrypted, is_proxied, .. } = *self;
+        let viewer = NewViewer { url_name: "hls", path, query: &self.query, port, is_encrypted, is_proxied };
+        let to = server.services.redirect_viewer(viewer)?;
+        Some(moved(&http::at_node(&to.host, is_encrypted, to.port, &self.path, &to.query)))
+    }
+
+    async fn file(
+        &self,
+        local_server: &Rc<LocalServer>,
+        path: PathName,
+        file: MediaFile,
+    ) -> Result<HttpResponse, HttpError> {
+        let viewer = self.viewer(&local_server.server, &path).await?;
+        let key = MuxerKey::of(&path, file.rendition);
+        let muxer = open(local_server, &key).await?;
+        if let FileKind::Part(number) = file.kind {
+            viewer.session.requests_part(number);
+        }
+        let mut found = muxer.file(&file).await;
+        if matches!(found, MuxerResponse::NotFound | MuxerResponse::RetryLater)
+            && let Some(rest) = local_server.server.muxers.rest(&key)
+        {
+            // It may have been listed before the publisher left.
+            found = rest.file(&file).await;
+        }
+        let body = Body::pieces(made(found)?);
+        viewer.count(&muxer, body.len());
+        viewer.session.watches();
+        let cache = if viewer.is_cdn { CACHE_PUBLIC } else { CACHE_PRIVATE };
+        let content_type = if matches!(file.kind, FileKind::TsSegment(_)) { "video/mp2t" } else { "video/mp4" };
+        Ok(ok(content_type, cache, body))
+    }
+
+    async fn multivariant(&self, local_server: &Rc<LocalServer>, path: PathName) -> Result<HttpResponse, HttpError> {
+        let server = &local_server.server;
+        let returning = self.returning_viewer(server, &path).await?;
+        if returning.is_none() {
+            if let Some(response) = self.redirect_if_full(server, &path) {
+                return Ok(response);
+            }
+            server.services.check_capacity().map_err(refusal)?;
+        }
+        let mut viewer = match returning {
+            Some(viewer) => viewer,
+            None if self.is_cookie_check() => self.new_viewer(server, &path).await?,
+            None => return self.check_cookies(server, &path).await,
+        };
+        let offer = server.muxers.offer(&path, &self.query);
+        let key = MuxerKey { path, is_converted: offer == AudioOffer::Converted };
+        let muxer = match open(local_server, &key).await {
+            // The owner does not convert, or only the other muxer's window outlasts the publisher.
+            Err(HttpError::NotFound(_)) if key.is_converted || server.muxers.rest(&key.other()).is_some() => {
+                open(local_server, &key.other()).await?
+            }
+            muxer => muxer?,
+        };
+        // libavformat would download both variants, and show each track twice.
+        let library = ClientLibrary::from_user_agent(self.user_agent.as_deref().unwrap_or_default());
+        let offers_aac = offer == AudioOffer::Both && (viewer.is_cdn || library == ClientLibrary::Other);
+        let playlist = made(muxer.multivariant(offers_aac && !muxer.is_converted()).await)?;
+        // A CDN's viewers share their playlists.
+        if self.by_script && !viewer.is_cdn {
+            viewer.set_joined(muxer.join().await);
+        }
+        Ok(viewer.playlist(&muxer, &playlist, NO_CACHE))
+    }
+
+    fn browser_player(&self) -> Option<BrowserPlayer> {
+        let joined = parameter(&self.query, "joined")?.parse().ok()?;
+        // Only video.js orders its directives so.
+        Some(BrowserPlayer { joined, needs_two_parts: self.query.contains("_HLS_skip=YES&_HLS_msn=") })
+    }
+}
+
+/// Response header that marks a playlist whose publisher has left.
+const PUBLISHER: HeaderName = HeaderName::from_static("weft-publisher");
+
+async fn open(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
+    let muxer = match local_server.server.muxers.find(key) {
+        Some(muxer) => muxer,
+        None => match (Box::pin(start(local_server, key)).await, local_server.server.muxers.rest(key)) {
+            (Err(HttpError::NotFound(_)), Some(rest)) => rest,
+            (started, _) => started?,
+        },
+    };
+    muxer.touch();
+    Ok(muxer)
+}
+
+async fn start(local_server: &Rc<LocalServer>, key: &MuxerKey) -> Result<Arc<Muxer>, HttpError> {
+    let muxer = local_server.server.muxers.open(&local_server.worker, key).await;
+    muxer.map_err(|error| match error {
+        OpenError::Subscribe(error) => refusal(error),
+        OpenError::NotConverted => HttpError::NotFound("the stream has no converted audio"),
+        unplayable @ OpenError::Unplayable(_) => HttpError::Bad(unplayable.to_string().into()),
+    })
+}
+
+fn made<T>(made: MuxerResponse<T>) -> Result<T, HttpError> {
+    match made {
+        MuxerResponse::Here(made) => Ok(made),
+        MuxerResponse::NotFound => Err(HttpError::NotFound("not found")),
+        MuxerResponse::TooFar => {
+            Err(HttpError::Bad("the requested segment or part is too far ahead of the live edge".into()))
+        }
+        MuxerResponse::RetryLater => Err(HttpError::RetryLater("not there yet".into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_map_to_routes() {
+        let name = |text: &str| PathName::new(text).unwrap();
+        for (url, target) in [
+            ("/cam", Route::Bare(name("cam"))),
+            ("/cam/front", Route::Bare(name("cam/front"))),
+            ("/cam/front/", Route::Page(name("cam/front"))),
+            ("/cam/front/index.m3u8", Route::Multivariant(name("cam/front"))),
+            ("/cam/player.js", Route::Script(name("cam"))),
+            ("/cam/snapshot.mp4", Route::Snapshot(name("cam"), SnapshotFile::Mp4)),
+            ("/cam/snapshot.jpg/", Route::Page(name("cam/snapshot.jpg"))),
+            ("/cam/snapshot.jpg/snapshot.jpg", Route::Snapshot(name("cam/snapshot.jpg"), SnapshotFile::Jpeg)),
+            ("/cam/main_stream.m3u8", Route::Playlist(name("cam"), Rendition::Main)),
+            ("/a/b/audio2_stream.m3u8", Route::Playlist(name("a/b"), Rendition::Audio(1))),
+        ] {
+            assert_eq!(Route::of(url).unwrap(), target, "{url}");
+        }
+        assert!(matches!(Route::of("/cam/00000000000a_main_seg7.mp4").unwrap(), Route::File(..)));
+    }
+
+    #[test]
+    fn rejects_traversal_and_unknown_urls() {
+        for url in ["/../etc/passwd", "/cam/../../x/index.m3u8", "/%2e%2e/x", "/cam//index.m3u8", "//host/", "/a b"] {
+            assert!(matches!(Route::of(url), Err(HttpError::Bad(_))), "{url}");
+        }
+        for url in ["/", "", "/favicon.ico", "/cam/x_stream.m3u8", "/cam/other.m3u8", "/cam/1_main_seg7.mp4"] {
+            assert!(matches!(Route::of(url), Err(HttpError::NotFound(_))), "{url}");
+        }
+    }
+}

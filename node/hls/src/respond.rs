@@ -1,0 +1,140 @@
+//! HTTP responses and their common headers.
+
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ALLOW, CACHE_CONTROL, CONTENT_TYPE, LOCATION,
+    RETRY_AFTER,
+};
+use axum::http::{HeaderName, HeaderValue, Response, StatusCode};
+use weft_cluster::SubscribeError;
+use weft_serve::auth::AuthError;
+use weft_serve::http::Body;
+use weft_serve::session::permit::Refusal;
+
+pub(super) type HttpResponse = Response<Body>;
+
+/// The reason a request failed.
+#[derive(Debug)]
+pub(super) enum HttpError {
+    /// 400: the request is invalid.
+    Bad(Box<str>),
+    /// 401, 429 or 503.
+    Auth(AuthError),
+    /// 404.
+    NotFound(&'static str),
+    /// 405.
+    Method,
+    /// 503: a retry may succeed.
+    RetryLater(Box<str>),
+}
+
+impl HttpError {
+    /// Returns the reason to log, or `None` for an authentication challenge or an unsupported method.
+    pub(super) fn why(&self) -> Option<&str> {
+        match self {
+            Self::Bad(why) | Self::RetryLater(why) => Some(why),
+            Self::NotFound(why) => Some(why),
+            Self::Auth(error) => (*error != AuthError::NoCredentials).then_some(error.as_str()),
+            Self::Method => None,
+        }
+    }
+}
+
+/// Playlists change, so caches must revalidate them.
+pub(super) const NO_CACHE: &str = "no-cache";
+/// Media files are immutable, so a viewer may cache them privately.
+pub(super) const CACHE_PRIVATE: &str = "private, max-age=3600";
+/// Media files served to a CDN may be cached publicly.
+pub(super) const CACHE_PUBLIC: &str = "public, max-age=3600";
+/// The response to a blocking reload is final for its URL (RFC 8216bis section B.1).
+pub(super) const CACHE_BRIEFLY: &str = "public, max-age=6";
+
+/// 200 OK.
+pub(super) fn ok(content_type: &'static str, cache: &'static str, body: Body) -> HttpResponse {
+    let mut response = Response::new(body);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache));
+    response
+}
+
+/// 204 No Content.
+pub(super) fn done() -> HttpResponse {
+    let mut response = Response::new(Body::default());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    response
+}
+
+/// 302 Found.
+pub(super) fn redirect(to: &str) -> HttpResponse {
+    located(StatusCode::FOUND, to)
+}
+
+/// 307 Temporary Redirect, to another node.
+pub(super) fn moved(to: &str) -> HttpResponse {
+    located(StatusCode::TEMPORARY_REDIRECT, to)
+}
+
+fn located(status: StatusCode, to: &str) -> HttpResponse {
+    let mut response = Response::new(Body::default());
+    match HeaderValue::from_str(to) {
+        Ok(to) => {
+            *response.status_mut() = status;
+            response.headers_mut().insert(LOCATION, to);
+            response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(NO_CACHE));
+        }
+        Err(_) => *response.status_mut() = StatusCode::BAD_REQUEST,
+    }
+    response
+}
+
+/// The response to a CORS preflight request.
+pub(super) fn preflight() -> HttpResponse {
+    let mut response = Response::new(Body::default());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    let headers = response.headers_mut();
+    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("OPTIONS, GET, HEAD"));
+    headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("Authorization, Range"));
+    response
+}
+
+impl From<HttpError> for HttpResponse {
+    fn from(failure: HttpError) -> Self {
+        let mut extra: Option<(HeaderName, &'static str)> = None;
+        let (status, text) = match failure {
+            HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text.into_string()),
+            HttpError::Auth(error) => {
+                let status;
+                (status, extra) = error.http_status();
+                (status, error.to_string())
+            }
+            HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
+            HttpError::Method => {
+                extra = Some((ALLOW, "OPTIONS, GET, HEAD"));
+                (StatusCode::METHOD_NOT_ALLOWED, "method not allowed".into())
+            }
+            HttpError::RetryLater(text) => {
+                extra = Some((RETRY_AFTER, "1"));
+                (StatusCode::SERVICE_UNAVAILABLE, text.into_string())
+            }
+        };
+        let mut response = ok("text/plain; charset=utf-8", NO_CACHE, Body::from(text + "\n"));
+        *response.status_mut() = status;
+        if let Some((name, value)) = extra {
+            response.headers_mut().insert(name, HeaderValue::from_static(value));
+        }
+        response
+    }
+}
+
+/// Maps a refusal to an HTTP error.
+pub(super) fn refusal(refusal: impl Into<Refusal>) -> HttpError {
+    match refusal.into() {
+        Refusal::Malformed(why) | Refusal::Unsupported(why) => HttpError::Bad(why.into()),
+        Refusal::Auth(error) => HttpError::Auth(error),
+        Refusal::Subscribe(SubscribeError::NoStream) => HttpError::NotFound("no one is publishing to this path"),
+        Refusal::Subscribe(SubscribeError::NotConfigured) => {
+            HttpError::NotFound("the path is not configured, or is disabled")
+        }
+        other => HttpError::RetryLater(other.to_string().into()),
+    }
+}

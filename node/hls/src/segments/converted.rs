@@ -1,0 +1,242 @@
+//! The rendition with converted audio.
+//!
+//! Encoders keep state, so two nodes would produce different bytes. Only the node that published a unit converts it. A
+//! muxer holds its units back until their part is complete, and then gets that part's audio from there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use weft_cluster::Fabric;
+use weft_cluster::ownership::NodeId;
+use weft_cluster::stream::{Entry, Stream};
+use weft_config::audio::{AudioChoice, AudioTarget};
+use weft_media::convert::{Conversion, TrackMapper, choose_target};
+use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput, Variant};
+use weft_proto::id::{Epoch, PathName, Position};
+use weft_proto::media::{Codec, Payload, Tracks, Unit};
+use weft_proto::wire::SCALE_LEVEL;
+use weft_proto::wire::window::{AudioRequest, ConvertedAudio, ConvertedFrame, HlsRequest};
+use weft_serve::session::Services;
+
+use super::task::input_of;
+
+/// How long the owner may take to respond. It may first have to convert its backlog.
+const AUDIO_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The largest response: about four minutes of audio.
+const AUDIO_BYTES_MAX: usize = 4 << 20;
+
+/// The most units held back. A part has this many only if its video has stalled.
+const HELD_UNITS_MAX: usize = 4096;
+
+/// The renditions that a multivariant playlist lists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AudioOffer {
+    /// Those of the stream as it was published.
+    Original,
+    /// Only the converted one.
+    Converted,
+    /// The original ones, and the converted one for players that do not support them.
+    Both,
+}
+
+impl AudioOffer {
+    /// Decides what a viewer with this query is offered.
+    pub(crate) fn of(services: &Services, variant: Variant, path: &PathName, query: &str) -> Self {
+        let tracks = services.fabric.stream(path).and_then(|stream| stream.tracks());
+        let choice = services.conversions.choice(path, query);
+        let offer = tracks.map_or(Self::Original, |tracks| Self::for_tracks(variant, &tracks, choice));
+        // A balancer may send the viewer to any node, and older ones do not know the rendition.
+        if offer == Self::Original || services.fabric.all_support(SCALE_LEVEL) { offer } else { Self::Original }
+    }
+
+    fn for_tracks(variant: Variant, tracks: &Tracks, choice: AudioChoice) -> Self {
+        let is_opus = |codec: &Codec| matches!(codec, Codec::Opus(_));
+        let has_opus = tracks.iter().any(|(_, track)| is_opus(&track.codec));
+        let choice = match choice {
+            AudioChoice::Codec(AudioTarget::Opus) if has_opus => return Self::Original,
+            // Opus is never made for HLS.
+            AudioChoice::Codec(AudioTarget::Opus) => AudioChoice::Automatic,
+            choice => choice,
+        };
+        let needs_aac = |accepts: &dyn Fn(&Codec) -> bool| {
+            choose_target(choice, tracks, |track| accepts(&track.codec)) == Some(AudioTarget::Aac)
+        };
+        match () {
+            () if needs_aac(&|codec| variant.carries(codec)) => Self::Converted,
+            () if has_opus && needs_aac(&|codec| matches!(codec, Codec::Aac(_))) => Self::Both,
+            () => Self::Original,
+        }
+    }
+}
+
+/// Whether the path's owner will supply converted audio. It may have been built without the codecs.
+pub(super) async fn owner_converts(fabric: &Fabric, path: &PathName) -> bool {
+    let Some(owner) = fabric.owner(path).filter(|_| !fabric.is_published_here(path)) else { return true };
+    fabric.ask(owner, HlsRequest::CanConvert(()).encode(), AUDIO_TIMEOUT, 0).await.is_some()
+}
+
+/// Converts a range of units that were published on this node. The conversion is returned to keep it running.
+pub(super) async fn convert(
+    services: &Services,
+    stream: &Arc<Stream>,
+    request: &AudioRequest,
+) -> Option<(ConvertedAudio, Arc<Conversion>)> {
+    let [first, last] = [request.first, request.last].map(|seq| Position { epoch: Epoch(request.epoch), seq });
+    if !stream.has_published(last) {
+        return None;
+    }
+    let conversion = services.conversions.start(stream, AudioTarget::Aac)?;
+    let derived = conversion.between(first, last).await?;
+    let is_aac = |entry: &Entry| entry.tracks.get(entry.unit.track) == Some(&AudioTarget::Aac.track());
+    let frames = derived.entries.iter().filter(|(_, entry)| is_aac(entry)).filter_map(|(source, entry)| {
+        let data = entry.unit.payload.frames().next()?.to_bytes().to_vec();
+        Some(ConvertedFrame { source: source.seq, pts: entry.unit.pts, data })
+    });
+    let complete_from = Some(derived.complete_from.max(first)).filter(|from| *from <= last)?.seq;
+    Some((ConvertedAudio { complete_from, frames: frames.collect() }, conversion))
+}
+
+/// Feeds a segmenter with converted audio in place of the original.
+pub(super) struct AudioMerger {
+    services: Arc<Services>,
+    stream: Arc<Stream>,
+    tracks: TrackMapper,
+    /// The entries after the last mark.
+    held: Vec<Arc<Entry>>,
+    /// The node that supplied the last audio. It is still the one to ask just after the path has moved.
+    supplier: Option<(Epoch, NodeId)>,
+    /// Set while the path is published here.
+    conversion: Option<Arc<Conversion>>,
+    pub(super) uses_capture_time: bool,
+}
+
+impl AudioMerger {
+    pub(super) const fn new(services: Arc<Services>, stream: Arc<Stream>) -> Self {
+        let tracks = TrackMapper::new(AudioTarget::Aac);
+        Self { services, stream, tracks, held: Vec::new(), supplier: None, conversion: None, uses_capture_time: false }
+    }
+
+    /// Adds entries, and passes on those up to the last mark.
+    pub(super) async fn push(
+        &mut self,
+        entries: impl Iterator<Item = Arc<Entry>>,
+        segmenter: &mut Segmenter,
+        cuts: &mut Vec<SegmenterEvent>,
+    ) {
+        self.held.extend(entries);
+        let ready: Vec<_> = self.held.drain(..marked_len(&self.held)).collect();
+        for of_epoch in ready.chunk_by(|a, b| a.position.epoch == b.position.epoch) {
+            let (parts, tail) = of_epoch.split_at(marked_len(of_epoch));
+            let audio = self.fetch(parts).await;
+            self.merge(parts, audio, segmenter, cuts);
+            // An epoch's last part has no audio on any node, because its owner may have died.
+            self.merge(tail, Some(ConvertedAudio::default()), segmenter, cuts);
+        }
+        if self.held.len() > HELD_UNITS_MAX {
+            self.discard();
+            segmenter.lost(cuts);
+        }
+    }
+
+    /// Drops the entries that are held back.
+    pub(super) fn discard(&mut self) {
+        self.held.clear();
+    }
+
+    /// Passes on the stream's last part, which has no audio either.
+    pub(super) fn finish(&mut self, segmenter: &mut Segmenter, cuts: &mut Vec<SegmenterEvent>) {
+        let tail = std::mem::take(&mut self.held);
+        self.merge(&tail, Some(ConvertedAudio::default()), segmenter, cuts);
+    }
+
+    /// Gets the converted audio for entries of one epoch.
+    async fn fetch(&mut self, entries: &[Arc<Entry>]) -> Option<ConvertedAudio> {
+        let mut audio = entries.iter().filter(|entry| self.tracks.map(&entry.tracks).1 == Some(entry.unit.track));
+        let (first, last) = (audio.next()?, entries.last()?);
+        let (path, epoch) = (self.stream.path().clone(), last.position.epoch);
+        let request = AudioRequest { path, epoch: epoch.0, first: first.position.seq, last: last.position.seq };
+        if !last.is_relayed {
+            let (audio, conversion) = convert(&self.services, &self.stream, &request).await?;
+            self.conversion = Some(conversion);
+            return Some(audio);
+        }
+        self.conversion = None;
+        let fabric = &self.services.fabric;
+        let known = self.supplier.take().filter(|(of, _)| *of == epoch).map(|(_, node)| node);
+        let node =
+            known.or_else(|| fabric.owner(&request.path).filter(|_| !fabric.is_published_here(&request.path)))?;
+        let response = fabric.ask(node, HlsRequest::Audio(request).encode(), AUDIO_TIMEOUT, AUDIO_BYTES_MAX).await?;
+        self.supplier = Some((epoch, node));
+        ConvertedAudio::from_bytes(&response)
+    }
+
+    /// A segment whose audio is unavailable counts as lost, and is fetched from a node that has it.
+    fn merge(
+        &mut self,
+        entries: &[Arc<Entry>],
+        audio: Option<ConvertedAudio>,
+        segmenter: &mut Segmenter,
+        cuts: &mut Vec<SegmenterEvent>,
+    ) {
+        let ConvertedAudio { complete_from, frames } =
+            audio.unwrap_or(ConvertedAudio { complete_from: u64::MAX, frames: Vec::new() });
+        let mut frames = frames.into_iter().peekable();
+        for entry in entries {
+            let (tracks, converted) = self.tracks.map(&entry.tracks);
+            let input = SegmenterInput { tracks, ..input_of(entry, self.uses_capture_time, segmenter, cuts) };
+            if converted != Some(entry.unit.track) {
+                segmenter.push(&input, cuts);
+                continue;
+            }
+            segmenter.push_marks(&input, cuts);
+            if entry.position.seq < complete_from {
+                segmenter.missed(input.epoch, cuts);
+            }
+            while let Some(frame) = frames.next_if(|frame| frame.source <= entry.position.seq) {
+                if frame.source == entry.position.seq {
+                    let dts_micros = AudioTarget::Aac.track().clock_rate.to_micros(frame.pts);
+                    let unit = unit_of(frame, &entry.unit);
+                    segmenter.push(&SegmenterInput { unit: &unit, dts_micros, marks: None, ..input }, cuts);
+                }
+            }
+        }
+    }
+}
+
+/// The number of entries up to and including the last one with marks.
+fn marked_len(entries: &[Arc<Entry>]) -> usize {
+    entries.iter().rposition(|entry| entry.marks.is_some()).map_or(0, |last| last + 1)
+}
+
+fn unit_of(ConvertedFrame { pts, data, .. }: ConvertedFrame, original: &Unit) -> Unit {
+    let (track, payload) = (original.track, Payload::single(Bytes::from(data)));
+    Unit { track, pts, dts: pts, captured: None, random_access: true, discardable: false, marker: false, payload }
+}
+
+#[cfg(all(test, feature = "convert-audio"))]
+mod tests {
+    use weft_proto::media::Kind;
+    use weft_proto::sdp::track_of;
+
+    use super::AudioOffer::{Both, Converted, Original};
+    use super::*;
+
+    #[test]
+    fn offer_depends_on_codec_and_choice() {
+        let of = |map| track_of(Kind::Audio, 96, map, None);
+        let (g711, opus, aac) = (of("PCMA/8000"), AudioTarget::Opus.track(), AudioTarget::Aac.track());
+        for (tracks, expected) in [
+            (vec![g711.clone()], [Converted, Original, Converted, Converted]),
+            (vec![opus.clone()], [Both, Original, Converted, Original]),
+            (vec![of("MPA/90000")], [Original, Original, Converted, Original]),
+            (vec![aac.clone()], [Original; 4]),
+            (vec![g711, opus, aac], [Original; 4]),
+        ] {
+            let tracks = Tracks::new(tracks).unwrap();
+            let offer = |name| AudioOffer::for_tracks(Variant::Fmp4, &tracks, AudioChoice::named(name).unwrap());
+            assert_eq!(["automatic", "original", "aac", "opus"].map(offer), expected, "{tracks:?}");
+        }
+    }
+}

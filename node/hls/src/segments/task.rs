@@ -1,0 +1,162 @@
+//! A path's internal reader, which feeds units from the log through the segmenter into the muxer.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use tracing::{info, warn};
+use weft_cluster::path::EndReason;
+use weft_cluster::stream::Entry;
+use weft_cluster::{Clock, Subscription};
+use weft_proto::hls::{Segmenter, SegmenterEvent, SegmenterInput};
+use weft_proto::media::Marks;
+use weft_proto::media::marks::Zero;
+use weft_serve::io::worker::{ReaderWaker, Worker};
+
+use super::converted::AudioMerger;
+use super::{Muxer, MuxerConfig, Muxers};
+
+/// How often a muxer checks whether it is idle or the stream has ended.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long viewers wait for the segments that other nodes list. After that, missing ones are listed as gaps.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// With `hlsAlwaysRemux`, how long a muxer that only some viewers need runs without requests.
+const SECONDARY_IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// Runs until the stream ends or the muxer is idle.
+pub(super) async fn run(
+    muxers: Arc<Muxers>,
+    config: Arc<MuxerConfig>,
+    muxer: Arc<Muxer>,
+    mut subscription: Subscription,
+    worker: Rc<Worker>,
+    clock: Clock,
+) {
+    let mut segmenter = Segmenter::new(config.variant, muxer.renditions().to_vec(), config.segment_bytes_max);
+    let new_merger = || AudioMerger::new(muxers.services.clone(), muxer.stream().clone());
+    let mut merger = muxer.is_converted().then(new_merger);
+    let waker = ReaderWaker::new();
+    let _waker_registration = worker.listen(subscription.key(), &waker);
+    let (agreeing, fetching) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(false)));
+    let begun = clock.now();
+    let (why, rests) = loop {
+        let uses_capture_time = muxers.uses_capture_time(muxer.path());
+        feed(&muxer, &mut subscription, (&mut segmenter, &mut merger), uses_capture_time).await;
+        if muxer.is_settling() && clock.now().since(begun) > SETTLE_TIMEOUT {
+            muxer.settle();
+        }
+        if muxer.has_open_end() {
+            once(&agreeing, &muxer, |muxer| async move { muxer.agree_on_ends().await });
+        }
+        if muxer.wants_any() {
+            once(&fetching, &muxer, |muxer| async move { muxer.fetch_missing().await });
+        }
+        if let Some(reason) = subscription.ended() {
+            break (reason.as_str(), reason == EndReason::PublisherGone);
+        }
+        let is_idle = muxer.idle(clock.now()) > config.close_after.unwrap_or(SECONDARY_IDLE_MAX);
+        if is_idle && !(muxers.runs_always() && muxers.is_primary(&muxer)) {
+            break ("no more requests", false);
+        }
+        let _ = tokio::time::timeout(
+            CHECK_INTERVAL,
+            poll_fn(|cx| if waker.poll(cx) { Poll::Ready(()) } else { Poll::Pending }),
+        )
+        .await;
+    };
+    let mut cuts = Vec::new();
+    if let Some(merger) = &mut merger {
+        merger.finish(&mut segmenter, &mut cuts);
+    }
+    segmenter.finish(&mut cuts);
+    muxer.take(cuts, 0);
+    muxer.end();
+    muxers.forget(&muxer, rests);
+    info!(path = %muxer.path(), why, "HLS muxer stopped");
+}
+
+/// Spawns `work` in the background unless it is already running.
+fn once<F: Future<Output = ()> + 'static>(
+    running: &Rc<Cell<bool>>,
+    muxer: &Arc<Muxer>,
+    work: impl FnOnce(Arc<Muxer>) -> F,
+) {
+    if !running.replace(true) {
+        let (work, running) = (work(muxer.clone()), running.clone());
+        actix_rt::spawn(async move {
+            work.await;
+            running.set(false);
+        });
+    }
+}
+
+/// Drains the log in batches, yielding to the worker's other sessions in between.
+async fn feed(
+    muxer: &Muxer,
+    subscription: &mut Subscription,
+    (segmenter, merger): (&mut Segmenter, &mut Option<AudioMerger>),
+    uses_capture_time: bool,
+) {
+    let (mut batch, mut cuts) = (Vec::new(), Vec::new());
+    loop {
+        let state = subscription.read(&mut batch);
+        let skipped = subscription.take_skipped();
+        if skipped > 0 {
+            warn!(path = %muxer.path(), units = skipped, "HLS muxer was too slow, a segment becomes a gap");
+            muxer.lose(skipped);
+            segmenter.lost(&mut cuts);
+            merger.iter_mut().for_each(AudioMerger::discard);
+        }
+        let entries = batch.drain(..).map(|delivery| delivery.entry);
+        match merger {
+            Some(merger) => {
+                merger.uses_capture_time = uses_capture_time;
+                Box::pin(merger.push(entries, segmenter, &mut cuts)).await;
+            }
+            None => entries.for_each(|entry| {
+                let input = input_of(&entry, uses_capture_time, segmenter, &mut cuts);
+                segmenter.push(&input, &mut cuts);
+            }),
+        }
+        muxer.take(std::mem::take(&mut cuts), segmenter.held());
+        if !state.more {
+            return;
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Tells the segmenter what precedes an entry, and returns the entry as its input.
+pub(super) fn input_of<'a>(
+    entry: &'a Entry,
+    uses_capture_time: bool,
+    segmenter: &mut Segmenter,
+    cuts: &mut Vec<SegmenterEvent>,
+) -> SegmenterInput<'a> {
+    if entry.missed {
+        segmenter.missed(entry.position.epoch, cuts);
+    }
+    segmenter.set_publication(entry.publication);
+    SegmenterInput {
+        epoch: entry.position.epoch,
+        unit: &entry.unit,
+        dts_micros: entry.dts_micros,
+        marks: if uses_capture_time { dated_by_publisher(entry) } else { entry.marks },
+        tracks: &entry.tracks,
+    }
+}
+
+/// Returns an entry's marks with the segment's date from the unit's capture time, which is the same on every node.
+fn dated_by_publisher(entry: &Entry) -> Option<Marks> {
+    let mut marks = entry.marks?;
+    let origin = entry.tracks.get(entry.unit.track).and_then(|track| entry.unit.capture_origin(track.clock_rate));
+    if let (Some(segment), Some(origin)) = (&mut marks.segment, origin) {
+        segment.zero = Zero::new(origin);
+    }
+    Some(marks)
+}

@@ -1,0 +1,161 @@
+//! The HLS server's node-wide and per-worker state.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use tokio_rustls::TlsAcceptor;
+use tracing::debug;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+use weft_config::Config;
+use weft_config::protocols::hls::SECTION;
+use weft_config::section::ProtocolSection;
+use weft_serve::http::{self, HttpHandler, HttpOptions};
+use weft_serve::io::worker::{Worker, WorkerPool};
+use weft_serve::pull::{PullContext, SourceEnd};
+use weft_serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
+use weft_serve::session::Services;
+use weft_serve::session::registry::Collection;
+
+use super::config::Settings;
+use super::playback::{self, ResponseBody};
+use super::segments::{AudioOffer, MuxerKey, Muxers, WindowResponder};
+use super::session::Sessions;
+use super::{api, duplicates, request};
+
+/// Interval between sweeps for inactive viewers.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Interval between scans for paths without a muxer, with `hlsAlwaysRemux`.
+const REMUX_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The HLS server.
+pub struct HlsServer {
+    pub(super) services: Arc<Services>,
+    pub(super) settings: ArcSwap<Settings>,
+    /// The muxers that produce the segments.
+    pub(super) muxers: Arc<Muxers>,
+    /// The viewers.
+    pub(super) sessions: Arc<Sessions>,
+    /// This node's id.
+    pub(super) node: OnceLock<NodeId>,
+}
+
+/// The server on one worker.
+pub(super) struct LocalServer {
+    pub(super) server: Arc<HlsServer>,
+    pub(super) worker: Rc<Worker>,
+}
+
+impl ProtocolServer for HlsServer {
+    const SECTION: &'static ProtocolSection = &SECTION;
+
+    type Settings = Settings;
+
+    fn prepare(config: &Config, sockets: &Sockets) -> Result<Settings, ServerError> {
+        Ok(Settings::of(&config.protocol_keys, sockets))
+    }
+
+    fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
+        let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.clone())));
+        fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone())));
+        let sessions = Arc::new(Sessions::new(fabric.clock()));
+        Ok(Self { services, settings: ArcSwap::from_pointee(settings), muxers, sessions, node: OnceLock::new() })
+    }
+
+    /// Running muxers keep their old settings.
+    fn commit(&self, settings: Settings) {
+        self.muxers.set_config(settings.muxer.clone());
+        self.settings.store(Arc::new(settings));
+    }
+
+    fn listen(self: Arc<Self>, worker: Rc<Worker>, mut listeners: Listeners) {
+        if worker.index() == 0 && self.muxers.runs_always() && !listeners.is_empty() {
+            listeners.spawn(remux_always(self.clone(), worker.clone()));
+        }
+        let options = HttpOptions {
+            admission: self.services.admission.clone(),
+            tls: listeners.tls().map(with_http2),
+            write_timeout: listeners.write_timeout(),
+        };
+        let local_server = Rc::new(LocalServer { server: self, worker });
+        listeners.accept("hlsAddress", |listener| http::accept(local_server, options, listener));
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        vec![api::muxers(self.muxers.clone()), api::sessions(self.sessions.clone())]
+    }
+
+    fn spawn_tasks(self: Arc<Self>, cluster: &Cluster, _: &WorkerPool) {
+        self.node.get_or_init(|| cluster.id());
+        actix_rt::spawn(duplicates::mark(self.clone(), cluster.clone()));
+        actix_rt::spawn(async move {
+            loop {
+                tokio::time::sleep(SWEEP_INTERVAL).await;
+                self.sessions.sweep();
+            }
+        });
+    }
+
+    fn answer_peer(self: Arc<Self>, from: NodeId, query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
+        Some(Box::pin(std::future::ready(duplicates::answer(&self, from, query)?)))
+    }
+
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        Some(self)
+    }
+}
+
+impl ProtocolClient for HlsServer {
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
+        Box::pin(super::source::pull(pull))
+    }
+}
+
+impl HttpHandler for LocalServer {
+    const NAME: &'static str = "HLS";
+
+    type Body = ResponseBody;
+
+    fn answer(
+        self: Rc<Self>,
+        request: Request<Incoming>,
+        peer: SocketAddr,
+        secure: bool,
+    ) -> impl Future<Output = Response<ResponseBody>> + 'static {
+        match playback::target(request.uri()).filter(|_| self.server.has_timeline()) {
+            Some(target) => playback::answer(&self.server, request, target, peer).left_future(),
+            None => request::answer(self, request, peer, secure).map(|it| it.map(ResponseBody::Live)).right_future(),
+        }
+    }
+}
+
+/// Offers HTTP/2, which Safari requires for low latency.
+fn with_http2(acceptor: &TlsAcceptor) -> TlsAcceptor {
+    let mut config = (**acceptor.config()).clone();
+    config.alpn_protocols.splice(..0, [b"h2".to_vec(), b"http/1.1".to_vec()]);
+    Arc::new(config).into()
+}
+
+/// Keeps a muxer running for every published path.
+async fn remux_always(server: Arc<HlsServer>, worker: Rc<Worker>) {
+    loop {
+        let (fabric, muxers) = (&server.services.fabric, &server.muxers);
+        for path in
+            fabric.list().iter().filter(|path| path.online_since.is_some() || fabric.is_published_here(&path.name))
+        {
+            let is_converted = muxers.offer(&path.name, "") == AudioOffer::Converted;
+            if let Err(error) = muxers.open(&worker, &MuxerKey { path: path.name.clone(), is_converted }).await {
+                debug!(path = %path.name, "no HLS muxer: {error}");
+            }
+        }
+        tokio::time::sleep(REMUX_INTERVAL).await;
+    }
+}

@@ -1,0 +1,310 @@
+//! Tracks HLS viewers for the API and for `maxReaders`.
+//!
+//! A viewer counts as a reader of its path but does not read the log. It stays listed as long as it sends a request at
+//! least every 30 s. Its token is valid for longer, so a viewer that returns is listed again.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use tracing::info;
+use uuid::Uuid;
+use weft_cluster::Clock;
+use weft_cluster::path::EndReason;
+use weft_config::audio::AudioTarget;
+use weft_media::convert::{ConversionReader, Conversions};
+use weft_proto::hls::Rendition;
+use weft_proto::id::PathName;
+use weft_proto::time::Now;
+use weft_serve::session::SessionEnd;
+use weft_serve::session::attending::Attending;
+use weft_serve::session::registry::{SessionCounters, SessionKind, SessionRecord, StopReason};
+
+use crate::limits::{HLS_NEW_VIEWERS_MAX, HLS_SESSION_IDLE, HLS_SESSIONS_MAX};
+
+/// Number of kicked sessions to remember, so that their tokens stay revoked.
+const KICKED_MAX: usize = 10_000;
+
+pub(super) static KIND: SessionKind = SessionKind { name: "hlsSession", protocol: "HLS" };
+
+/// HLS-specific session data.
+#[derive(Debug)]
+pub(super) struct Details {
+    /// Whether the session represents a CDN.
+    pub(super) is_cdn: bool,
+    /// Whether it was opened for a token, so that another node may have it too.
+    pub(super) is_resumed: bool,
+}
+
+/// A viewer.
+#[derive(Debug)]
+pub(super) struct Session {
+    pub(super) record: Arc<SessionRecord<Details>>,
+    attending: Attending,
+    seen_micros: AtomicU64,
+    /// One past the number of the last part requested from this node, or 0 if none.
+    next_part: AtomicU64,
+    /// Held until the viewer fetches media.
+    new_viewer: Mutex<Option<PendingViewerSlot>>,
+    /// Set while the viewer plays converted audio.
+    conversion: Mutex<Option<ConversionReader>>,
+}
+
+/// One slot of an address's quota of viewers that have not fetched media yet.
+#[derive(Debug)]
+struct PendingViewerSlot {
+    taken: Arc<Mutex<HashMap<IpAddr, u32>>>,
+    address: IpAddr,
+}
+
+impl Drop for PendingViewerSlot {
+    fn drop(&mut self) {
+        let mut taken = self.taken.lock();
+        if let Some(count) = taken.get_mut(&self.address) {
+            *count -= 1;
+            if *count == 0 {
+                taken.remove(&self.address);
+            }
+        }
+    }
+}
+
+impl Session {
+    /// Records that the viewer has fetched media, which frees its pending slot.
+    pub(super) fn watches(&self) {
+        drop(self.new_viewer.lock().take());
+    }
+
+    /// Counts the viewer as a reader of converted audio, or no longer, according to the playlist that it requests.
+    pub(super) fn requests_playlist(&self, conversions: &Arc<Conversions>, rendition: Rendition) {
+        let mut reader = self.conversion.lock();
+        match rendition {
+            Rendition::Converted => {
+                reader
+                    .get_or_insert_with(|| conversions.count_reader(self.attending.stream().path(), AudioTarget::Aac));
+            }
+            _ => *reader = None,
+        }
+    }
+
+    /// Records a request for a part.
+    pub(super) fn requests_part(&self, number: u64) {
+        self.next_part.store(number.saturating_add(1), Ordering::Relaxed);
+    }
+
+    /// The part that it will request next, if it plays parts.
+    pub(super) fn next_part(&self) -> Option<u64> {
+        Some(self.next_part.load(Ordering::Relaxed)).filter(|next| *next > 0)
+    }
+
+    /// The key that identifies a CDN session.
+    fn network(&self) -> Option<(IpAddr, PathName)> {
+        self.record.details.is_cdn.then(|| (self.record.peer.ip(), self.attending.stream().path().clone()))
+    }
+
+    fn is_idle(&self, now: Now) -> bool {
+        now.since(Now::from_micros(self.seen_micros.load(Ordering::Relaxed))) > HLS_SESSION_IDLE
+    }
+
+    /// Leaves the viewer out of its path's readers, or takes it back in.
+    pub(super) fn set_counted_elsewhere(&self, is_elsewhere: bool) {
+        self.attending.set_counted_elsewhere(is_elsewhere);
+    }
+
+    /// Counts bytes sent.
+    pub(super) fn count_sent(&self, bytes: usize) {
+        SessionCounters::add(&self.record.counters.outbound_bytes, bytes);
+    }
+}
+
+/// The result of looking up a session id.
+pub(super) enum SessionLookup {
+    /// The session is active.
+    Here(Arc<Session>),
+    /// The session is not listed.
+    No,
+    /// The publisher has left, but the viewer is still polling.
+    Left(Arc<Session>),
+    /// An operator kicked the session.
+    Kicked,
+}
+
+/// All viewers of a node.
+#[derive(Debug)]
+pub(super) struct Sessions {
+    clock: Clock,
+    inner: Mutex<ViewerTable>,
+    /// Number of viewers per address that have not fetched media yet.
+    new_viewers: Arc<Mutex<HashMap<IpAddr, u32>>>,
+}
+
+#[derive(Debug, Default)]
+struct ViewerTable {
+    by_id: HashMap<Uuid, Arc<Session>>,
+    /// CDNs have no token, so they are identified by address and path.
+    networks: HashMap<(IpAddr, PathName), Uuid>,
+    kicked: HashSet<Uuid>,
+    kicked_order: VecDeque<Uuid>,
+}
+
+impl Sessions {
+    /// Creates an empty table.
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { clock, inner: Mutex::default(), new_viewers: Arc::default() }
+    }
+
+    /// Returns the records of all listed viewers.
+    pub(super) fn records(&self) -> Vec<Arc<SessionRecord<Details>>> {
+        self.inner.lock().by_id.values().map(|session| session.record.clone()).collect()
+    }
+
+    /// Returns the sessions that another node may have too.
+    pub(super) fn resumed(&self) -> Vec<Arc<Session>> {
+        self.inner.lock().by_id.values().filter(|session| session.record.details.is_resumed).cloned().collect()
+    }
+
+    /// Looks up a viewer without counting that as a request.
+    pub(super) fn peek(&self, id: &Uuid) -> Option<Arc<Session>> {
+        self.inner.lock().by_id.get(id).cloned()
+    }
+
+    /// Kicks a session and revokes its token, even if it is not listed on this node. Returns whether it was listed.
+    pub(super) fn kick(&self, id: Uuid) -> bool {
+        let mut inner = self.inner.lock();
+        let known = inner.by_id.get(&id).cloned();
+        inner.kick(id);
+        drop(inner);
+        known.inspect(|session| session.record.stop(StopReason::Kicked)).is_some()
+    }
+
+    /// Looks up a viewer and updates its last-seen time.
+    pub(super) fn find(&self, id: &Uuid) -> SessionLookup {
+        let mut inner = self.inner.lock();
+        if inner.kicked.contains(id) {
+            return SessionLookup::Kicked;
+        }
+        let Some(session) = inner.by_id.get(id).cloned() else { return SessionLookup::No };
+        match session.attending.ended() {
+            Some(SessionEnd::Stopped(_)) => {
+                inner.kick(*id);
+                SessionLookup::Kicked
+            }
+            Some(SessionEnd::Fabric(EndReason::PublisherGone)) => {
+                session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
+                SessionLookup::Left(session)
+            }
+            // The path ended, but may have been recreated since.
+            Some(_) => {
+                inner.forget(id);
+                SessionLookup::No
+            }
+            None => {
+                session.seen_micros.store(self.clock.now().micros(), Ordering::Relaxed);
+                SessionLookup::Here(session)
+            }
+        }
+    }
+
+    /// Returns the id of the CDN session for this address and path.
+    pub(super) fn network(&self, address: IpAddr, path: &PathName) -> Option<Uuid> {
+        self.inner.lock().networks.get(&(address, path.clone())).copied()
+    }
+
+    /// Whether another viewer from this address can be admitted.
+    pub(super) fn has_room(&self, address: IpAddr) -> bool {
+        let new_viewers = self.new_viewers.lock().get(&address).copied().unwrap_or(0);
+        new_viewers < HLS_NEW_VIEWERS_MAX && self.inner.lock().by_id.len() < HLS_SESSIONS_MAX
+    }
+
+    fn place(&self, address: IpAddr) -> PendingViewerSlot {
+        *self.new_viewers.lock().entry(address).or_default() += 1;
+        PendingViewerSlot { taken: self.new_viewers.clone(), address }
+    }
+
+    /// Adds a viewer that is registered as a reader of its path.
+    pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
+        let (id, peer) = (record.id, record.peer);
+        info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, "reader joined");
+        let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
+        let seen_micros = AtomicU64::new(self.clock.now().micros());
+        let session = Arc::new(Session {
+            record,
+            attending,
+            next_part: AtomicU64::new(0),
+            conversion: Mutex::default(),
+            seen_micros,
+            new_viewer,
+        });
+        let mut inner = self.inner.lock();
+        inner.networks.extend(session.network().map(|key| (key, id)));
+        inner.by_id.insert(id, session.clone());
+        session
+    }
+
+    /// Removes a viewer that announced its departure.
+    pub(super) fn leave(&self, id: &Uuid) {
+        let gone = {
+            let mut inner = self.inner.lock();
+            let gone = inner.by_id.get(id).cloned();
+            inner.forget(id);
+            gone
+        };
+        // Dropping the session notifies the fabric, which must not happen under the lock.
+        drop(gone);
+    }
+
+    /// Removes viewers that are idle or whose path has ended.
+    pub(super) fn sweep(&self) {
+        let now = self.clock.now();
+        let mut gone = Vec::new();
+        let mut inner = self.inner.lock();
+        for session in inner.by_id.values() {
+            let ended = session.attending.ended();
+            // A viewer that keeps polling after the publisher left resumes when the publisher returns.
+            if !matches!(ended, None | Some(SessionEnd::Fabric(EndReason::PublisherGone))) || session.is_idle(now) {
+                gone.push((session.clone(), matches!(ended, Some(SessionEnd::Stopped(_)))));
+            }
+        }
+        for (session, kicked) in &gone {
+            inner.forget(&session.record.id);
+            if *kicked {
+                inner.kick(session.record.id);
+            }
+        }
+        drop(inner);
+        // Dropping the sessions notifies the fabric, which must not happen under the lock.
+        drop(gone);
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        match self.attending.ended() {
+            Some(end) => self.record.log_end(end),
+            None => self.record.log_end("inactive for too long"),
+        }
+    }
+}
+
+impl ViewerTable {
+    fn forget(&mut self, id: &Uuid) {
+        let Some(key) = self.by_id.remove(id).and_then(|session| session.network()) else { return };
+        if self.networks.get(&key) == Some(id) {
+            self.networks.remove(&key);
+        }
+    }
+
+    fn kick(&mut self, id: Uuid) {
+        self.forget(&id);
+        if self.kicked.insert(id) {
+            self.kicked_order.push_back(id);
+        }
+        if self.kicked_order.len() > KICKED_MAX
+            && let Some(oldest) = self.kicked_order.pop_front()
+        {
+            self.kicked.remove(&oldest);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! HLS sources: streams that this node pulls from another server's playlists.
+//!
+//! [`http`] downloads resources, and [`preload`] requests hinted parts. [`rendition`] follows one playlist and demuxes
+//! its segments into [`buffer`]. Because segments arrive in bursts, [`playout`] paces the units by timestamp. Playlist
+//! parsing and segment selection are in `proto::hls`. Everything runs in one task.
+
+mod buffer;
+mod byte_range;
+mod clock;
+mod cookies;
+mod decrypt;
+mod demux;
+mod http;
+mod playout;
+mod preload;
+mod rendition;
+mod timeline;
+
+use std::rc::Rc;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use tracing::{debug, info};
+use url::Url;
+use weft_proto::hls::{RemoteMedia, RemotePlaylist};
+use weft_proto::media::Tracks;
+use weft_proto::time::Now;
+use weft_serve::pull::{PullContext, SourceEnd};
+
+use crate::limits::HLS_PLAYLIST_BYTES_MAX;
+use buffer::{PlayoutBuffer, PlayoutState};
+use http::{Client, HttpContext};
+use playout::Playout;
+use rendition::RenditionLoader;
+
+/// Pulls the source and returns the reason it ended.
+pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
+    match run(pull).await {
+        Err(end) => end,
+        Ok(()) => SourceEnd::Server("the playlist has ended".into()),
+    }
+}
+
+/// A media playlist as first loaded.
+struct InitialPlaylist {
+    url: Url,
+    /// The base for relative URIs.
+    base: Url,
+    client: Client,
+    playlist: Option<(RemoteMedia, Now)>,
+}
+
+async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
+    let url = Url::parse(&pull.url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))?;
+    let found = find(pull, url).await?;
+    let shared = Rc::new(PlayoutState::default());
+    let buffers: Vec<Rc<PlayoutBuffer>> = found.iter().map(|_| Rc::new(PlayoutBuffer::new(shared.clone()))).collect();
+    let renditions: FuturesUnordered<_> = found
+        .into_iter()
+        .zip(&buffers)
+        .enumerate()
+        .map(|(place, (InitialPlaylist { url, base, client, playlist }, buffer))| {
+            let mut rendition = RenditionLoader::new(pull, client, (url, base), buffer.clone());
+            async move {
+                match rendition.follow(playlist).await {
+                    Err(end) if place > 0 => rendition.leave_out(end),
+                    ended => ended,
+                }
+            }
+        })
+        .collect();
+    let mut publisher = Playout::new(pull, shared, buffers);
+    play(pull, &mut publisher, renditions).await
+}
+
+/// Loads and publishes until the stream ends. After an error, buffered units are still published.
+async fn play(
+    pull: &PullContext,
+    publisher: &mut Playout<'_>,
+    mut renditions: FuturesUnordered<impl Future<Output = Result<(), SourceEnd>>>,
+) -> Result<(), SourceEnd> {
+    let mut failed = None;
+    loop {
+        let reads = failed.is_none() && !renditions.is_empty();
+        let due = publisher.release(!reads).await?;
+        if !reads && publisher.is_done() {
+            return failed.map_or(Ok(()), Err);
+        }
+        tokio::select! {
+            biased;
+            () = pull.stop.cancelled() => return Err(SourceEnd::Stopped),
+            Some(ended) = renditions.next(), if reads => failed = ended.err(),
+            waited = publisher.wait(due) => waited?,
+        }
+    }
+}
+
+/// Finds the media playlists: either the URL itself, or the best variant and its audio renditions.
+async fn find(pull: &PullContext, url: Url) -> Result<Vec<InitialPlaylist>, SourceEnd> {
+    let session = Rc::new(HttpContext::of(&url));
+    let mut client = Client::new(session.clone());
+    let asked = pull.fabric.clock().now();
+    debug!(path = %pull.path, "downloading the primary playlist");
+    let (bytes, base) = client.small(pull, "the playlist", &url, None, HLS_PLAYLIST_BYTES_MAX).await?;
+    let playlist = RemotePlaylist::parse(&bytes).map_err(|error| SourceEnd::Server(error.to_string()))?;
+    let multivariant = match playlist {
+        RemotePlaylist::Media(media) => {
+            return Ok(vec![InitialPlaylist { url, base, client, playlist: Some((media, asked)) }]);
+        }
+        RemotePlaylist::Multivariant(multivariant) => multivariant,
+    };
+    let best = multivariant.best();
+    let best = best.ok_or_else(|| SourceEnd::Server("the playlist has no variant with supported codecs".into()))?;
+    info!(path = %pull.path, source = "hlsSource", bandwidth = best.bandwidth, codecs = best.codecs.join(","), "variant chosen");
+    let join = |uri: &str| base.join(uri).map_err(|_| SourceEnd::Server("invalid URI in the playlist".into()));
+    let of = |url: Url, client| InitialPlaylist { base: url.clone(), url, client, playlist: None };
+    let mut found = vec![of(join(&best.uri)?, client)];
+    for audio in multivariant.audio_of(best) {
+        found.push(of(join(&audio.uri)?, Client::new(session.clone())));
+    }
+    // Some servers list the same playlist as both a variant and a rendition.
+    let first = found[0].url.clone();
+    let mut is_first = true;
+    found.retain(|it| core::mem::take(&mut is_first) || it.url != first);
+    Ok(found)
+}
+
+/// Formats the codecs for logging.
+fn labels(tracks: &Tracks) -> String {
+    weft_serve::pull::labels(tracks)
+}

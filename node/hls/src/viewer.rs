@@ -1,0 +1,303 @@
+//! Identifies the client of a request: a new viewer with credentials, a known viewer with a token, or a CDN.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use axum::http::header::{HeaderValue, SET_COOKIE};
+use futures_util::future::LocalBoxFuture;
+use uuid::Uuid;
+use weft_proto::credentials::ClientCredentials;
+use weft_proto::hls::PlaylistTemplate;
+use weft_proto::id::PathName;
+use weft_proto::query::parameter;
+use weft_serve::auth::{Action, AuthError, Credentials, Grant, constant_time_eq};
+use weft_serve::http::Body;
+use weft_serve::session::attending::Attending;
+use weft_serve::session::permit::{Permit, PermitRequest, Role};
+use weft_serve::session::registry::SessionRecord;
+use weft_serve::session::token::{TokenClaims, TokenSubject};
+
+use super::head::RequestHead;
+use super::respond::{HttpError, HttpResponse, ok, redirect, refusal};
+use super::segments::{Muxer, MuxerKey};
+use super::server::HlsServer;
+use super::session::{Details, KIND, Session, SessionLookup};
+
+const PLAYLIST: &str = "application/vnd.apple.mpegurl";
+
+const SESSION_OVER: HttpError = HttpError::Auth(AuthError::SessionOver);
+
+/// An identified viewer and the means by which it presents its token.
+pub(super) struct Viewer {
+    pub(super) session: Arc<Session>,
+    /// The query string appended to each playlist URI.
+    uri_query: String,
+    /// A new token to set as a cookie.
+    cookie: Option<String>,
+    pub(super) is_cdn: bool,
+}
+
+impl RequestHead {
+    /// Checks the credentials, and opens a session.
+    pub(super) async fn new_viewer(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+        let id = Uuid::new_v4();
+        let permit = self.permit(server, path, Some(id)).await?;
+        let token = self.new_token(server, id, &permit).await;
+        server.services.check_capacity().map_err(refusal)?;
+        let session = self.attend(server, id, permit, false).await?;
+        Ok(Viewer::new(session, token, self.takes_cookie(), true))
+    }
+
+    /// Checks the credentials and redirects the client to test whether it accepts cookies.
+    pub(super) async fn check_cookies(&self, server: &HlsServer, path: &PathName) -> Result<HttpResponse, HttpError> {
+        let id = Uuid::new_v4();
+        let permit = self.permit(server, path, Some(id)).await?;
+        let separator = if self.query.is_empty() { "" } else { "&" };
+        let mut location = format!("index.m3u8?{}{separator}cookieCheck=1", self.query);
+        // The auth endpoint is called only once per session, so the redirect carries its decision to any node.
+        if matches!(permit.grant(), Grant::Endpoint(_)) {
+            location = format!("{location}&session={}", self.new_token(server, id, &permit).await);
+        }
+        let mut response = redirect(&location);
+        if self.secure {
+            set_cookie(&mut response, "cookieCheck=1; Max-Age=60");
+        }
+        Ok(response)
+    }
+
+    async fn new_token(&self, server: &HlsServer, id: Uuid, permit: &Permit) -> String {
+        server.services.signer.ready().await;
+        let subject = TokenSubject {
+            id,
+            user: permit.user.clone(),
+            sealed_grant: server.services.signer.seal(id, permit.grant()),
+        };
+        server.services.signer.token(&subject, self.peer.ip(), permit.path.as_str(), SystemTime::now())
+    }
+
+    /// Whether this request has followed the redirect of [`Self::check_cookies`].
+    pub(super) fn is_cookie_check(&self) -> bool {
+        parameter(&self.query, "cookieCheck") == Some("1")
+    }
+
+    fn takes_cookie(&self) -> bool {
+        self.secure && self.keeps_cookies && self.is_cookie_check()
+    }
+
+    /// The viewer that a request for the multivariant playlist continues, if any.
+    pub(super) async fn returning_viewer(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+    ) -> Result<Option<Viewer>, HttpError> {
+        match self.known_viewer(server, path, true).await {
+            // A browser cannot delete the cookie of an ended session, so it must be able to log in despite it.
+            Err(HttpError::Auth(_)) if self.token().is_none_or(|(_, by_cookie)| by_cookie) => Ok(None),
+            viewer => viewer.map(Some),
+        }
+    }
+
+    /// Identifies the client by its token or as a CDN, and fails otherwise.
+    pub(super) fn viewer(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+    ) -> impl Future<Output = Result<Viewer, HttpError>> {
+        // A player reloads its media playlist under one URL, and the URIs in it must not change (RFC 8216 section
+        // 6.2.1).
+        self.known_viewer(server, path, false)
+    }
+
+    /// With `renews_uris`, an old token is replaced in the query too, not only in a cookie.
+    async fn known_viewer(&self, server: &HlsServer, path: &PathName, renews_uris: bool) -> Result<Viewer, HttpError> {
+        if self.is_cdn(server) {
+            return Box::pin(self.network(server, path)).await;
+        }
+        let (token, by_cookie) = self.token().ok_or(SESSION_OVER)?;
+        Box::pin(server.services.signer.ready()).await;
+        let (address, now) = (self.peer.ip(), SystemTime::now());
+        let TokenClaims { subject, is_expired, needs_renewal } =
+            server.services.signer.check(token, address, path.as_str(), now).ok_or(SESSION_OVER)?;
+        let session = match server.sessions.find(&subject.id) {
+            SessionLookup::Here(session) if session.record.peer.ip() == address => session,
+            // The address has changed, and the permission may be limited to certain networks.
+            SessionLookup::Here(session) => self.resume(server, path, &subject).map(|_| session)?,
+            SessionLookup::Kicked => return Err(SESSION_OVER),
+            SessionLookup::Left(session) => {
+                let back = self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await;
+                self.or_rest(server, path, session, back)?
+            }
+            SessionLookup::No if is_expired => return Err(SESSION_OVER),
+            // The viewer was here earlier, or comes from a node with the same key.
+            SessionLookup::No => self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?,
+        };
+        let renews = needs_renewal && (by_cookie || renews_uris);
+        let token =
+            if renews { server.services.signer.token(&subject, address, path.as_str(), now) } else { token.to_owned() };
+        let gets_cookie = !by_cookie && renews_uris && self.takes_cookie();
+        Ok(Viewer::new(session, token, by_cookie || gets_cookie, renews || gets_cookie))
+    }
+
+    async fn network(&self, server: &HlsServer, path: &PathName) -> Result<Viewer, HttpError> {
+        let permit = || server.services.unchecked_permit(path.clone(), &self.query, "");
+        let known = server.sessions.network(self.peer.ip(), path).map(|id| server.sessions.find(&id));
+        let session = match known {
+            Some(SessionLookup::Here(session)) => session,
+            Some(SessionLookup::Left(session)) => {
+                let back = self.attend_again(server, session.record.id, permit()).await;
+                self.or_rest(server, path, session, back)?
+            }
+            Some(SessionLookup::Kicked) | Some(SessionLookup::No) | None => {
+                self.attend_again(server, Uuid::new_v4(), permit()).await?
+            }
+        };
+        Ok(Viewer { session, uri_query: String::new(), cookie: None, is_cdn: true })
+    }
+
+    /// Keeps the old session while there is no publisher and the ended muxer is still served.
+    fn or_rest(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+        left: Arc<Session>,
+        back: Result<Arc<Session>, HttpError>,
+    ) -> Result<Arc<Session>, HttpError> {
+        let rests = |is_converted| server.muxers.rest(&MuxerKey { path: path.clone(), is_converted }).is_some();
+        match back {
+            Err(HttpError::NotFound(_)) if rests(false) || rests(true) => Ok(left),
+            back => back,
+        }
+    }
+
+    /// Restores the permit for a token, if the permission is still valid.
+    fn resume(&self, server: &HlsServer, path: &PathName, subject: &TokenSubject) -> Result<Permit, HttpError> {
+        let grant = server.services.signer.unseal(subject).ok_or(SESSION_OVER)?;
+        let permit = server.services.unchecked_permit(path.clone(), &self.query, &subject.user);
+        server.services.resume_permit(Action::Read, permit, grant, self.peer.ip()).map_err(HttpError::Auth)
+    }
+
+    /// [`Self::attend`] for a client authenticated by a token or the CDN secret. Boxed because few requests need it.
+    fn attend_again<'a>(
+        &'a self,
+        server: &'a HlsServer,
+        id: Uuid,
+        permit: Permit,
+    ) -> LocalBoxFuture<'a, Result<Arc<Session>, HttpError>> {
+        Box::pin(self.attend(server, id, permit, !self.is_cdn(server)))
+    }
+
+    /// Registers the viewer as a reader of the path.
+    async fn attend(
+        &self,
+        server: &HlsServer,
+        id: Uuid,
+        mut permit: Permit,
+        is_resumed: bool,
+    ) -> Result<Arc<Session>, HttpError> {
+        if !server.sessions.has_room(self.peer.ip()) {
+            return Err(HttpError::RetryLater(
+                "too many HLS viewers on this node, in total or from one address".into(),
+            ));
+        }
+        let mut record = SessionRecord::new(&KIND, self.peer, Details { is_cdn: self.is_cdn(server), is_resumed });
+        record.id = id;
+        record.set_user_agent(self.user_agent.as_deref().unwrap_or_default());
+        permit.query = shown_query(&permit.query);
+        record.grant(&permit);
+        let record = Arc::new(record);
+        let _demand = server.services.hooks.demand(&permit.path, &permit.query, &permit.user);
+        let attending =
+            Attending::begin(&server.services.fabric, permit.path, record.clone()).await.map_err(refusal)?;
+        record.attach_hooks(&server.services.hooks);
+        Ok(server.sessions.add(record, attending))
+    }
+
+    pub(super) async fn permit(
+        &self,
+        server: &HlsServer,
+        path: &PathName,
+        id: Option<Uuid>,
+    ) -> Result<Permit, HttpError> {
+        let shown = self.authorization.as_deref().and_then(ClientCredentials::from_header);
+        let request = PermitRequest {
+            role: Role::Reader,
+            path: path.as_str(),
+            query: &shown_query(&self.query),
+            protocol: KIND.protocol,
+            peer: self.peer,
+            credentials: shown.as_ref().map(Credentials::from),
+            id,
+            user_agent: self.user_agent.as_deref().unwrap_or_default(),
+        };
+        server.services.permit(request).await.map_err(refusal)
+    }
+
+    fn is_cdn(&self, server: &HlsServer) -> bool {
+        let secret = &server.settings.load().cdn_secret;
+        let shown = self.authorization.as_deref().and_then(|value| value.strip_prefix("Bearer "));
+        !secret.is_empty() && shown.is_some_and(|shown| constant_time_eq(shown.as_bytes(), secret.as_bytes()))
+    }
+
+    /// Returns the request's token and whether it came from a cookie.
+    pub(super) fn token(&self) -> Option<(&str, bool)> {
+        let in_query = parameter(&self.query, "session").map(|token| (token, false));
+        in_query.or_else(|| Some((self.cookie.as_deref().filter(|_| self.secure)?, true)))
+    }
+}
+
+impl Viewer {
+    /// Creates a viewer that sends `token` in each URI or as a cookie. `is_new` means that it lacks the token so far.
+    fn new(session: Arc<Session>, token: String, by_cookie: bool, is_new: bool) -> Self {
+        let uri_query = if by_cookie { String::new() } else { format!("?session={token}") };
+        Self { session, uri_query, cookie: (by_cookie && is_new).then_some(token), is_cdn: false }
+    }
+
+    /// Adds the viewer's first segment to its URIs, so that any node can read it from a reload.
+    pub(super) fn set_joined(&mut self, segment: u64) {
+        let separator = if self.uri_query.is_empty() { '?' } else { '&' };
+        self.uri_query += &format!("{separator}joined={segment}");
+    }
+
+    pub(super) fn count(&self, muxer: &Muxer, bytes: u64) {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        muxer.count_sent(bytes);
+        self.session.count_sent(bytes);
+    }
+
+    pub(super) fn playlist(&self, muxer: &Muxer, playlist: &PlaylistTemplate, cache: &'static str) -> HttpResponse {
+        let body = Body::from(playlist.fill(&self.uri_query));
+        self.count(muxer, body.len());
+        let mut response = ok(PLAYLIST, cache, body);
+        if let Some(token) = &self.cookie {
+            set_cookie(&mut response, &format!("hlsSession={token}"));
+        }
+        response
+    }
+}
+
+/// Returns the query without the server's own parameters, as the API shows it.
+pub(super) fn shown_query(query: &str) -> String {
+    let own = ["cookieCheck=", "session=", "joined=", "_HLS_"];
+    let others = query.split('&').filter(|pair| !own.iter().any(|word| pair.starts_with(word)));
+    others.collect::<Vec<_>>().join("&")
+}
+
+/// Sets a partitioned cookie (CHIPS), which requires TLS. Browsers store it separately for each embedding site. It has
+/// no `Path`, so it applies to the requested directory, including any proxy prefix.
+pub(super) fn set_cookie(response: &mut HttpResponse, cookie: &str) {
+    let value = format!("{cookie}; Secure; HttpOnly; SameSite=None; Partitioned");
+    if let Ok(value) = HeaderValue::from_str(&value) {
+        response.headers_mut().append(SET_COOKIE, value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shown_query_omits_internal_parameters() {
+        assert_eq!(shown_query("token=a&cookieCheck=1&_HLS_msn=3&session=x&b=c"), "token=a&b=c");
+        assert_eq!(parameter("asession=1&session=2", "session"), Some("2"));
+    }
+}

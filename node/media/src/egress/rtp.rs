@@ -1,0 +1,394 @@
+//! RTP packets, packetized once per stream and shared by all its RTP readers.
+//!
+//! Each unit becomes one contiguous buffer in which every packet follows its interleaved frame header, as in RTSP over
+//! TCP. A reader whose channels, payload types, sequence numbers and timestamps match the shared ones sends the buffer
+//! unchanged; other readers patch a copy. Sequence numbers are assigned in log order when a unit is first packetized. A
+//! unit that is packetized again for a joining reader keeps its numbers.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, OnceLock, Weak};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use weft_cluster::map_tracks;
+use weft_cluster::stream::{Entry, Stream, StreamKey};
+use weft_proto::id::Position;
+use weft_proto::media::{Track, TrackId, Tracks};
+use weft_proto::rtp::pack::{PacketSink, pack};
+use weft_proto::rtp::{HEADER_BYTES, Header};
+use weft_proto::sdp::payload_type;
+
+use super::worker_cache::{EgressId, WorkerCache};
+
+thread_local!(static PACKED: WorkerCache<Position, Weak<PackedUnit>> = const { WorkerCache::new() });
+
+/// Size of the interleaved frame header (RFC 2326 section 10.12).
+pub const FRAME_BYTES: usize = 4;
+
+/// Number of units whose sequence numbers are remembered. It covers the longest GOP (20 s) at 60 fps with 47 Hz audio,
+/// plus the log's backlog before it. At 24 bytes each, this costs 60 KB per stream with readers.
+const REMEMBERED_MAX: usize = 2560;
+
+/// Number of units whose packets can be reused while a reader still holds them: about one second. Each entry keeps a
+/// 120-byte allocation alive, 10 KB per stream.
+const RECENT_MAX: usize = 64;
+
+/// Bytes of packetized units kept alive for other workers, which need them a moment later.
+pub const WARM_BYTES: usize = 64 << 10;
+
+/// Replaces [`WARM_BYTES`] when readers can request retransmissions: one second at 16 Mbit/s.
+pub const HISTORY_BYTES: usize = 2 << 20;
+
+/// The packets of one unit.
+#[derive(Debug)]
+pub struct PackedUnit {
+    framed: Bytes,
+    /// End of each packet in `framed`.
+    ends: Box<[u32]>,
+    /// The RTP stream that the packets belong to.
+    pub rtp_stream: TrackId,
+    /// The SSRC, payload type and timestamp offset of the packets.
+    pub shared: RtpStream,
+    /// Sequence number of the first packet.
+    pub first_sequence: u16,
+    plain: OnceLock<Bytes>,
+}
+
+impl PackedUnit {
+    /// All packets, each prefixed with `$`, channel and length.
+    pub const fn framed(&self) -> &Bytes {
+        &self.framed
+    }
+
+    /// All packets back to back, as GSO requires.
+    pub fn plain(&self) -> &Bytes {
+        self.plain.get_or_init(|| {
+            let mut plain = Vec::with_capacity(self.framed.len() - FRAME_BYTES * self.ends.len());
+            self.packets().for_each(|packet| plain.extend_from_slice(packet));
+            plain.into()
+        })
+    }
+
+    /// Each packet, without frame header.
+    pub fn packets(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        let mut start = 0;
+        self.ends.iter().map(move |end| {
+            let packet = &self.framed[start + FRAME_BYTES..*end as usize];
+            start = *end as usize;
+            packet
+        })
+    }
+
+    /// Number of packets.
+    pub const fn count(&self) -> u16 {
+        self.ends.len() as u16
+    }
+
+    /// Payload bytes of all packets, without RTP headers.
+    pub(crate) const fn payload_bytes(&self) -> usize {
+        self.framed.len() - (FRAME_BYTES + HEADER_BYTES) * self.ends.len()
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+impl PackedUnit {
+    /// Wraps raw packets for tests.
+    pub fn of(packets: &[Vec<u8>]) -> Arc<Self> {
+        let (mut framed, mut ends) = (Vec::new(), Vec::new());
+        for packet in packets {
+            framed.extend_from_slice(&[0; FRAME_BYTES]);
+            framed.extend_from_slice(packet);
+            ends.push(framed.len() as u32);
+        }
+        let shared = RtpStream { ssrc: 0, payload_type: 0, offset: 0 };
+        let (framed, ends) = (framed.into(), ends.into());
+        Arc::new(Self { framed, ends, rtp_stream: TrackId(0), shared, first_sequence: 0, plain: OnceLock::new() })
+    }
+}
+
+/// RTP parameters shared by all readers of a track.
+#[derive(Clone, Copy, Debug)]
+pub struct RtpStream {
+    /// Synchronisation source.
+    pub ssrc: u32,
+    /// Payload type.
+    pub payload_type: u8,
+    /// RTP timestamp minus path time, in ticks modulo 2^32.
+    pub offset: u32,
+}
+
+/// A stream's RTP packets.
+#[derive(Debug)]
+pub struct RtpEgress {
+    id: EgressId,
+    packet_bytes_max: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    rtp_streams: Vec<RtpStreamState>,
+    tracks: Tracks,
+    generation: u32,
+    /// The RTP stream for each track of the current generation.
+    map: Vec<TrackId>,
+    remembered: VecDeque<SequenceRecord>,
+    recent: VecDeque<(Position, Weak<PackedUnit>)>,
+    /// The newest units, in log order.
+    warm: VecDeque<(Position, Arc<PackedUnit>)>,
+    warm_bytes: usize,
+    warm_bytes_max: usize,
+}
+
+#[derive(Debug)]
+struct RtpStreamState {
+    rtp_stream: RtpStream,
+    track: Track,
+    next_sequence: u16,
+}
+
+#[derive(Debug)]
+struct SequenceRecord {
+    position: Position,
+    first_sequence: u16,
+}
+
+impl RtpEgress {
+    /// Creates the egress for a stream's current `tracks`. `packet_bytes_max` includes the RTP header, and
+    /// `warm_bytes_max` limits how many sent bytes are kept.
+    pub fn new(tracks: &Tracks, packet_bytes_max: usize, warm_bytes_max: usize) -> Self {
+        let mut state = State {
+            rtp_streams: Vec::new(),
+            tracks: tracks.clone(),
+            generation: 0,
+            map: Vec::new(),
+            remembered: VecDeque::new(),
+            recent: VecDeque::new(),
+            warm: VecDeque::new(),
+            warm_bytes: 0,
+            warm_bytes_max,
+        };
+        tracks.iter().for_each(|(id, track)| state.add_rtp_stream(id, track));
+        state.map = tracks.iter().map(|(id, _)| id).collect();
+        Self { id: EgressId::default(), packet_bytes_max, state: Mutex::new(state) }
+    }
+
+    /// Returns the RTP stream for each track that a reader joined with.
+    pub fn rtp_streams_of(&self, tracks: &Tracks) -> Vec<Option<RtpStream>> {
+        let state = self.state.lock();
+        let rtp_streams = state.rtp_stream_tracks();
+        map_tracks(&rtp_streams, tracks)
+            .into_iter()
+            .map(|id| Some(state.rtp_streams[usize::from(id?.0)].rtp_stream))
+            .collect()
+    }
+
+    /// Returns the packets for a log entry.
+    pub fn pack(&self, entry: &Entry) -> Arc<PackedUnit> {
+        PACKED.with(|cache| {
+            cache.get(self.id, &entry.position).and_then(|packed| packed.upgrade()).unwrap_or_else(|| {
+                let packed = self.pack_locked(entry);
+                cache.insert(self.id, entry.position, Arc::downgrade(&packed));
+                packed
+            })
+        })
+    }
+
+    /// Like [`Self::pack`], but always takes the lock that all workers share.
+    pub fn pack_locked(&self, entry: &Entry) -> Arc<PackedUnit> {
+        let mut state = self.state.lock();
+        if entry.generation > state.generation {
+            state.follow(entry);
+        }
+        let rtp_stream = state.rtp_stream_for(entry);
+        let next_sequence = state.rtp_streams[usize::from(rtp_stream.0)].next_sequence;
+        let (first_sequence, is_newest) = match state.known(entry.position) {
+            CacheLookup::Packed(packed) => return packed,
+            CacheLookup::Numbered(sequence) => (sequence, false),
+            CacheLookup::Next => (next_sequence, true),
+            // This unit was skipped when the numbers were assigned, so its reader renumbers the packets.
+            CacheLookup::Never => (next_sequence, false),
+        };
+        let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first_sequence));
+        if is_newest {
+            state.remember(entry.position, &packed);
+        }
+        state.keep_warm(entry.position, &packed);
+        packed
+    }
+}
+
+enum CacheLookup {
+    Packed(Arc<PackedUnit>),
+    Numbered(u16),
+    Next,
+    Never,
+}
+
+impl State {
+    fn add_rtp_stream(&mut self, id: TrackId, track: &Track) {
+        let mut random = RandomState::new().hash_one(id);
+        // Reusing an SSRC under one key would break SRTP. The lowest bit is reserved for the retransmission SSRC.
+        while self.rtp_streams.iter().any(|other| other.rtp_stream.ssrc | 1 == random as u32 | 1) {
+            random = RandomState::new().hash_one(id);
+        }
+        let rtp_stream =
+            RtpStream { ssrc: random as u32, payload_type: payload_type(id, track), offset: (random >> 32) as u32 };
+        let next_sequence = RandomState::new().hash_one(rtp_stream.ssrc) as u16;
+        self.rtp_streams.push(RtpStreamState { rtp_stream, track: track.clone(), next_sequence });
+    }
+
+    fn rtp_stream_tracks(&self) -> Tracks {
+        let tracks = self.rtp_streams.iter().map(|rtp_stream| rtp_stream.track.clone()).collect();
+        Tracks::new(tracks).unwrap_or_else(|_| self.tracks.clone())
+    }
+
+    /// Handles a publisher change: matching tracks keep their RTP streams, and new tracks get new ones.
+    fn follow(&mut self, entry: &Entry) {
+        self.generation = entry.generation;
+        self.tracks = entry.tracks.clone();
+        let continued = map_tracks(&self.rtp_stream_tracks(), &entry.tracks);
+        self.map = continued
+            .into_iter()
+            .zip(entry.tracks.iter())
+            .map(|(rtp_stream, (_, track))| {
+                rtp_stream.unwrap_or_else(|| {
+                    let id = TrackId(self.rtp_streams.len() as u8);
+                    self.add_rtp_stream(id, track);
+                    id
+                })
+            })
+            .collect();
+    }
+
+    fn rtp_stream_for(&self, entry: &Entry) -> TrackId {
+        self.map.get(usize::from(entry.unit.track.0)).copied().unwrap_or_default()
+    }
+
+    fn known(&self, position: Position) -> CacheLookup {
+        if self.remembered.back().is_none_or(|last| last.position < position) {
+            return CacheLookup::Next;
+        }
+        let recent = self.recent.iter().rev().find(|(known, _)| *known == position);
+        if let Some(packed) = recent.and_then(|(_, packed)| packed.upgrade()) {
+            return CacheLookup::Packed(packed);
+        }
+        if let Ok(at) = self.warm.binary_search_by_key(&position, |(known, _)| *known) {
+            return CacheLookup::Packed(self.warm[at].1.clone());
+        }
+        match self.remembered.binary_search_by(|known| known.position.cmp(&position)) {
+            Ok(at) => CacheLookup::Numbered(self.remembered[at].first_sequence),
+            Err(_) => CacheLookup::Never,
+        }
+    }
+
+    fn make(&self, packet_bytes_max: usize, entry: &Entry, rtp_stream: TrackId, first_sequence: u16) -> PackedUnit {
+        let RtpStream { ssrc, payload_type, offset } = self.rtp_streams[usize::from(rtp_stream.0)].rtp_stream;
+        let timestamp = (entry.unit.pts as u32).wrapping_add(offset);
+        let header = Header { marker: false, payload_type, sequence: first_sequence, timestamp, ssrc };
+        let packets = entry.unit.payload.len() / (packet_bytes_max - HEADER_BYTES) + 2;
+        let buffer = Vec::with_capacity(entry.unit.payload.len() + packets * (FRAME_BYTES + HEADER_BYTES + 4));
+        let mut sink = PacketWriter {
+            header,
+            base: timestamp,
+            channel: rtp_stream.0.wrapping_mul(2),
+            buffer,
+            ends: Vec::new(),
+            start: 0,
+        };
+        if let Some(track) = entry.tracks.get(entry.unit.track) {
+            pack(&track.codec, &entry.unit, packet_bytes_max - HEADER_BYTES, &mut sink);
+        }
+        let (framed, ends) = (sink.buffer.into(), sink.ends.into());
+        let shared = self.rtp_streams[usize::from(rtp_stream.0)].rtp_stream;
+        PackedUnit { framed, ends, rtp_stream, shared, first_sequence, plain: OnceLock::new() }
+    }
+
+    fn remember(&mut self, position: Position, packed: &Arc<PackedUnit>) {
+        let rtp_stream = &mut self.rtp_streams[usize::from(packed.rtp_stream.0)];
+        rtp_stream.next_sequence = packed.first_sequence.wrapping_add(packed.count());
+        let first_sequence = packed.first_sequence;
+        self.remembered.push_back(SequenceRecord { position, first_sequence });
+        if self.remembered.len() > REMEMBERED_MAX {
+            self.remembered.pop_front();
+        }
+        self.recent.push_back((position, Arc::downgrade(packed)));
+        if self.recent.len() > RECENT_MAX {
+            self.recent.pop_front();
+        }
+    }
+
+    /// Units come out of order when audio overtakes video that waits for bandwidth, and that video must be available for
+    /// retransmission too. Evicting in log order keeps old units from displacing those that many readers need now.
+    fn keep_warm(&mut self, position: Position, packed: &Arc<PackedUnit>) {
+        self.warm_bytes += packed.framed.len();
+        let at = self.warm.iter().rposition(|(known, _)| *known < position).map_or(0, |before| before + 1);
+        self.warm.insert(at, (position, packed.clone()));
+        while self.warm_bytes > self.warm_bytes_max && self.warm.len() > 1 {
+            if let Some((_, cold)) = self.warm.pop_front() {
+                self.warm_bytes -= cold.framed.len();
+            }
+        }
+    }
+}
+
+/// Writes framed packets back to back into one buffer.
+struct PacketWriter {
+    header: Header,
+    base: u32,
+    channel: u8,
+    buffer: Vec<u8>,
+    ends: Vec<u32>,
+    start: usize,
+}
+
+impl PacketSink for PacketWriter {
+    fn begin(&mut self, ticks_after: u32) {
+        self.start = self.buffer.len();
+        self.header.timestamp = self.base.wrapping_add(ticks_after);
+        self.buffer.extend_from_slice(&[0; FRAME_BYTES + HEADER_BYTES]);
+    }
+
+    fn put(&mut self, bytes: &[u8]) {
+        self.buffer.extend_from_slice(bytes);
+    }
+
+    fn end(&mut self, marker: bool) {
+        self.header.marker = marker;
+        let packet_bytes = (self.buffer.len() - self.start - FRAME_BYTES) as u16;
+        let [high, low] = packet_bytes.to_be_bytes();
+        let mut header = [0; HEADER_BYTES];
+        self.header.write(&mut header);
+        self.buffer[self.start..self.start + FRAME_BYTES].copy_from_slice(&[b'$', self.channel, high, low]);
+        self.buffer[self.start + FRAME_BYTES..self.start + FRAME_BYTES + HEADER_BYTES].copy_from_slice(&header);
+        self.header.sequence = self.header.sequence.wrapping_add(1);
+        self.ends.push(self.buffer.len() as u32);
+    }
+}
+
+/// A node's RTP egresses, one per stream. Each lives as long as a reader holds it.
+#[derive(Debug)]
+pub struct RtpEgresses {
+    streams: Mutex<HashMap<StreamKey, Weak<RtpEgress>>>,
+    warm_bytes: usize,
+}
+
+impl RtpEgresses {
+    /// Creates an empty set. `warm_bytes` is the history kept per stream: [`WARM_BYTES`] or [`HISTORY_BYTES`].
+    pub fn new(warm_bytes: usize) -> Self {
+        Self { streams: Mutex::default(), warm_bytes }
+    }
+
+    /// Returns the stream's egress, creating it for the first reader.
+    pub fn of(&self, stream: &Stream, tracks: &Tracks, packet_bytes_max: usize) -> Arc<RtpEgress> {
+        let mut streams = self.streams.lock();
+        if let Some(egress) = streams.get(&stream.key()).and_then(Weak::upgrade) {
+            return egress;
+        }
+        streams.retain(|_, egress| egress.strong_count() > 0);
+        let egress = Arc::new(RtpEgress::new(tracks, packet_bytes_max, self.warm_bytes));
+        streams.insert(stream.key(), Arc::downgrade(&egress));
+        egress
+    }
+}

@@ -1,0 +1,86 @@
+//! Tests that units are packetized once and that each reader's output parses.
+
+use std::sync::Arc;
+
+use weft_cluster::Subscription;
+use weft_cluster::stream::Delivery;
+use weft_proto::media::Tracks;
+
+use super::rtp::{HISTORY_BYTES, RtpEgress, RtpEgresses, WARM_BYTES};
+use super::ts::{TsEgresses, TsReader};
+use crate::testing::{SDP, delivered, delivered_on};
+
+/// Like [`delivered`], with MPEG audio, because MPEG-TS cannot carry G.711.
+async fn delivered_for_ts(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
+    let track = weft_proto::sdp::parse(SDP.replace("AVP 0", "AVP 14").as_bytes()).unwrap().media.remove(0).track;
+    delivered_on(Tracks::new(vec![track]).unwrap(), sizes).await
+}
+
+#[actix::test]
+async fn readers_share_rtp_packets() {
+    let (subscription, all) = delivered(&[3000, 160]).await;
+    let egresses = RtpEgresses::new(WARM_BYTES);
+    let [one, other] = [(); 2].map(|()| egresses.of(subscription.stream(), subscription.tracks(), 1200));
+    let (first, second) = (one.pack(&all[0].entry), one.pack(&all[1].entry));
+    assert!(Arc::ptr_eq(&first, &other.pack(&all[0].entry)));
+    assert!(first.packets().all(|packet| packet.len() <= 1200));
+    assert_eq!(first.packets().map(|packet| packet.len() - 12).sum::<usize>(), 3000);
+    assert_eq!(second.first_sequence, first.first_sequence.wrapping_add(first.count()));
+}
+
+#[actix::test]
+async fn repacked_unit_keeps_sequence_numbers() {
+    let (subscription, all) = delivered(&[160; 200]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
+    let pack_all = || all.iter().map(|delivery| egress.pack(&delivery.entry).framed().to_vec()).collect::<Vec<_>>();
+    let first = Arc::downgrade(&egress.pack(&all[0].entry));
+    let before = pack_all();
+    assert!(first.upgrade().is_none(), "unused packets are freed");
+    assert_eq!(pack_all(), before);
+}
+
+/// Readers keep only weak references for retransmission.
+#[actix::test]
+async fn history_has_overtaken_units_and_serves_late_readers() {
+    let (subscription, all) = delivered(&[160; 200]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, HISTORY_BYTES);
+    let send = |delivery: &Delivery| Arc::downgrade(&egress.pack(&delivery.entry));
+    send(&all[100]);
+    let sent: Vec<_> = all.iter().map(send).collect();
+    assert!(sent.iter().all(|packed| packed.upgrade().is_some()));
+    assert!(all.iter().map(send).zip(&sent).all(|(late, first)| late.ptr_eq(first)));
+}
+
+#[actix::test]
+async fn old_units_do_not_displace_new_ones() {
+    let (subscription, all) = delivered(&[1_000; 10]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, 3_500);
+    let sent = [7, 9, 0, 8, 1].map(|index| Arc::downgrade(&egress.pack(&all[index].entry)));
+    assert_eq!(sent.map(|packed| packed.upgrade().is_some()), [true, true, false, true, false]);
+}
+
+fn mux_all<'a>(reader: &mut TsReader, deliveries: impl IntoIterator<Item = &'a Delivery>) -> Vec<bytes::Bytes> {
+    deliveries.into_iter().map(|delivery| reader.packets(delivery).unwrap()).collect()
+}
+
+#[actix::test]
+async fn late_ts_reader_rejoins_the_shared_packets() {
+    let ((subscription, all), egresses) = (delivered_for_ts(&[10_000; 60]).await, TsEgresses::default());
+    let [mut first, mut late] = [(); 2].map(|()| egresses.reader(subscription.stream()));
+    let (shared, again) = (mux_all(&mut first, &all), mux_all(&mut late, &all));
+    assert_eq!(shared, again);
+    assert_ne!(shared[0].as_ptr(), again[0].as_ptr(), "old packets are freed");
+    assert_eq!(shared[59].as_ptr(), again[59].as_ptr());
+}
+
+#[actix::test]
+async fn ts_reader_that_skips_has_tables_and_no_counter_jump() {
+    let ((subscription, all), egresses) = (delivered_for_ts(&[1_000; 20]).await, TsEgresses::default());
+    let [mut first, mut skipping] = [(); 2].map(|()| egresses.reader(subscription.stream()));
+    mux_all(&mut first, &all);
+    let bytes = mux_all(&mut skipping, all.iter().skip(1).step_by(2)).concat();
+    assert_eq!(bytes[..3], [0x47, 0x40, 0], "starts with the PAT");
+    let audio = bytes.chunks(188).filter(|packet| [packet[1] & 0x1f, packet[2]] == [1, 0]);
+    let counters: Vec<u8> = audio.map(|packet| packet[3] & 0xf).collect();
+    assert!(counters.len() >= 60 && counters.windows(2).all(|pair| pair[1] == (pair[0] + 1) & 0xf), "{counters:?}");
+}

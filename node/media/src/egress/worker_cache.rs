@@ -1,0 +1,62 @@
+//! A worker's own cache in front of an egress that all workers share.
+//!
+//! A worker serves the readers of a stream one after another, so only the first of them takes the egress's lock.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Enough for a reader's batch, even with the longest `mergeWrite`.
+const ENTRIES_MAX: usize = 32;
+
+/// Identifies an egress in caches. Unlike an address, it is never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EgressId(u64);
+
+impl Default for EgressId {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// The latest results of one kind of egress on one thread.
+#[derive(Debug)]
+pub struct WorkerCache<K, V> {
+    /// The newest is first.
+    entries: RefCell<VecDeque<(EgressId, K, V)>>,
+}
+
+impl<K: PartialEq, V: Clone> WorkerCache<K, V> {
+    /// An empty cache.
+    #[expect(clippy::new_without_default, reason = "thread-locals need a const constructor")]
+    pub const fn new() -> Self {
+        Self { entries: RefCell::new(VecDeque::new()) }
+    }
+
+    /// Returns the latest value that was inserted for the key, if it is still there.
+    pub fn get(&self, egress: EgressId, key: &K) -> Option<V> {
+        self.entries.borrow().iter().find(|entry| entry.0 == egress && entry.1 == *key).map(|entry| entry.2.clone())
+    }
+
+    /// Adds a value, and drops the oldest if the cache is full.
+    pub fn insert(&self, egress: EgressId, key: K, value: V) {
+        let mut entries = self.entries.borrow_mut();
+        entries.truncate(ENTRIES_MAX - 1);
+        entries.push_front((egress, key, value));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_the_latest_values_of_each_egress() {
+        let (cache, [one, other]) = (WorkerCache::new(), [EgressId::default(), EgressId::default()]);
+        (0..100).for_each(|key| cache.insert(one, key, key * 2));
+        cache.insert(one, 98, 0);
+        assert_eq!([0, 97, 98].map(|key| cache.get(one, &key)), [None, Some(194), Some(0)]);
+        assert_eq!(cache.get(other, &97), None);
+    }
+}

@@ -1,0 +1,16 @@
+//! Conversion between packets and media units, done once per stream. The audio and video codecs are linked here.
+//!
+//! Start with [`ingress`], which turns RTP and MPEG-TS into units, and [`egress`], which turns them back. [`convert`]
+//! makes audio for readers that cannot take the original, [`filler`] plays while nobody publishes, [`inspect`] measures
+//! a stream, [`snapshot`] makes still images, and [`srtp`] has the ciphers.
+
+pub mod convert;
+pub mod egress;
+pub mod filler;
+pub mod ingress;
+pub mod inspect;
+mod limits;
+pub mod snapshot;
+pub mod srtp;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;

@@ -1,0 +1,62 @@
+//! Reasons why there is no snapshot.
+
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+
+use super::WIDTH_MIN;
+use crate::limits::{SNAPSHOT_PIXELS_MAX, SNAPSHOT_SIDE_MAX};
+
+/// Why there is no snapshot. Owners send it to other nodes as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "camelCase")]
+pub enum SnapshotError {
+    /// The `width` parameter is invalid.
+    #[error("`width` expects a number from {WIDTH_MIN} to {SNAPSHOT_SIDE_MAX}")]
+    BadWidth,
+    /// The path is not live.
+    #[error("no one is publishing to this path")]
+    NoStream,
+    /// The stream has no video track.
+    #[error("the stream has no video")]
+    NoVideo,
+    /// The keyframe has this width and height, which exceed the limits.
+    #[error(
+        "the keyframe has {0} x {1} pixels, but at most {SNAPSHOT_PIXELS_MAX} are decoded, and {SNAPSHOT_SIDE_MAX} on a side"
+    )]
+    TooLarge(usize, usize),
+    /// There is no decoder for this codec.
+    #[error("JPEG snapshots need H.264, H.265 or M-JPEG, but the video is {0}: use snapshot.mp4")]
+    NoDecoder(String),
+    /// The keyframe is damaged, or uses a feature that the decoder lacks.
+    #[error("cannot decode the keyframe: {0}")]
+    Undecodable(String),
+    /// The feature `snapshot-jpeg` is off.
+    #[error("this build has no JPEG snapshots (cargo feature `snapshot-jpeg`): use snapshot.mp4")]
+    NotBuilt,
+    /// The log has no keyframe, and none arrived in time.
+    #[error("the stream has no recent keyframe: try again later")]
+    NoKeyframe,
+    /// The queue is full, or the request waited too long.
+    #[error("too many snapshots are waiting: try again later")]
+    Busy,
+    /// The owner is unreachable or runs an older release, or the snapshot does not fit into its response.
+    #[error("the node that owns the path sent no snapshot")]
+    OwnerUnavailable,
+}
+
+impl SnapshotError {
+    /// The HTTP status.
+    pub const fn status(&self) -> StatusCode {
+        match self {
+            Self::BadWidth => StatusCode::BAD_REQUEST,
+            Self::NoStream | Self::NoVideo => StatusCode::NOT_FOUND,
+            Self::TooLarge(..) | Self::NoDecoder(_) | Self::Undecodable(_) => StatusCode::UNPROCESSABLE_ENTITY,
+            Self::NotBuilt => StatusCode::NOT_IMPLEMENTED,
+            Self::NoKeyframe | Self::Busy | Self::OwnerUnavailable => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+
+    pub(super) fn undecodable(why: impl std::fmt::Display) -> Self {
+        Self::Undecodable(why.to_string())
+    }
+}

@@ -1,0 +1,121 @@
+//! JPEG snapshots. `h264`, `h265` and `mjpeg` decode a keyframe, `scale` resizes it and `encode` writes the image.
+//!
+//! The decoders see a publisher's bytes, so they are built without their `unsafe` code. Each checks the coded size with
+//! the decoder's own parser before a frame is allocated: cropping can make a huge frame look small.
+
+mod encode;
+mod h264;
+mod h265;
+mod mjpeg;
+mod scale;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tracing::debug;
+use weft_proto::bitstream::PixelFormat;
+use weft_proto::bitstream::nal::split_annex_b;
+use weft_proto::id::PathName;
+use weft_proto::media::{Codec, Unit};
+use weft_proto::opaque;
+
+use super::SnapshotError;
+use super::cache::{ItemOrigin, SnapshotCache};
+use super::keyframe::Keyframe;
+use super::render::catch_panic;
+use crate::limits::{SNAPSHOT_DECODE_TIMEOUT, SNAPSHOT_PIXELS_MAX, SNAPSHOT_SIDE_MAX};
+
+/// A decoded and cropped frame.
+#[derive(Debug)]
+struct DecodedFrame {
+    /// Y, Cb and Cr. Each covers the whole frame at its own resolution.
+    planes: [SamplePlane; 3],
+    format: PixelFormat,
+}
+
+/// Rows of 8-bit samples, without padding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct SamplePlane {
+    width: usize,
+    height: usize,
+    samples: Vec<u8>,
+}
+
+/// Converts a keyframe to a JPEG image that is at most `width` pixels wide.
+pub(super) fn render(
+    cache: &Mutex<SnapshotCache>,
+    path: &PathName,
+    keyframe: &Keyframe,
+    width: usize,
+) -> Result<Bytes, SnapshotError> {
+    if let Codec::Opaque(config) = &keyframe.track.codec
+        && opaque::is_jpeg(config)
+        && opaque::picture(config).is_some_and(|image| usize::from(image.width) <= width)
+    {
+        return Ok(mjpeg::image(&keyframe.unit));
+    }
+    let is_same = |origin| matches!(origin, ItemOrigin::Keyframe(id) if id == keyframe.id);
+    let cached: Option<Result<Arc<DecodedFrame>, SnapshotError>> =
+        cache.lock().get(path, None, Instant::now(), is_same);
+    let frame = cached.unwrap_or_else(|| {
+        let began = Instant::now();
+        let result = catch_panic(|| decode(&keyframe.track.codec, &keyframe.unit)).map(Arc::new);
+        match &result {
+            Ok(_) => debug!(%path, took = ?began.elapsed(), "decoded a keyframe for a snapshot"),
+            Err(error) => debug!(%path, "no snapshot: {error}"),
+        }
+        let bytes = result.iter().flat_map(|frame| &frame.planes).map(|plane| plane.samples.len()).sum();
+        cache.lock().insert(path, None, ItemOrigin::Keyframe(keyframe.id), result.clone(), bytes, Instant::now());
+        result
+    })?;
+    encode::encode(&frame, width)
+}
+
+fn decode(codec: &Codec, unit: &Unit) -> Result<DecodedFrame, SnapshotError> {
+    match codec {
+        Codec::H264(_) => h264::decode(nal_units(unit)),
+        Codec::H265(_) => h265::decode(nal_units(unit)),
+        Codec::Opaque(config) if opaque::is_jpeg(config) => mjpeg::decode(&mjpeg::image(unit)),
+        other => Err(SnapshotError::NoDecoder(other.label().into())),
+    }
+}
+
+/// Yields the NAL units until the time for decoding is up. They are split at start codes, as a decoder would split
+/// them, so that no parameter set can hide inside another unit.
+fn nal_units(unit: &Unit) -> impl Iterator<Item = Bytes> {
+    let deadline = Instant::now() + SNAPSHOT_DECODE_TIMEOUT;
+    let all = unit.payload.frames().flat_map(|frame| split_annex_b(&frame.to_bytes()));
+    all.take_while(move |_| Instant::now() < deadline)
+}
+
+const fn check_size(width: usize, height: usize) -> Result<(), SnapshotError> {
+    if width > SNAPSHOT_SIDE_MAX || height > SNAPSHOT_SIDE_MAX || width * height > SNAPSHOT_PIXELS_MAX {
+        return Err(SnapshotError::TooLarge(width, height));
+    }
+    Ok(())
+}
+
+fn incomplete() -> SnapshotError {
+    SnapshotError::undecodable("it has no complete frame")
+}
+
+/// Streams with intra refresh have recovery points instead of keyframes.
+fn not_intra() -> SnapshotError {
+    SnapshotError::undecodable("it depends on other frames, as with intra refresh")
+}
+
+impl SamplePlane {
+    /// Copies a rectangle, given as left, top, width and height, from rows that are `stride` samples apart.
+    fn crop<T: Copy>(source: &[T], stride: usize, rectangle: [usize; 4], to_byte: impl Fn(T) -> u8) -> Self {
+        let [left, top, width, height] = rectangle;
+        let mut samples = Vec::with_capacity(width * height);
+        for row in source.chunks_exact(stride).skip(top).take(height) {
+            samples.extend(row[left..left + width].iter().map(|sample| to_byte(*sample)));
+        }
+        Self { width, height, samples }
+    }
+}

@@ -1,0 +1,77 @@
+//! Limits on recording, uploads and playback.
+
+use std::time::Duration;
+
+/// Concurrent searches and reads of recordings, one thread each. Further ones are queued.
+pub(crate) const RECORDING_READS_MAX: usize = 16;
+
+/// Maximum size of one read from a recording, and of the fragment headers that are fetched together.
+pub(crate) const RECORDING_READ_BYTES_MAX: u64 = 1 << 20;
+
+/// Files kept open for running downloads. Beyond that, the one that was read longest ago is closed.
+pub(crate) const RECORDING_HELD_FILES_MAX: usize = 128;
+
+/// Size of a peer's response about its recordings: the start times of 1.8 million segments.
+pub(crate) const RECORDING_ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// Items in one page of a node's recordings: segments with details, and bare start times. Each page is about 1 MB.
+pub const RECORDING_PAGE_SEGMENTS_MAX: usize = 5000;
+/// See [`RECORDING_PAGE_SEGMENTS_MAX`].
+pub(crate) const RECORDING_PAGE_STARTS_MAX: usize = 100_000;
+
+/// Size of all pages of one node's list: about 2 million segments with details. Beyond it the node counts as missing.
+pub(crate) const RECORDING_LIST_BYTES_MAX: usize = 256 << 20;
+
+/// Folders in the index of recordings, of about 1 KB each. Further ones are read for each query.
+pub(crate) const RECORDING_INDEX_FOLDERS_MAX: usize = 200_000;
+
+/// Remembered segment headers, of about 350 bytes each. The least recently used half is dropped.
+pub(crate) const RECORDING_SUMMARIES_MAX: usize = 100_000;
+
+/// The pre-roll of one path: 60 s at 8 Mbit/s. Beyond it, or beyond `logBudget` for all paths, the oldest groups are
+/// dropped.
+pub(crate) const RECORDING_PRE_ROLL_BYTES_MAX: usize = 64 << 20;
+
+/// The longest time that an event reaches back or ahead.
+pub const RECORDING_EVENT_MAX: Duration = Duration::from_secs(86_400);
+
+/// Publishers of one path whose copies a node records at a time. Further ones are refused.
+pub(crate) const RECORDING_COPIES_PER_PATH_MAX: usize = 8;
+
+/// Segments that a node uploads at a time. Each holds up to three parts of 8 MB.
+pub(crate) const RECORDING_UPLOADS_MAX: usize = 4;
+
+/// Size of a stored segment's outline: about a day in parts of 1 s. Without one, playback scans the object.
+pub(crate) const RECORDING_OUTLINE_BYTES_MAX: usize = 64 << 20;
+
+/// Paths with a running event. Further events are refused.
+pub(crate) const RECORDING_EVENTS_MAX: usize = 100_000;
+
+/// Folder entries visited by one search for recordings. It stops a search whose `recordPath` starts at the root of a
+/// file system.
+pub(crate) const RECORDING_SEARCH_ENTRIES_MAX: usize = 10_000_000;
+
+/// Concurrent downloads from the playback server; more get 503. Each holds five reads, and a plain MP4 also holds
+/// its header of up to 20 MB.
+pub(crate) const PLAYBACK_DOWNLOADS_MAX: usize = 64;
+
+/// Gaps named in the header `Weft-Gaps`. They take 2.9 KB, and proxies commonly allow 4 KB for all headers.
+pub(crate) const PLAYBACK_HEADER_GAPS_MAX: usize = 50;
+
+/// Samples in a plain MP4 download: 3.6 hours at 30 fps with AAC. They take 56 MB until the header is built.
+pub(crate) const PLAYBACK_MP4_SAMPLES_MAX: usize = 1_000_000;
+
+/// Layouts of plain MP4 files that are kept for further range requests. Beyond that, the oldest is dropped.
+pub(crate) const PLAYBACK_PLANS_BYTES_MAX: usize = 64 << 20;
+
+/// Size of a playlist of recordings: about a day in chunks of 2 s. A longer one is refused.
+pub(crate) const PLAYBACK_PLAYLIST_BYTES_MAX: usize = 16 << 20;
+
+/// The remembered chunks of recorded files: 12 to 24 days of one path. Beyond that, files are scanned again.
+pub(crate) const PLAYBACK_SCANS_BYTES_MAX: usize = 32 << 20;
+
+/// Playlist sessions that the authentication endpoint is rechecking or has revoked; more get 503.
+pub(crate) const PLAYBACK_RECHECKED_SESSIONS_MAX: usize = 10_000;
+
+/// Plain MP4 headers being built at once. Further ones are queued.
+pub(crate) const PLAYBACK_MP4_HEADERS_MAX: usize = 2;

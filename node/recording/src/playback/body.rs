@@ -1,0 +1,172 @@
+//! Streams a response body that consists of generated boxes and of bytes from recorded files.
+//!
+//! A task reads ahead of the client. If it fails, the body ends with an error, so that no client mistakes a truncated
+//! file for a complete one.
+
+use std::io;
+use std::iter::{self, Peekable};
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tracing::warn;
+use weft_proto::recording::FileRange;
+use weft_serve::session::permit::Permit;
+
+use super::error::PlaybackError;
+use crate::limits::{PLAYBACK_DOWNLOADS_MAX, RECORDING_READ_BYTES_MAX};
+use crate::record::{Archive, ArchiveError, LocatedSegment};
+
+/// Reads in flight for one download, which hide the round trip to another node.
+const READS_AT_ONCE: usize = 3;
+
+static DOWNLOADS: Semaphore = Semaphore::const_new(PLAYBACK_DOWNLOADS_MAX);
+
+/// A part of a body.
+#[derive(Clone, Debug)]
+pub(super) enum Piece {
+    Generated(Bytes),
+    Stored(FileRange),
+}
+
+/// The segments that [`FileRange::segment`] refers to. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct MediaFiles {
+    archive: Archive,
+    segments: Arc<[LocatedSegment]>,
+}
+
+/// One of the node's concurrent downloads.
+pub(super) struct DownloadSlot {
+    _permit: SemaphorePermit<'static>,
+}
+
+/// Consecutive pieces that one read serves.
+struct Batch {
+    pieces: Vec<Piece>,
+    /// The segment, and the range that contains all stored pieces.
+    window: Option<(usize, Range<u64>)>,
+}
+
+impl DownloadSlot {
+    pub(super) fn take() -> Result<Self, PlaybackError> {
+        DOWNLOADS.try_acquire().map(|_permit| Self { _permit }).map_err(|_| PlaybackError::Busy)
+    }
+
+    /// Returns a body that streams until `content` ends or `permit` is revoked.
+    pub(super) fn stream(
+        self,
+        permit: Permit,
+        content: impl Stream<Item = Result<Bytes, ArchiveError>> + 'static,
+    ) -> Body {
+        let (body, mut received) = mpsc::channel(1);
+        actix_rt::spawn(async move {
+            let path = permit.path.clone();
+            // Sending fails only if the client has gone, and that ends the task.
+            let sender = &body;
+            let send = |bytes| async move {
+                let _ = sender.send(Ok(bytes)).await;
+                Ok(())
+            };
+            let why = tokio::select! {
+                biased;
+                () = body.closed() => return,
+                () = permit.revoked() => "the permission was revoked".to_owned(),
+                sent = content.try_for_each(send) => match sent {
+                    Ok(()) => return,
+                    Err(error) => error.to_string(),
+                },
+            };
+            warn!(%path, "a download of recordings was cut off: {why}");
+            drop(self);
+            let _ = body.send(Err(io::Error::other(why))).await;
+        });
+        Body::from_stream(stream::poll_fn(move |cx| received.poll_recv(cx)))
+    }
+}
+
+impl MediaFiles {
+    pub(super) fn new(archive: &Archive, segments: impl IntoIterator<Item = LocatedSegment>) -> Self {
+        Self { archive: archive.clone(), segments: segments.into_iter().collect() }
+    }
+
+    /// Returns the bytes of the pieces in order. Neighbouring pieces share a read.
+    pub(super) fn read<I: IntoIterator<Item = Piece>>(
+        self,
+        pieces: I,
+    ) -> impl Stream<Item = Result<Bytes, ArchiveError>> {
+        let mut pieces = pieces.into_iter().flat_map(Piece::split).peekable();
+        let batches = iter::from_fn(move || Batch::next(&mut pieces));
+        stream::iter(batches).map(move |batch| batch.read(self.clone())).buffered(READS_AT_ONCE)
+    }
+}
+
+impl Piece {
+    pub(super) fn length(&self) -> u64 {
+        match self {
+            Self::Generated(bytes) => bytes.len() as u64,
+            Self::Stored(range) => range.length,
+        }
+    }
+
+    /// Returns a part of the piece. `range` must be inside it.
+    pub(super) fn slice(&self, range: Range<u64>) -> Self {
+        match self {
+            Self::Generated(bytes) => Self::Generated(bytes.slice(range.start as usize..range.end as usize)),
+            Self::Stored(whole) => Self::Stored(FileRange {
+                offset: whole.offset + range.start,
+                length: range.end - range.start,
+                ..*whole
+            }),
+        }
+    }
+
+    /// Splits the piece into parts that fit one read.
+    fn split(self) -> impl Iterator<Item = Self> {
+        let length = self.length();
+        let starts = (0..length).step_by(RECORDING_READ_BYTES_MAX as usize);
+        starts.map(move |start| self.slice(start..length.min(start + RECORDING_READ_BYTES_MAX)))
+    }
+}
+
+impl Batch {
+    fn next(pieces: &mut Peekable<impl Iterator<Item = Piece>>) -> Option<Self> {
+        let (mut batch, mut bytes) = (Self { pieces: Vec::new(), window: None }, 0);
+        while let Some(piece) = pieces.next_if(|it| bytes + it.length() <= RECORDING_READ_BYTES_MAX && batch.cover(it))
+        {
+            bytes += piece.length();
+            batch.pieces.push(piece);
+        }
+        (bytes > 0).then_some(batch)
+    }
+
+    /// Widens the window to a piece, unless one read could not serve it.
+    fn cover(&mut self, piece: &Piece) -> bool {
+        let &Piece::Stored(FileRange { segment, offset, length }) = piece else { return true };
+        let window = match &self.window {
+            None => offset..offset + length,
+            Some((own, window)) if *own == segment => window.start.min(offset)..window.end.max(offset + length),
+            Some(_) => return false,
+        };
+        let fits = window.end - window.start <= RECORDING_READ_BYTES_MAX;
+        if fits {
+            self.window = Some((segment, window));
+        }
+        fits
+    }
+
+    async fn read(self, files: MediaFiles) -> Result<Bytes, ArchiveError> {
+        let (start, stored) = match self.window {
+            Some((segment, window)) => (window.start, files.archive.read(&files.segments[segment], window).await?),
+            None => (0, Vec::new()),
+        };
+        let slices = self.pieces.iter().map(|piece| match piece {
+            Piece::Generated(bytes) => &bytes[..],
+            Piece::Stored(range) => &stored[(range.offset - start) as usize..][..range.length as usize],
+        });
+        Ok(slices.collect::<Vec<_>>().concat().into())
+    }
+}

@@ -1,0 +1,109 @@
+//! The media of a playlist, read from the recorded files on whichever node has them.
+
+use std::ops::Range;
+
+use axum::response::{IntoResponse as _, Response};
+use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
+use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
+use weft_proto::mp4::{self, BoxHeader};
+use weft_proto::recording::{Chunk, ClipSample, FileRange};
+use weft_serve::session::permit::Permit;
+
+use super::body::{DownloadSlot, MediaFiles, Piece};
+use super::error::PlaybackError;
+use super::fragmented::fragment;
+use super::timeline::read_movie;
+use crate::limits::RECORDING_READ_BYTES_MAX;
+use crate::record::{Archive, ArchiveError, Gathered, LocatedSegment};
+
+/// The size of a read at the start of a box. It usually holds a whole `moof` and the header of its `mdat`.
+const BOX_READ_BYTES: u64 = 4096;
+
+/// What is requested about a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ChunkContent {
+    /// The initialisation segment for its file.
+    Init,
+    /// Its MP4 fragments.
+    Fragments,
+    /// Its MPEG-TS packets.
+    Packets,
+}
+
+/// Reads the boxes of a chunk without their media.
+struct BoxReader<'a> {
+    archive: &'a Archive,
+    segment: &'a LocatedSegment,
+    end: u64,
+    /// The last read, and its offset.
+    window: (u64, Vec<u8>),
+}
+
+/// Returns a response that streams the content.
+pub(super) async fn respond(
+    archive: &Archive,
+    chunk: &Chunk,
+    content: ChunkContent,
+    permit: Permit,
+) -> Result<Response, PlaybackError> {
+    let slot = DownloadSlot::take()?;
+    let Gathered { found, missing } = archive.segment_at(&permit.path, chunk.file_micros).await?;
+    let segment = found.ok_or_else(|| PlaybackError::not_found(&missing))?;
+    let (pieces, content_type) = match content {
+        ChunkContent::Init => {
+            (vec![Piece::Generated(mp4::init_of(&read_movie(archive, &segment).await?.tracks, None))], "video/mp4")
+        }
+        ChunkContent::Fragments => (fragments(archive, &segment, chunk).await?, "video/mp4"),
+        ChunkContent::Packets => {
+            // Each chunk must begin with the tables (RFC 8216 section 3.2).
+            let tables = if chunk.bytes.start == 0 { Vec::new() } else { archive.header(&segment).await? };
+            let packets =
+                FileRange { segment: 0, offset: chunk.bytes.start, length: chunk.bytes.end - chunk.bytes.start };
+            (vec![Piece::Generated(tables.into()), Piece::Stored(packets)], "video/mp2t")
+        }
+    };
+    let length = [(CONTENT_LENGTH, pieces.iter().map(Piece::length).sum::<u64>())];
+    let body = slot.stream(permit, MediaFiles::new(archive, [segment]).read(pieces));
+    Ok(([(CONTENT_TYPE, content_type), (CACHE_CONTROL, "private, max-age=3600")], length, body).into_response())
+}
+
+/// Lays out the chunk's samples in new fragments, one for each stored one.
+async fn fragments(archive: &Archive, segment: &LocatedSegment, chunk: &Chunk) -> Result<Vec<Piece>, ArchiveError> {
+    let changed = || ArchiveError::Failed(format!("{} has changed since it was listed", segment.summary.file));
+    let mut movie = read_movie(archive, segment).await?;
+    let mut reader = BoxReader { archive, segment, end: chunk.bytes.end, window: (0, Vec::new()) };
+    let (mut pieces, mut offset, mut moof) = (Vec::new(), chunk.bytes.start, None);
+    while offset < chunk.bytes.end {
+        let head = reader.read(offset..chunk.bytes.end.min(offset + BoxHeader::BYTES_MAX as u64)).await?;
+        let head = BoxHeader::parse(&head).ok().flatten().filter(|head| head.length <= chunk.bytes.end - offset);
+        let head = head.ok_or_else(changed)?;
+        let content = offset + head.bytes as u64..offset + head.length;
+        if head.kind == *b"moof" && head.length <= MP4_HEADERS_BYTES_MAX as u64 {
+            moof = Some((offset, reader.read(content.clone()).await?));
+        } else if let Some((start, moof)) = moof.take_if(|_| head.kind == *b"mdat") {
+            let samples = movie.samples(&moof, start, &content).map_err(|_| changed())?;
+            let samples = chunk.select(&(start..content.end), samples, &movie.tracks);
+            let samples: Vec<_> = samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect();
+            if !samples.is_empty() {
+                pieces.extend(fragment(pieces.len() as u32 + 1, &movie.tracks, &samples));
+            }
+        }
+        offset = content.end;
+    }
+    Ok(pieces)
+}
+
+impl BoxReader<'_> {
+    /// Reads a range that ends within the chunk.
+    async fn read(&mut self, range: Range<u64>) -> Result<Vec<u8>, ArchiveError> {
+        let (offset, bytes) = &mut self.window;
+        if range.start < *offset || range.end > *offset + bytes.len() as u64 {
+            let end = self.end.min(range.start + BOX_READ_BYTES).max(range.end);
+            (*offset, *bytes) = (range.start, Vec::new());
+            for start in (range.start..end).step_by(RECORDING_READ_BYTES_MAX as usize) {
+                bytes.extend(self.archive.read(self.segment, start..end.min(start + RECORDING_READ_BYTES_MAX)).await?);
+            }
+        }
+        Ok(bytes[(range.start - *offset) as usize..(range.end - *offset) as usize].to_vec())
+    }
+}

@@ -1,0 +1,137 @@
+//! Walks through the fragments of a span, and finds the samples of an interval in them.
+
+use std::collections::VecDeque;
+
+use tracing::warn;
+use weft_proto::mp4::{Movie, Sample, TrackEntry};
+use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
+use weft_proto::wire::recording::StoredFragment;
+
+use super::body::MediaFiles;
+use super::timeline::read_movie;
+use crate::record::{Archive, ArchiveError, LocatedSegment};
+
+/// The fragments that are searched for the first sample of each track of a run.
+const RUN_START_FRAGMENTS_MAX: usize = 64;
+
+/// The samples of one download.
+pub(super) struct ClipReader {
+    archive: Archive,
+    segments: Vec<PlacedSegment<LocatedSegment>>,
+    /// The tracks at the start. They describe the samples of all segments.
+    pub(super) tracks: Vec<TrackEntry>,
+    pub(super) duration_micros: i64,
+    clip: Clip,
+    /// The number of segments that have been opened.
+    opened: usize,
+    cursor: Option<SegmentCursor>,
+}
+
+/// The read position in one segment.
+struct SegmentCursor {
+    archive: Archive,
+    segment: LocatedSegment,
+    movie: Movie,
+    fragments: VecDeque<StoredFragment>,
+    /// The offset of the next fragments, or `None` at the end.
+    offset: Option<u64>,
+}
+
+impl ClipReader {
+    /// Reads `span` from its start, into the kind of clip that `new_clip` creates.
+    pub(super) async fn open(
+        archive: &Archive,
+        span: &Span<'_, LocatedSegment>,
+        new_clip: fn(&[TrackEntry], i64) -> Clip,
+    ) -> Result<Self, ArchiveError> {
+        let (tracks, (segments, duration_micros)) = (read_movie(archive, span.first()).await?.tracks, span.layout());
+        let clip = new_clip(&tracks, duration_micros);
+        Ok(Self { archive: archive.clone(), segments, tracks, duration_micros, clip, opened: 0, cursor: None })
+    }
+
+    /// After the last sample: the date up to which a recording that is still growing will not change. `None` if that
+    /// holds for the whole clip.
+    pub(super) fn settled_date(&self) -> Option<i64> {
+        let settled = self.clip.settled_micros();
+        let placed = self.segments.iter().rfind(|placed| placed.shift_micros <= settled)?;
+        (!self.clip.is_complete()).then(|| placed.segment.summary.start_micros + (settled - placed.shift_micros))
+    }
+
+    /// The segments that [`ClipSample::segment`] refers to.
+    pub(super) fn files(&self) -> MediaFiles {
+        MediaFiles::new(&self.archive, self.segments.iter().map(|placed| placed.segment.clone()))
+    }
+
+    /// The samples of the next fragment that has any; `None` at the end.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<ClipSample>>, ArchiveError> {
+        while !self.clip.is_complete() {
+            let Some(samples) = self.next_fragment().await? else { break };
+            let index = self.opened - 1;
+            let selected = self.clip.select(index, self.segments[index].shift_micros, samples);
+            if !selected.is_empty() {
+                return Ok(Some(selected));
+            }
+        }
+        Ok(Some(self.clip.finish()).filter(|rest| !rest.is_empty()))
+    }
+
+    async fn next_fragment(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
+        loop {
+            if let Some(cursor) = &mut self.cursor
+                && let Some(samples) = cursor.next().await?
+            {
+                return Ok(Some(samples));
+            }
+            let Some((placed, later)) = self.segments[self.opened..].split_first() else { return Ok(None) };
+            if placed.begins_run {
+                match later.iter().find(|next| next.begins_run) {
+                    Some(next) => {
+                        let first = SegmentCursor::open(&self.archive, &next.segment).await?.first_samples().await?;
+                        self.clip.begin_run(Some((&first, next.shift_micros)));
+                    }
+                    None => self.clip.begin_run(None),
+                }
+            }
+            self.cursor = Some(SegmentCursor::open(&self.archive, &placed.segment).await?);
+            self.opened += 1;
+        }
+    }
+}
+
+impl SegmentCursor {
+    async fn open(archive: &Archive, segment: &LocatedSegment) -> Result<Self, ArchiveError> {
+        let (movie, fragments) = (read_movie(archive, segment).await?, VecDeque::new());
+        Ok(Self { archive: archive.clone(), segment: segment.clone(), movie, fragments, offset: Some(0) })
+    }
+
+    /// The samples of the next fragment; `None` at the end. A damaged fragment ends the segment.
+    async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
+        if let Some(offset) = self.offset.filter(|_| self.fragments.is_empty()) {
+            self.fragments = self.archive.fragments(&self.segment, offset).await?.into();
+            self.offset = self.fragments.back().map(|last| last.data.end);
+        }
+        let Some(StoredFragment { offset, moof, data }) = self.fragments.pop_front() else { return Ok(None) };
+        let samples = self.movie.samples(&moof, offset, &data).inspect_err(|error| {
+            let file = &self.segment.summary.file;
+            warn!(file, offset, "a recording is damaged, and its rest is left out: {error}");
+            (self.fragments, self.offset) = (VecDeque::new(), None);
+        });
+        Ok(samples.ok())
+    }
+
+    /// The first sample of each track that begins soon.
+    async fn first_samples(mut self) -> Result<Vec<Sample>, ArchiveError> {
+        let mut first: Vec<Sample> = Vec::new();
+        for _ in 0..RUN_START_FRAGMENTS_MAX {
+            for sample in self.next().await?.unwrap_or_default() {
+                if first.iter().all(|known| known.track != sample.track) {
+                    first.push(sample);
+                }
+            }
+            if first.len() == self.movie.tracks.len() {
+                break;
+            }
+        }
+        Ok(first)
+    }
+}

@@ -1,0 +1,76 @@
+//! Playback errors and their HTTP responses.
+
+use std::collections::BTreeSet;
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use hyper::StatusCode;
+use hyper::header::{ALLOW, CONTENT_RANGE, HeaderValue, RETRY_AFTER};
+use serde_json::json;
+use weft_serve::auth::AuthError;
+
+use crate::limits::PLAYBACK_MP4_SAMPLES_MAX;
+use crate::record::ArchiveError;
+
+/// A failed request. The message is sent to the client.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PlaybackError {
+    #[error("{0}")]
+    BadRequest(String),
+    #[error(transparent)]
+    Auth(AuthError),
+    #[error("playback is off: set `playback: yes`")]
+    Off,
+    #[error("not found: this port serves GET /list and GET /get")]
+    NoRoute,
+    #[error("method not allowed")]
+    WrongMethod,
+    #[error("no recording segments found")]
+    NoSegments,
+    #[error("no recording segments found, but they may be on a node that does not answer: {0}")]
+    NodesMissing(String),
+    #[error("the interval has more than {PLAYBACK_MP4_SAMPLES_MAX} frames: shorten `duration`, or use `format=fmp4`")]
+    TooLong,
+    #[error("the playlist would be too long: shorten `duration`, or choose a later `start`")]
+    PlaylistTooLong,
+    #[error("the range is outside the file, which has {0} bytes")]
+    OutOfRange(u64),
+    #[error("too many downloads at a time: try again")]
+    Busy,
+    /// The cause names files, so it is only logged.
+    #[error("the recordings cannot be read now: try again, or see the node's log")]
+    Archive(#[from] ArchiveError),
+}
+
+impl PlaybackError {
+    /// The error for an empty result, which is conclusive only if all nodes responded.
+    pub(super) fn not_found(missing: &BTreeSet<String>) -> Self {
+        if missing.is_empty() {
+            Self::NoSegments
+        } else {
+            Self::NodesMissing(Vec::from_iter(missing.clone()).join(", "))
+        }
+    }
+}
+
+impl IntoResponse for PlaybackError {
+    fn into_response(self) -> Response {
+        let (status, header) = match &self {
+            Self::BadRequest(_) | Self::TooLong | Self::PlaylistTooLong => (StatusCode::BAD_REQUEST, None),
+            Self::Auth(error) => error.http_status(),
+            Self::Off | Self::NoRoute | Self::NoSegments => (StatusCode::NOT_FOUND, None),
+            Self::WrongMethod => (StatusCode::METHOD_NOT_ALLOWED, Some((ALLOW, "GET, HEAD, OPTIONS"))),
+            Self::OutOfRange(_) => (StatusCode::RANGE_NOT_SATISFIABLE, None),
+            Self::NodesMissing(_) | Self::Busy | Self::Archive(_) => {
+                (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1")))
+            }
+        };
+        let range = match self {
+            Self::OutOfRange(length) => Some([(CONTENT_RANGE, format!("bytes */{length}"))]),
+            _ => None,
+        };
+        let mut response = (status, range, Json(json!({"status": "error", "error": self.to_string()}))).into_response();
+        response.headers_mut().extend(header.map(|(name, value)| (name, HeaderValue::from_static(value))));
+        response
+    }
+}

@@ -1,0 +1,62 @@
+//! The response to `GET /get` with `format=fmp4`: fragments that are generated while the client downloads them.
+
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use futures_util::{TryStreamExt as _, stream};
+use hyper::header::{ACCEPT_RANGES, CONTENT_TYPE};
+use weft_proto::mp4::{self, TrackEntry};
+use weft_proto::recording::{Clip, ClipSample, Span, file_ranges};
+use weft_serve::session::permit::Permit;
+
+use super::body::{DownloadSlot, Piece};
+use super::clip_reader::ClipReader;
+use super::error::PlaybackError;
+use super::request::PlaybackRequest;
+use crate::record::{Archive, ArchiveError, LocatedSegment};
+
+/// The samples that are looked up before their media is read: about a minute of video with audio.
+const LOOKAHEAD_SAMPLES: usize = 4096;
+
+/// Finds the first samples, and returns a response that streams the span.
+pub(super) async fn respond(
+    archive: &Archive,
+    span: &Span<'_, LocatedSegment>,
+    request: &PlaybackRequest,
+    permit: Permit,
+) -> Result<Response, PlaybackError> {
+    let slot = DownloadSlot::take()?;
+    let mut reader = ClipReader::open(archive, span, Clip::fragmented).await?;
+    let samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
+    let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
+    if request.is_head() {
+        // A stream has no length, whereas an empty body would be announced as one of zero bytes.
+        return Ok((headers, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response());
+    }
+    let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks, Some(reader.duration_micros)))];
+    first.extend(fragment(1, &reader.tracks, &samples));
+    let files = reader.files();
+    let content = stream::try_unfold((reader, 1, first), |(mut reader, mut sequence, mut pieces)| async move {
+        look_ahead(&mut reader, &mut sequence, &mut pieces).await?;
+        Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (reader, sequence, Vec::new()))))
+    });
+    let body = slot.stream(permit, content.map_ok(move |pieces| files.clone().read(pieces)).try_flatten());
+    Ok((headers, body).into_response())
+}
+
+/// Returns the boxes and the media of one fragment. `samples` must be sorted by track.
+pub(super) fn fragment(sequence: u32, tracks: &[TrackEntry], samples: &[ClipSample]) -> Vec<Piece> {
+    let head = Piece::Generated(mp4::fragment_head(sequence, tracks, samples));
+    [head].into_iter().chain(file_ranges(samples).into_iter().map(Piece::Stored)).collect()
+}
+
+async fn look_ahead(reader: &mut ClipReader, sequence: &mut u32, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
+    let mut count = 0;
+    while count < LOOKAHEAD_SAMPLES
+        && let Some(samples) = reader.next().await?
+    {
+        (*sequence, count) = (sequence.wrapping_add(1), count + samples.len());
+        pieces.extend(fragment(*sequence, &reader.tracks, &samples));
+    }
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! The response to `GET /list`: the spans that can each be downloaded as one file.
+
+use std::ops::Range;
+
+use serde::Serialize;
+use url::form_urlencoded;
+use weft_proto::id::PathName;
+use weft_proto::recording::Span;
+
+use super::timeline::date;
+use crate::record::LocatedSegment;
+
+/// One span, in MediaMTX's shape.
+#[derive(Serialize)]
+pub(super) struct ListEntry {
+    #[serde(flatten)]
+    interval: ListedInterval,
+    url: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    gaps: Vec<ListedInterval>,
+}
+
+#[derive(Serialize)]
+struct ListedInterval {
+    start: String,
+    /// In seconds.
+    duration: f64,
+}
+
+/// Builds the list. `base_url` is the URL up to `/get`, and `more` has further parameters for it.
+pub(super) fn entries(
+    spans: &[Span<'_, LocatedSegment>],
+    base_url: &str,
+    path: &PathName,
+    more: &[(&str, &str)],
+) -> Vec<ListEntry> {
+    let entry = |span: &Span<'_, LocatedSegment>| {
+        let interval = ListedInterval::of(&span.interval());
+        let duration = interval.duration.to_string();
+        let pairs = [("duration", &*duration), ("path", path.as_str()), ("start", &interval.start)];
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).extend_pairs(more).finish();
+        let gaps = span.gaps().map(|gap| ListedInterval::of(&gap)).collect();
+        ListEntry { url: format!("{base_url}/get?{query}"), interval, gaps }
+    };
+    spans.iter().map(entry).collect()
+}
+
+impl ListedInterval {
+    fn of(micros: &Range<i64>) -> Self {
+        Self { start: date(micros.start), duration: micros.end.saturating_sub(micros.start) as f64 / 1e6 }
+    }
+}

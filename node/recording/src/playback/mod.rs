@@ -1,0 +1,40 @@
+//! The playback server: lists and serves recordings over HTTP, from any node for the whole cluster.
+//!
+//! It reads through the [`Archive`](crate::record::Archive) and never learns where a segment is. Samples are copied,
+//! never parsed.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `request` | Routes a request and checks its permission |
+//! | `pages` | Serves the timeline of the HLS page and the console, on their ports |
+//! | `query`, `error` | Parse the parameters; report errors |
+//! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
+//! | `fragmented`, `plain` | `GET /get` as fragmented and as plain MP4 |
+//! | `plan` | Lays out a plain MP4, so that any range of it can be served |
+//! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
+//! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
+//! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
+
+mod body;
+mod chunk;
+mod clip_reader;
+mod error;
+mod fragmented;
+mod list;
+mod pages;
+mod plain;
+mod plan;
+mod playlist;
+mod query;
+mod request;
+mod scan;
+mod session;
+mod timeline;
+
+use weft_serve::server::ThreadedServer;
+
+pub use self::pages::PageServer;
+pub use self::request::PlaybackHandler;
+
+/// Serves recordings.
+pub type PlaybackServer = ThreadedServer<PlaybackHandler>;

@@ -1,0 +1,123 @@
+//! Serves the timeline of the HLS page and the console, whose servers pass their requests on.
+//!
+//! The routes and permissions are those of the playback port, with these differences:
+//!
+//! - `list` is how a page finds out whether to show a timeline, so "no" is not an error. It has the node's time too.
+//! - `link` opens a session for an interval, and `get` accepts that, because a download cannot send credentials in a
+//!   header and its URL stays in the browser's history.
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use actix_rt::ArbiterHandle;
+use axum::Json;
+use axum::response::{IntoResponse as _, Response};
+use futures_util::future::BoxFuture;
+use hyper::header::{CACHE_CONTROL, HeaderValue};
+use hyper::{Method, StatusCode};
+use serde_json::json;
+use tokio::sync::oneshot;
+use weft_proto::query::parameter;
+use weft_serve::auth::AuthError;
+use weft_serve::auth::web::LoginPrompt;
+use weft_serve::http::{PagePlayback, PageRequest};
+
+use super::error::PlaybackError;
+use super::query::{self, DownloadFormat};
+use super::request::PlaybackRequest;
+use super::session::PlaylistSession;
+use super::{PlaybackHandler, PlaybackServer};
+
+/// Runs the requests of pages on the playback server's thread, where they delay neither media nor the API.
+pub struct PageServer {
+    handler: PlaybackHandler,
+    thread: Arc<OnceLock<ArbiterHandle>>,
+}
+
+impl PageServer {
+    /// Creates the entry to a server.
+    pub fn of(server: &PlaybackServer) -> Self {
+        Self { handler: server.handler().clone(), thread: server.thread() }
+    }
+}
+
+impl PagePlayback for PageServer {
+    fn answer(&self, PageRequest { head, peer, trusted_proxies }: PageRequest) -> BoxFuture<'static, Response> {
+        let (handler, config) = (self.handler.clone(), self.handler.services.config.load_full());
+        let request = PlaybackRequest { head, peer, secure: false, config, trusted_proxies };
+        let Some(thread) = self.thread.get().filter(|_| could_reach_port(&request)) else {
+            let is_list = route(&request) == "/list";
+            let outcome = if is_list { Ok(StatusCode::NO_CONTENT.into_response()) } else { Err(PlaybackError::Off) };
+            return Box::pin(std::future::ready(request.finish(outcome)));
+        };
+        let (mut sender, response) = oneshot::channel();
+        thread.spawn_fn(move || {
+            actix_rt::spawn(async move {
+                let outcome = tokio::select! {
+                    biased;
+                    () = sender.closed() => return,
+                    outcome = answer(&handler, &request) => outcome,
+                };
+                let mut response = request.finish(outcome);
+                LoginPrompt::Form.apply(&mut response);
+                let _ = sender.send(response);
+            });
+        });
+        Box::pin(async { response.await.unwrap_or_else(|_| StatusCode::SERVICE_UNAVAILABLE.into_response()) })
+    }
+}
+
+/// Whether playback is on, and not kept from this peer by listening on a loopback address.
+fn could_reach_port(request: &PlaybackRequest) -> bool {
+    let is_loopback = |host: &str| host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let is_local = request.peer.ip().to_canonical().is_loopback();
+    let listeners = request.config.playback.declaration().listeners;
+    request.config.playback.enabled && listeners.iter().any(|it| is_local || !is_loopback(&it.address.host))
+}
+
+fn route(request: &PlaybackRequest) -> &str {
+    let path = request.head.uri.path();
+    &path[path.rfind('/').unwrap_or_default()..]
+}
+
+async fn answer(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    let has = |name| parameter(request.query(), name).is_some();
+    match (&request.head.method, route(request)) {
+        (&Method::GET, "/list") => list(handler, request).await,
+        (&Method::GET, "/link") => link(handler, request).await,
+        (&Method::GET | &Method::HEAD, "/get") if has("session") && has("from") => download(handler, request).await,
+        (_, route) => handler.route(request, route).await,
+    }
+}
+
+async fn list(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    let mut response = match handler.route(request, "/list").await {
+        Err(PlaybackError::NoSegments) => Json(json!([])).into_response(),
+        Err(PlaybackError::Auth(error)) if error.http_status().0 == StatusCode::UNAUTHORIZED => {
+            StatusCode::NO_CONTENT.into_response()
+        }
+        other => other?,
+    };
+    // The viewer's clock may be wrong, and `Date` has whole seconds.
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    response.headers_mut().insert("weft-now", now.into());
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+async fn link(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    let (permit, interval) = (handler.permit(request).await?, query::download_interval(request.query())?);
+    let session = PlaylistSession::open(&handler.services, permit, interval, request.client().ip()).await;
+    Ok(([(CACHE_CONTROL, "no-store")], Json(json!({"query": session.query}))).into_response())
+}
+
+async fn download(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    let (session, wanted) = (handler.session(request).await?, query::download_interval(request.query())?);
+    // A playlist would open a new session, and so extend this one for ever.
+    let is_file = query::download_format(request.query())? != DownloadFormat::Playlist;
+    if !is_file || wanted.start < session.interval.start || wanted.end > session.interval.end {
+        return Err(PlaybackError::Auth(AuthError::SessionOver));
+    }
+    handler.get(request, session.permit).await
+}

@@ -1,0 +1,113 @@
+//! The layout of a plain MP4 download: its header, and where each of its other bytes is stored.
+//!
+//! A plan depends only on the recorded files, so every request and every node arrives at the same one. Players request
+//! many ranges, and the newest plans are kept for them.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::digest::{Context, SHA256};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use weft_proto::mp4;
+use weft_proto::recording::{Clip, Span, file_ranges};
+
+use super::body::Piece;
+use super::clip_reader::ClipReader;
+use super::error::PlaybackError;
+use crate::limits::{PLAYBACK_MP4_HEADERS_MAX, PLAYBACK_MP4_SAMPLES_MAX, PLAYBACK_PLANS_BYTES_MAX};
+use crate::record::{Archive, LocatedSegment};
+
+/// How long a plan is kept.
+const KEEP: Duration = Duration::from_secs(60);
+
+static PLANNERS: Semaphore = Semaphore::const_new(PLAYBACK_MP4_HEADERS_MAX);
+
+/// The kept plans, oldest first.
+static PLANS: Mutex<VecDeque<Arc<FilePlan>>> = Mutex::new(VecDeque::new());
+
+/// The pieces of one file.
+pub(super) struct FilePlan {
+    /// A digest of the span's layout.
+    key: String,
+    pieces: Vec<Piece>,
+    pub(super) length: u64,
+    /// A strong validator, with its quotes.
+    pub(super) etag: String,
+    /// See [`ClipReader::settled_date`].
+    pub(super) settled_date: Option<i64>,
+}
+
+impl FilePlan {
+    /// Returns the kept plan of a span, or looks up all its samples.
+    pub(super) async fn of(archive: &Archive, span: &Span<'_, LocatedSegment>) -> Result<Arc<Self>, PlaybackError> {
+        let (segments, duration_micros) = span.layout();
+        let placements = segments.iter().map(|placed| {
+            let summary = &placed.segment.summary;
+            format!("{} {} {}\n", summary.file, summary.start_micros, placed.shift_micros)
+        });
+        let key = digest(placements.chain([duration_micros.to_string()]));
+        if let Some(kept) = PLANS.lock().iter().find(|kept| kept.key == key) {
+            return Ok(kept.clone());
+        }
+        let _turn = PLANNERS.acquire().await;
+        let mut reader = ClipReader::open(archive, span, Clip::plain).await?;
+        let mut samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
+        while let Some(more) = reader.next().await? {
+            if samples.len() + more.len() > PLAYBACK_MP4_SAMPLES_MAX {
+                return Err(PlaybackError::TooLong);
+            }
+            samples.extend(more);
+        }
+        let head = mp4::file_head(&reader.tracks, &samples);
+        // The header has the time and size of every sample. File names are left out, because nodes may differ in them.
+        let etag = format!("\"{}\"", digest([&span.interval().start.to_be_bytes()[..], &head[..]]));
+        let mut pieces = vec![Piece::Generated(head)];
+        pieces.extend(file_ranges(&samples).into_iter().map(Piece::Stored));
+        let length = pieces.iter().map(Piece::length).sum();
+        Ok(Arc::new(Self { key, pieces, length, etag, settled_date: reader.settled_date() }))
+    }
+
+    /// Keeps the plan for later requests. Its files must not grow inside its interval any more.
+    pub(super) fn keep(self: &Arc<Self>) {
+        let mut plans = PLANS.lock();
+        if plans.iter().any(|kept| kept.key == self.key) {
+            return;
+        }
+        plans.push_back(self.clone());
+        while plans.iter().map(|kept| kept.memory_bytes()).sum::<usize>() > PLAYBACK_PLANS_BYTES_MAX {
+            plans.pop_front();
+        }
+        let key = self.key.clone();
+        actix_rt::spawn(async move {
+            tokio::time::sleep(KEEP).await;
+            PLANS.lock().retain(|kept| kept.key != key);
+        });
+    }
+
+    /// The pieces of a byte range of the file.
+    pub(super) fn slice(self: Arc<Self>, range: Range<u64>) -> impl Iterator<Item = Piece> {
+        let mut end = 0;
+        (0..self.pieces.len()).filter_map(move |index| {
+            let (piece, start) = (&self.pieces[index], end);
+            end += piece.length();
+            let shared = start.max(range.start)..end.min(range.end);
+            (!shared.is_empty()).then(|| piece.slice(shared.start - start..shared.end - start))
+        })
+    }
+
+    /// Small plans count as 64 KB, which limits their number.
+    fn memory_bytes(&self) -> usize {
+        (self.pieces[0].length() as usize + self.pieces.len() * size_of::<Piece>()).max(64 << 10)
+    }
+}
+
+fn digest(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
+    let mut context = Context::new(&SHA256);
+    parts.into_iter().for_each(|part| context.update(part.as_ref()));
+    URL_SAFE_NO_PAD.encode(&context.finish().as_ref()[..18])
+}

@@ -1,0 +1,101 @@
+//! The HLS playlists of an interval. `/get` answers with a multivariant playlist, which opens a session and names the
+//! media playlist. Players reload only that one, so credentials are checked once.
+
+use std::time::{Duration, SystemTime};
+
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use futures_util::stream;
+use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
+use weft_base::clock::from_unix_micros;
+use weft_config::record::RecordConfig;
+use weft_proto::mp4::{self, Mp4Demuxer};
+use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, runs};
+
+use super::body::DownloadSlot;
+use super::error::PlaybackError;
+use super::scan;
+use super::session::PlaylistSession;
+use super::timeline::{interval_headers, name_missing, read_movie};
+use crate::limits::PLAYBACK_PLAYLIST_BYTES_MAX;
+use crate::record::{Archive, Gathered, LocatedSegment};
+
+/// A file whose last frame is older than this and one part has been closed, or its node has died.
+const FINISHED_AFTER: Duration = Duration::from_secs(15);
+
+/// The size of a playlist's entry without the session's query.
+const ENTRY_BYTES: usize = 128;
+
+/// Which of a session's playlists is requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PlaylistKind {
+    Multivariant,
+    Media,
+}
+
+/// Returns a playlist of the session's interval as it is recorded now.
+pub(super) async fn respond(
+    archive: &Archive,
+    session: PlaylistSession<'_>,
+    config: &RecordConfig,
+    kind: PlaylistKind,
+) -> Result<Response, PlaybackError> {
+    let (slot, format) = (DownloadSlot::take()?, config.options.format);
+    // Taken before the search, so that a slow one does not make a growing file look finished.
+    let past = SystemTime::now() - FINISHED_AFTER - config.options.part_duration;
+    let Gathered { found, missing } = archive.segments(&session.permit.path, session.interval.clone()).await?;
+    let runs = runs(&found, &session.interval, |_, _| true);
+    let first = &runs.first().ok_or_else(|| PlaybackError::not_found(&missing))?.segments[0];
+    let newest_start = found.iter().map(|segment| segment.summary.start_micros).max();
+    let (mut playlist, mut is_growing) = (RecordedPlaylist::new(session.interval.clone()), false);
+    for run in &runs {
+        playlist.begin_run();
+        for segment in run.segments {
+            let file = &segment.summary;
+            if !playlist.needs(file) {
+                continue;
+            }
+            let is_finished = Some(file.start_micros) != newest_start || from_unix_micros(file.end_micros()) < past;
+            let index = scan::chunks(archive, segment, format, session.interval.end, is_finished).await?;
+            playlist.add(file, &index, is_finished);
+            is_growing |= !is_finished;
+            if playlist.chunk_count() * (ENTRY_BYTES + session.query.len()) > PLAYBACK_PLAYLIST_BYTES_MAX {
+                return Err(PlaybackError::PlaylistTooLong);
+            }
+        }
+    }
+    let is_past = session.interval.end != i64::MAX && from_unix_micros(session.interval.end) < past;
+    let text = match kind {
+        PlaylistKind::Media => media(&playlist, &session, format, playlist.is_complete() || (is_past && !is_growing)),
+        PlaylistKind::Multivariant => {
+            let codecs = if format == RecordingFormat::Fmp4 { codecs(archive, first).await } else { None };
+            let codecs = codecs.map(|codecs| format!(",CODECS=\"{codecs}\"")).unwrap_or_default();
+            let (bandwidth, query) = (playlist.peak_bits_per_second().max(1), &session.query);
+            format!("#EXTM3U\n#EXT-X-STREAM-INF:BANDWIDTH={bandwidth}{codecs}\nplaylist.m3u8?{query}\n")
+        }
+    };
+    let headers = [(CONTENT_TYPE, "application/vnd.apple.mpegurl"), (CACHE_CONTROL, "no-store")];
+    let dates = playlist.dates().map(|dates| interval_headers(&dates, playlist.gaps()));
+    let length = [(CONTENT_LENGTH, text.len())];
+    let body = slot.stream(session.permit, stream::iter([Ok(Bytes::from(text))]));
+    Ok(name_missing(&missing, (headers, length, dates, body).into_response()))
+}
+
+fn media(
+    playlist: &RecordedPlaylist,
+    session: &PlaylistSession<'_>,
+    format: RecordingFormat,
+    has_ended: bool,
+) -> String {
+    let is_mp4 = format == RecordingFormat::Fmp4;
+    let uri = |chunk: &Chunk| session.chunk_uri(if is_mp4 { "chunk.mp4" } else { "chunk.ts" }, chunk);
+    playlist.write(has_ended, uri, |chunk| is_mp4.then(|| session.chunk_uri("init.mp4", chunk)))
+}
+
+/// The `CODECS` of an MP4 segment, if all its tracks have a name. Without it, players inspect the media.
+async fn codecs(archive: &Archive, segment: &LocatedSegment) -> Option<String> {
+    let (tracks, mut demuxer) = (read_movie(archive, segment).await.ok()?.tracks, Mp4Demuxer::new());
+    demuxer.push(&mp4::init_of(&tracks, None)).ok()?;
+    let names: Vec<String> = demuxer.tracks().filter_map(|track| mp4::rfc6381(&track?.codec)).collect();
+    (names.len() == tracks.len()).then(|| names.join(","))
+}

@@ -1,0 +1,255 @@
+//! Routes a request, checks its permission, and adds the common response headers.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
+use hyper::body::Incoming;
+use hyper::header::{self, AsHeaderName, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::{Method, Request, StatusCode};
+use tracing::warn;
+use weft_config::Config;
+use weft_config::network::IpRange;
+use weft_config::record::RecordConfig;
+use weft_config::section::Declaration;
+use weft_proto::credentials::ClientCredentials;
+use weft_proto::id::PathName;
+use weft_proto::query::query_value;
+use weft_proto::recording::{GapPolicy, RecordingFormat};
+use weft_serve::auth::{Action, Credentials};
+use weft_serve::http::{self, HttpHandler};
+use weft_serve::io::telemetry::refusals::RefusedClient;
+use weft_serve::io::worker::admission::Admission;
+use weft_serve::server::ThreadedHandler;
+use weft_serve::session::Services;
+use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
+
+use super::chunk::{self, ChunkContent};
+use super::error::PlaybackError;
+use super::playlist::{self, PlaylistKind};
+use super::query::DownloadFormat;
+use super::session::PlaylistSession;
+use super::timeline::{EXPOSED_HEADERS, PathTimeline, interval_headers, name_missing};
+use super::{fragmented, list, plain, query};
+use crate::record::Archive;
+
+/// Answers the requests of all connections.
+#[derive(Clone)]
+pub struct PlaybackHandler {
+    pub(super) services: Arc<Services>,
+    archive: Archive,
+}
+
+/// A request and the configuration at its arrival.
+pub(super) struct PlaybackRequest {
+    pub(super) head: Parts,
+    pub(super) peer: SocketAddr,
+    pub(super) secure: bool,
+    pub(super) config: Arc<Config>,
+    pub(super) trusted_proxies: Vec<IpRange>,
+}
+
+impl ThreadedHandler for PlaybackHandler {
+    const ADDRESS_KEY: &'static str = "playbackAddress";
+
+    fn declaration(config: &Config) -> Declaration {
+        config.playback.declaration()
+    }
+
+    fn admission(&self) -> Arc<Admission> {
+        self.services.admission.clone()
+    }
+}
+
+impl HttpHandler for PlaybackHandler {
+    const NAME: &'static str = "playback";
+
+    type Body = Body;
+
+    async fn answer(self: Rc<Self>, request: Request<Incoming>, peer: SocketAddr, secure: bool) -> Response {
+        if let Some(probe) = http::HealthProbe::at(request.uri().path()) {
+            return self.services.probes.answer(probe).await.map(Body::new);
+        }
+        let (head, config) = (request.into_parts().0, self.services.config.load_full());
+        let trusted_proxies =
+            config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();
+        let request = PlaybackRequest { head, peer, secure, config, trusted_proxies };
+        request.finish(self.route(&request, request.head.uri.path()).await)
+    }
+}
+
+impl PlaybackHandler {
+    /// Creates a handler that serves the recordings in `archive`.
+    pub const fn new(services: Arc<Services>, archive: Archive) -> Self {
+        Self { services, archive }
+    }
+
+    pub(super) async fn route(&self, request: &PlaybackRequest, route: &str) -> Result<Response, PlaybackError> {
+        match (&request.head.method, route) {
+            // A connection may outlive its listener.
+            _ if !request.config.playback.enabled => Err(PlaybackError::Off),
+            (&Method::OPTIONS, _) => {
+                let allowed = [
+                    (header::ACCESS_CONTROL_ALLOW_METHODS, "OPTIONS, GET, HEAD"),
+                    (header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Range, If-Range"),
+                ];
+                Ok((StatusCode::NO_CONTENT, allowed).into_response())
+            }
+            (&Method::GET | &Method::HEAD, route) => match route {
+                "/list" => self.list(request).await,
+                "/get" => self.get(request, self.permit(request).await?).await,
+                "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
+                "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
+                "/chunk.mp4" => self.chunk(request, ChunkContent::Fragments).await,
+                "/chunk.ts" => self.chunk(request, ChunkContent::Packets).await,
+                _ => Err(PlaybackError::NoRoute),
+            },
+            (_, "/list" | "/get") => Err(PlaybackError::WrongMethod),
+            _ => Err(PlaybackError::NoRoute),
+        }
+    }
+
+    async fn list(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+        let Permit { path, .. } = self.permit(request).await?;
+        let (interval, policy) = (query::list_interval(request.query())?, query::gap_policy(request.query())?);
+        let format = request.record_config(&path)?.options.format;
+        let timeline = PathTimeline::load(&self.archive, &path, interval).await?;
+        let spans = timeline.spans(policy);
+        if spans.is_empty() {
+            return Err(PlaybackError::not_found(&timeline.missing));
+        }
+        let more = match format {
+            RecordingFormat::Mpegts => Some(("format", "hls")),
+            RecordingFormat::Fmp4 => (policy == GapPolicy::Skip).then_some(("gaps", "skip")),
+        };
+        let entries = list::entries(&spans, &request.base_url(), &path, more.as_slice());
+        Ok(name_missing(&timeline.missing, Json(entries).into_response()))
+    }
+
+    pub(super) async fn get(&self, request: &PlaybackRequest, permit: Permit) -> Result<Response, PlaybackError> {
+        let (format, policy) = (query::download_format(request.query())?, query::gap_policy(request.query())?);
+        if format == DownloadFormat::Playlist {
+            let interval = query::playlist_interval(request.query())?;
+            let session = PlaylistSession::open(&self.services, permit, interval, request.client().ip()).await;
+            return self.playlist(request, session, PlaylistKind::Multivariant).await;
+        }
+        let interval = query::download_interval(request.query())?;
+        if request.record_config(&permit.path)?.options.format == RecordingFormat::Mpegts {
+            let message = "MPEG-TS recordings are not served as MP4: use `format=hls`, or set `recordFormat: fmp4`";
+            return Err(PlaybackError::BadRequest(message.into()));
+        }
+        let timeline = PathTimeline::load(&self.archive, &permit.path, interval).await?;
+        let spans = timeline.spans(policy);
+        let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
+        let mut response = if format == DownloadFormat::Mp4 {
+            plain::respond(&self.archive, span, request, permit).await?
+        } else {
+            fragmented::respond(&self.archive, span, request, permit).await?
+        };
+        response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
+        Ok(name_missing(&timeline.missing, response))
+    }
+
+    async fn playlist(
+        &self,
+        request: &PlaybackRequest,
+        session: PlaylistSession<'_>,
+        kind: PlaylistKind,
+    ) -> Result<Response, PlaybackError> {
+        let config = request.record_config(&session.permit.path)?;
+        playlist::respond(&self.archive, session, &config, kind).await
+    }
+
+    async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
+        let session = self.session(request).await?;
+        let chunk = session.chunk(request.query())?;
+        chunk::respond(&self.archive, &chunk, content, session.permit).await
+    }
+
+    pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
+        PlaylistSession::resume(&self.services, request.query(), request.client().ip()).await
+    }
+
+    pub(super) async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
+        let (path, peer) = (query_value(request.query(), "path").unwrap_or_default(), request.client());
+        let shown = ClientCredentials::from_header(request.header(header::AUTHORIZATION));
+        let question = PermitRequest {
+            role: Role::Reader,
+            path: &path,
+            query: request.query(),
+            // MediaMTX sends no protocol to the authentication endpoint for playback.
+            protocol: "",
+            peer,
+            credentials: shown.as_ref().map(Credentials::from),
+            id: None,
+            user_agent: request.header(header::USER_AGENT),
+        };
+        self.services.permit_action(Action::Playback, question).await.map_err(|refusal| match refusal {
+            Refusal::Auth(error) => {
+                RefusedClient { who: "playback client", protocol: "HTTP", path: &path, peer }.log(error);
+                PlaybackError::Auth(error)
+            }
+            other => PlaybackError::BadRequest(format!("invalid path name: {other}")),
+        })
+    }
+}
+
+impl PlaybackRequest {
+    /// Turns the outcome of this request into a response with the common headers.
+    pub(super) fn finish(&self, outcome: Result<Response, PlaybackError>) -> Response {
+        let mut response = outcome.unwrap_or_else(|error| {
+            if let PlaybackError::Archive(cause) = &error {
+                warn!(peer = %self.peer, "playback failed: {cause}");
+            }
+            error.into_response()
+        });
+        let origin = self.head.headers.get(header::ORIGIN);
+        if http::finish(response.headers_mut(), &self.config.playback.allow_origins, origin) {
+            response
+                .headers_mut()
+                .insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
+        }
+        response
+    }
+
+    pub(super) fn is_head(&self) -> bool {
+        self.head.method == Method::HEAD
+    }
+
+    pub(super) fn query(&self) -> &str {
+        self.head.uri.query().unwrap_or_default()
+    }
+
+    pub(super) fn header(&self, name: impl AsHeaderName) -> &str {
+        self.head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+    }
+
+    fn record_config(&self, path: &PathName) -> Result<Arc<RecordConfig>, PlaybackError> {
+        let config = self.config.path(path).map(|(_, config)| config.record.clone());
+        config.ok_or_else(|| PlaybackError::BadRequest(format!("path '{path}' is not configured")))
+    }
+
+    pub(super) fn client(&self) -> SocketAddr {
+        let trust =
+            http::ProxyTrust { proxies: &self.trusted_proxies, header: self.config.client_address_header.as_ref() };
+        trust.client(self.peer, self.head.version, &self.head.headers)
+    }
+
+    /// This server as the client reaches it, without a slash at the end.
+    fn base_url(&self) -> String {
+        let is_proxied = self.trusted_proxies.iter().any(|range| range.contains(self.peer.ip()));
+        let scheme = match self.header("x-forwarded-proto") {
+            scheme @ ("http" | "https") if is_proxied => scheme,
+            _ if self.secure => "https",
+            _ => "http",
+        };
+        // HTTP/2 has the host in the target, HTTP/1 in a field.
+        let host = self.head.uri.authority().map_or_else(|| self.header(header::HOST), Authority::as_str);
+        format!("{scheme}://{host}{}", http::prefix(&self.head.headers))
+    }
+}

@@ -1,0 +1,105 @@
+//! Finds the chunks of recorded files, and remembers them so that reloading a playlist reads only what is new.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tracing::warn;
+use weft_proto::mp4::Movie;
+use weft_proto::recording::{ChunkIndex, RecordingFormat};
+use weft_proto::ts::PesStart;
+use weft_proto::wire::recording::StoredFragment;
+
+use super::timeline::read_movie;
+use crate::limits::PLAYBACK_SCANS_BYTES_MAX;
+use crate::record::{Archive, ArchiveError, LocatedSegment};
+
+/// A file's name, start and tracks.
+type ScanKey = (String, i64, u32);
+
+#[derive(Clone, Default)]
+struct Scan {
+    index: Arc<ChunkIndex>,
+    /// The duration that the file had when it was finished and scanned to its end.
+    final_micros: Option<i64>,
+}
+
+/// Two generations of scans. When `recent` has half of the limit, it replaces `older`.
+struct ScanCache {
+    recent: BTreeMap<ScanKey, Scan>,
+    recent_bytes: usize,
+    older: BTreeMap<ScanKey, Scan>,
+}
+
+static SCANS: Mutex<ScanCache> =
+    Mutex::new(ScanCache { recent: BTreeMap::new(), recent_bytes: 0, older: BTreeMap::new() });
+
+/// Returns the chunks of a file up to a date at least, or else up to its end.
+pub(super) async fn chunks(
+    archive: &Archive,
+    segment: &LocatedSegment,
+    format: RecordingFormat,
+    until_micros: i64,
+    is_finished: bool,
+) -> Result<Arc<ChunkIndex>, ArchiveError> {
+    let summary = &segment.summary;
+    let key = (summary.file.clone(), summary.start_micros, summary.tracks_checksum);
+    let mut scan = SCANS
+        .lock()
+        .get(&key)
+        .filter(|scan| scan.index.complete_micros() <= summary.duration_micros)
+        .unwrap_or_default();
+    let mut movie = None;
+    while scan.final_micros != Some(summary.duration_micros)
+        && scan.index.complete_micros() < until_micros.saturating_sub(summary.start_micros)
+    {
+        let fragments = archive.fragments(segment, scan.index.end_offset).await?;
+        if format == RecordingFormat::Fmp4 && movie.is_none() && !fragments.is_empty() {
+            movie = Some(read_movie(archive, segment).await?);
+        }
+        if fragments.is_empty() || !add(Arc::make_mut(&mut scan.index), movie.as_mut(), &fragments, &summary.file) {
+            scan.final_micros = is_finished.then_some(summary.duration_micros);
+            break;
+        }
+    }
+    SCANS.lock().insert(key, scan.clone());
+    Ok(scan.index)
+}
+
+/// Returns whether all fragments are intact. Without `movie`, they are the seek points of a transport stream.
+fn add(index: &mut ChunkIndex, mut movie: Option<&mut Movie>, fragments: &[StoredFragment], file: &str) -> bool {
+    for StoredFragment { offset, moof, data } in fragments {
+        let Some(movie) = &mut movie else {
+            if let Some(start) = moof.first_chunk().and_then(PesStart::parse) {
+                index.add_seek_point(*offset, start);
+            }
+            index.end_offset = data.end;
+            continue;
+        };
+        match movie.samples(moof, *offset, data) {
+            Ok(samples) => index.add_fragment(*offset..data.end, &samples, &movie.tracks),
+            Err(error) => {
+                warn!(file, offset, "a recording is damaged, and its rest is left out: {error}");
+                return false;
+            }
+        }
+    }
+    true
+}
+
+impl ScanCache {
+    fn get(&self, key: &ScanKey) -> Option<Scan> {
+        self.recent.get(key).or_else(|| self.older.get(key)).cloned()
+    }
+
+    fn insert(&mut self, key: ScanKey, scan: Scan) {
+        let key_bytes = size_of::<(ScanKey, Scan)>() + key.0.len();
+        let bytes = |scan: &Scan| key_bytes + scan.index.memory_bytes();
+        self.older.remove(&key);
+        self.recent_bytes += bytes(&scan);
+        self.recent_bytes -= self.recent.insert(key, scan).map_or(0, |replaced| bytes(&replaced));
+        if self.recent_bytes > PLAYBACK_SCANS_BYTES_MAX / 2 {
+            (self.older, self.recent_bytes) = (std::mem::take(&mut self.recent), 0);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! RTMP and RTMPS sources: streams that this node pulls from another server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::{info, warn};
+use url::Url;
+use weft_cluster::path::PublisherEvent;
+use weft_proto::rtmp::ClientEvent;
+use weft_proto::time::Now;
+use weft_serve::pull::{PullContext, SourceEnd, labels};
+
+use super::client::{Client, StreamRequest};
+use super::colors::ColorRegistry;
+use super::publish::{PublishFailure, Publisher};
+use super::url_parts::UrlParts;
+
+/// How often the read timeout is checked.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Pulls the stream until it ends, and returns the reason.
+pub(super) async fn pull(pull: &PullContext, colors: &Arc<ColorRegistry>) -> SourceEnd {
+    let url = Url::parse(&pull.url).ok();
+    let Some((url, parts)) = url.as_ref().and_then(|url| Some((url, UrlParts::of(url)?))) else {
+        return SourceEnd::Server("invalid URL".into());
+    };
+    let request = StreamRequest { dialer: pull.dialer(), url, publishes: false, is_enhanced: true };
+    match pull.step("no answer to play", Client::begin(request, &parts)).await {
+        Ok(mut client) => client.receive(pull, colors).await,
+        Err(end) => end,
+    }
+}
+
+impl Client {
+    async fn receive(&mut self, pull: &PullContext, colors: &Arc<ColorRegistry>) -> SourceEnd {
+        let clock = pull.fabric.clock();
+        let mut publishing = Publisher::pulled(pull.path.clone(), pull.info(), colors, clock.now());
+        let mut heard_at = clock.now();
+        loop {
+            if let Err(end) = self.feed(pull, &mut publishing, clock.now()).await {
+                return end;
+            }
+            let tick = clock.now().after(TICK);
+            let due = publishing.next_timeout().map_or(tick, |due| due.min(tick));
+            let due = tokio::time::Instant::now() + due.since(clock.now());
+            let event = async {
+                match publishing.publication() {
+                    Some(publication) => publication.event().await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = pull.stop.cancelled() => return SourceEnd::Stopped,
+                event = event => {
+                    if let PublisherEvent::Ended(reason) = event {
+                        return SourceEnd::Fabric(reason);
+                    }
+                }
+                exchanged = self.exchange() => {
+                    if let Err(end) = exchanged {
+                        return end;
+                    }
+                    heard_at = clock.now();
+                }
+                () = tokio::time::sleep_until(due) => {
+                    if clock.now().since(heard_at) > pull.read_timeout {
+                        return SourceEnd::TimedOut("no media");
+                    }
+                }
+            }
+        }
+    }
+
+    /// Publishes the media received so far, even if the end of the stream or an error follows it.
+    async fn feed(&mut self, pull: &PullContext, publishing: &mut Publisher, now: Now) -> Result<(), SourceEnd> {
+        let taken = self.take();
+        let handled = std::mem::take(&mut self.events).into_iter().try_for_each(|event| {
+            let ClientEvent::Media(media) = event else { return self.act(event) };
+            publishing.media(media, now);
+            Ok(())
+        });
+        while let Some(codec) = publishing.take_foreign() {
+            warn!(path = %pull.path, source = "rtmpSource", codec, "skipping a track: its codec is not supported");
+        }
+        if let Some(parse_errors) = publishing.take_parse_errors(now) {
+            warn!(path = %pull.path, source = "rtmpSource", "{parse_errors}");
+        }
+        while let Some(tracks) = publishing.advance(now).map_err(ended)? {
+            let claimed = publishing.claim(pull.fabric.clone(), tracks.clone()).await;
+            publishing.begin(claimed.map_err(SourceEnd::Refused)?);
+            info!(path = %pull.path, source = "rtmpSource", tracks = labels(&tracks), "source ready");
+        }
+        handled.and(taken)
+    }
+}
+
+fn ended(failure: PublishFailure) -> SourceEnd {
+    match failure {
+        PublishFailure::Replaced => SourceEnd::Fabric(weft_cluster::path::EndReason::Replaced),
+        PublishFailure::TooManyTrackChanges => SourceEnd::Server("the server's tracks change too often".into()),
+    }
+}

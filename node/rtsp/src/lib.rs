@@ -1,0 +1,30 @@
+//! RTSP and RTSPS: publish and read, over TCP, UDP and multicast.
+//!
+//! Start with `server`, the state shared by all sessions. `session` runs one connection, and `request` handles its
+//! requests. `publish` receives media and `play` sends it. `api` lists sessions. `source` is the client that pulls
+//! cameras. `forward` publishes to other servers with the same client. `tunnel` carries a session over HTTP or
+//! WebSocket, `keying` exchanges its SRTP keys, and `srtp` holds them.
+
+mod api;
+mod auth;
+mod config;
+mod forward;
+mod keying;
+mod limits;
+mod multicast;
+mod play;
+mod publish;
+mod redirect;
+mod request;
+mod server;
+mod session;
+mod source;
+mod srtp;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod transport_tests;
+mod tunnel;
+mod udp;
+
+pub use server::RtspServer;

@@ -1,0 +1,428 @@
+//! Handles the requests that the state machine passes to the session.
+//!
+//! Most take two steps: wait for the authenticator or the fabric, then update the session and reply.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use tracing::info;
+use weft_cluster::stream::Stream;
+use weft_cluster::{Publication, ReaderHandle, Subscription};
+use weft_media::egress::reader_start::ClientLibrary;
+use weft_media::egress::rtp::{RtpEgress, RtpStream};
+use weft_media::egress::rtp_reader::{ReaderTrack, RtpReader};
+use weft_proto::id::PathName;
+use weft_proto::media::Tracks;
+use weft_proto::rtp::mikey::TAG_BYTES;
+use weft_proto::rtsp::machine::{Action, Outcome, PendingRequest, State};
+use weft_proto::rtsp::{Delivery, Ports, Request, StatusCode, Transport};
+use weft_proto::sdp::{self, WriteDelivery, WriteParams, payload_type};
+use weft_serve::io::worker::bind::MULTICAST_TTL;
+use weft_serve::pull::labels;
+use weft_serve::session::SessionEnd;
+use weft_serve::session::attending::Attending;
+use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
+use weft_serve::session::reading::Reading;
+
+use super::auth::AccessRequest;
+use super::multicast::MulticastGroup;
+use super::play::{MediaTransport, Player, UdpTarget};
+use super::publish::{Publisher, announced};
+use super::redirect::is_missing_stream;
+use super::session::{Activity, Session};
+use super::udp::PortKind;
+
+/// The pacing rate of the join burst over UDP. A default socket buffer holds about 90 packets. At 8 MB/s, 24 packets
+/// arrive every 4 ms, which any player can keep up with, and a 2 MB GOP takes 250 ms.
+const UDP_BURST_BYTES_PER_SECOND: u32 = 8 << 20;
+
+impl Session {
+    /// Handles one request: replies, or defers the reply.
+    pub(super) fn on_request(&mut self, request: Request) -> Result<(), SessionEnd> {
+        if let Some(agent) = request.headers.get("User-Agent") {
+            self.record.set_user_agent(agent);
+        }
+        self.offered_key = request.headers.get("KeyMgmt").map(str::to_owned);
+        let (action, method) = (self.machine.request(&request), request.method);
+        match action {
+            Action::Respond(response) => {
+                if !response.status.is_success() {
+                    let why = format_args!("{} failed with {}", method.name(), response.status);
+                    self.record.log_refusal("client", &self.record.status().path, why);
+                }
+                self.send(&response);
+            }
+            Action::Teardown(response) => {
+                self.send(&response);
+                return Err(SessionEnd::Teardown);
+            }
+            Action::Describe { pending, path, query, authorization } => {
+                self.describe(pending, &request.uri, AccessRequest { method, path, query, authorization });
+            }
+            Action::Announce { pending, path, query, authorization, sdp } => {
+                self.announce(pending, AccessRequest { method, path, query, authorization }, sdp);
+            }
+            Action::Setup { pending, track, transport, record: true, .. } => {
+                let outcome = match track_index(track, self.media.len()) {
+                    Ok(section) => self.set_up(section, transport, true),
+                    Err(_) => Outcome::refused(StatusCode::AGGREGATE_NOT_ALLOWED),
+                };
+                self.reply(pending, outcome);
+            }
+            Action::Setup { pending, path, query, authorization, track, transport, .. } => {
+                self.set_up_reader(pending, AccessRequest { method, path, query, authorization }, track, transport);
+            }
+            Action::Play { pending, already_playing: true, .. } => {
+                self.reply(pending, Outcome::Playing { rtp_info: Vec::new(), range: None });
+            }
+            Action::Play { pending, .. } => match (self.reader_slot.clone(), self.group.clone()) {
+                (Some(reader_slot), Some(group)) => self.play_multicast(pending, reader_slot, &group),
+                (Some(reader_slot), None) => self.play(pending, reader_slot),
+                (None, _) => self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST)),
+            },
+            Action::Record { pending, .. } if matches!(self.activity, Activity::Recording(_)) => {
+                self.reply(pending, Outcome::Accepted);
+            }
+            Action::Record { pending, .. } => self.start_recording(pending),
+            Action::Pause { pending } => {
+                if let Activity::Recording(recording) = &mut self.activity {
+                    recording.flush(self.connection.now())?;
+                }
+                self.activity = Activity::Idle;
+                self.reply(pending, Outcome::Accepted);
+            }
+        }
+        Ok(())
+    }
+
+    fn reply(&mut self, pending: PendingRequest, outcome: Outcome) {
+        if !matches!(outcome, Outcome::Refused { .. }) {
+            self.connection.establish();
+        }
+        let is_set_up = matches!(outcome, Outcome::SetUp { .. });
+        let mut response = self.machine.answer(pending, outcome);
+        if let Some(header) = is_set_up.then(|| self.own_key_header()).flatten() {
+            response.headers.push("KeyMgmt", header);
+        }
+        self.send(&response);
+        let state = self.machine.state();
+        self.record.details.has_session.store(state != State::Init, Ordering::Relaxed);
+        self.record.set_role(match state {
+            State::Playing => Some(Role::Reader),
+            State::Recording => Some(Role::Publisher),
+            State::Init | State::ReadyToPlay | State::ReadyToRecord => None,
+        });
+    }
+
+    /// Awaits `work`, then replies with the outcome of `finish` or with the refusal. `role` and `path` are for logging.
+    fn reply_later<T: 'static>(
+        &mut self,
+        pending: PendingRequest,
+        role: Role,
+        path: String,
+        work: impl Future<Output = Result<T, Refusal>> + 'static,
+        finish: impl FnOnce(&mut Self, T) -> Outcome + 'static,
+    ) {
+        self.connection.defer(work, move |session, result| {
+            let outcome = match result {
+                Ok(value) => finish(session, value),
+                Err(refusal) => session.refuse(role, &path, &refusal),
+            };
+            session.alive_at = session.connection.now();
+            session.reply(pending, outcome);
+            Ok(())
+        });
+    }
+
+    /// Gets a permit to read a path, and the path's tracks.
+    fn readable_tracks(
+        &self,
+        request: AccessRequest,
+    ) -> impl Future<Output = Result<(Permit, Tracks), Refusal>> + use<> {
+        let (permit, info) = (self.reader_permit(request), self.record.info());
+        let services = self.connection.services.clone();
+        async move {
+            let permit = permit.await?;
+            let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
+            let tracks = services.fabric.tracks(&permit.path, info).await?;
+            Ok((permit, tracks))
+        }
+    }
+
+    /// Does not change the session's own permit, because a client may describe one path while playing another.
+    fn describe(&mut self, pending: PendingRequest, uri: &str, request: AccessRequest) {
+        if let Some(outcome) = self.turn_away(&request) {
+            return self.reply(pending, outcome);
+        }
+        let fallback = self.fallback(uri, &request);
+        let (path, readable) = (request.path.clone(), self.readable_tracks(request));
+        let conversions = self.connection.services.conversions.clone();
+        let delivery = WriteDelivery::Unicast(unspecified(self.record.peer.ip()));
+        let (srtp, clock) = (self.offers_srtp().then(|| self.srtp.clone()), self.connection.services.fabric.clock());
+        let work = async move {
+            let (permit, tracks) = match readable.await {
+                Err(refusal) if is_missing_stream(&refusal) => return fallback.ok_or(refusal),
+                readable => readable?,
+            };
+            let tracks = conversions.tracks(&permit.path, &permit.query, &tracks);
+            if !tracks.iter().any(|(_, track)| sdp::is_described(&track.codec)) {
+                return Err(Refusal::Unsupported(format!("RTSP supports none of the tracks ({})", labels(&tracks))));
+            }
+            let sdp =
+                sdp::write_secure(&WriteParams { title: permit.path.as_str(), tracks: &tracks, delivery }, |track| {
+                    srtp.as_ref()?.borrow_mut().offer(track.0.into(), clock.wall()).ok()
+                });
+            Ok(Outcome::Described { sdp })
+        };
+        self.reply_later(pending, Role::Reader, path, work, |_, outcome| outcome);
+    }
+
+    fn announce(&mut self, pending: PendingRequest, request: AccessRequest, body: Bytes) {
+        let (path, permit) = (request.path.clone(), self.permit(Role::Publisher, request));
+        let work = async move {
+            let permit = permit.await?;
+            let description = sdp::parse(&body).map_err(|error| Refusal::Malformed(format!("ANNOUNCE: {error}")))?;
+            Ok((permit, description.media))
+        };
+        self.reply_later(pending, Role::Publisher, path, work, |session, (permit, media)| {
+            session.record.grant(&permit);
+            session.media = media;
+            let controls = session.media.iter().map(|media| media.control.clone().unwrap_or_default());
+            Outcome::Announced { controls: controls.collect() }
+        });
+    }
+
+    fn set_up_reader(
+        &mut self,
+        pending: PendingRequest,
+        request: AccessRequest,
+        track: Option<usize>,
+        mut transport: Transport,
+    ) {
+        let (path, readable) = (request.path.clone(), self.readable_tracks(request));
+        let (local, is_multicast) = (self.local.clone(), transport.delivery == Delivery::Multicast);
+        let (reader_slot, info) = (self.reader_slot.clone(), self.record.info());
+        let work = async move {
+            let (permit, tracks) = readable.await?;
+            let index = track_index(track, tracks.len());
+            let reader_slot = match reader_slot {
+                Some(reader_slot) => reader_slot,
+                None => {
+                    local.server.services.check_capacity()?;
+                    Arc::new(local.server.services.fabric.attend(permit.path.clone(), info).await?)
+                }
+            };
+            let audio_for = |query| local.server.services.conversions.tracks(&permit.path, query, &tracks);
+            if is_multicast && audio_for(&permit.query) != audio_for("") {
+                return Err(Refusal::Unsupported(
+                    "multicast is shared, so use `readerAudio` instead of `?audio=`".into(),
+                ));
+            }
+            let joins = is_multicast && index.is_ok();
+            let group = if joins { Some(local.server.groups.join(&local, &permit.path).await?) } else { None };
+            Ok((permit, index, group, reader_slot))
+        };
+        self.reply_later(pending, Role::Reader, path, work, |session, (permit, index, group, reader_slot)| {
+            let index = match index {
+                Ok(index) => index,
+                Err(status) => return Outcome::refused(status),
+            };
+            session.record.grant(&permit);
+            if let Some(group) = &group {
+                let target = group.target(index);
+                transport.destination = Some(group.address.to_string());
+                transport.port = Some(Ports { rtp: target.rtp.port(), rtcp: target.rtcp.port() });
+                transport.ttl = Some(MULTICAST_TTL as u8);
+            }
+            session.group = group;
+            let outcome = session.set_up(index, transport, false);
+            if matches!(outcome, Outcome::SetUp { .. }) {
+                session.reader_slot = Some(reader_slot);
+            }
+            outcome
+        });
+    }
+
+    fn set_up(&mut self, track: usize, transport: Transport, record: bool) -> Outcome {
+        let peer_key = match self.peer_key(track, &transport, record) {
+            Ok(key) => key,
+            Err(why) => {
+                self.record.log_refusal("client", &self.record.status().path, format_args!("SETUP failed: {why}"));
+                return Outcome::refused(StatusCode::BAD_REQUEST);
+            }
+        };
+        if let Err(refused) = self
+            .open_routes(track, &transport, record)
+            .and_then(|()| self.apply_profile(track, &transport, peer_key.as_ref()))
+        {
+            return refused;
+        }
+        *self.record.details.transport.lock() = Some(match (transport.interleaved, transport.delivery) {
+            (Some(_), _) => "TCP",
+            (None, Delivery::Multicast) => "UDP-multicast",
+            (None, Delivery::Unicast) => "UDP",
+        });
+        Outcome::SetUp { transport }
+    }
+
+    /// Registers the client's UDP ports. Media is only ever sent to the connection's peer address.
+    fn open_routes(&mut self, track: usize, transport: &Transport, record: bool) -> Result<(), Outcome> {
+        let Some(ports) = transport.client_port.filter(|_| transport.delivery == Delivery::Unicast) else {
+            return Ok(());
+        };
+        let mut wanted = vec![(PortKind::Rtcp, SocketAddr::new(self.record.peer.ip(), ports.rtcp))];
+        if record {
+            wanted.push((PortKind::Rtp, SocketAddr::new(self.record.peer.ip(), ports.rtp)));
+        }
+        for (port, address) in wanted {
+            if !self.local.server.routers.of(port).try_insert(address, &self.inbox, (track, port)) {
+                return Err(Outcome::refused(StatusCode::BAD_REQUEST));
+            }
+            self.routes.push((port, address));
+        }
+        Ok(())
+    }
+
+    fn start_recording(&mut self, pending: PendingRequest) {
+        let mut sections: Vec<usize> = self.machine.tracks().iter().map(|track| track.track).collect();
+        sections.sort_unstable();
+        let (Some(tracks), Ok(path)) = (announced(&self.media, &sections), PathName::new(&self.record.status().path))
+        else {
+            return self.reply(pending, Outcome::refused(StatusCode::BAD_REQUEST));
+        };
+        let (counters, ordered, now) = (self.record.counters.clone(), !self.uses_udp(), self.connection.now());
+        let config = self.connection.services.config.load();
+        let keys = config.path(&path).map(|(_, settings)| &settings.protocol_keys);
+        if let Some(recording) =
+            keys.and_then(|keys| Publisher::demuxing(&path, keys, (&self.media, &sections), ordered, counters, now))
+        {
+            self.activity = Activity::Recording(Box::new(recording));
+            return self.reply(pending, Outcome::Accepted);
+        }
+        let (fabric, info) = (self.connection.services.fabric.clone(), self.record.info());
+        let (name, codecs, standby) = (path.to_string(), labels(&tracks), standby_rank(&self.record.status().query));
+        let work = async move { Ok(fabric.publish_as(path, info, tracks, standby?).await?) };
+        self.reply_later(pending, Role::Publisher, name, work, move |session, publication| {
+            session.log_publisher(&publication, &codecs);
+            let (counters, now) = (session.record.counters.clone(), session.connection.now());
+            let recording = Publisher::new(publication, &session.media, &sections, ordered, counters, now);
+            session.activity = Activity::Recording(Box::new(recording));
+            Outcome::Accepted
+        });
+    }
+
+    pub(super) fn log_publisher(&self, publication: &Publication, codecs: &str) {
+        let (path, peer, protocol) = (publication.path(), self.record.peer, self.record.kind.protocol);
+        let who = if publication.is_active() { "publisher" } else { "standby" };
+        info!(%path, session = %self.record.id, %peer, protocol, tracks = %codecs, transport = self.transport(), "{who} joined");
+    }
+
+    fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
+        let (status, pace) = (self.record.status(), self.uses_udp().then_some(UDP_BURST_BYTES_PER_SECOND));
+        let join = ClientLibrary::from_user_agent(&status.user_agent).join(&status.query, pace);
+        let local = self.local.clone();
+        let work = async move {
+            let services = &local.server.services;
+            let subscription = services.fabric.subscribe_at(reader_slot, join, local.worker.gate())?;
+            Ok(services.conversions.adapt(subscription, &status.query, |_| true).await)
+        };
+        self.reply_later(pending, Role::Reader, status.path, work, Self::start_playing);
+    }
+
+    fn start_playing(&mut self, subscription: Subscription) -> Outcome {
+        let (server, tracks) = (&self.local.server, subscription.tracks().clone());
+        let Some(media_transport) = self.media_transport(tracks.len(), self.uses_udp()) else {
+            return Outcome::refused(StatusCode::UNSUPPORTED_TRANSPORT);
+        };
+        let is_secure = self.record.details.is_secure.load(Ordering::Relaxed);
+        let (egresses, tag_bytes) =
+            if is_secure { (&server.secure_egresses, TAG_BYTES) } else { (&server.egresses, 0) };
+        let egress = egresses.of(subscription.stream(), &tracks, server.settings.load().packet_bytes_max - tag_bytes);
+        let reader_tracks = self.reader_tracks(&tracks, &egress);
+        let reader = RtpReader::new(egress, tracks, reader_tracks, subscription.stream().born_wall());
+        let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
+        let path_micros = self.path_micros(subscription.stream());
+        let mut player =
+            Player::new(Reading::new(subscription, &self.local.worker), reader, media_transport, self.srtp.clone());
+        let rtp_info = player.begin(path_micros);
+        self.activity = Activity::Playing(Box::new(player));
+        self.report_soon();
+        let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
+        info!(%path, session = %self.record.id, %peer, protocol, transport = self.transport(), "reader joined");
+        Outcome::Playing { rtp_info, range: None }
+    }
+
+    /// Starts playback as a member of a multicast group, whose sender is already running.
+    fn play_multicast(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>, group: &MulticastGroup) {
+        let rtp_info = group.rtp_info(self.path_micros(reader_slot.stream()));
+        self.activity = Activity::Attending(Attending::at(reader_slot, self.record.clone()));
+        group.schedule_reports();
+        let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
+        info!(%path, session = %self.record.id, %peer, protocol, group = %group.address, transport = self.transport(), "reader joined");
+        self.reply(pending, Outcome::Playing { rtp_info, range: None });
+    }
+
+    /// Returns the current path time of a stream.
+    fn path_micros(&self, stream: &Stream) -> i64 {
+        i64::try_from(stream.age(self.connection.now()).as_micros()).unwrap_or(0)
+    }
+
+    fn reader_tracks(&self, tracks: &Tracks, egress: &Arc<RtpEgress>) -> Vec<Option<ReaderTrack>> {
+        let rtp_streams = egress.rtp_streams_of(tracks);
+        tracks
+            .iter()
+            .zip(rtp_streams)
+            .map(|((id, track), rtp_stream)| {
+                let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == usize::from(id.0))?;
+                Some(ReaderTrack {
+                    channel: set_up.transport.interleaved.map_or(0, |channels| channels.rtp),
+                    payload_type: payload_type(id, track),
+                    rate: track.clock_rate,
+                    rtp_stream: rtp_stream.unwrap_or(RtpStream { ssrc: 0, payload_type: 0, offset: 0 }),
+                    next_sequence: None,
+                    packets: 0,
+                    octets: 0,
+                })
+            })
+            .collect()
+    }
+
+    fn media_transport(&self, tracks: usize, udp: bool) -> Option<MediaTransport> {
+        if !udp {
+            return Some(MediaTransport::Interleaved);
+        }
+        let target = |track: usize| {
+            let set_up = self.machine.tracks().iter().find(|set_up| set_up.track == track)?;
+            let ports = set_up.transport.client_port?;
+            let at = |port| SocketAddr::new(self.record.peer.ip(), port);
+            Some(UdpTarget { rtp: at(ports.rtp), rtcp: at(ports.rtcp) })
+        };
+        let sockets = self.local.sockets(self.connection.accepted.is_encrypted)?.clone();
+        Some(MediaTransport::Udp { sockets, targets: (0..tracks).map(target).collect(), pending: Default::default() })
+    }
+
+    fn uses_udp(&self) -> bool {
+        self.machine.tracks().iter().any(|track| track.transport.interleaved.is_none())
+    }
+
+    fn transport(&self) -> &'static str {
+        self.record.details.transport.lock().unwrap_or("none")
+    }
+}
+
+/// Resolves the track of a SETUP among `count` tracks. The index may be omitted if there is only one.
+const fn track_index(track: Option<usize>, count: usize) -> Result<usize, StatusCode> {
+    match track {
+        Some(index) if index < count => Ok(index),
+        Some(_) => Err(StatusCode::NOT_FOUND),
+        None if count == 1 => Ok(0),
+        None => Err(StatusCode::AGGREGATE_NOT_ALLOWED),
+    }
+}
+
+/// Returns the unspecified address of the client's address family, for use in SDP.
+fn unspecified(peer: IpAddr) -> IpAddr {
+    if peer.to_canonical().is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() }
+}

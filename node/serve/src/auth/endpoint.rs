@@ -1,0 +1,191 @@
+//! `authMethod: http`: an external endpoint decides. Its responses are cached only if that is configured.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use uuid::Uuid;
+use weft_config::auth::{EndpointConfig, StoredSecret};
+use weft_proto::id::PathName;
+
+use super::client::AuthServerClient;
+use super::{Action, AuthError, AuthRequest, Credentials, RecentMap};
+use crate::io::worker::admission::Admission;
+use crate::limits::AUTH_RECHECKS_MAX;
+
+/// The body of the POST, as MediaMTX sends it.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointRequest {
+    ip: IpAddr,
+    user: String,
+    password: String,
+    token: String,
+    action: String,
+    path: String,
+    protocol: String,
+    id: Option<Uuid>,
+    query: String,
+    user_agent: String,
+}
+
+/// The path and user that the endpoint returns for an accepted publisher, with `authHTTPStreamKeys`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct StreamKeyOwner {
+    pub(super) path: Option<PathName>,
+    pub(super) user: Option<Arc<str>>,
+}
+
+/// The endpoint's decision on one request.
+#[derive(Clone, Debug, PartialEq)]
+enum Verdict {
+    Allow(StreamKeyOwner),
+    Deny,
+    /// The status reports a server problem, not a decision about the client.
+    ServerError,
+}
+
+/// The endpoint of one configuration.
+pub(super) struct AuthEndpoint {
+    pub(super) recheck_interval: Option<Duration>,
+    client: AuthServerClient,
+    cache_duration: Duration,
+    has_stream_keys: bool,
+    /// Separate from `denied`, so that unauthenticated clients cannot evict these entries.
+    allowed: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
+    denied: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
+    rechecks: Semaphore,
+}
+
+impl EndpointRequest {
+    pub(super) fn new(request: &AuthRequest<'_>) -> Self {
+        let (user, password) = match request.credentials {
+            Some(Credentials::Password { user, password }) => (user, password),
+            _ => ("", ""),
+        };
+        Self {
+            ip: request.peer.ip().to_canonical(),
+            user: user.to_owned(),
+            password: password.to_owned(),
+            token: request.token().unwrap_or_default(),
+            action: request.action.as_str().to_owned(),
+            path: request.path.map(ToString::to_string).unwrap_or_default(),
+            protocol: request.protocol.to_ascii_lowercase(),
+            id: request.id,
+            query: request.query.to_owned(),
+            user_agent: request.user_agent.to_owned(),
+        }
+    }
+
+    pub(super) const fn has_credentials(&self) -> bool {
+        !self.user.is_empty() || !self.token.is_empty()
+    }
+
+    /// Sessions that differ only in their id share a cache entry. Requests without an id, such as page loads, have a
+    /// separate entry, so the endpoint still sees the first session's id.
+    fn cache_key(&self) -> [u8; 32] {
+        StoredSecret::sha256(&Self { id: self.id.map(|_| Uuid::nil()), ..self.clone() }.to_json())
+    }
+
+    fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("a struct of strings serializes")
+    }
+}
+
+impl AuthEndpoint {
+    pub(super) fn new(config: &EndpointConfig) -> Self {
+        Self {
+            recheck_interval: config.recheck_interval,
+            client: AuthServerClient::new(&config.server),
+            cache_duration: config.cache_duration,
+            has_stream_keys: config.has_stream_keys,
+            allowed: Mutex::default(),
+            denied: Mutex::default(),
+            rechecks: Semaphore::new(AUTH_RECHECKS_MAX),
+        }
+    }
+
+    /// Authenticates a new client; `None` means refused.
+    pub(super) async fn admit(
+        &self,
+        request: &EndpointRequest,
+        admission: &Arc<Admission>,
+    ) -> Result<Option<StreamKeyOwner>, AuthError> {
+        let verdict = match self.cached(request) {
+            Some(verdict) => verdict,
+            None => {
+                let _waiting = admission.wait(request.ip).ok_or(AuthError::Busy)?;
+                self.post(request).await?
+            }
+        };
+        match verdict {
+            Verdict::Allow(owner) => Ok(Some(owner)),
+            Verdict::Deny => Ok(None),
+            // Simple endpoints crash on an empty user, and clients send credentials only after a refusal.
+            Verdict::ServerError if !request.has_credentials() && !self.is_stream_key(request) => Ok(None),
+            Verdict::ServerError => Err(AuthError::Unavailable),
+        }
+    }
+
+    /// Whether the endpoint now refuses a session that it accepted earlier. Errors and timeouts revoke nothing.
+    pub(super) async fn revokes(&self, request: &EndpointRequest) -> bool {
+        let _slot = self.rechecks.acquire().await;
+        self.post(request).await == Ok(Verdict::Deny)
+    }
+
+    /// Whether the request's path is a secret.
+    pub(super) fn is_stream_key(&self, request: &EndpointRequest) -> bool {
+        self.has_stream_keys && request.action == Action::Publish.as_str()
+    }
+
+    fn cached(&self, request: &EndpointRequest) -> Option<Verdict> {
+        let key = (!self.cache_duration.is_zero()).then(|| request.cache_key())?;
+        let (at, verdict) = [&self.allowed, &self.denied].iter().find_map(|cache| cache.lock().get(&key).cloned())?;
+        (at.elapsed() < self.cache_duration).then_some(verdict)
+    }
+
+    async fn post(&self, request: &EndpointRequest) -> Result<Verdict, AuthError> {
+        let response = self.client.send(Method::POST, request.to_json().into()).await?;
+        let (status, is_stream_key) = (response.status(), self.is_stream_key(request));
+        if status.is_server_error() || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) {
+            self.client.failed(format_args!("status {status}"));
+            return Ok(Verdict::ServerError);
+        }
+        let path = (!is_stream_key).then_some(&request.path);
+        tracing::debug!(%status, action = request.action, path, "the authentication server answered");
+        let verdict = match (status.is_success(), is_stream_key) {
+            (false, _) => Verdict::Deny,
+            (true, false) => Verdict::Allow(StreamKeyOwner::default()),
+            (true, true) => {
+                Verdict::Allow(StreamKeyOwner::parse(response.body()).ok_or_else(|| self.client.failed(NO_PATH))?)
+            }
+        };
+        if !self.cache_duration.is_zero() {
+            let (key, caches) = (request.cache_key(), (&self.allowed, &self.denied));
+            let (current, outdated) = if status.is_success() { caches } else { (caches.1, caches.0) };
+            outdated.lock().remove(&key);
+            current.lock().insert(key, (Instant::now(), verdict.clone()));
+        }
+        Ok(verdict)
+    }
+}
+
+impl StreamKeyOwner {
+    /// `path` is required: without it, the stream would be listed under its secret key.
+    fn parse(body: &[u8]) -> Option<Self> {
+        let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
+        let user = answer["user"].as_str().filter(|user| !user.is_empty());
+        let user = user.map(|user| user[..user.floor_char_boundary(USER_BYTES_MAX)].into());
+        Some(Self { path: Some(PathName::new(answer["path"].as_str()?).ok()?), user })
+    }
+}
+
+/// A longer `user` is truncated.
+const USER_BYTES_MAX: usize = 256;
+
+const NO_PATH: &str = r#"with `authHTTPStreamKeys`, the response for a publisher must look like {"path": "live/ann"}"#;

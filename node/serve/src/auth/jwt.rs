@@ -1,0 +1,122 @@
+//! `authMethod: jwt`: a signed token (RFC 7519) lists the client's permissions.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Header, Validation};
+use serde_json::Value as Json;
+use weft_config::auth::{Access, IssuerConfig, Permission};
+
+use super::jwks::{Jwks, JwksCache};
+use super::{AuthError, Grant};
+use crate::io::worker::admission::Admission;
+
+/// An issuer and its keys.
+pub(super) struct JwtIssuer {
+    pub(super) config: IssuerConfig,
+    keys: Arc<JwksCache>,
+}
+
+/// Verifies that the token allows the access, and returns its subject and grant.
+pub(super) async fn verify(
+    issuers: &[JwtIssuer],
+    token: &str,
+    access: &Access<'_>,
+    admission: &Arc<Admission>,
+) -> Result<(Arc<str>, Grant), AuthError> {
+    // The unverified claims only select the keys, so one issuer cannot sign for another.
+    let Ok(unverified) = jsonwebtoken::dangerous::insecure_decode::<Json>(token) else {
+        let error = refusal_of_unreadable(token);
+        if error == AuthError::UnsupportedAlgorithm {
+            // The fetch logs which key is the cause.
+            issuers.iter().for_each(|issuer| issuer.keys.fetch_in_background());
+        }
+        return Err(error);
+    };
+    let mut error = AuthError::ForeignToken;
+    for issuer in issuers {
+        if issuer.config.issuer.as_ref().is_some_and(|name| unverified.claims["iss"] != **name) {
+            continue;
+        }
+        let jwks = issuer.keys.get(&unverified.header, || admission.wait(access.address)).await;
+        match jwks.and_then(|jwks| issuer.claims(token, &unverified.header, &jwks)) {
+            Ok(claims) => return issuer.authorize(&claims, access),
+            Err(first) if error == AuthError::ForeignToken => error = first,
+            Err(_) => {}
+        }
+    }
+    Err(error)
+}
+
+/// The library cannot even decode the header of a token that is signed with P-521.
+fn refusal_of_unreadable(token: &str) -> AuthError {
+    let header = token.split('.').next().and_then(|header| URL_SAFE_NO_PAD.decode(header).ok());
+    let header: Option<Json> = header.and_then(|header| serde_json::from_slice(&header).ok());
+    let is_unsupported = header.is_some_and(|header| matches!(header["alg"].as_str(), Some("ES512" | "ES256K")));
+    if is_unsupported { AuthError::UnsupportedAlgorithm } else { AuthError::InvalidToken }
+}
+
+/// The time until a Unix timestamp; zero if it has passed.
+pub(super) fn time_until(expires: u64) -> Duration {
+    Duration::from_secs(expires).saturating_sub(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+impl JwtIssuer {
+    pub(super) fn new(config: &IssuerConfig) -> Self {
+        Self { config: config.clone(), keys: JwksCache::new(config) }
+    }
+
+    fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {
+        let mut validation = Validation::new(header.alg);
+        validation.required_spec_claims.clear();
+        // `authorize` checks the times, because the library refuses `null` in them.
+        validation.validate_exp = false;
+        validation.validate_aud = self.config.audience.is_some();
+        if let Some(audience) = &self.config.audience {
+            validation.set_audience(&[audience]);
+            validation.set_required_spec_claims(&["aud"]);
+        }
+        for key in jwks.candidates(header) {
+            return match jsonwebtoken::decode(token, key, &validation).map_err(|error| error.into_kind()) {
+                Ok(data) => Ok(data.claims),
+                Err(ErrorKind::InvalidAudience | ErrorKind::MissingRequiredClaim(_)) => Err(AuthError::ForeignToken),
+                Err(_) => continue,
+            };
+        }
+        Err(jwks.refusal(header))
+    }
+
+    fn authorize(&self, claims: &Json, access: &Access<'_>) -> Result<(Arc<str>, Grant), AuthError> {
+        let (not_before, expires) = (numeric_date(&claims["nbf"])?, numeric_date(&claims["exp"])?);
+        if expires.is_some_and(|at| time_until(at).is_zero())
+            || not_before.is_some_and(|at| time_until(at) > CLOCK_SKEW)
+        {
+            return Err(AuthError::ExpiredToken);
+        }
+        let permissions = match &claims[&self.config.claim_key] {
+            // Some providers can only put strings into claims.
+            Json::String(text) => serde_json::from_str(text).ok(),
+            claim => claim.as_array().cloned(),
+        };
+        let permissions: Vec<Json> = permissions.ok_or(AuthError::NoPermissionsClaim)?;
+        if !permissions.iter().flat_map(Permission::parse).any(|permission| permission.allows(access)) {
+            return Err(AuthError::Forbidden);
+        }
+        let expires = expires.filter(|_| self.config.expiry_ends_sessions);
+        Ok((claims["sub"].as_str().unwrap_or_default().into(), Grant::Jwt { issuer: self.config.revision, expires }))
+    }
+}
+
+/// Parses a Unix timestamp. Serializers write `null` for a claim that is not set.
+fn numeric_date(claim: &Json) -> Result<Option<u64>, AuthError> {
+    if claim.is_null() {
+        return Ok(None);
+    }
+    claim.as_f64().map(|seconds| Some(seconds as u64)).ok_or(AuthError::InvalidToken)
+}
+
+/// How far the issuer's clock may be ahead when checking `nbf`. Expiry has no leeway.
+const CLOCK_SKEW: Duration = Duration::from_secs(5);

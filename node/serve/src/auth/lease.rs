@@ -1,0 +1,56 @@
+//! Grants and leases, which keep an access decision revocable for the life of a session.
+
+use std::fmt;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Shared};
+use serde::{Deserialize, Serialize};
+
+use super::endpoint::EndpointRequest;
+
+/// A revocable permission.
+#[derive(Clone)]
+pub struct Lease {
+    /// Lets any node [resume](super::Authenticator::resume) the session.
+    pub grant: Grant,
+    revoked: Shared<BoxFuture<'static, ()>>,
+}
+
+/// The basis on which a client was accepted. It contains secrets, so it must be encrypted before a client gets it.
+/// Other releases read its serialized form.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Grant {
+    /// No credentials were needed.
+    Anonymous,
+    /// The client is the internal user with this [revision](weft_config::auth::UserConfig::revision).
+    User(u64),
+    /// The endpoint accepted the client. The request is kept if it may be needed for a recheck.
+    Endpoint(Option<Arc<EndpointRequest>>),
+    /// The client presented a JWT.
+    Jwt {
+        /// The issuer's [revision](weft_config::auth::IssuerConfig::revision).
+        issuer: u64,
+        /// The expiry as a Unix timestamp.
+        expires: Option<u64>,
+    },
+}
+
+impl Lease {
+    /// Creates a lease that lasts until `revoked` completes.
+    pub fn new(grant: Grant, revoked: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { grant, revoked: revoked.boxed().shared() }
+    }
+
+    /// Waits until the lease is revoked.
+    pub fn revoked(self) -> impl Future<Output = ()> {
+        self.revoked
+    }
+}
+
+impl fmt::Debug for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Lease").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,219 @@
+//! The node's authenticator: applies the throttle, runs the configured method, and counts the results.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use utoipa::ToSchema;
+use weft_cluster::metrics::DurationHistogram;
+use weft_config::auth::{Access, AuthConfig, UserConfig};
+use weft_proto::id::PathName;
+
+use super::endpoint::{AuthEndpoint, EndpointRequest, StreamKeyOwner};
+use super::policy::{AuthPolicy, Verifier, lease};
+use super::throttle::Throttle;
+use super::users::{Argon2Pool, UserLookup};
+use super::{
+    Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials, Grant, Lease, constant_time_eq, jwt,
+    local_token,
+};
+use crate::io::worker::admission::Admission;
+
+/// Enforces an [`AuthConfig`].
+pub struct AuthManager {
+    policy: watch::Sender<Arc<AuthPolicy>>,
+    admission: Arc<Admission>,
+    local_token: Option<String>,
+    throttle: Throttle,
+    argon2: Argon2Pool,
+    counters: Mutex<AuthCounters>,
+    durations: DurationHistogram,
+}
+
+/// Counters of credential checks since the node started.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct AuthCounters {
+    /// Checks that succeeded.
+    pub accepted: u64,
+    /// Checks that failed because of wrong credentials or a missing permission.
+    pub failed: u64,
+    /// Attempts refused unchecked after too many failures.
+    pub throttled: u64,
+    /// Attempts refused unchecked because too many clients were waiting.
+    pub busy: u64,
+    /// Checks that failed because the authentication server was unavailable.
+    pub unavailable: u64,
+    /// Clients currently waiting for a decision.
+    pub waiting: u32,
+}
+
+/// An accepted client.
+struct Verified {
+    /// Set if the client was accepted on its credentials.
+    user: Option<Arc<str>>,
+    grant: Grant,
+    /// The public path of a stream key.
+    path: Option<PathName>,
+}
+
+type VerifyResult = Result<Verified, AuthError>;
+
+impl AuthManager {
+    /// Clients that wait for a decision are counted in `admission`.
+    pub fn new(config: AuthConfig, admission: Arc<Admission>, local_token: Option<String>) -> Self {
+        Self {
+            policy: watch::Sender::new(AuthPolicy::new(config)),
+            admission,
+            local_token,
+            throttle: Throttle::default(),
+            argon2: Argon2Pool::default(),
+            counters: Mutex::default(),
+            durations: DurationHistogram::new("weft_auth_duration_seconds", "Time to decide on a client's access."),
+        }
+    }
+
+    /// Switches to a new configuration and revokes the leases that it no longer allows.
+    pub fn reconfigure(&self, config: &AuthConfig) {
+        if self.policy.borrow().config != *config {
+            self.policy.send_replace(AuthPolicy::new(config.clone()));
+        }
+    }
+
+    /// Clears the cached issuer keys and endpoint responses.
+    pub fn refresh(&self) {
+        self.policy.send_modify(|policy| *policy = AuthPolicy::new(policy.config.clone()));
+    }
+
+    /// A snapshot of the counters.
+    pub fn counters(&self) -> AuthCounters {
+        AuthCounters { waiting: self.admission.waiting(), ..*self.counters.lock() }
+    }
+
+    /// The histogram of decision times.
+    pub const fn durations(&self) -> &DurationHistogram {
+        &self.durations
+    }
+
+    async fn decide(&self, request: &AuthRequest<'_>) -> VerifyResult {
+        let policy = self.policy.borrow().clone();
+        let is_open = policy.config.allows_anonymous(&request.access());
+        let verified = self.verify(&policy, request, is_open).await;
+        self.count(&verified);
+        if is_open { verified.or(Ok(Verified { user: None, grant: Grant::Anonymous, path: None })) } else { verified }
+    }
+
+    async fn verify(&self, policy: &AuthPolicy, request: &AuthRequest<'_>, is_open: bool) -> VerifyResult {
+        let (users, access) = (policy.config.users(), request.access());
+        // Users are checked even for open actions: the name appears in lists, and may have more rights in the API.
+        if (!is_open || users.iter().any(|user| user.rule.allows(&access)))
+            && let Some(verified) = self.find_user(users, request, matches!(policy.verifier, Verifier::Users)).await?
+        {
+            return Ok(verified);
+        }
+        match &policy.verifier {
+            Verifier::Endpoint(_) if policy.config.needs_explicit_api(&access) => Err(AuthError::ApiClosed),
+            Verifier::Endpoint(endpoint) if !is_open => Box::pin(self.ask_endpoint(endpoint, request)).await,
+            Verifier::Jwt(issuers) if !is_open => {
+                let token = request.token().ok_or(AuthError::NoCredentials)?;
+                let (user, grant) = jwt::verify(issuers, &token, &access, &self.admission).await?;
+                Ok(Verified { user: Some(user), grant, path: None })
+            }
+            _ => Err(AuthError::NoCredentials),
+        }
+    }
+
+    /// `None` leaves the decision to the endpoint or the JWT issuers. A listed user's password is never passed to them.
+    async fn find_user(
+        &self,
+        users: &[UserConfig],
+        request: &AuthRequest<'_>,
+        is_only_method: bool,
+    ) -> Result<Option<Verified>, AuthError> {
+        let Some(credentials) = request.credentials.as_ref().filter(|credentials| !credentials.user().is_empty())
+        else {
+            return Ok(None);
+        };
+        let access = request.access();
+        let attempt = &self.throttle.attempt(access.address, credentials, "");
+        let lookup = UserLookup { access, credentials, attempt, argon2: &self.argon2, admission: &self.admission };
+        if !is_only_method && !lookup.is_listed(users).await? {
+            return Ok(None);
+        }
+        let user = attempt.run(lookup.find(users)).await?;
+        // The API exposes user names, so a name alone proves nothing there.
+        let is_proven = user.password.is_some() || request.action != Action::Api;
+        let name = is_proven.then(|| credentials.user().into());
+        Ok(Some(Verified { user: name, grant: Grant::User(user.revision), path: None }))
+    }
+
+    async fn ask_endpoint(&self, endpoint: &AuthEndpoint, request: &AuthRequest<'_>) -> VerifyResult {
+        let body = Arc::new(EndpointRequest::new(request));
+        let ask = async |user: Option<Arc<str>>, refusal: AuthError| {
+            let StreamKeyOwner { path, user: owner } = endpoint.admit(&body, &self.admission).await?.ok_or(refusal)?;
+            Ok(Verified { user: owner.or(user), grant: Grant::Endpoint(Some(body.clone())), path })
+        };
+        let credentials = request.credentials.as_ref().filter(|_| body.has_credentials());
+        if let Some(key) = request.path.filter(|_| credentials.is_none() && endpoint.is_stream_key(&body)) {
+            // A stream key is a secret that can be guessed, like a token.
+            let attempt = self.throttle.attempt(request.peer.ip(), &Credentials::Token(key.as_str()), request.query);
+            return attempt.run(ask(None, AuthError::Denied)).await;
+        }
+        let Some(credentials) = credentials else { return ask(None, AuthError::NoCredentials).await };
+        let verify = async {
+            // An API user may configure commands. If the endpoint also accepts this address anonymously, its approval
+            // does not prove the user's identity.
+            let anonymous = || EndpointRequest::new(&AuthRequest { credentials: None, query: "", ..request.clone() });
+            let is_anybody =
+                request.action == Action::Api && endpoint.admit(&anonymous(), &self.admission).await?.is_some();
+            ask((!is_anybody).then(|| credentials.user().into()), AuthError::Denied).await
+        };
+        // Repeats of a wrong password are not counted, so the stream key must be treated as part of the secret.
+        let key = request.path.filter(|_| endpoint.is_stream_key(&body)).map_or("", PathName::as_str);
+        self.throttle.attempt(request.peer.ip(), credentials, &format!("{key}?{}", request.query)).run(verify).await
+    }
+
+    fn count(&self, verified: &VerifyResult) {
+        match verified {
+            Ok(_) => self.counters.lock().accepted += 1,
+            // Most clients try without credentials first.
+            Err(AuthError::NoCredentials) => {}
+            Err(AuthError::Throttled) => self.counters.lock().throttled += 1,
+            Err(AuthError::Busy) => self.counters.lock().busy += 1,
+            Err(AuthError::Unavailable) => self.counters.lock().unavailable += 1,
+            Err(_) => self.counters.lock().failed += 1,
+        }
+    }
+}
+
+#[async_trait]
+impl Authenticator for AuthManager {
+    async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
+        if let (Action::Api, Some(Credentials::Token(shown))) = (request.action, &request.credentials)
+            && self.local_token.as_ref().is_some_and(|token| constant_time_eq(token.as_bytes(), shown.as_bytes()))
+        {
+            return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None, path: None };
+        }
+        let begun = Instant::now();
+        let decision = self.decide(request).await;
+        // Scrapes would dominate the histogram on a quiet node.
+        if request.action != Action::Metrics {
+            self.durations.observe(begun.elapsed());
+        }
+        match decision {
+            Ok(Verified { user, grant, path }) => {
+                let lease = lease(self.policy.subscribe(), grant, &request.access(), Some(Instant::now()));
+                AuthDecision::Allow { user, lease: Some(lease), path }
+            }
+            Err(error) => AuthDecision::Refuse(error),
+        }
+    }
+
+    fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {
+        let holds = self.policy.borrow().upholds(&grant, access);
+        holds.then(|| lease(self.policy.subscribe(), grant, access, None))
+    }
+}

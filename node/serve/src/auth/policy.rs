@@ -1,0 +1,131 @@
+//! The active authentication configuration, and the revocation of earlier grants.
+
+use std::future::pending;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+use weft_config::auth::{Access, AuthConfig, AuthMethod};
+use weft_proto::id::PathName;
+
+use super::endpoint::AuthEndpoint;
+use super::jwt::{JwtIssuer, time_until};
+use super::{Action, Grant, Lease};
+
+/// A configuration with its caches and connections. Replaced whenever the configuration changes.
+pub(super) struct AuthPolicy {
+    pub(super) config: AuthConfig,
+    pub(super) verifier: Verifier,
+}
+
+/// The method that checks credentials.
+pub(super) enum Verifier {
+    Users,
+    Endpoint(Box<AuthEndpoint>),
+    Jwt(Vec<JwtIssuer>),
+}
+
+/// Watches a session's grant until it is revoked.
+struct LeaseWatch {
+    policies: watch::Receiver<Arc<AuthPolicy>>,
+    grant: Grant,
+    action: Action,
+    path: Option<PathName>,
+    address: IpAddr,
+    /// When this node last checked the grant.
+    checked_at: Option<Instant>,
+}
+
+impl AuthPolicy {
+    pub(super) fn new(config: AuthConfig) -> Arc<Self> {
+        let verifier = match &config.method {
+            AuthMethod::Internal(_) => Verifier::Users,
+            AuthMethod::Http(endpoint) => Verifier::Endpoint(Box::new(AuthEndpoint::new(endpoint))),
+            AuthMethod::Jwt(issuers) => Verifier::Jwt(issuers.iter().map(JwtIssuer::new).collect()),
+        };
+        Arc::new(Self { config, verifier })
+    }
+
+    /// Whether a grant is still valid, as far as can be determined without contacting a server.
+    pub(super) fn upholds(&self, grant: &Grant, access: &Access<'_>) -> bool {
+        let holds = match (grant, &self.verifier) {
+            (Grant::User(revision), _) => {
+                self.config.users().iter().any(|user| user.revision == *revision && user.rule.allows(access))
+            }
+            (Grant::Endpoint(request), Verifier::Endpoint(endpoint)) => {
+                request.is_some() || endpoint.recheck_interval.is_none()
+            }
+            (Grant::Jwt { issuer, expires }, Verifier::Jwt(issuers)) => {
+                issuers.iter().any(|known| known.config.revision == *issuer)
+                    && expires.is_none_or(|at| !time_until(at).is_zero())
+            }
+            _ => false,
+        };
+        holds || self.config.allows_anonymous(access)
+    }
+}
+
+/// Creates a lease that follows the active policy. Without `checked_at`, a recheck is due immediately.
+pub(super) fn lease(
+    policies: watch::Receiver<Arc<AuthPolicy>>,
+    grant: Grant,
+    access: &Access<'_>,
+    checked_at: Option<Instant>,
+) -> Lease {
+    let portable = match (&grant, &policies.borrow().verifier) {
+        // Omit the request, which would make the viewer's token long.
+        (Grant::Endpoint(_), Verifier::Endpoint(endpoint)) if endpoint.recheck_interval.is_none() => {
+            Grant::Endpoint(None)
+        }
+        _ => grant.clone(),
+    };
+    let (action, path, address) = (access.action, access.path.cloned(), access.address);
+    Lease::new(portable, LeaseWatch { policies, grant, action, path, address, checked_at }.revoked())
+}
+
+impl LeaseWatch {
+    async fn revoked(mut self) {
+        loop {
+            let policy = self.policies.borrow_and_update().clone();
+            let access = Access { action: self.action, path: self.path.as_ref(), address: self.address };
+            if !policy.upholds(&self.grant, &access) {
+                return;
+            }
+            let can_lapse = !policy.config.allows_anonymous(&access);
+            tokio::select! {
+                Ok(()) = self.policies.changed() => {}
+                () = lapsed(&self.grant, &policy, &mut self.checked_at), if can_lapse => return,
+                // The node is stopping.
+                else => pending().await,
+            }
+        }
+    }
+}
+
+/// Waits until a grant expires or fails a recheck under the given policy.
+async fn lapsed(grant: &Grant, policy: &AuthPolicy, checked_at: &mut Option<Instant>) {
+    match (grant, &policy.verifier) {
+        (Grant::Jwt { expires: Some(at), .. }, _) => {
+            while !time_until(*at).is_zero() {
+                sleep(time_until(*at).min(WALL_CLOCK_POLL)).await;
+            }
+        }
+        (Grant::Endpoint(Some(request)), Verifier::Endpoint(endpoint)) => {
+            let Some(interval) = endpoint.recheck_interval else { return pending().await };
+            loop {
+                sleep_until(checked_at.map_or_else(Instant::now, |at| at + interval)).await;
+                // Boxed, so that idle sessions do not carry the request's large future.
+                if Box::pin(endpoint.revokes(request)).await {
+                    return;
+                }
+                *checked_at = Some(Instant::now());
+            }
+        }
+        _ => pending().await,
+    }
+}
+
+/// The wall clock may be stepped while a session waits for its expiry.
+const WALL_CLOCK_POLL: Duration = Duration::from_secs(60);

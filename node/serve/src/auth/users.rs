@@ -1,0 +1,106 @@
+//! Finds the internal user that credentials belong to.
+
+use std::sync::Arc;
+
+use argon2::{Argon2, PasswordVerifier as _};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use weft_config::auth::{Access, StoredSecret, UserConfig};
+
+use super::throttle::LoginAttempt;
+use super::{AuthError, Credentials, RecentMap, constant_time_eq};
+use crate::io::worker::admission::Admission;
+
+/// Verifies argon2 hashes off the worker threads. Survives reloads.
+pub(super) struct Argon2Pool {
+    /// One permit for each core.
+    cores: Arc<Semaphore>,
+    /// Keyed by the SHA-256 of hash and guess. A client is checked several times per handshake, a backend per request.
+    results: Mutex<RecentMap<[u8; 32], bool>>,
+}
+
+impl Default for Argon2Pool {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Self { cores: Arc::new(Semaphore::new(cores)), results: Mutex::default() }
+    }
+}
+
+/// Looks up the user for one client's credentials.
+pub(super) struct UserLookup<'a> {
+    pub(super) access: Access<'a>,
+    pub(super) credentials: &'a Credentials<'a>,
+    pub(super) attempt: &'a LoginAttempt<'a>,
+    pub(super) argon2: &'a Argon2Pool,
+    pub(super) admission: &'a Arc<Admission>,
+}
+
+impl UserLookup<'_> {
+    /// The first entry that matches the credentials and allows the access. A user may have several entries.
+    pub(super) async fn find<'u>(&self, users: &'u [UserConfig]) -> Result<&'u UserConfig, AuthError> {
+        let name = self.credentials.user();
+        let (name_hash, mut error) = (StoredSecret::sha256(name), AuthError::WrongCredentials);
+        for user in users {
+            if user.rule.covers(self.access.address)
+                && self.matches(&user.name, name, &name_hash).await?
+                && self.knows_password(user).await?
+            {
+                if user.rule.allows(&self.access) {
+                    return Ok(user);
+                }
+                error = AuthError::Forbidden;
+            }
+        }
+        Err(error)
+    }
+
+    /// Whether any entry has the client's user name.
+    pub(super) async fn is_listed(&self, users: &[UserConfig]) -> Result<bool, AuthError> {
+        let name = self.credentials.user();
+        let name_hash = StoredSecret::sha256(name);
+        for user in users {
+            if self.matches(&user.name, name, &name_hash).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn knows_password(&self, user: &UserConfig) -> Result<bool, AuthError> {
+        let Some(stored) = &user.password else { return Ok(true) };
+        match self.credentials {
+            Credentials::Password { password, .. } => {
+                self.matches(stored, password, &StoredSecret::sha256(password)).await
+            }
+            Credentials::Proof { proof, .. } => Ok(stored.plain().is_some_and(|password| proof.fits(password))),
+            Credentials::Token(_) => Ok(false),
+        }
+    }
+
+    async fn matches(&self, stored: &StoredSecret, guess: &str, guess_hash: &[u8; 32]) -> Result<bool, AuthError> {
+        match stored {
+            StoredSecret::Plain(_, hash) | StoredSecret::Sha256(hash) => Ok(constant_time_eq(hash, guess_hash)),
+            StoredSecret::Argon2(hash) => self.matches_argon2(hash.clone(), guess.to_owned()).await,
+        }
+    }
+
+    async fn matches_argon2(&self, hash: Arc<str>, guess: String) -> Result<bool, AuthError> {
+        let key = StoredSecret::sha256(&format!("{hash}\0{guess}"));
+        let known = || self.argon2.results.lock().get(&key).copied();
+        if let Some(matches) = known() {
+            return Ok(matches);
+        }
+        let _waiting = self.admission.wait(self.access.address).ok_or(AuthError::Busy)?;
+        let core = self.argon2.cores.clone().acquire_owned().await.map_err(|_| AuthError::Busy)?;
+        // Earlier requests in the queue may have checked the same password, or used up this client's attempts.
+        if let Some(matches) = known() {
+            return Ok(matches);
+        }
+        self.attempt.check()?;
+        // The task holds the permit, because it keeps running if the client leaves.
+        let verify = move || (Argon2::default().verify_password(guess.as_bytes(), &*hash).is_ok(), core);
+        let (matches, _core) = tokio::task::spawn_blocking(verify).await.map_err(|_| AuthError::Busy)?;
+        self.argon2.results.lock().insert(key, matches);
+        Ok(matches)
+    }
+}

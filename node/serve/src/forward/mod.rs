@@ -1,0 +1,40 @@
+//! Forwarding: a path's owner sends its stream to other servers.
+//!
+//! `supervisor` decides which forwards run on this node, and `fence` stops them while the node is cut off. `task` runs
+//! one of them on a worker: it subscribes and retries. Each protocol implements a single attempt as a
+//! [`ForwardClient`], with the help of a [`ForwardContext`]. `status` holds what the API and the metrics show.
+
+mod context;
+mod fence;
+mod status;
+mod supervisor;
+mod task;
+
+use futures_util::future::LocalBoxFuture;
+use weft_cluster::Subscription;
+use weft_proto::media::Codec;
+
+pub use self::context::ForwardContext;
+pub use self::status::{FORWARDS_BY_PATH, ForwardRegistry, ForwardView};
+pub use self::supervisor::Forwarder;
+use crate::pull::SourceEnd;
+
+/// The reason an attempt ended. Forwards share their protocol clients with sources, and so their errors.
+pub type ForwardEnd = SourceEnd;
+
+/// Sends streams to other servers over one protocol.
+pub trait ForwardClient: Send + Sync {
+    /// Whether destinations take audio in this codec.
+    fn accepts_audio(&self, codec: &Codec) -> bool;
+
+    /// Whether destinations take video or data in this codec.
+    fn accepts_other(&self, codec: &Codec) -> bool;
+
+    /// Whether destinations take several tracks of one kind. If not, they get the first that they accept.
+    fn is_multitrack(&self) -> bool;
+
+    /// Connects to `forward.url` and sends the subscription's `forward.tracks` until that fails or is stopped. Runs on a
+    /// worker; the caller retries. The future is dropped if it does not end soon after the stop.
+    fn forward<'a>(&'a self, forward: &'a ForwardContext, subscription: Subscription)
+    -> LocalBoxFuture<'a, ForwardEnd>;
+}

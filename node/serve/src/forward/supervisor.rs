@@ -1,0 +1,211 @@
+//! Keeps one task for each destination of the paths that are published on this node. Runs on the control thread.
+//!
+//! Only a path's owner has its publisher or filler, so a destination is served once in a cluster. While the publisher
+//! is away, a task keeps its connection for as long as readers are held, unless another node takes the path.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use actix_rt::ArbiterHandle;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use weft_cluster::Assignment;
+use weft_cluster::path::{PublisherObserver, SessionInfo};
+use weft_config::forward::Destination;
+use weft_proto::id::PathName;
+
+use super::ForwardClient;
+use super::fence::Fence;
+use super::status::{ForwardRegistry, ForwardStatus};
+use super::task::{ForwardTask, TEARDOWN_TIMEOUT};
+use crate::io::worker::{Worker, WorkerPool};
+use crate::session::Services;
+
+/// How often the owners of forwarded paths are checked. The fabric has no event for a path that moves while its
+/// publisher is away, or for the start of a filler.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The shortest time between two starts of a task, in case it panics.
+const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+
+const CUT_OFF: &str = "this node is cut off from its cluster, so another node may be forwarding";
+const BAD_NAME: &str = "the path's name is not allowed in this part of `dest`";
+
+/// The handle of a node's forwards.
+pub struct Forwarder {
+    inbox: Arc<SupervisorInbox>,
+    stop: CancellationToken,
+    /// Each task holds a receiver until it has disconnected.
+    running: watch::Sender<()>,
+}
+
+/// The changes that the supervisor has yet to look at.
+#[derive(Default)]
+struct SupervisorInbox {
+    paths: Mutex<BTreeSet<PathName>>,
+    changed: Notify,
+    reconfigured: Notify,
+}
+
+struct ForwardSupervisor {
+    services: Arc<Services>,
+    registry: ForwardRegistry,
+    /// The protocol clients, by scheme.
+    clients: BTreeMap<&'static str, Arc<dyn ForwardClient>>,
+    /// Used round-robin.
+    workers: Vec<ArbiterHandle>,
+    running: watch::Sender<()>,
+}
+
+/// A path with destinations that is published here, or was a moment ago, or whose filler is about to start.
+struct ForwardedPath {
+    forwards: Vec<ForwardSlot>,
+    is_exclusive: bool,
+    has_filler: bool,
+}
+
+struct ForwardSlot {
+    status: Arc<ForwardStatus>,
+    /// The expanded URL; `None` if the entry cannot be used.
+    url: Option<String>,
+    task: Option<ForwardTaskHandle>,
+}
+
+struct ForwardTaskHandle {
+    started: Instant,
+    /// Dropping this stops the task.
+    stopper: Option<DropGuard>,
+    /// Closed when the task has ended.
+    alive: oneshot::Sender<()>,
+}
+
+impl Forwarder {
+    /// Starts following this node's publishers. `isolation` reports whether the node is cut off from its cluster.
+    pub fn start(
+        services: Arc<Services>,
+        pool: &WorkerPool,
+        clients: BTreeMap<&'static str, Arc<dyn ForwardClient>>,
+        registry: ForwardRegistry,
+        isolation: watch::Receiver<bool>,
+    ) -> Self {
+        let this = Self { inbox: Arc::default(), stop: CancellationToken::new(), running: watch::Sender::default() };
+        services.fabric.add_publisher_observer(this.inbox.clone());
+        this.reconfigure();
+        let supervisor =
+            ForwardSupervisor { services, registry, clients, workers: pool.handles(), running: this.running.clone() };
+        actix_rt::spawn(this.stop.clone().run_until_cancelled_owned(supervisor.run(this.inbox.clone(), isolation)));
+        this
+    }
+
+    /// Applies the current configuration. Destinations that have not changed stay connected.
+    pub fn reconfigure(&self) {
+        self.inbox.reconfigured.notify_one();
+    }
+
+    /// Stops all forwards and waits for them to disconnect.
+    pub async fn stop(self) {
+        self.stop.cancel();
+        // Tasks that take longer are abandoned.
+        let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, self.running.closed()).await;
+    }
+}
+
+impl PublisherObserver for SupervisorInbox {
+    fn publisher_changed(&self, path: &PathName, _: Option<&SessionInfo>) {
+        self.paths.lock().insert(path.clone());
+        self.changed.notify_one();
+    }
+}
+
+impl ForwardSupervisor {
+    async fn run(mut self, inbox: Arc<SupervisorInbox>, mut isolation: watch::Receiver<bool>) {
+        let fabric = self.services.fabric.clone();
+        let (mut assignments, mut fence) = (fabric.assignments(), Fence::default());
+        let mut paths: BTreeMap<PathName, ForwardedPath> = BTreeMap::new();
+        let names_of = |assignments: &[Assignment]| assignments.iter().map(|it| it.path.clone()).collect::<Vec<_>>();
+        loop {
+            let changed: Vec<PathName> = tokio::select! {
+                biased;
+                () = inbox.reconfigured.notified() => {
+                    let mut all = names_of(&assignments.borrow());
+                    all.extend(fabric.names().into_iter().chain(paths.keys().cloned()));
+                    all
+                }
+                () = inbox.changed.notified() => std::mem::take(&mut *inbox.paths.lock()).into_iter().collect(),
+                Ok(()) = assignments.changed() => names_of(&assignments.borrow_and_update()),
+                Ok(()) = isolation.changed() => Vec::new(),
+                () = tokio::time::sleep(CHECK_INTERVAL), if !paths.is_empty() || fence.is_changing() => Vec::new(),
+            };
+            for name in changed {
+                match self.configure(&name, paths.remove(&name)) {
+                    Some(path) => drop(paths.insert(name, path)),
+                    None => self.registry.remove(&name),
+                }
+            }
+            let is_fenced = fence.update(*isolation.borrow_and_update(), Instant::now());
+            let is_assigned = |name| assignments.borrow().binary_search_by(|it| it.path.cmp(&name)).is_ok();
+            paths.retain(|name, path| {
+                let is_kept = self.supervise(name, path, is_fenced) || path.has_filler && is_assigned(name.clone());
+                if !is_kept {
+                    self.registry.remove(name);
+                }
+                is_kept
+            });
+        }
+    }
+
+    /// Matches a path's forwards to its configuration. Returns `None` if it has no destinations.
+    fn configure(&self, name: &PathName, old: Option<ForwardedPath>) -> Option<ForwardedPath> {
+        let config = self.services.config.load();
+        let (entry, path) = config.path(name).filter(|(_, path)| !path.forward.destinations.is_empty())?;
+        let (mut old, groups) = (old.map(|old| old.forwards).unwrap_or_default(), config.paths.groups(entry, name));
+        let slot = |destination: &Destination| {
+            let url = destination.url_for(name.as_str(), &groups).filter(|_| destination.mistake.is_none());
+            match old.iter().position(|slot| slot.status.destination == *destination && slot.url == url) {
+                Some(index) => old.swap_remove(index),
+                None => ForwardSlot { status: Arc::new(ForwardStatus::new(name, destination)), url, task: None },
+            }
+        };
+        let forwards: Vec<ForwardSlot> = path.forward.destinations.iter().map(slot).collect();
+        self.registry.set(name, forwards.iter().map(|slot| slot.status.clone()).collect());
+        Some(ForwardedPath { forwards, is_exclusive: path.forward.is_exclusive, has_filler: path.filler.is_some() })
+    }
+
+    /// Starts and stops a path's tasks. Returns whether this node still forwards the path, or is about to.
+    fn supervise(&mut self, name: &PathName, path: &mut ForwardedPath, is_fenced: bool) -> bool {
+        let fabric = &self.services.fabric;
+        let (is_elsewhere, is_published) = (fabric.is_owned_elsewhere(name), fabric.is_published_here(name));
+        let is_cut_off = is_fenced && path.is_exclusive;
+        for slot in path.forwards.iter_mut().filter(|slot| slot.status.destination.mistake.is_none()) {
+            slot.task.take_if(|task| task.alive.is_closed() && task.started.elapsed() >= RESTART_INTERVAL);
+            match (&mut slot.task, &slot.url) {
+                (Some(task), _) if is_elsewhere || is_cut_off => task.stopper = None,
+                (Some(_), _) => {}
+                (None, _) if is_elsewhere || !is_published => {}
+                (None, None) => slot.status.fail(BAD_NAME),
+                (None, Some(_)) if is_cut_off => slot.status.fail(CUT_OFF),
+                (None, Some(url)) => slot.task = self.spawn(slot.status.clone(), url.clone()),
+            }
+        }
+        let is_held = path.forwards.iter().flat_map(|slot| &slot.task).any(|task| !task.alive.is_closed());
+        // The leader can grant a claim before this node has applied it, and no event follows when it does.
+        is_published || is_held && !is_elsewhere
+    }
+
+    fn spawn(&mut self, status: Arc<ForwardStatus>, url: String) -> Option<ForwardTaskHandle> {
+        let client = self.clients.get(status.destination.scheme()?)?.clone();
+        let (stop, (alive, lives), running) = (CancellationToken::new(), oneshot::channel(), self.running.subscribe());
+        let task = ForwardTask { services: self.services.clone(), client, status, url, stop: stop.clone() };
+        self.workers.rotate_left(1);
+        self.workers.first()?.spawn_fn(move || {
+            let Some(worker) = Worker::current() else { return };
+            actix_rt::spawn(async move {
+                task.run(worker).await;
+                drop((lives, running));
+            });
+        });
+        Some(ForwardTaskHandle { started: Instant::now(), stopper: Some(stop.drop_guard()), alive })
+    }
+}

@@ -1,0 +1,161 @@
+//! Runs one forward on a worker: subscribes, lets the protocol's client send, and retries with backoff.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use weft_base::text::sanitize;
+use weft_cluster::path::{EndReason, Identity, SessionInfo};
+use weft_cluster::stream::{Join, Start, Times};
+use weft_cluster::{SubscribeError, Subscription};
+use weft_proto::media::{TrackId, Tracks};
+
+use super::context::select_tracks;
+use super::status::ForwardStatus;
+use super::{ForwardClient, ForwardContext, ForwardEnd};
+use crate::io::worker::Worker;
+use crate::pull::{Backoff, labels, redact, without_errno};
+use crate::session::Services;
+
+/// How long a stopped client may take to say goodbye. It sends no media meanwhile.
+pub(super) const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// Lets the destination notice that the old connection has ended, before one with other tracks arrives.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+
+/// The rate of the first group, which must fit into the buffers of a destination on UDP.
+const BURST_BYTES_PER_SECOND: u32 = 4 << 20;
+
+/// The length at which a failure's message is cut. Most of it is the server's text.
+const REASON_CHARS_MAX: usize = 300;
+
+/// Parts of a secret that are at least this long are redacted on their own. Shorter ones are the names of parameters.
+const SECRET_PART_CHARS_MIN: usize = 8;
+
+/// One forward.
+pub(super) struct ForwardTask {
+    pub(super) services: Arc<Services>,
+    pub(super) client: Arc<dyn ForwardClient>,
+    pub(super) status: Arc<ForwardStatus>,
+    pub(super) url: String,
+    pub(super) stop: CancellationToken,
+}
+
+impl ForwardTask {
+    /// Forwards until it is stopped, or the path has no publisher on this node any more.
+    pub(super) async fn run(self, worker: Rc<Worker>) {
+        let (status, mut backoff) = (&self.status, Backoff::default());
+        while self.services.fabric.is_published_here(&status.path) {
+            let begun = Instant::now();
+            let abandoned = async {
+                self.stop.cancelled().await;
+                sleep(TEARDOWN_TIMEOUT).await;
+            };
+            let end = tokio::select! {
+                biased;
+                end = self.attempt(&worker) => end,
+                () = abandoned => ForwardEnd::Stopped,
+            };
+            let pause = match end {
+                _ if self.stop.is_cancelled() => break,
+                ForwardEnd::Fabric(reason) => {
+                    status.stop(reason.as_str());
+                    RECONNECT_PAUSE
+                }
+                end => {
+                    status.fail(&without_secrets(&end.to_string(), &status.destination.secrets(&self.url)));
+                    backoff.next(begun.elapsed())
+                }
+            };
+            if self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
+                break;
+            }
+        }
+        status.stop(ForwardEnd::Stopped);
+    }
+
+    async fn attempt(&self, worker: &Rc<Worker>) -> ForwardEnd {
+        let subscription = match self.subscribe(worker).await {
+            Ok(subscription) => subscription,
+            Err(SubscribeError::NoStream) => return ForwardEnd::Fabric(EndReason::PublisherGone),
+            Err(error) => return ForwardEnd::Server(format!("cannot read the path: {error}")),
+        };
+        let conversions = &self.services.conversions;
+        let audio = conversions.choice(&self.status.path, "");
+        let subscription =
+            conversions.apply(subscription, audio, |track| self.client.accepts_audio(&track.codec)).await;
+        let tracks = select_tracks(&*self.client, subscription.tracks());
+        if tracks.is_empty() {
+            let labels = labels(subscription.tracks());
+            return ForwardEnd::Server(format!("the protocol carries none of the tracks ({labels})"));
+        }
+        self.warn_of_skipped(subscription.tracks(), &tracks);
+        let subscription = subscription.relying_on(tracks.iter().copied());
+        let forward = ForwardContext {
+            path: self.status.path.clone(),
+            url: self.url.clone(),
+            destination: self.status.destination.clone(),
+            tracks,
+            config: self.services.config.load_full(),
+            clock: self.services.fabric.clock(),
+            worker: worker.clone(),
+            stop: self.stop.clone(),
+            status: self.status.clone(),
+            client: self.client.clone(),
+            audio,
+            checked: RefCell::default(),
+        };
+        self.client.forward(&forward, subscription).await
+    }
+
+    /// Opens the subscription. A forward is no viewer: it creates no demand, and no limit or drain applies to it.
+    async fn subscribe(&self, worker: &Worker) -> Result<Subscription, SubscribeError> {
+        let identity = Identity { user: String::new(), address: None };
+        let info = SessionInfo { kind: "forward", id: String::new(), identity };
+        let join = Join { from: Start::NewestGroup, times: Times::True, pace: Some(BURST_BYTES_PER_SECOND) };
+        self.services.fabric.subscribe_internal(self.status.path.clone(), info, join, worker.gate()).await
+    }
+
+    fn warn_of_skipped(&self, tracks: &Tracks, selected: &[TrackId]) {
+        let skipped = tracks.iter().filter(|(id, _)| !selected.contains(id));
+        let labels: Vec<_> = skipped.map(|(_, track)| track.codec.label()).collect();
+        if !labels.is_empty() {
+            self.status.warn(&format!("forward skips tracks that its protocol cannot carry: {}", labels.join(", ")));
+        }
+    }
+}
+
+/// Prepares a failure's message for display. Servers quote stream keys: whole, decoded, or without their query.
+fn without_secrets(message: &str, secrets: &[String]) -> String {
+    let mut message = without_errno(message);
+    for secret in secrets {
+        let parts = secret.split(['?', '&', '=', '/']).enumerate();
+        let parts = parts.filter(|(index, part)| *index == 0 || part.len() >= SECRET_PART_CHARS_MIN);
+        for form in [secret.as_str()].into_iter().chain(parts.map(|(_, part)| part)) {
+            message = redact(&redact(&message, form), &percent_decode_str(form).decode_utf8_lossy());
+        }
+    }
+    sanitize(&message.chars().take(REASON_CHARS_MAX).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_keys_are_redacted() {
+        let secrets = ["name?sig=0123456789", "p%40ss", ""].map(String::from);
+        for (message, shown) in [
+            ("no stream live/name?sig=0123456789", "no stream live/***"),
+            ("name is taken; bad sig 0123456789", "*** is taken; bad sig ***"),
+            ("wrong password p@ss\n", r"wrong password ***\n"),
+            ("Connection refused (os error 111)", "Connection refused"),
+        ] {
+            assert_eq!(without_secrets(message, &secrets), shown);
+        }
+    }
+}

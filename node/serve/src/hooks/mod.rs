@@ -1,0 +1,189 @@
+//! Hooks: commands and webhooks for the events of clients and paths.
+//!
+//! Each [`HookKind`] is a state that begins and ends, and an [`ActiveHook`] lives as long as the state. Creating or
+//! dropping one never blocks: processes and requests are handled on the hooks' own thread.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `clients`, `paths` | Turn events from sessions and the fabric into states |
+//! | `segments` | The events of recorded files |
+//! | `demand` | Finds the query of the reader that wants an on-demand path |
+//! | `subject` | A state's details, as variables and as JSON |
+//! | `command_line`, `runner` | Build the arguments; start, restart and stop the processes |
+//! | `access` | Lets a command publish without credentials |
+//! | `webhooks` | Queues, signs and delivers events |
+
+mod access;
+mod clients;
+mod command_line;
+mod demand;
+mod paths;
+mod runner;
+mod segments;
+mod subject;
+#[cfg(test)]
+mod tests;
+mod webhooks;
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_rt::ArbiterHandle;
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use uuid::Uuid;
+use weft_config::Config;
+use weft_config::hooks::{HookConfig, HookKind};
+
+pub use self::access::HookAuthenticator;
+pub(crate) use self::clients::SessionHooks;
+pub use self::demand::{HookPeers, ReaderDemand};
+pub use self::subject::HookClient;
+
+use self::demand::DemandTable;
+use self::paths::PathStates;
+use self::runner::{CommandHandle, CommandRunner};
+use self::subject::HookSubject;
+use self::webhooks::Webhooks;
+
+/// The hooks of one node.
+pub struct Hooks {
+    config: Arc<ArcSwap<Config>>,
+    reconfigured: Notify,
+    runner: Arc<CommandRunner>,
+    webhooks: Webhooks,
+    peers: Option<Box<dyn HookPeers>>,
+    demands: Mutex<DemandTable>,
+    /// Sessions that may become a path's publisher, by id. The fabric does not know their queries.
+    publishers: Mutex<HashMap<String, HookClient>>,
+    paths: Mutex<PathStates>,
+}
+
+/// An active state. Dropping it stops the command, runs the end command and sends the end event.
+pub struct ActiveHook {
+    hooks: Arc<Hooks>,
+    subject: Arc<HookSubject>,
+    config: HookConfig,
+    command: Option<CommandHandle>,
+    /// When the command was last started.
+    started_at: Instant,
+}
+
+/// How long a stopping node waits for its last commands and deliveries.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Hooks {
+    /// Creates hooks that run on `thread`, which they may block briefly. `node` is the node's label.
+    pub fn new(
+        config: Arc<ArcSwap<Config>>,
+        node: &str,
+        thread: ArbiterHandle,
+        peers: Option<Box<dyn HookPeers>>,
+    ) -> Arc<Self> {
+        let hooks = Arc::new(Self {
+            runner: Arc::new(CommandRunner::new(config.clone(), thread.clone())),
+            webhooks: Webhooks::new(node, thread),
+            config,
+            reconfigured: Notify::new(),
+            peers,
+            demands: Mutex::default(),
+            publishers: Mutex::default(),
+            paths: Mutex::default(),
+        });
+        hooks.reconfigure();
+        hooks
+    }
+
+    /// Applies the current configuration.
+    pub fn reconfigure(&self) {
+        self.webhooks.configure(&self.config.load().webhooks);
+        self.reconfigured.notify_one();
+    }
+
+    /// The counters of commands, for the API.
+    pub fn command_status(&self) -> Value {
+        self.runner.status()
+    }
+
+    /// The id and the counters of each webhook.
+    pub fn webhook_status(&self) -> Vec<(Uuid, Value)> {
+        self.webhooks.status()
+    }
+
+    /// Waits briefly for the last commands and deliveries after all sessions have ended. The reaper kills the rest.
+    pub async fn finish(&self) {
+        let deadline = Instant::now() + FINISH_TIMEOUT;
+        while !(self.runner.is_idle() && self.webhooks.is_idle()) && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        self.webhooks.configure(&[]);
+    }
+
+    fn begin(self: &Arc<Self>, mut subject: HookSubject) -> ActiveHook {
+        let node_config = self.config.load();
+        subject.match_groups(&node_config);
+        let config = subject.hook(&node_config).cloned().unwrap_or_default();
+        self.webhooks.send(subject.kind.start().event, &subject);
+        let mut hook = ActiveHook {
+            hooks: self.clone(),
+            subject: Arc::new(subject),
+            config,
+            command: None,
+            started_at: Instant::now(),
+        };
+        hook.start_command();
+        hook
+    }
+
+    /// Begins a client's state only if a command or webhook uses it, because there can be many clients.
+    fn begin_if_used(self: &Arc<Self>, subject: HookSubject) -> Option<Box<ActiveHook>> {
+        let config = self.config.load();
+        let has_command = subject.hook(&config).is_some_and(|hook| *hook != HookConfig::default());
+        (has_command || !config.webhooks.is_empty()).then(|| Box::new(self.begin(subject)))
+    }
+
+    /// Begins the hook for a new client connection.
+    pub fn connected(self: &Arc<Self>, client: HookClient) -> Option<Box<ActiveHook>> {
+        self.begin_if_used(HookSubject::new(HookKind::Connect, None, client))
+    }
+}
+
+impl ActiveHook {
+    /// Starts the command, replacing any that is running.
+    fn start_command(&mut self) {
+        self.started_at = Instant::now();
+        self.command = self.hooks.runner.start(&self.subject, &self.config);
+    }
+
+    /// Restarts the command if it has changed. A path that was removed keeps its hook until the state ends.
+    fn reconfigure(&mut self, config: &Config) {
+        if self.subject.path.as_ref().is_some_and(|path| config.path(path).is_none()) {
+            return;
+        }
+        let old = std::mem::replace(&mut self.config, self.subject.hook(config).cloned().unwrap_or_default());
+        if old.command != self.config.command || old.restart != self.config.restart {
+            self.start_command();
+        }
+    }
+}
+
+impl Drop for ActiveHook {
+    fn drop(&mut self) {
+        self.command = None;
+        if let Some(name) = self.subject.kind.end() {
+            self.hooks.webhooks.send(name.event, &self.subject);
+            self.hooks.runner.run_once(&self.subject, name.key, &self.config.end_command);
+        }
+    }
+}
+
+impl fmt::Debug for Hooks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Hooks").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,35 @@
+//! The hooks of recorded files. They run on the node that writes the file. Completing a file stops no command.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_config::hooks::HookKind;
+use weft_proto::id::PathName;
+
+use super::subject::{HookSegment, HookSubject};
+use super::{HookClient, Hooks};
+
+const KIND: HookKind = HookKind::RecordSegment;
+
+impl Hooks {
+    /// Reports that a file's header and first part have been written.
+    pub fn segment_created(&self, path: &PathName, file: &str) {
+        self.report_segment(path, HookSegment { file: file.to_owned(), duration: None });
+    }
+
+    /// Reports that a file has been closed.
+    pub fn segment_completed(&self, path: &PathName, file: &str, duration: Duration) {
+        self.report_segment(path, HookSegment { file: file.to_owned(), duration: Some(duration) });
+    }
+
+    fn report_segment(&self, path: &PathName, segment: HookSegment) {
+        let (config, end) = (self.config.load(), KIND.end().filter(|_| segment.duration.is_some()));
+        let mut subject = HookSubject::new(KIND, Some(path.clone()), HookClient::default());
+        subject.segment = Some(segment);
+        subject.match_groups(&config);
+        let hook = subject.hook(&config).cloned().unwrap_or_default();
+        let (name, command) = end.map_or((KIND.start(), hook.command), |name| (name, hook.end_command));
+        self.webhooks.send(name.event, &subject);
+        self.runner.run_once(&Arc::new(subject), name.key, &command);
+    }
+}

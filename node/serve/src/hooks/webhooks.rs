@@ -1,0 +1,225 @@
+//! Posts events to HTTP endpoints: one queue and one task per endpoint, so events arrive in order and a slow endpoint
+//! delays no other.
+//!
+//! The headers and signature follow the Standard Webhooks specification.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use actix_rt::ArbiterHandle;
+use arc_swap::ArcSwap;
+use aws_lc_rs::hmac;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hyper::{Request, StatusCode};
+use parking_lot::{Mutex, RwLock};
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tracing::{info, warn};
+use uuid::Uuid;
+use weft_base::clock::rfc3339_millis;
+use weft_config::webhooks::WebhookConfig;
+
+use super::subject::HookSubject;
+use crate::io::client::HttpClient;
+use crate::limits::{WEBHOOK_QUEUE_MAX, WEBHOOK_RESPONSE_BYTES_MAX};
+
+/// Seconds between the attempts for one event. In total they outlast a server restart.
+const RETRY_SECONDS: [u64; 6] = [1, 2, 4, 8, 16, 32];
+
+/// How long one attempt may take.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Queue capacity reserved for path events, so that a flood of connections cannot displace them.
+const RESERVED_FOR_PATHS: usize = WEBHOOK_QUEUE_MAX / 4;
+
+/// The configured endpoints.
+pub(super) struct Webhooks {
+    node: String,
+    thread: ArbiterHandle,
+    queues: RwLock<Vec<WebhookQueue>>,
+}
+
+struct WebhookQueue {
+    endpoint: Arc<WebhookEndpoint>,
+    events: mpsc::Sender<WebhookEvent>,
+}
+
+struct WebhookEndpoint {
+    id: Uuid,
+    origin: String,
+    target: ArcSwap<(WebhookConfig, HttpClient)>,
+    counters: Mutex<WebhookCounters>,
+}
+
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct WebhookCounters {
+    /// Events that are queued or being sent.
+    pending: u64,
+    delivered: u64,
+    retries: u64,
+    /// Events abandoned after their last attempt.
+    failed: u64,
+    /// Events dropped because the queue was full.
+    dropped: u64,
+    /// Why the last attempt failed, if it did.
+    error: Option<String>,
+}
+
+#[derive(Clone)]
+struct WebhookEvent {
+    id: Uuid,
+    body: Bytes,
+}
+
+impl Webhooks {
+    pub(super) fn new(node: &str, thread: ArbiterHandle) -> Self {
+        Self { node: node.to_owned(), thread, queues: RwLock::default() }
+    }
+
+    /// Applies the configuration. An endpoint whose URL is unchanged keeps its queue and counters.
+    pub(super) fn configure(&self, configs: &[WebhookConfig]) {
+        let mut queues = self.queues.write();
+        let mut old = std::mem::take(&mut *queues);
+        for config in configs {
+            let client = HttpClient::new(config.fingerprint.into()).with_trust_setting("fingerprint");
+            let target = Arc::new((config.clone(), client));
+            if let Some(index) = old.iter().position(|queue| queue.endpoint.target.load().0.url == config.url) {
+                old[index].endpoint.target.store(target);
+                queues.push(old.swap_remove(index));
+                continue;
+            }
+            let endpoint = Arc::new(WebhookEndpoint {
+                id: Uuid::new_v4(),
+                origin: config.origin(),
+                target: target.into(),
+                counters: Mutex::default(),
+            });
+            let (events, receiver) = mpsc::channel(WEBHOOK_QUEUE_MAX);
+            self.thread.spawn(endpoint.clone().run(receiver));
+            queues.push(WebhookQueue { endpoint, events });
+        }
+        for WebhookQueue { endpoint, .. } in old {
+            if let events @ 1.. = endpoint.counters.lock().pending {
+                warn!(endpoint = endpoint.origin, events, "webhook closed with undelivered events");
+            }
+        }
+    }
+
+    /// Queues an event for the endpoints that want it.
+    pub(super) fn send(&self, name: &str, subject: &HookSubject) {
+        let mut event = None;
+        for queue in self.queues.read().iter().filter(|queue| queue.endpoint.target.load().0.wants(name)) {
+            let reserve = if subject.kind.is_per_client() { RESERVED_FOR_PATHS } else { 0 };
+            queue.push(event.get_or_insert_with(|| self.event(name, subject)).clone(), reserve);
+        }
+    }
+
+    /// Whether no working endpoint has events left.
+    pub(super) fn is_idle(&self) -> bool {
+        let is_idle = |counters: &WebhookCounters| counters.pending == 0 || counters.error.is_some();
+        self.queues.read().iter().all(|queue| is_idle(&queue.endpoint.counters.lock()))
+    }
+
+    pub(super) fn status(&self) -> Vec<(Uuid, Value)> {
+        let status = |queue: &WebhookQueue| {
+            let mut status = json!(*queue.endpoint.counters.lock());
+            status["endpoint"] = queue.endpoint.origin.as_str().into();
+            (queue.endpoint.id, status)
+        };
+        self.queues.read().iter().map(status).collect()
+    }
+
+    fn event(&self, name: &str, subject: &HookSubject) -> WebhookEvent {
+        let (id, timestamp) = (Uuid::new_v4(), rfc3339_millis(SystemTime::now()));
+        let body =
+            json!({"id": id, "type": name, "timestamp": timestamp, "node": self.node, "data": subject.to_json()});
+        WebhookEvent { id, body: body.to_string().into() }
+    }
+}
+
+impl WebhookQueue {
+    fn push(&self, event: WebhookEvent, reserve: usize) {
+        let mut counters = self.endpoint.counters.lock();
+        if self.events.capacity() > reserve && self.events.try_send(event).is_ok() {
+            counters.pending += 1;
+            return;
+        }
+        counters.dropped += 1;
+        if counters.dropped.is_power_of_two() {
+            let (endpoint, total) = (&self.endpoint.origin, counters.dropped);
+            warn!(
+                endpoint,
+                total, "webhook event dropped: the queue is full; check the endpoint, or list fewer `events`"
+            );
+        }
+    }
+}
+
+impl WebhookEndpoint {
+    async fn run(self: Arc<Self>, mut events: mpsc::Receiver<WebhookEvent>) {
+        while let Some(event) = events.recv().await {
+            let mut pauses = RETRY_SECONDS.into_iter();
+            while !events.is_closed() {
+                let result = self.post(&event).await;
+                let pause = pauses.next().filter(|_| result.as_ref().ok().is_none_or(|status| is_temporary(*status)));
+                self.count(result, pause.is_some());
+                let Some(seconds) = pause else { break };
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+            }
+        }
+    }
+
+    async fn post(&self, event: &WebhookEvent) -> Result<StatusCode, String> {
+        let target = self.target.load_full();
+        let (config, client) = &*target;
+        let timestamp = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let request = Request::post(config.url.as_str())
+            .header("content-type", "application/json")
+            .header("webhook-id", event.id.to_string())
+            .header("webhook-timestamp", timestamp)
+            .header("webhook-signature", signature(&config.secret, event, timestamp))
+            .body(event.body.clone())
+            .map_err(|error| error.to_string())?;
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, client.send_for_status(request, WEBHOOK_RESPONSE_BYTES_MAX)).await {
+            Ok(response) => response.map(|response| response.status()).map_err(|error| error.to_string()),
+            Err(_) => Err(format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs())),
+        }
+    }
+
+    /// Counts an attempt, and logs only changes of state.
+    fn count(&self, result: Result<StatusCode, String>, is_retried: bool) {
+        let error =
+            result.map_or_else(Some, |status| (!status.is_success()).then(|| format!("the response is {status}")));
+        let (mut counters, endpoint) = (self.counters.lock(), &self.origin);
+        match (&error, &counters.error) {
+            (Some(error), None) => warn!(endpoint, "webhook failed: {error}"),
+            (None, Some(_)) => info!(endpoint, "webhook recovered"),
+            _ => {}
+        }
+        match &error {
+            None => counters.delivered += 1,
+            Some(_) if is_retried => counters.retries += 1,
+            Some(error) => {
+                counters.failed += 1;
+                if counters.failed.is_power_of_two() {
+                    warn!(endpoint, total = counters.failed, "webhook event given up: {error}");
+                }
+            }
+        }
+        counters.pending -= u64::from(!is_retried);
+        counters.error = error;
+    }
+}
+
+fn is_temporary(status: StatusCode) -> bool {
+    status.is_server_error() || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS)
+}
+
+fn signature(secret: &[u8], event: &WebhookEvent, timestamp: u64) -> String {
+    let signed = [format!("{}.{timestamp}.", event.id).as_bytes(), &event.body].concat();
+    format!("v1,{}", STANDARD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), &signed)))
+}

@@ -1,0 +1,161 @@
+//! Accepts connections within the admission limits and serves HTTP on them with hyper, on the current worker.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tracing::debug;
+use weft_cluster::trace;
+
+use super::plain_request::redirect_unless_tls;
+use super::write_timeout::WriteTimeout;
+use crate::io::worker::accept::{self, ListenSocket};
+use crate::io::worker::admission::{Admission, AdmissionGuard};
+use crate::limits::{HANDSHAKE_TIMEOUT, HTTP_HEAD_BYTES_MAX, HTTP_IDLE, HTTP2_STREAMS_MAX};
+
+/// Handles a server's HTTP requests on one worker.
+pub trait HttpHandler: 'static {
+    /// The server's display name.
+    const NAME: &'static str;
+
+    /// The response body type.
+    type Body: http_body::Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static;
+
+    /// Handles a request. `secure` is true if it arrived over TLS.
+    fn answer(
+        self: Rc<Self>,
+        request: Request<Incoming>,
+        peer: SocketAddr,
+        secure: bool,
+    ) -> impl Future<Output = Response<Self::Body>> + 'static;
+}
+
+/// Connection options for a listener. A reload restarts the accept loop with new options.
+pub struct HttpOptions {
+    /// Connection limits.
+    pub admission: Arc<Admission>,
+    /// The TLS acceptor, or `None` for plain HTTP.
+    pub tls: Option<TlsAcceptor>,
+    /// A client that accepts no data for this long is disconnected.
+    pub write_timeout: Duration,
+}
+
+/// Runs the accept loop.
+pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listener: ListenSocket) -> io::Result<()> {
+    let (admission, options) = (options.admission.clone(), Rc::new(options));
+    let serve = |stream, peer, admitted| serve(handler.clone(), options.clone(), stream, peer, admitted);
+    accept::connections(S::NAME, listener, admission, serve).await
+}
+
+/// State shared by the requests of one connection.
+struct HttpConnection<S> {
+    handler: Rc<S>,
+    peer: SocketAddr,
+    secure: bool,
+    /// Counts against the address's limit until a request succeeds.
+    admitted: RefCell<AdmissionGuard>,
+}
+
+async fn serve<S: HttpHandler>(
+    handler: Rc<S>,
+    options: Rc<HttpOptions>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    admitted: AdmissionGuard,
+) {
+    // Boxed so that the futures of plain connections do not reserve space for TLS state.
+    if options.tls.is_some() {
+        return Box::pin(serve_encrypted(handler, &options, stream, peer, admitted)).await;
+    }
+    let stream = WriteTimeout::new(stream, options.write_timeout);
+    let connection = HttpConnection { handler, peer, secure: false, admitted: RefCell::new(admitted) };
+    report::<S>(serve_http1(stream, connection).await, peer);
+}
+
+async fn serve_encrypted<S: HttpHandler>(
+    handler: Rc<S>,
+    options: &HttpOptions,
+    stream: TcpStream,
+    peer: SocketAddr,
+    admitted: AdmissionGuard,
+) {
+    let Some(tls) = &options.tls else { return };
+    let handshake = async { accept::handshake(tls, redirect_unless_tls(stream).await?, peer).await };
+    let Ok(Some(stream)) = Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake)).await else { return };
+    let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let stream = WriteTimeout::new(stream, options.write_timeout);
+    let connection = HttpConnection { handler, peer, secure: true, admitted: RefCell::new(admitted) };
+    if is_http2 {
+        let mut builder = http2::Builder::new(LocalExecutor);
+        builder.timer(TokioTimer::new()).keep_alive_interval(HTTP_IDLE).max_concurrent_streams(HTTP2_STREAMS_MAX);
+        builder.max_header_list_size(HTTP_HEAD_BYTES_MAX as u32);
+        let connection = Rc::new(connection);
+        let service = service_fn(move |request| answer(&connection, request));
+        report::<S>(builder.serve_connection(TokioIo::new(stream), service).await, peer);
+    } else {
+        report::<S>(serve_http1(stream, connection).await, peer);
+    }
+}
+
+/// Serves HTTP/1.1. Not an `async fn`, because that would store the arguments twice.
+fn serve_http1<T, S>(stream: T, connection: HttpConnection<S>) -> impl Future<Output = hyper::Result<()>>
+where
+    T: AsyncRead + AsyncWrite + Unpin + 'static,
+    S: HttpHandler,
+{
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HTTP_IDLE).max_buf_size(HTTP_HEAD_BYTES_MAX);
+    let connection = Rc::new(connection);
+    builder.serve_connection(TokioIo::new(stream), service_fn(move |request| answer(&connection, request)))
+}
+
+fn answer<S: HttpHandler>(
+    connection: &Rc<HttpConnection<S>>,
+    request: Request<Incoming>,
+) -> impl Future<Output = Result<Response<S::Body>, Infallible>> + use<S> {
+    let connection = connection.clone();
+    let traceparent = request.headers().get("traceparent").cloned();
+    let answer = connection.handler.clone().answer(request, connection.peer, connection.secure);
+    let answer = trace::with_caller(traceparent.as_ref().and_then(|value| value.to_str().ok()), answer);
+    async move {
+        let response = answer.await;
+        if response.status().is_success() || response.status().is_redirection() {
+            connection.admitted.borrow_mut().establish();
+        }
+        Ok(response)
+    }
+}
+
+fn report<S: HttpHandler>(ended: hyper::Result<()>, peer: SocketAddr) {
+    if let Err(error) = ended {
+        debug!(%peer, "{} connection ended: {error}", S::NAME);
+    }
+}
+
+/// Runs the streams of an HTTP/2 connection on this worker.
+#[derive(Clone, Copy, Debug)]
+struct LocalExecutor;
+
+impl<F> hyper::rt::Executor<F> for LocalExecutor
+where
+    F: Future + 'static,
+    F::Output: 'static,
+{
+    fn execute(&self, future: F) {
+        actix_rt::spawn(future);
+    }
+}

@@ -1,0 +1,48 @@
+//! Lets the pages of other servers reach recordings on their own origin.
+//!
+//! A page cannot know how its viewer reaches the playback port: there may be a proxy, a port mapping or another
+//! certificate. Its own server therefore passes the requests on, and the playback server checks them as its own.
+
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse as _, Response};
+use futures_util::future::BoxFuture;
+use weft_config::network::IpRange;
+
+/// A page's request for recordings.
+pub struct PageRequest {
+    /// The route is the last segment of the URL's path.
+    pub head: Parts,
+    /// The socket's peer.
+    pub peer: SocketAddr,
+    /// The proxies that the page's server trusts.
+    pub trusted_proxies: Vec<IpRange>,
+}
+
+/// Serves recordings to pages.
+pub trait PagePlayback: Send + Sync {
+    /// Answers a request. Dropping the future cancels it.
+    fn answer(&self, request: PageRequest) -> BoxFuture<'static, Response>;
+}
+
+/// A handle to the playback server, which starts after the services that it uses.
+#[derive(Default)]
+pub struct PlaybackLink(OnceLock<Box<dyn PagePlayback>>);
+
+impl PlaybackLink {
+    /// Sets the server. Later calls have no effect.
+    pub fn connect(&self, playback: impl PagePlayback + 'static) {
+        self.0.get_or_init(|| Box::new(playback));
+    }
+
+    /// Passes a request to the server.
+    pub fn answer(&self, request: PageRequest) -> BoxFuture<'static, Response> {
+        match self.0.get() {
+            Some(playback) => playback.answer(request),
+            None => Box::pin(std::future::ready(StatusCode::SERVICE_UNAVAILABLE.into_response())),
+        }
+    }
+}

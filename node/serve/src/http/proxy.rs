@@ -1,0 +1,174 @@
+//! Finds the client behind an HTTP proxy.
+//!
+//! A client that cannot be identified gets the address [`UNKNOWN_CLIENT`], never the address and permissions of its
+//! proxy.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Once;
+
+use axum::http::{HeaderMap, HeaderName, Version};
+use tracing::warn;
+use weft_config::network::{IpRange, UNKNOWN_CLIENT};
+use weft_proto::forwarded::parse_hop;
+
+/// Which proxies a server trusts, and how they report the client.
+#[derive(Clone, Copy, Debug)]
+pub struct ProxyTrust<'a> {
+    /// The server's `…TrustedProxies`.
+    pub proxies: &'a [IpRange],
+    /// `clientAddressHeader`.
+    pub header: Option<&'a HeaderName>,
+}
+
+impl ProxyTrust<'_> {
+    /// The client of a media request. A proxy that is not trusted is itself the client.
+    pub fn client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
+        if !self.trusts(peer.ip()) {
+            if peer.ip().to_canonical().is_loopback() && has_forwarding_header(headers) {
+                warn_of_untrusted_proxy();
+            }
+            return peer;
+        }
+        let reported = match self.header {
+            Some(name) => self.chain(headers, name).last().flatten(),
+            // Programs on the proxy's host connect from the same address.
+            None if !is_forwarded(version, headers) => return peer,
+            None => self.guess(headers),
+        };
+        // A forwarded loopback address is either forged or belongs to another machine.
+        SocketAddr::new(reported.filter(|client| !client.is_loopback()).unwrap_or(UNKNOWN_CLIENT), peer.port())
+    }
+
+    /// The client of the API or the metrics. These admit the local machine by default, so no proxy counts as local,
+    /// trusted or not.
+    pub fn admin_client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
+        let has_own_header = self.header.is_some_and(|name| headers.contains_key(name));
+        if self.trusts(peer.ip()) {
+            self.client(peer, version, headers)
+        } else if peer.ip().to_canonical().is_loopback() && (is_forwarded(version, headers) || has_own_header) {
+            SocketAddr::new(UNKNOWN_CLIENT, peer.port())
+        } else {
+            peer
+        }
+    }
+
+    /// Whether an address is that of a trusted proxy.
+    pub fn trusts(&self, address: IpAddr) -> bool {
+        self.proxies.iter().any(|range| range.contains(address))
+    }
+
+    /// Uses whichever of the two common headers is present. A proxy that sets one passes the other through from the
+    /// client, so neither is trusted if they disagree.
+    fn guess(&self, headers: &HeaderMap) -> Option<IpAddr> {
+        let real_ip = self.chain(headers, &X_REAL_IP).last();
+        let Some(forwarded_for) = self.chain(headers, &X_FORWARDED_FOR).last() else { return real_ip.flatten() };
+        if real_ip.is_some_and(|real_ip| self.chain(headers, &X_FORWARDED_FOR).all(|hop| hop != real_ip)) {
+            warn_of_conflict();
+            return None;
+        }
+        forwarded_for
+    }
+
+    /// The hops that trusted proxies vouch for, nearest first. The last is the client, or `None` if it is malformed.
+    ///
+    /// All lines of the header form one list: HAProxy adds its own line after the client's.
+    fn chain(&self, headers: &HeaderMap, name: &HeaderName) -> impl Iterator<Item = Option<IpAddr>> {
+        let lines = headers.get_all(name).iter().rev();
+        let mut hops = lines.flat_map(|line| line.to_str().unwrap_or_default().rsplit(',')).map(parse_hop);
+        std::iter::successors(hops.next(), move |hop| hop.filter(|hop| self.trusts(*hop)).and_then(|_| hops.next()))
+    }
+}
+
+/// By default nginx 1.22 adds no header, but forwards with HTTP/1.0.
+fn is_forwarded(version: Version, headers: &HeaderMap) -> bool {
+    version < Version::HTTP_11 || has_forwarding_header(headers)
+}
+
+fn has_forwarding_header(headers: &HeaderMap) -> bool {
+    let is_forwarding =
+        |name: &str| matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-");
+    headers.keys().any(|name| is_forwarding(name.as_str()))
+}
+
+fn warn_of_untrusted_proxy() {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        warn!(
+            "a proxy on this machine is not listed in its server's `…TrustedProxies`, so all its clients have the \
+             permissions of a local client: add it there"
+        );
+    });
+}
+
+fn warn_of_conflict() {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        warn!(
+            "`X-Forwarded-For` and `X-Real-IP` name different clients, so neither is trusted: set \
+             `clientAddressHeader` to the one that your proxy writes"
+        );
+    });
+}
+
+static X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+static X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The media client and the admin client of a request with these header lines.
+    fn clients(header: Option<&str>, peer: &str, lines: &[&str]) -> [String; 2] {
+        let proxies = ["10.0.0.0/8", "127.0.0.1"].map(|range| IpRange::parse(range).unwrap());
+        let header = header.map(|name| name.parse().unwrap());
+        let trust = ProxyTrust { proxies: &proxies, header: header.as_ref() };
+        let lines = lines.iter().map(|line| line.split_once(": ").unwrap());
+        let headers = lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+        let peer = SocketAddr::new(peer.parse().unwrap(), 1);
+        [ProxyTrust::client, ProxyTrust::admin_client]
+            .map(|find| find(&trust, peer, Version::HTTP_11, &headers).ip().to_string())
+    }
+
+    #[test]
+    fn trusted_proxy_names_the_client() {
+        for (lines, expected) in [
+            (&["x-forwarded-for: 192.0.2.9"][..], "192.0.2.9"),
+            (&["x-forwarded-for: 127.0.0.1, 192.0.2.9, 10.0.0.2"], "192.0.2.9"),
+            (&["x-forwarded-for: 127.0.0.1", "x-forwarded-for: 192.0.2.9"], "192.0.2.9"),
+            (&["x-real-ip: 192.0.2.9"], "192.0.2.9"),
+            (&["x-forwarded-for: 192.0.2.9, 10.0.0.2", "x-real-ip: 10.0.0.2"], "192.0.2.9"),
+            (&[], "10.0.0.1"),
+        ] {
+            assert_eq!(clients(None, "10.0.0.1", lines), [expected; 2], "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn unidentified_client_is_unknown() {
+        for lines in [
+            &["via: 1.1 proxy"][..],
+            &["x-forwarded-for: unknown"],
+            &["x-forwarded-for: nonsense, 10.0.0.2"],
+            &["x-forwarded-for: ::1"],
+            &["x-real-ip: 127.0.0.1"],
+            &["x-forwarded-for: 192.0.2.1", "x-real-ip: 192.0.2.9"],
+            &["x-forwarded-for: 192.0.2.9, 192.0.2.1", "x-real-ip: 192.0.2.9"],
+        ] {
+            assert_eq!(clients(None, "10.0.0.1", lines), ["0.0.0.0"; 2], "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn configured_header_is_the_only_source() {
+        let lines = ["x-forwarded-for: 192.0.2.1", "cf-connecting-ip: 192.0.2.9"];
+        assert_eq!(clients(Some("CF-Connecting-IP"), "127.0.0.1", &lines), ["192.0.2.9"; 2]);
+        assert_eq!(clients(Some("X-Real-IP"), "127.0.0.1", &lines), ["0.0.0.0"; 2]);
+        assert_eq!(clients(Some("X-Real-IP"), "127.0.0.1", &[]), ["0.0.0.0"; 2]);
+    }
+
+    #[test]
+    fn untrusted_headers_are_ignored() {
+        assert_eq!(clients(None, "192.0.2.5", &["x-forwarded-for: 10.0.0.2"]), ["192.0.2.5"; 2]);
+        assert_eq!(clients(None, "::1", &["x-forwarded-for: 192.0.2.9"]), ["::1", "0.0.0.0"]);
+    }
+}

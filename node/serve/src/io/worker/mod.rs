@@ -1,0 +1,18 @@
+//! Workers: one single-threaded runtime per core. A worker owns its sessions from accept to end.
+
+pub mod accept;
+pub mod admission;
+mod audience;
+pub mod bind;
+mod faults;
+mod pool;
+pub(crate) mod proxy_protocol;
+pub mod read_batch;
+mod send_errors;
+pub mod tcp;
+mod turns;
+pub mod udp;
+mod waker;
+
+pub use pool::{WakerRegistration, Worker, WorkerPool};
+pub use waker::ReaderWaker;

@@ -1,0 +1,207 @@
+//! The threads of the workers, and the pump that each of them runs.
+
+use std::cell::{OnceCell, RefCell};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use actix_rt::{Arbiter, ArbiterHandle};
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, sleep};
+use weft_base::rate::has_busy_input;
+use weft_cluster::stream::{Stream, StreamKey, WorkerWaker};
+
+use super::ReaderWaker;
+use super::audience::WorkerReaders;
+
+/// A worker with many publishers collects events for this long when it runs out of work, instead of waking for each.
+const COLLECT_TIME: Duration = Duration::from_millis(1);
+
+/// The workers of a node.
+#[derive(Debug)]
+pub struct WorkerPool {
+    arbiters: Vec<Arbiter>,
+}
+
+/// One worker, as its own sessions see it.
+#[derive(Debug)]
+pub struct Worker {
+    index: usize,
+    gate: Arc<WorkerWaker>,
+    audience: RefCell<WorkerReaders>,
+}
+
+thread_local!(static WORKER: OnceCell<Rc<Worker>> = const { OnceCell::new() });
+
+impl WorkerPool {
+    /// Starts `workers` threads. Must be called inside an actix system.
+    pub fn start(workers: usize) -> Self {
+        Self { arbiters: (0..workers.max(1)).map(|_| Arbiter::with_tokio_rt(runtime)).collect() }
+    }
+
+    /// Number of workers.
+    #[expect(clippy::len_without_is_empty, reason = "a pool has at least one worker")]
+    pub const fn len(&self) -> usize {
+        self.arbiters.len()
+    }
+
+    /// Runs `run` once on each worker's thread, with one of `parts` each. It may spawn tasks there.
+    pub fn run<T, F>(&self, parts: Vec<T>, run: F)
+    where
+        T: Send + 'static,
+        F: Fn(Rc<Worker>, T) + Clone + Send + 'static,
+    {
+        for (index, (arbiter, part)) in self.arbiters.iter().zip(parts).enumerate() {
+            let run = run.clone();
+            arbiter.spawn_fn(move || run(Worker::of_this_thread(index), part));
+        }
+    }
+
+    /// Handles for spawning work on individual workers.
+    pub fn handles(&self) -> Vec<ArbiterHandle> {
+        self.arbiters.iter().map(Arbiter::handle).collect()
+    }
+
+    /// Stops the threads once their current tasks yield. A thread stuck on blocking work, such as a hung DNS lookup, is
+    /// left to end with the process.
+    pub fn stop(self) {
+        for arbiter in &self.arbiters {
+            arbiter.stop();
+        }
+        let (done, ended) = mpsc::channel();
+        let waiting = thread::Builder::new().name("stop".into()).spawn(move || {
+            for arbiter in self.arbiters {
+                let _ = arbiter.join();
+            }
+            let _ = done.send(());
+        });
+        if waiting.is_err() || ended.recv_timeout(STOP_TIMEOUT).is_err() {
+            tracing::debug!("a worker has not ended yet; not waiting for it");
+        }
+    }
+}
+
+fn runtime() -> Runtime {
+    // Tokio calls this only if no task is ready.
+    let collect_events = || {
+        if has_busy_input() {
+            thread::sleep(COLLECT_TIME);
+        }
+    };
+    Builder::new_current_thread()
+        .enable_all()
+        .on_thread_park(collect_events)
+        .build()
+        .expect("a worker's runtime starts")
+}
+
+/// Ample for cleanup once all sessions are closed, yet short enough not to delay shutdown noticeably.
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Worker {
+    /// The current thread's worker, if any.
+    pub fn current() -> Option<Rc<Self>> {
+        WORKER.with(|worker| worker.get().cloned())
+    }
+
+    /// The current thread's worker, started on first use.
+    fn of_this_thread(index: usize) -> Rc<Self> {
+        WORKER.with(|worker| worker.get_or_init(|| Self::start(index)).clone())
+    }
+
+    /// A worker on the current thread.
+    pub(crate) fn start(index: usize) -> Rc<Self> {
+        let worker = Rc::new(Self { index, gate: WorkerWaker::new(), audience: RefCell::default() });
+        actix_rt::spawn(worker.clone().pump());
+        worker
+    }
+
+    /// The zero-based index.
+    pub const fn index(&self) -> usize {
+        self.index
+    }
+
+    /// The waker that streams signal when they have data for this worker's sessions.
+    pub const fn gate(&self) -> &Arc<WorkerWaker> {
+        &self.gate
+    }
+
+    /// Wakes `waker` whenever the stream has more, until the returned guard is dropped.
+    pub fn listen(self: &Rc<Self>, key: StreamKey, waker: &Rc<ReaderWaker>) -> WakerRegistration {
+        self.audience.borrow_mut().add(key, waker);
+        WakerRegistration { worker: self.clone(), key, waker: waker.clone(), is_patient: false }
+    }
+
+    /// Passes the wake-ups of streams on to the sessions that read them.
+    async fn pump(self: Rc<Self>) {
+        let (mut keys, mut timer, mut is_armed) = (Vec::new(), pin!(sleep(Duration::ZERO)), false);
+        loop {
+            tokio::select! {
+                () = self.gate.rung(&mut keys) => {}
+                () = &mut timer, if is_armed => {}
+            }
+            let (mut audience, now) = (self.audience.borrow_mut(), Instant::now().into_std());
+            keys.drain(..).for_each(|key| audience.signal(key, now));
+            audience.expire(now);
+            let deadline = audience.next_deadline().map(Instant::from_std);
+            is_armed = deadline.is_some();
+            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
+                timer.as_mut().reset(deadline);
+            }
+        }
+    }
+}
+
+/// Keeps a waker registered on a stream.
+#[derive(Debug)]
+pub struct WakerRegistration {
+    worker: Rc<Worker>,
+    key: StreamKey,
+    waker: Rc<ReaderWaker>,
+    is_patient: bool,
+}
+
+impl WakerRegistration {
+    /// Lets the worker wake this reader late, to save writes. `merge_write` applies to all such readers on the worker.
+    pub(crate) fn allow_delay(&mut self, stream: &Arc<Stream>, merge_write: Duration) {
+        let mut audience = self.worker.audience.borrow_mut();
+        audience.set_merge_write(merge_write);
+        if !std::mem::replace(&mut self.is_patient, true) {
+            audience.allow_delay(self.key, &self.waker, stream);
+        }
+    }
+}
+
+impl Drop for WakerRegistration {
+    fn drop(&mut self) {
+        self.worker.audience.borrow_mut().remove(self.key, &self.waker);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+
+    #[test]
+    fn stop_ignores_hung_dns_lookups() {
+        actix_rt::System::new().block_on(async {
+            let pool = WorkerPool::start(2);
+            let (started, has_started) = mpsc::channel();
+            pool.run(vec![started.clone(), started], |_, started| {
+                // DNS lookups run like this, on a blocking thread.
+                actix_rt::task::spawn_blocking(move || {
+                    started.send(()).unwrap();
+                    thread::sleep(Duration::from_secs(10));
+                });
+            });
+            (0..2).for_each(|_| has_started.recv().unwrap());
+            let asked = Instant::now();
+            pool.stop();
+            assert!(asked.elapsed() < Duration::from_secs(5), "{:?}", asked.elapsed());
+        });
+    }
+}

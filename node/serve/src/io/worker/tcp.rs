@@ -1,0 +1,197 @@
+//! A TCP or TLS connection as a session uses it: one task polls reading and batched writing together.
+
+use std::collections::VecDeque;
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, Bytes, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsStream;
+use weft_base::sys;
+
+/// Slices handed to one `writev`. A batch is rarely longer: a 4K keyframe is one slice.
+const SLICES_MAX: usize = 64;
+
+/// Limit on a connection's unsent bytes in the kernel. More would add delay that skipping cannot undo: 256 KB is 1 s at
+/// 2 Mbit/s, and enough for 1 Gbit/s at a round trip of 2 ms.
+const UNSENT_BYTES_MAX: u32 = 256 << 10;
+
+/// Space for one Ethernet-sized packet.
+const SPARE_BYTES_MIN: usize = 2048;
+
+/// Bytes of unread replies at which we stop reading from a peer. A typical reply is a few hundred bytes, and the
+/// largest is an SDP of a few kilobytes.
+const ANSWER_BYTES_MAX: usize = 8 << 10;
+
+/// A connection, plain or encrypted.
+#[derive(Debug)]
+pub enum MaybeTlsStream {
+    /// Plain TCP.
+    Plain(TcpStream),
+    /// TLS over TCP.
+    Tls(Box<TlsStream<TcpStream>>),
+}
+
+impl MaybeTlsStream {
+    /// Sets the socket options for media: no Nagle, keep-alive, and little unsent data in the kernel.
+    pub(crate) fn tune(stream: &TcpStream) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        socket2::SockRef::from(stream).set_keepalive(true)?;
+        sys::socket::limit_unsent(stream, UNSENT_BYTES_MAX)
+    }
+
+    /// Reads as [`poll_read_chunk`] does.
+    pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut BytesMut, chunk: usize) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Plain(stream) => poll_read_chunk(stream, cx, buffer, chunk),
+            Self::Tls(stream) => poll_read_chunk(stream, cx, buffer, chunk),
+        }
+    }
+
+    /// The local and the remote address.
+    pub fn addresses(&self) -> io::Result<(SocketAddr, SocketAddr)> {
+        Ok((self.tcp().local_addr()?, self.tcp().peer_addr()?))
+    }
+
+    /// The underlying connection.
+    pub fn tcp(&self) -> &TcpStream {
+        match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(stream) => stream.get_ref().0,
+        }
+    }
+
+    /// The writer to drain a [`WriteQueue`] into.
+    pub fn writer(&mut self) -> &mut (dyn AsyncWrite + Unpin) {
+        match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(stream) => stream,
+        }
+    }
+}
+
+/// Reads available bytes into `buffer`; 0 means EOF. Allocates `chunk` more bytes when there is no space for a packet,
+/// so consecutive packets share one allocation.
+pub(crate) fn poll_read_chunk(
+    reader: &mut (impl AsyncRead + Unpin),
+    cx: &mut Context<'_>,
+    buffer: &mut BytesMut,
+    chunk: usize,
+) -> Poll<io::Result<usize>> {
+    if buffer.capacity() - buffer.len() < chunk.min(SPARE_BYTES_MIN) {
+        buffer.reserve(chunk);
+    }
+    let mut target = ReadBuf::uninit(buffer.spare_capacity_mut());
+    let start = target.filled().as_ptr();
+    ready!(Pin::new(reader).poll_read(cx, &mut target))?;
+    assert_eq!(start, target.filled().as_ptr(), "the reader swapped the buffer");
+    let count = target.filled().len();
+    // SAFETY: `target` is still the spare capacity, and `poll_read` has initialised its first `count` bytes.
+    unsafe { buffer.set_len(buffer.len() + count) };
+    Poll::Ready(Ok(count))
+}
+
+/// Pending output. Media waits in the stream's log, so this holds at most one batch.
+#[derive(Debug, Default)]
+pub struct WriteQueue {
+    queue: VecDeque<Bytes>,
+    written: u64,
+    flushing: bool,
+    /// Bytes of replies queued since the queue was last empty.
+    answers: usize,
+    framing: Option<Framing>,
+}
+
+/// Appends a message to a queue in the form that a tunnel needs.
+pub type Framing = fn(Bytes, &mut VecDeque<Bytes>);
+
+impl WriteQueue {
+    /// Adds bytes at the end.
+    pub fn push(&mut self, bytes: Bytes) {
+        match self.framing {
+            _ if bytes.is_empty() => {}
+            Some(framing) => framing(bytes, &mut self.queue),
+            None => self.queue.push_back(bytes),
+        }
+    }
+
+    /// Passes all further messages through `framing`.
+    pub fn set_framing(&mut self, framing: Framing) {
+        self.framing = Some(framing);
+    }
+
+    /// Appends a tunnel's own reply, which needs no framing.
+    pub fn push_unframed_reply(&mut self, bytes: Bytes) {
+        self.answers += bytes.len();
+        self.queue.extend(Some(bytes).filter(|bytes| !bytes.is_empty()));
+    }
+
+    /// Appends a reply to a request.
+    pub fn push_reply(&mut self, bytes: Bytes) {
+        self.answers += bytes.len();
+        self.push(bytes);
+    }
+
+    /// Whether so many replies are unread that reading from the peer must pause. Otherwise a peer that sends requests
+    /// and never reads would exhaust memory.
+    pub const fn is_backlogged(&self) -> bool {
+        self.answers >= ANSWER_BYTES_MAX
+    }
+
+    /// Total bytes written.
+    pub const fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// Writes as much as the connection takes; ready when nothing is left.
+    pub fn poll_drain(
+        &mut self,
+        writer: &mut (impl AsyncWrite + Unpin + ?Sized),
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        while !self.queue.is_empty() {
+            let empty = IoSlice::new(&[]);
+            let mut slices = [empty; SLICES_MAX];
+            let mut count = 0;
+            for (slice, bytes) in slices.iter_mut().zip(&self.queue) {
+                *slice = IoSlice::new(bytes);
+                count += 1;
+            }
+            let written = ready!(Pin::new(&mut *writer).poll_write_vectored(cx, &slices[..count]))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.consume(written);
+            self.flushing = true;
+        }
+        if self.flushing {
+            ready!(Pin::new(writer).poll_flush(cx))?;
+            self.flushing = false;
+        }
+        self.answers = 0;
+        self.shrink();
+        Poll::Ready(Ok(()))
+    }
+
+    fn consume(&mut self, mut written: usize) {
+        self.written += written as u64;
+        while let Some(first) = self.queue.front_mut() {
+            if written < first.len() {
+                first.advance(written);
+                return;
+            }
+            written -= first.len();
+            self.queue.pop_front();
+        }
+    }
+
+    /// Frees the capacity left by a burst, which would add up over thousands of readers.
+    fn shrink(&mut self) {
+        if self.queue.capacity() > SLICES_MAX {
+            self.queue = VecDeque::new();
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! The code that all protocols share.
+//!
+//! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
+//! [`session`]. [`http`] serves players, [`pull`] runs sources, [`forward`] sends streams to other servers, and
+//! [`snapshot`] answers requests for images. They rest on [`io`] (workers, sockets, logs), [`auth`] and [`hooks`].
+
+pub mod auth;
+pub mod forward;
+pub mod hooks;
+pub mod http;
+pub mod io;
+pub mod limits;
+pub mod pull;
+pub mod server;
+pub mod session;
+pub mod snapshot;

@@ -1,0 +1,180 @@
+//! Code shared by all pulled sources: context, end reasons and retries.
+//!
+//! A source runs as one task on one worker. Each protocol implements a single attempt, and [`run_with_retries`] retries
+//! it. The cluster decides which sources to pull, and `app` starts and stops the tasks.
+
+mod connection;
+pub mod http;
+mod registry;
+mod retry;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+use url::Url;
+use weft_cluster::path::{EndReason, Identity, PublisherEvent, SessionInfo};
+use weft_cluster::{Fabric, Publication, PublishError};
+use weft_config::SourceConfig;
+use weft_media::ingress::ts::TsIngressError;
+use weft_proto::id::PathName;
+use weft_proto::media::Tracks;
+
+pub use connection::Dialer;
+pub use registry::{SourceRegistry, SourceStatus, Unreachable};
+pub(crate) use registry::{redact, without_errno};
+pub use retry::run_with_retries;
+pub(crate) use retry::{Backoff, RetryLogThrottle};
+
+/// The context for pulling one path's source.
+pub struct PullContext {
+    /// The path.
+    pub path: PathName,
+    /// The source URL, including credentials.
+    pub url: String,
+    /// The source's settings.
+    pub config: SourceConfig,
+    /// How long the server may be silent before the attempt fails.
+    pub read_timeout: Duration,
+    /// Where the media goes.
+    pub fabric: Fabric,
+    /// Cancelled when the source should stop.
+    pub stop: CancellationToken,
+    /// Status that persists across attempts.
+    pub record: Arc<SourceStatus>,
+}
+
+/// The reason a source stopped delivering media.
+#[derive(Debug, thiserror::Error)]
+pub enum SourceEnd {
+    /// The source is no longer needed.
+    #[error("no longer needed on this node")]
+    Stopped,
+    /// The fabric ended the publication.
+    #[error("{}", .0.as_str())]
+    Fabric(EndReason),
+    /// The fabric rejected the publication.
+    #[error("{0}")]
+    Refused(PublishError),
+    /// Connecting failed.
+    #[error("cannot connect to {host}: {error}")]
+    Connect {
+        /// Host and port.
+        host: String,
+        /// The cause.
+        error: std::io::Error,
+    },
+    /// The connection broke.
+    #[error("connection failed: {0}")]
+    Broken(#[from] std::io::Error),
+    /// The server closed it.
+    #[error("closed by the server")]
+    Closed,
+    /// The server was silent for too long.
+    #[error("timed out: {0}")]
+    TimedOut(&'static str),
+    /// The server sent an error or an invalid response.
+    #[error("{0}")]
+    Server(String),
+}
+
+impl SourceEnd {
+    /// The kind of failure, without addresses or the server's words, for traces. `None` if the cause is in the cluster.
+    fn summary(&self) -> Option<String> {
+        Some(match self {
+            Self::Stopped | Self::Fabric(_) | Self::Refused(_) => return None,
+            Self::Connect { error, .. } => format!("cannot connect: {}", error.kind()),
+            Self::Broken(error) => format!("connection failed: {}", error.kind()),
+            Self::Server(_) => "the server sent an error or an invalid response".into(),
+            Self::Closed | Self::TimedOut(_) => self.to_string(),
+        })
+    }
+}
+
+impl From<TsIngressError> for SourceEnd {
+    fn from(error: TsIngressError) -> Self {
+        if error == TsIngressError::Replaced {
+            Self::Fabric(EndReason::Replaced)
+        } else {
+            Self::Server(error.to_string())
+        }
+    }
+}
+
+impl PullContext {
+    /// The source as the fabric describes it.
+    pub fn info(&self) -> SessionInfo {
+        let identity = Identity { user: String::new(), address: None };
+        SessionInfo { kind: self.config.kind.name, id: String::new(), identity }
+    }
+
+    /// Claims the path for these tracks.
+    pub async fn claim(&self, tracks: Tracks) -> Result<Publication, SourceEnd> {
+        let labels = labels(&tracks);
+        let claimed = self.fabric.publish_source(self.path.clone(), self.info(), tracks).await;
+        let publication = claimed.map_err(SourceEnd::Refused)?;
+        // A server that accepts the session but sends nothing would log this on every retry. Recovery is logged separately.
+        if !self.record.is_failing() {
+            info!(path = %self.path, source = self.config.kind.name, tracks = labels, "source ready");
+        }
+        Ok(publication)
+    }
+
+    /// The settings for connecting to the source's server.
+    pub fn dialer(&self) -> Dialer<'_> {
+        Dialer {
+            fingerprint: self.config.fingerprint,
+            fingerprint_key: "sourceFingerprint",
+            timeout: self.read_timeout,
+            stop: &self.stop,
+            status: Some(&self.record),
+        }
+    }
+
+    /// Runs a step, failing on the read timeout or when the source is stopped.
+    pub async fn step<T, E: From<SourceEnd>>(
+        &self,
+        what: &'static str,
+        step: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        self.dialer().step(what, step).await
+    }
+}
+
+/// Waits until the fabric ends a source's publication. Without one, it waits forever.
+pub async fn publication_end(publication: Option<&mut Publication>) -> SourceEnd {
+    let Some(publication) = publication else { return std::future::pending().await };
+    loop {
+        if let PublisherEvent::Ended(reason) = publication.event().await {
+            return SourceEnd::Fabric(reason);
+        }
+    }
+}
+
+/// Decodes a URL's user and password. Returns `None` if it has neither.
+pub fn login(url: &Url) -> Option<(String, String)> {
+    let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let has_one = !url.username().is_empty() || url.password().is_some();
+    has_one.then(|| (decoded(url.username()), decoded(url.password().unwrap_or_default())))
+}
+
+/// Formats the tracks' codecs for display.
+pub fn labels(tracks: &Tracks) -> String {
+    tracks.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_and_password_are_decoded() {
+        let of = |url: &str| login(&Url::parse(url).unwrap());
+        let both = |user: &str, password: &str| Some((user.to_owned(), password.to_owned()));
+        assert_eq!(of("http://host/x"), None);
+        assert_eq!(of("http://me:p%40ss+w%26%25@host/x"), both("me", "p@ss+w&%"));
+        assert_eq!(of("http://me@host/x"), both("me", ""));
+    }
+}

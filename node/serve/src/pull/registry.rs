@@ -1,0 +1,280 @@
+//! Source state that outlives a connection: the current failure, which the API reports, and the client backend that
+//! worked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use url::Url;
+use weft_proto::id::PathName;
+
+use super::retry::RetryLogThrottle;
+use super::{SourceEnd, login};
+
+/// The limit on idle entries, since regular expressions can match any number of paths. Each takes about 500 bytes.
+const IDLE_MAX: usize = 4096;
+
+/// A connection that takes longer to open is probably being dropped by a firewall or sent nowhere.
+const SLOW_CONNECT: Duration = Duration::from_secs(2);
+
+/// All sources of a node. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct SourceRegistry {
+    statuses: Arc<Mutex<BTreeMap<PathName, Arc<SourceStatus>>>>,
+    /// The assigned sources that must stay disconnected while another node takes them over.
+    pub suspended: watch::Sender<BTreeSet<PathName>>,
+    /// The number of rebalancing moves that this node has led: completed, and failed.
+    pub rebalanced: Arc<[AtomicU64; 2]>,
+}
+
+/// A source's current failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SourceFailure {
+    /// A readable message with passwords redacted.
+    pub reason: String,
+    /// When the source stopped delivering media.
+    pub since: SystemTime,
+}
+
+/// A source whose server cannot be reached from this node, as opposed to one that refuses a request.
+#[derive(Debug)]
+pub struct Unreachable {
+    /// The error.
+    pub reason: String,
+    /// Whether this node has reached it before.
+    pub has_worked: bool,
+    /// The source's status.
+    pub status: Arc<SourceStatus>,
+}
+
+/// The status of one source.
+#[derive(Debug)]
+pub struct SourceStatus {
+    url: String,
+    failure: Mutex<Option<SourceFailure>>,
+    pub(super) logged: Mutex<RetryLogThrottle>,
+    /// The backend that last delivered media. The numbering is protocol-specific.
+    backend: AtomicU8,
+    /// When the connection that is being opened was started.
+    connecting: Mutex<Option<Instant>>,
+    /// For a source that listens on a certain address, whether this node has it.
+    has_address: Mutex<Option<bool>>,
+    is_unreachable: AtomicBool,
+    has_worked: AtomicBool,
+    /// Held during an attempt, and while attempts are paused.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl SourceRegistry {
+    /// Returns the status of a path's source, replacing it if the URL has changed.
+    pub fn record(&self, path: &PathName, url: &str) -> Arc<SourceStatus> {
+        let mut records = self.statuses.lock();
+        if let Some(known) = records.get(path).filter(|known| known.url == url) {
+            return known.clone();
+        }
+        if records.len() >= IDLE_MAX {
+            records.retain(|_, record| Arc::strong_count(record) > 1);
+        }
+        let record = Arc::new(SourceStatus::new(url));
+        records.insert(path.clone(), record.clone());
+        record
+    }
+
+    /// Whether a path's source listens on an address of this node.
+    pub fn listens_here(&self, path: &PathName) -> bool {
+        self.statuses.lock().get(path).is_some_and(|status| *status.has_address.lock() == Some(true))
+    }
+
+    /// Returns a path's source if its server cannot be reached.
+    pub fn unreachable(&self, path: &PathName) -> Option<Unreachable> {
+        let status = self.statuses.lock().get(path)?.clone();
+        let failure = status.failure.lock().clone().filter(|_| status.is_unreachable.load(Ordering::Relaxed));
+        let is_slow = status.connecting.lock().is_some_and(|since| since.elapsed() >= SLOW_CONNECT);
+        let reason = failure
+            .map(|failure| failure.reason)
+            .or_else(|| is_slow.then(|| "connecting gets no response".to_owned()))?;
+        Some(Unreachable { reason, has_worked: status.has_worked.load(Ordering::Relaxed), status })
+    }
+
+    /// Waits until a source that was told to stop has closed its connection.
+    pub async fn disconnected(&self, path: &PathName) {
+        let status = self.statuses.lock().get(path).cloned();
+        if let Some(status) = status {
+            drop(status.pause().await);
+        }
+    }
+
+    /// Returns the paths whose source is failing, sorted by name.
+    pub fn failing(&self) -> Vec<PathName> {
+        self.statuses.lock().iter().filter(|(_, status)| status.is_failing()).map(|(path, _)| path.clone()).collect()
+    }
+
+    /// Returns the current failure of a path's source, if any.
+    pub fn failure(&self, path: &PathName) -> Option<SourceFailure> {
+        self.statuses.lock().get(path)?.failure.lock().clone()
+    }
+}
+
+impl SourceStatus {
+    fn new(url: &str) -> Self {
+        let (failure, logged) = (Mutex::default(), Mutex::default());
+        Self {
+            url: url.to_owned(),
+            failure,
+            logged,
+            backend: AtomicU8::new(0),
+            connecting: Mutex::default(),
+            has_address: Mutex::default(),
+            is_unreachable: AtomicBool::new(false),
+            has_worked: AtomicBool::new(false),
+            turn: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Records a failure and returns its redacted message.
+    pub fn fail(&self, end: &SourceEnd) -> String {
+        let reason = without_secrets(&end.to_string(), &self.url);
+        // An attempt that times out while it connects is cancelled, and leaves its start time behind.
+        let is_unreachable = self.connecting.lock().take().is_some() || matches!(end, SourceEnd::Connect { .. });
+        self.is_unreachable.store(is_unreachable || *self.has_address.lock() == Some(false), Ordering::Relaxed);
+        let mut failure = self.failure.lock();
+        let since = failure.as_ref().map_or_else(SystemTime::now, |before| before.since);
+        *failure = Some(SourceFailure { reason: without_errno(&reason), since });
+        reason
+    }
+
+    /// Clears the failure when the source recovers or stops.
+    pub(crate) fn clear_failure(&self) {
+        *self.failure.lock() = None;
+        *self.connecting.lock() = None;
+        *self.has_address.lock() = None;
+    }
+
+    /// Records that a connection to the server is being opened.
+    pub fn connecting(&self) {
+        *self.connecting.lock() = Some(Instant::now());
+    }
+
+    /// Records that the source listens on a certain address, and whether this node has it.
+    pub fn listens(&self, has_address: bool) {
+        *self.has_address.lock() = Some(has_address);
+    }
+
+    /// Records that the server has accepted a connection.
+    pub(super) fn connected(&self) {
+        *self.connecting.lock() = None;
+        self.is_unreachable.store(false, Ordering::Relaxed);
+        self.has_worked.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits for the current attempt to end. No other starts until the guard is dropped.
+    pub async fn pause(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.turn.lock().await
+    }
+
+    /// Whether the source is failing.
+    pub fn is_failing(&self) -> bool {
+        self.failure.lock().is_some()
+    }
+
+    /// The backend that last delivered media, or 0 if none has.
+    pub fn backend(&self) -> u8 {
+        self.backend.load(Ordering::Relaxed)
+    }
+
+    /// Records the backend that delivered media. 0 clears it.
+    pub fn remember(&self, backend: u8) {
+        self.backend.store(backend, Ordering::Relaxed);
+    }
+}
+
+/// Redacts secrets, because servers echo URLs in their responses, either verbatim or decoded.
+fn without_secrets(text: &str, url: &str) -> String {
+    let Ok(url) = Url::parse(url) else { return text.to_owned() };
+    let raw = url.password().unwrap_or_default().to_owned();
+    let (_, decoded) = login(&url).unwrap_or_default();
+    let query = url.query().unwrap_or_default();
+    let mut out = text.replace(query, &weft_base::text::redact_query(query));
+    for secret in [raw, decoded] {
+        out = redact(&out, &secret);
+    }
+    out
+}
+
+/// Redacts a secret only where it is a whole word, so that the password "1" does not mangle "401".
+pub(crate) fn redact(text: &str, secret: &str) -> String {
+    if secret.is_empty() {
+        return text.to_owned();
+    }
+    let (mut out, mut rest) = (String::new(), text);
+    while let Some(at) = rest.find(secret) {
+        let (before, after) = (&rest[..at], &rest[at + secret.len()..]);
+        let is_part = |neighbour: Option<char>| neighbour.is_some_and(char::is_alphanumeric);
+        let is_inside =
+            is_part(before.chars().next_back().or(out.chars().next_back())) || is_part(after.chars().next());
+        out.push_str(before);
+        out.push_str(if is_inside { secret } else { "***" });
+        rest = after;
+    }
+    out + rest
+}
+
+/// Removes the error number, such as " (os error 111)".
+pub(crate) fn without_errno(text: &str) -> String {
+    match text.split_once(" (os error ") {
+        Some((before, rest)) => before.to_owned() + rest.split_once(')').map_or("", |(_, after)| after),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn path() -> PathName {
+        PathName::new("cam").unwrap()
+    }
+
+    #[test]
+    fn failure_is_reported_until_cleared() {
+        let registry = SourceRegistry::default();
+        let record = registry.record(&path(), "rtsp://h/a");
+        assert_eq!(registry.failure(&path()), None);
+        let refused = std::io::Error::from_raw_os_error(111);
+        record.fail(&SourceEnd::Connect { host: "h:554".into(), error: refused });
+        let first = registry.failure(&path()).unwrap();
+        assert_eq!(first.reason, "cannot connect to h:554: Connection refused");
+        record.fail(&SourceEnd::Closed);
+        assert_eq!(
+            registry.failure(&path()),
+            Some(SourceFailure { reason: "closed by the server".into(), since: first.since })
+        );
+        assert_eq!(registry.failing(), [path()]);
+        record.clear_failure();
+        assert_eq!((registry.failure(&path()), registry.failing()), (None, Vec::new()));
+    }
+
+    #[test]
+    fn url_change_resets_status() {
+        let registry = SourceRegistry::default();
+        registry.record(&path(), "rtsp://h/a").remember(2);
+        assert_eq!(registry.record(&path(), "rtsp://h/a").backend(), 2);
+        assert_eq!(registry.record(&path(), "rtsp://h/b").backend(), 0);
+    }
+
+    #[test]
+    fn echoed_passwords_are_redacted() {
+        let url = "rtsp://me:p%40ss@h/a";
+        let redacted = |text: &str| without_secrets(text, url);
+        assert_eq!(redacted("404 rtsp://me:p%40ss@h/a, or p@ss"), "404 rtsp://me:***@h/a, or ***");
+        assert_eq!(
+            without_secrets("401: user 0, password 01 or 0", "rtsp://me:0@h/"),
+            "401: user ***, password 01 or ***"
+        );
+        assert_eq!(without_secrets("closed", "rtsp://me@h/"), "closed");
+        assert_eq!(without_secrets("0xx", "rtsp://me:x@h/"), "0xx");
+    }
+}

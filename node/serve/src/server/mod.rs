@@ -1,0 +1,118 @@
+//! The traits that a protocol implements: [`ProtocolServer`], and [`ProtocolClient`] if it can pull sources.
+//!
+//! A start or reload has two phases. The fallible phase runs first for all servers: it binds their [`Sockets`], loads
+//! their certificates and calls [`ProtocolServer::prepare`]. The infallible phase calls [`ProtocolServer::commit`],
+//! then [`ProtocolServer::listen`] on each worker. Sessions, and sockets whose address is unchanged, survive a reload.
+//!
+//! Starts, reloads and sources go through `dyn`; sessions and media never do.
+
+mod listeners;
+mod managed;
+mod running;
+mod sockets;
+mod threaded;
+mod tls;
+
+use std::io;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+use weft_config::Config;
+use weft_config::section::ProtocolSection;
+use weft_config::value::Address;
+
+pub use self::listeners::{Generation, Listeners};
+pub use self::managed::{ChallengeResponse, ManagedCertificate};
+pub use self::running::{PeerResponder, PreparedServer, Protocol, RunningServer};
+pub use self::sockets::{Sockets, resolve};
+pub use self::threaded::{ThreadedHandler, ThreadedServer};
+pub use self::tls::check_certificate;
+use crate::forward::ForwardClient;
+use crate::io::worker::bind::BindError;
+use crate::io::worker::{Worker, WorkerPool};
+use crate::pull::{PullContext, SourceEnd};
+use crate::session::Services;
+use crate::session::registry::Collection;
+
+/// A protocol's server. All workers share one instance, which lives as long as the node, even while it is disabled.
+pub trait ProtocolServer: Sized + Send + Sync + 'static {
+    /// The server's configuration keys, validation rules and listeners.
+    const SECTION: &'static ProtocolSection;
+
+    /// The settings that the server derives from a configuration.
+    type Settings;
+
+    /// Does the fallible part of applying a configuration, without side effects.
+    fn prepare(config: &Config, sockets: &Sockets) -> Result<Self::Settings, ServerError>;
+
+    /// Creates the server with its initial settings.
+    fn new(services: Arc<Services>, settings: Self::Settings) -> Result<Self, ServerError>;
+
+    /// Applies new settings. Existing sessions continue.
+    fn commit(&self, settings: Self::Settings);
+
+    /// Serves on one worker, from its thread. Called again after each commit.
+    fn listen(self: Arc<Self>, worker: Rc<Worker>, listeners: Listeners);
+
+    /// The collections that the server exposes in the API.
+    fn collections(&self) -> Vec<Collection>;
+
+    /// Starts the tasks that last as long as the node. Called once, on the control thread, before it listens.
+    fn spawn_tasks(self: Arc<Self>, _cluster: &Cluster, _pool: &WorkerPool) {}
+
+    /// Answers a query from this server on another node, which may be an edge. Returns `None` for any other query.
+    fn answer_peer(self: Arc<Self>, _from: NodeId, _query: &[u8]) -> Option<LocalBoxFuture<'static, Vec<u8>>> {
+        None
+    }
+
+    /// The client for the sources that its section declares.
+    fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
+        None
+    }
+
+    /// The client for the destinations that its section declares.
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
+        None
+    }
+}
+
+/// Pulls streams from other servers over one protocol.
+pub trait ProtocolClient: Send + Sync {
+    /// Connects to `pull.url` and publishes the stream until it ends. Runs on a worker; the caller retries.
+    fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd>;
+
+    /// The local address that a source listens on, if its URL names one. Only a node with that address can pull it.
+    fn local_address(&self, _url: &str) -> Option<IpAddr> {
+        None
+    }
+}
+
+/// An error applying a configuration to a server.
+#[derive(Debug, thiserror::Error)]
+pub enum ServerError {
+    /// A port cannot be bound.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    /// A certificate cannot be loaded or generated.
+    #[error("{what}: cannot load the TLS certificate: {error}")]
+    Tls {
+        /// The listener.
+        what: &'static str,
+        /// The cause.
+        error: String,
+    },
+    /// An address cannot be used.
+    #[error("{what}: cannot listen on {address}: {error}")]
+    Address {
+        /// The listener.
+        what: &'static str,
+        /// The configured address.
+        address: Address,
+        /// The cause.
+        error: io::Error,
+    },
+}

@@ -1,0 +1,171 @@
+//! Listening sockets that survive a reload. A socket whose address is unchanged stays bound and keeps its accept queue;
+//! the next generation of accept tasks gets a duplicate of its descriptor.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+
+use socket2::Socket;
+use tracing::{info, warn};
+use weft_config::network::IpRange;
+use weft_config::section::Declaration;
+use weft_config::value::Address;
+use weft_config::{Config, Listener};
+
+use super::listeners::WorkerSocket;
+use super::tls::Certificate;
+use super::{Generation, Listeners, ManagedCertificate, ServerError};
+use crate::io::worker::bind::{self, BindError, PortSharing};
+
+/// One server's bound sockets, certificate and listener settings.
+#[derive(Default)]
+pub struct Sockets {
+    bound: Vec<BoundListener>,
+    certificate: Option<Certificate>,
+    managed: Arc<ManagedCertificate>,
+    trusted_proxies: Arc<[IpRange]>,
+    write_timeout: Duration,
+}
+
+/// One address with a socket for each worker.
+struct BoundListener {
+    declared: Listener,
+    /// Keeps the address bound and its accept queue intact across generations.
+    sockets: Arc<[Socket]>,
+    /// Duplicates for the next generation's tasks, one per worker. Created during the fallible phase.
+    copies: Vec<Socket>,
+}
+
+impl Sockets {
+    /// Creates an empty set. Listeners opened from it use `managed` unless they have certificate files.
+    pub fn unbound(managed: Arc<ManagedCertificate>) -> Self {
+        Self { managed, ..Self::default() }
+    }
+
+    /// Returns the sockets for a new declaration, binding any missing ones and reloading the certificate.
+    pub fn reopen(&self, declared: Declaration, config: &Config, workers: usize) -> Result<Self, ServerError> {
+        let encrypted = declared.listeners.iter().find(|listener| listener.is_encrypted);
+        let files = declared.certificate.as_ref().filter(|files| !config.is_replaced_by_acme(files));
+        let managed = self.managed.clone();
+        let certificate =
+            encrypted.map(|listener| Certificate::load(listener, files, config, managed.clone())).transpose()?;
+        let bound =
+            declared.listeners.into_iter().filter_map(|listener| self.open(listener, config, workers).transpose());
+        let trusted_proxies = declared.trusted_proxies.and_then(|proxies| proxies.ranges).unwrap_or_default().into();
+        Ok(Self {
+            bound: bound.collect::<Result<_, _>>()?,
+            certificate,
+            managed,
+            trusted_proxies,
+            write_timeout: config.write_timeout,
+        })
+    }
+
+    /// The bound address of the listener for `key`, if it is open.
+    pub fn local_addr(&self, key: &str) -> Option<SocketAddr> {
+        self.local_addrs(key).next()
+    }
+
+    /// The bound addresses of a key that may declare several listeners.
+    pub fn local_addrs(&self, key: &str) -> impl Iterator<Item = SocketAddr> {
+        self.bound.iter().filter(move |bound| bound.declared.key == key).filter_map(BoundListener::local_addr)
+    }
+
+    /// The proxies trusted to report the client's address.
+    pub const fn trusted_proxies(&self) -> &Arc<[IpRange]> {
+        &self.trusted_proxies
+    }
+
+    /// Logs the listening addresses.
+    pub fn announce(&self) {
+        for bound in &self.bound {
+            if let Some(address) = bound.local_addr() {
+                let transport = if bound.declared.is_udp { "UDP" } else { "TCP" };
+                info!(%address, transport, "{} listening", bound.declared.name);
+            }
+        }
+    }
+
+    /// Takes the sockets for the next worker.
+    pub fn take_listeners(&mut self, generation: &Generation) -> Listeners {
+        let sockets = self.bound.iter_mut().filter_map(BoundListener::take_copy);
+        let tls = self.certificate.as_ref().map(Certificate::acceptor);
+        Listeners::new(sockets.collect(), tls, self.trusted_proxies.clone(), self.write_timeout, generation)
+    }
+
+    /// The listener that `next` continues: the one with its key, and with its port if the key has several.
+    fn find(&self, next: &Listener) -> Option<&BoundListener> {
+        let same_key = self.bound.iter().filter(|bound| bound.declared.key == next.key);
+        same_key.min_by_key(|bound| bound.declared.address.port != next.address.port)
+    }
+
+    /// Returns `None`, with a warning, for an optional listener whose port is taken.
+    fn open(&self, declared: Listener, config: &Config, workers: usize) -> Result<Option<BoundListener>, ServerError> {
+        let Listener { key, name, is_optional, .. } = declared;
+        if !is_optional {
+            return self.keep_or_bind(declared, config, workers).map(Some);
+        }
+        // The node's other listeners may not be bound yet, but they have priority.
+        let holder = match config.listeners().iter().find(|other| declared.clashes_with(other)) {
+            Some(other) => format!("`{}` uses port {}", other.key, other.address.port),
+            None => match self.keep_or_bind(declared, config, workers) {
+                Err(ServerError::Bind(BindError::Taken { holder, .. })) => holder,
+                bound => return bound.map(Some),
+            },
+        };
+        warn!("{name} is off because its default port is taken: {holder}; set `{key}` to a free port");
+        Ok(None)
+    }
+
+    fn keep_or_bind(&self, declared: Listener, config: &Config, workers: usize) -> Result<BoundListener, ServerError> {
+        let (what, address) = (declared.name, &declared.address);
+        let bind = |at, holders| -> Result<Arc<[Socket]>, ServerError> {
+            Ok(if declared.is_udp {
+                bind::udp(what, at, workers, config.udp_read_buffer_size, holders)?
+                    .into_iter()
+                    .map(Socket::from)
+                    .collect()
+            } else {
+                bind::tcp(what, at, workers, holders)?.into_iter().map(Socket::from).collect()
+            })
+        };
+        let sockets = match self.find(&declared) {
+            Some(old) if old.declared.address == *address => old.sockets.clone(),
+            old => {
+                let resolved = resolve(what, address)?;
+                match old.and_then(|old| Some((old, old.local_addr()?))) {
+                    // The same address, spelled differently.
+                    Some((old, local)) if local == resolved => old.sockets.clone(),
+                    // Bind the new sockets before closing the old ones, so that the port never stops accepting.
+                    Some((_, local)) if local.port() == resolved.port() => bind(resolved, PortSharing::SameProcess)?,
+                    _ => bind(resolved, PortSharing::Exclusive)?,
+                }
+            }
+        };
+        let copies = sockets.iter().map(bind::duplicate).collect::<io::Result<_>>();
+        let copies = copies.map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
+        Ok(BoundListener { declared, sockets, copies })
+    }
+}
+
+impl BoundListener {
+    fn take_copy(&mut self) -> Option<WorkerSocket> {
+        let socket = self.copies.pop()?;
+        Some(WorkerSocket { declared: self.declared.clone(), socket, bound: Arc::downgrade(&self.sockets) })
+    }
+
+    fn local_addr(&self) -> Option<SocketAddr> {
+        self.sockets.first()?.local_addr().ok()?.as_socket()
+    }
+}
+
+/// Resolves the address to bind. On a machine without IPv6, the wildcard address falls back to IPv4.
+pub fn resolve(what: &'static str, address: &Address) -> Result<SocketAddr, ServerError> {
+    let resolved = address.resolve().map_err(|error| ServerError::Address { what, address: address.clone(), error })?;
+    let all = resolved.ip().is_unspecified() && resolved.is_ipv6();
+    if all && TcpListener::bind("[::]:0").is_err() {
+        return Ok(SocketAddr::from(([0, 0, 0, 0], resolved.port())));
+    }
+    Ok(resolved)
+}

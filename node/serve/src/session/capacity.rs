@@ -1,0 +1,162 @@
+//! Decides whether this node has the capacity for a new viewer, and where to redirect one if not.
+//!
+//! The decision needs no credentials and makes no request, so protocols take it before they authenticate a client.
+
+use std::borrow::Cow;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+use tracing::debug;
+use weft_cluster::SubscribeError;
+use weft_cluster::membership::{Cluster, RouteScope};
+use weft_proto::id::PathName;
+use weft_proto::wire::load::{LoadReport, ViewerPort};
+
+use super::Services;
+
+/// The query parameter that marks a redirected request, which is never redirected again.
+const MARK: &str = "weftRedirect=1";
+
+/// This node's measured load, and the viewers that it has turned away.
+#[derive(Default)]
+pub struct NodeCapacity {
+    cluster: OnceLock<Cluster>,
+    egress_bits_per_second: AtomicU64,
+    cpu_permille: AtomicU32,
+    /// The number of viewers redirected to other nodes.
+    pub redirected: AtomicU64,
+    /// The number of viewers refused.
+    pub refused: AtomicU64,
+}
+
+/// The first request of a viewer whose protocol has redirects.
+#[derive(Clone, Copy, Debug)]
+pub struct NewViewer<'a> {
+    /// The name of the [kind of URL](weft_config::section::ViewerUrl).
+    pub url_name: &'static str,
+    /// The requested path.
+    pub path: &'a PathName,
+    /// The request's query.
+    pub query: &'a str,
+    /// The port that the client used.
+    pub port: u16,
+    /// Whether it uses TLS.
+    pub is_encrypted: bool,
+    /// Whether it came through a trusted proxy, which may be its only route to the nodes.
+    pub is_proxied: bool,
+}
+
+/// Where a viewer should repeat its request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ViewerRedirect {
+    /// The other node's public host.
+    pub host: String,
+    /// The port there.
+    pub port: u16,
+    /// The query to send.
+    pub query: String,
+}
+
+impl NodeCapacity {
+    /// Enables redirects to the nodes of this cluster.
+    pub fn set_cluster(&self, cluster: &Cluster) {
+        self.cluster.get_or_init(|| cluster.clone());
+    }
+
+    /// Records the latest measurements.
+    pub fn set_measured(&self, egress_bits_per_second: u64, cpu_permille: u32) {
+        self.egress_bits_per_second.store(egress_bits_per_second, Ordering::Relaxed);
+        self.cpu_permille.store(cpu_permille, Ordering::Relaxed);
+    }
+}
+
+impl NewViewer<'_> {
+    fn listener<'a>(&self, load: &'a LoadReport) -> Option<&'a ViewerPort> {
+        load.ports.iter().find(|port| port.name == self.url_name && port.is_encrypted == self.is_encrypted)
+    }
+
+    /// If both nodes listen on the same port, any port mapping in front of this one presumably applies to the other.
+    fn port_at(&self, own: Option<&LoadReport>, other: &LoadReport) -> u16 {
+        let own = own.and_then(|own| self.listener(own));
+        self.listener(other).filter(|other| Some(*other) != own).map_or(self.port, |other| other.port)
+    }
+}
+
+impl Services {
+    /// The used share of this node's tightest capacity in thousandths, if it has one.
+    pub fn capacity_permille(&self) -> Option<u32> {
+        let readers = u32::try_from(self.fabric.viewers()).unwrap_or(u32::MAX);
+        let egress = self.capacity.egress_bits_per_second.load(Ordering::Relaxed);
+        self.config.load().balance.used_permille(readers, egress, self.capacity.cpu_permille.load(Ordering::Relaxed))
+    }
+
+    /// Refuses a new viewer if this node is full. Call it again after authentication, because many viewers can pass
+    /// the first check together.
+    pub fn check_capacity(&self) -> Result<(), SubscribeError> {
+        if !self.is_full() {
+            return Ok(());
+        }
+        self.capacity.refused.fetch_add(1, Ordering::Relaxed);
+        Err(SubscribeError::NodeFull)
+    }
+
+    /// Returns another node for a new viewer, if this one is full and the viewer may be redirected.
+    pub fn redirect_viewer(&self, viewer: NewViewer<'_>) -> Option<ViewerRedirect> {
+        if !self.is_full() || viewer.is_proxied || is_redirected(viewer.query) {
+            return None;
+        }
+        let cluster = self.capacity.cluster.get()?;
+        let route = cluster.route_viewer(viewer.path, RouteScope::Others, |load| viewer.listener(load).is_some())?;
+        self.capacity.redirected.fetch_add(1, Ordering::Relaxed);
+        debug!(path = %viewer.path, to = route.name, "viewer redirected: this node is full");
+        let port = viewer.port_at(cluster.load_of(cluster.id()).as_deref(), &route.load);
+        let separator = if viewer.query.is_empty() { "" } else { "&" };
+        Some(ViewerRedirect { host: route.host, port, query: format!("{}{separator}{MARK}", viewer.query) })
+    }
+
+    /// A draining node turns viewers away by its own rules.
+    fn is_full(&self) -> bool {
+        self.capacity_permille().is_some_and(|used| used >= 1000) && !self.fabric.is_draining()
+    }
+}
+
+/// Whether a request follows a redirect from a full node.
+pub fn is_redirected(query: &str) -> bool {
+    query.split('&').any(|pair| pair == MARK)
+}
+
+/// Returns the query as the client first sent it, which a signature may cover.
+pub fn without_mark(query: &str) -> Cow<'_, str> {
+    if !is_redirected(query) {
+        return query.into();
+    }
+    query.split('&').filter(|pair| *pair != MARK).collect::<Vec<_>>().join("&").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mark_is_removed() {
+        for (marked, first) in [("weftRedirect=1", ""), ("a=1&&b&weftRedirect=1", "a=1&&b"), ("weftRedirect=1&c", "c")]
+        {
+            assert!(is_redirected(marked) && !is_redirected(first));
+            assert_eq!(without_mark(marked), first);
+        }
+    }
+
+    #[test]
+    fn port_mapping_is_kept() {
+        let listening = |port, is_encrypted| LoadReport {
+            ports: vec![ViewerPort { name: "web".into(), port, is_encrypted }],
+            ..LoadReport::default()
+        };
+        let path = &PathName::new("cam").unwrap();
+        let viewer = NewViewer { url_name: "web", path, query: "", port: 443, is_encrypted: true, is_proxied: false };
+        let own = listening(8888, true);
+        assert_eq!(viewer.port_at(Some(&own), &listening(8888, true)), 443);
+        assert_eq!(viewer.port_at(Some(&own), &listening(9888, true)), 9888);
+        assert!(viewer.listener(&listening(8888, false)).is_none(), "a redirect must not drop TLS");
+    }
+}

@@ -1,0 +1,121 @@
+//! Serves `PATH/snapshot.jpg` and `PATH/snapshot.mp4` for the servers that have a player page.
+//!
+//! A snapshot needs the permission to read, but is no session: it is not listed, and counts neither towards
+//! `maxReaders` nor towards the node's capacity.
+
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, RETRY_AFTER};
+use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use weft_cluster::path::{Identity, SessionInfo};
+use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat};
+use weft_proto::id::PathName;
+use weft_proto::query::parameter;
+
+use super::http::Body;
+use super::session::Services;
+use super::session::permit::{Permit, Refusal};
+
+/// Only the client may cache a snapshot, and it must revalidate it.
+const CACHE: &str = "private, no-cache";
+
+/// The file in a snapshot's URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotFile {
+    /// `snapshot.jpg`.
+    Jpeg,
+    /// `snapshot.mp4`.
+    Mp4,
+}
+
+impl SnapshotFile {
+    /// Recognizes the last segment of a URL.
+    pub fn parse(name: &str) -> Option<Self> {
+        match name {
+            "snapshot.jpg" => Some(Self::Jpeg),
+            "snapshot.mp4" => Some(Self::Mp4),
+            _ => None,
+        }
+    }
+}
+
+/// Copies the `If-None-Match` header.
+pub fn if_none_match(headers: &HeaderMap) -> Option<Box<str>> {
+    headers.get(IF_NONE_MATCH)?.to_str().ok().map(Box::from)
+}
+
+impl Services {
+    /// Responds to a request for a snapshot. Ask for the permit without a session id, so that an authentication
+    /// endpoint does not spend a single-use ticket on it.
+    pub async fn snapshot(
+        &self,
+        permit: Permit,
+        query: &str,
+        file: SnapshotFile,
+        if_none_match: Option<&str>,
+    ) -> Result<Response<Body>, Refusal> {
+        let format = match file {
+            SnapshotFile::Jpeg => SnapshotFormat::jpeg(parameter(query, "width")),
+            SnapshotFile::Mp4 => Ok(SnapshotFormat::Mp4),
+        };
+        let format = match format.and_then(|format| format.check_built().map(|()| format)) {
+            Ok(format) => format,
+            Err(error) => return Ok(failure(&error)),
+        };
+        let snapshot = self.take_snapshot(&permit, format).await?;
+        Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, format, if_none_match)))
+    }
+
+    async fn take_snapshot(
+        &self,
+        permit: &Permit,
+        format: SnapshotFormat,
+    ) -> Result<Result<Snapshot, SnapshotError>, Refusal> {
+        let Permit { path, query, user, .. } = permit;
+        if !self.is_on_demand(path) {
+            match self.snapshots.of_live_path(&self.fabric, path, format).await {
+                // A relay also works with an older owner, over a detour, and for any size.
+                Err(SnapshotError::OwnerUnavailable) => {}
+                result => return Ok(result),
+            }
+        }
+        // An on-demand source gets the same query from a poster as from its player.
+        let others: Vec<&str> = query.split('&').filter(|pair| !pair.starts_with("width=")).collect();
+        let _demand = self.hooks.demand(path, &others.join("&"), user);
+        let identity = Identity { user: user.clone(), address: None };
+        let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
+        let handle = self.fabric.demand(path.clone(), info).await?;
+        Ok(self.snapshots.of_stream(handle.stream(), format).await)
+    }
+
+    fn is_on_demand(&self, path: &PathName) -> bool {
+        self.config.load().path(path).is_some_and(|(_, config)| config.on_demand().is_some())
+    }
+}
+
+/// Returns the snapshot, or 304 if the client has it already.
+pub fn success(snapshot: Snapshot, format: SnapshotFormat, if_none_match: Option<&str>) -> Response<Body> {
+    // Proxies may weaken a tag, and the comparison is weak (RFC 9110 section 13.1.2).
+    let matches = |tag: &str| tag == "*" || tag.trim_start_matches("W/") == &*snapshot.etag;
+    let mut response = if if_none_match.is_some_and(|tags| tags.split(',').map(str::trim).any(matches)) {
+        respond(StatusCode::NOT_MODIFIED, format.media_type(), Body::default())
+    } else {
+        respond(StatusCode::OK, format.media_type(), snapshot.body.into())
+    };
+    response.headers_mut().extend(HeaderValue::from_str(&snapshot.etag).map(|etag| (ETAG, etag)));
+    response
+}
+
+fn failure(error: &SnapshotError) -> Response<Body> {
+    let mut response = respond(error.status(), "text/plain; charset=utf-8", format!("{error}\n").into());
+    if error.status() == StatusCode::SERVICE_UNAVAILABLE {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    response
+}
+
+fn respond(status: StatusCode, media_type: &'static str, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(CACHE));
+    response
+}

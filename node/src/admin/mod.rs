@@ -1,5 +1,0 @@
-//! The services that operators use.
-
-pub mod acme;
-pub mod api;
-pub mod metrics;

@@ -1,4 +1,0 @@
-//! Writing, finding and serving recordings.
-
-pub mod playback;
-pub mod record;

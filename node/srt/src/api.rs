@@ -1,0 +1,143 @@
+//! API representation of connections, with MediaMTX's fields.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use weft_base::clock::rfc3339;
+use weft_config::protocols::srt::ADDRESS;
+use weft_proto::srt::{PacketTally, SrtStats};
+use weft_proto::time::Now;
+use weft_serve::session::permit::Role;
+use weft_serve::session::registry::{
+    Collection, CollectionKind, FieldType, RowFields, SessionKind, SessionRecord, SessionTable,
+};
+
+pub(super) static KIND: SessionKind = SessionKind { name: "srtConn", protocol: "SRT" };
+
+const FIELDS: RowFields = &[
+    (FieldType::Text, "id remoteAddr state path query user"),
+    (FieldType::Time, "created"),
+    (
+        FieldType::Count,
+        "packetsSent packetsReceived packetsSentUnique packetsReceivedUnique packetsSendLoss packetsReceivedLoss \
+         packetsRetrans packetsReceivedRetrans packetsSentACK packetsReceivedACK packetsSentNAK packetsReceivedNAK \
+         packetsSentKM packetsReceivedKM usSndDuration packetsReceivedBelated packetsSendDrop packetsReceivedDrop \
+         packetsReceivedUndecrypt bytesReceived bytesSent bytesSentUnique bytesReceivedUnique bytesSendLoss \
+         bytesReceivedLoss bytesRetrans bytesReceivedRetrans bytesReceivedBelated bytesSendDrop bytesReceivedDrop \
+         bytesReceivedUndecrypt packetsFlowWindow packetsFlightSize bytesAvailSendBuf bytesAvailReceiveBuf byteMSS \
+         packetsSendBuf bytesSendBuf msSendBuf msSendTsbPdDelay packetsReceiveBuf bytesReceiveBuf msReceiveBuf \
+         msReceiveTsbPdDelay packetsReorderTolerance packetsReceivedAvgBelatedTime outboundFramesDiscarded",
+    ),
+    (
+        FieldType::Number,
+        "usPacketsSendPeriod msRTT mbpsSendRate mbpsReceiveRate mbpsLinkCapacity mbpsMaxBW packetsSendLossRate \
+         packetsReceivedLossRate",
+    ),
+];
+
+/// A connection's statistics, which its session updates once a second.
+#[derive(Debug, Default)]
+pub(super) struct LinkDetails(Mutex<LinkReport>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct LinkReport {
+    stats: SrtStats,
+    at: Option<Now>,
+    /// The rate and the share of retransmissions since the previous update.
+    mbps: f64,
+    loss_percent: f64,
+}
+
+impl LinkDetails {
+    pub(super) fn update(&self, stats: &SrtStats, now: Now) {
+        let mut report = self.0.lock();
+        let micros = report.at.map_or(Duration::from_secs(1), |at| now.since(at)).as_micros().max(1) as f64;
+        let bytes = stats.total.bytes.saturating_sub(report.stats.total.bytes) as f64;
+        let repeated = stats.retransmitted.bytes.saturating_sub(report.stats.retransmitted.bytes) as f64;
+        let (mbps, loss_percent) = (bytes * 8.0 / micros, repeated * 100.0 / bytes.max(1.0));
+        *report = LinkReport { stats: *stats, at: Some(now), mbps, loss_percent };
+    }
+}
+
+pub(super) fn collection(table: &Arc<SessionTable<LinkDetails>>) -> Collection {
+    let list = CollectionKind::by_id("srtconns", "connection").with_fields(FIELDS);
+    Collection::of_sessions(list, ADDRESS, table, |_| true, connection)
+}
+
+fn connection(record: &SessionRecord<LinkDetails>) -> Value {
+    let (status, counters, report) = (record.status(), record.counters.snapshot(), *record.details.0.lock());
+    let only = |role| if status.role == Some(role) { report } else { LinkReport::default() };
+    let (sending, receiving) = (only(Role::Reader), only(Role::Publisher));
+    let (sent, received) = (sending.stats, receiving.stats);
+    let mut row = json!({
+        "id": record.id,
+        "created": rfc3339(record.created),
+        "remoteAddr": record.peer,
+        "state": status.state(),
+        "path": status.path,
+        "query": status.query,
+        "user": status.user,
+        "msRTT": report.stats.round_trip.as_secs_f64() * 1e3,
+        "mbpsSendRate": sending.mbps,
+        "mbpsReceiveRate": receiving.mbps,
+        "packetsSendLossRate": sending.loss_percent,
+        "packetsReceivedLossRate": receiving.loss_percent,
+        // Weft neither estimates nor limits the bandwidth.
+        "usPacketsSendPeriod": 0.0,
+        "mbpsLinkCapacity": 0.0,
+        "mbpsMaxBW": -1.0,
+    });
+    for (name, PacketTally { packets, bytes }) in tallies(&sent, &received) {
+        row[format!("packets{name}")] = packets.into();
+        row[format!("bytes{name}")] = bytes.into();
+    }
+    let (mtu, millis) = (u64::from(report.stats.mtu), |time: Duration| time.as_millis() as u64);
+    for (name, count) in [
+        ("packetsSent", sent.total.packets),
+        ("packetsReceived", received.total.packets),
+        ("bytesSent", counters.outbound_bytes),
+        ("bytesReceived", counters.inbound_bytes),
+        ("packetsSentACK", received.acks),
+        ("packetsReceivedACK", sent.acks),
+        ("packetsSentNAK", received.naks),
+        ("packetsReceivedNAK", sent.naks),
+        ("packetsSentKM", report.stats.keys_sent),
+        ("packetsReceivedKM", report.stats.keys_received),
+        ("packetsFlowWindow", report.stats.window),
+        ("packetsFlightSize", sent.in_flight),
+        ("bytesAvailSendBuf", sent.window.saturating_sub(sent.in_flight) * mtu),
+        ("bytesAvailReceiveBuf", received.window * mtu),
+        ("byteMSS", mtu),
+        ("msSendBuf", millis(sent.buffered_span)),
+        ("msReceiveBuf", millis(received.buffered_span)),
+        ("msSendTsbPdDelay", millis(sent.latency)),
+        ("msReceiveTsbPdDelay", millis(received.latency)),
+        ("usSndDuration", 0),
+        ("packetsReorderTolerance", 0),
+        ("packetsReceivedAvgBelatedTime", 0),
+        ("outboundFramesDiscarded", counters.outbound_discarded),
+    ] {
+        row[name] = count.into();
+    }
+    row
+}
+
+/// The figures that have a field for packets and one for bytes.
+const fn tallies(sent: &SrtStats, received: &SrtStats) -> [(&'static str, PacketTally); 12] {
+    [
+        ("SentUnique", sent.unique),
+        ("ReceivedUnique", received.unique),
+        ("SendLoss", sent.lost),
+        ("ReceivedLoss", received.lost),
+        ("Retrans", sent.retransmitted),
+        ("ReceivedRetrans", received.retransmitted),
+        ("ReceivedBelated", received.belated),
+        ("SendDrop", sent.dropped),
+        ("ReceivedDrop", received.dropped),
+        ("ReceivedUndecrypt", received.undecrypted),
+        ("SendBuf", sent.buffered),
+        ("ReceiveBuf", received.buffered),
+    ]
+}

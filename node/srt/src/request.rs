@@ -1,0 +1,154 @@
+//! Accepts or rejects a call: first the permit, then the passphrase, then the fabric.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use tracing::info;
+use weft_cluster::{PublishError, SubscribeError, Subscription};
+use weft_config::KeySet;
+use weft_media::egress::reader_start::ClientLibrary;
+use weft_media::ingress::ts::TsIngress;
+use weft_proto::srt::{Rejection, SrtDirection, SrtStreamId};
+use weft_proto::ts::carries;
+use weft_serve::auth::{AuthError, Credentials};
+use weft_serve::session::SessionEnd;
+use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
+use weft_serve::session::reading::Reading;
+
+use super::api::KIND;
+use super::budget::BufferShare;
+use super::config;
+use super::crypto::AwsLcCrypto;
+use super::session::{Activity, Player, Publisher, Session};
+
+/// A reader whose stream is still starting is accepted after this time, because callers give up after 3 s.
+const ACCEPT_ANYWAY_AFTER: Duration = Duration::from_millis(1_500);
+
+/// The rate of the initial burst, as for RTSP over UDP.
+const BURST_BYTES_PER_SECOND: u32 = 8 << 20;
+
+impl Session {
+    /// Requests the permit that the stream id needs.
+    pub(super) fn authorize(&mut self, id: SrtStreamId) {
+        let role = if id.is_publisher { Role::Publisher } else { Role::Reader };
+        let (services, peer, session_id) = (self.flow.services.clone(), self.record.peer, Some(self.record.id));
+        self.requested = (role, services.loggable_path(role, &id.path).to_owned());
+        let permit = async move {
+            if role == Role::Reader {
+                services.check_capacity()?;
+            }
+            let (path, query, protocol) = (&*id.path, &*id.query, KIND.protocol);
+            let credentials = id.credentials.as_ref().map(Credentials::from);
+            let request =
+                PermitRequest { role, path, query, protocol, peer, credentials, id: session_id, user_agent: "" };
+            services.permit(request).await
+        };
+        self.flow.defer(permit, |session, permit| match permit {
+            Ok(permit) => session.on_permit(permit),
+            Err(refusal) => Err(session.refuse(&refusal)),
+        });
+    }
+
+    fn on_permit(&mut self, permit: Permit) -> Result<(), SessionEnd> {
+        let (config, is_reader) = (self.flow.services.config.load_full(), self.requested.0 == Role::Reader);
+        let Some((_, path)) = config.path(&permit.path) else {
+            return Err(self.refuse(&SubscribeError::NotConfigured.into()));
+        };
+        let direction = if is_reader { SrtDirection::Send } else { SrtDirection::Receive };
+        let options = config::link_options(&path.protocol_keys, direction, config.udp_max_payload_size);
+        let link = self.call.accept(&options, self.route.socket_id, &AwsLcCrypto, self.flow.now());
+        self.link = Some(link.map_err(|rejection| match rejection {
+            Rejection::UNSECURE if options.passphrase.is_empty() => {
+                self.reject(rejection, "the client uses a passphrase, but the path has none")
+            }
+            Rejection::UNSECURE => self.reject(rejection, "the path requires a passphrase"),
+            _ => self.reject(rejection, rejection),
+        })?);
+        self.idle_timeout = config::idle_timeout(&path.protocol_keys, config.read_timeout);
+        self.record.grant(&permit);
+        if is_reader {
+            self.subscribe(permit);
+            return Ok(());
+        }
+        self.start_publishing(permit, &path.protocol_keys).map_err(|refusal| self.refuse(&refusal))
+    }
+
+    fn start_publishing(&mut self, permit: Permit, keys: &KeySet) -> Result<(), Refusal> {
+        let standby = standby_rank(&permit.query)?;
+        self.flow.services.fabric.may_publish(&permit.path, &self.record.info().identity, standby.is_some())?;
+        let ingress = TsIngress::new(permit.path.clone(), keys, self.flow.now());
+        let share = BufferShare::new(self.server.buffered.clone());
+        let publisher = Publisher { path: permit.path, standby, ingress, is_claiming: false, share };
+        self.activity = Activity::Publishing(Box::new(publisher));
+        self.record.set_role(Some(Role::Publisher));
+        self.accept();
+        Ok(())
+    }
+
+    fn subscribe(&mut self, permit: Permit) {
+        // SRT clients do not name their library. Most use libavformat, and none expects compressed timestamps.
+        let join = ClientLibrary::Libavformat.join(&permit.query, Some(BURST_BYTES_PER_SECOND));
+        let (services, info, worker) = (self.flow.services.clone(), self.record.info(), self.worker.clone());
+        let subscription = async move {
+            services.check_capacity()?;
+            let _demand = services.hooks.demand(&permit.path, &permit.query, &permit.user);
+            let subscription = services.fabric.subscribe(permit.path, info, join, worker.gate()).await?;
+            let adapted = services.conversions.adapt(subscription, &permit.query, |track| carries(&track.codec));
+            Ok::<_, SubscribeError>(adapted.await)
+        };
+        self.accept_at = Some(self.flow.now().after(ACCEPT_ANYWAY_AFTER));
+        self.flow.defer(subscription, |session, subscription| {
+            let playing =
+                subscription.map_err(Refusal::from).and_then(|subscription| session.start_playing(subscription));
+            playing.map_err(|refusal| session.refuse(&refusal))
+        });
+    }
+
+    fn start_playing(&mut self, subscription: Subscription) -> Result<(), Refusal> {
+        let tracks = subscription.tracks().clone();
+        let (taken, left_out): (Vec<_>, Vec<_>) = tracks.iter().partition(|(_, track)| carries(&track.codec));
+        let left_out = left_out.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", ");
+        if taken.is_empty() {
+            return Err(Refusal::Unsupported(format!("MPEG-TS carries none of the codecs ({left_out})")));
+        }
+        let (path, session, peer) = (subscription.stream().path(), self.record.id, self.record.peer);
+        info!(%path, %session, %peer, protocol = KIND.protocol, "reader joined");
+        if !left_out.is_empty() {
+            info!(%path, %session, %peer, tracks = left_out, "skipping tracks that the reader cannot receive");
+        }
+        let muxed = self.server.egresses.reader(subscription.stream());
+        let reading = Reading::new(subscription.relying_on(taken.iter().map(|(id, _)| *id)), &self.worker);
+        self.activity = Activity::Playing(Box::new(Player { reading, muxed }));
+        self.record.set_role(Some(Role::Reader));
+        self.accept();
+        Ok(())
+    }
+
+    /// Logs a refusal and ends the session with the matching code.
+    pub(super) fn refuse(&mut self, refusal: &Refusal) -> SessionEnd {
+        self.reject(rejection_of(refusal), refusal)
+    }
+
+    fn reject(&mut self, rejection: Rejection, why: impl Display) -> SessionEnd {
+        self.record.log_refusal(self.requested.0.as_str(), &self.requested.1, why);
+        self.rejection = rejection;
+        SessionEnd::Refused
+    }
+}
+
+const fn rejection_of(refusal: &Refusal) -> Rejection {
+    match refusal {
+        Refusal::Malformed(_) => Rejection::BAD_REQUEST,
+        Refusal::Auth(AuthError::Forbidden | AuthError::Denied) => Rejection::FORBIDDEN,
+        Refusal::Auth(error) if !error.is_temporary() => Rejection::UNAUTHORIZED,
+        Refusal::Auth(AuthError::Throttled | AuthError::Busy)
+        | Refusal::Subscribe(SubscribeError::TooManyReaders | SubscribeError::NodeFull) => Rejection::OVERLOAD,
+        Refusal::Publish(PublishError::AlreadyPublished | PublishError::PublishedElsewhere | PublishError::Pulled) => {
+            Rejection::CONFLICT
+        }
+        Refusal::Publish(PublishError::NotConfigured)
+        | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => Rejection::NOT_FOUND,
+        Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Rejection::UNSUPPORTED_MEDIA,
+        Refusal::Auth(_) | Refusal::Publish(_) | Refusal::Subscribe(_) => Rejection::UNAVAILABLE,
+    }
+}

@@ -1,0 +1,308 @@
+//! SRT sources: this node calls another server, or listens for one caller on a port of the source's own.
+
+use std::convert::Infallible;
+use std::future::{pending, poll_fn};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+use tokio::net::lookup_host;
+use tracing::info;
+use weft_cluster::path::{EndReason, PublisherEvent};
+use weft_cluster::{Publication, PublishError};
+use weft_media::ingress::ts::{TsIngress, TsIngressError};
+use weft_proto::srt::{
+    Caller, CallerOptions, DATAGRAM_BYTES_MAX, IncomingCall, LinkOptions, ListenerInput, Rejection, SrtConnection,
+    SrtDirection, SrtUrlOptions,
+};
+use weft_proto::time::Now;
+use weft_serve::io::telemetry::refusals::RefusedClient;
+use weft_serve::io::worker::bind::{self, PortSharing};
+use weft_serve::io::worker::udp::{Datagram, UdpInbox, UdpPort, canonical};
+use weft_serve::pull::{PullContext, SourceEnd, labels};
+use weft_serve::session::SessionTimer;
+
+use super::api::KIND;
+use super::calls::CookieSecret;
+use super::config;
+use super::crypto::{AwsLcCrypto, random_socket_id};
+use super::outlet::Outlet;
+
+/// How long each address of a server may take to answer while others are left to try.
+pub(super) const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A listener lets a new caller replace one that has missed its keep-alives for this long.
+const REPLACE_AFTER: Duration = Duration::from_secs(2);
+
+/// The sender of a datagram, and the local address that it was sent to.
+type DatagramOrigin = (SocketAddr, Option<IpAddr>);
+
+/// Pulls the stream until it ends, and returns the reason.
+pub(super) async fn pull(pull: &PullContext, read_buffer_bytes: Option<usize>) -> SourceEnd {
+    tokio::select! {
+        biased;
+        () = pull.stop.cancelled() => SourceEnd::Stopped,
+        Err(end) = run(pull, read_buffer_bytes) => end,
+    }
+}
+
+async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Infallible, SourceEnd> {
+    let url = SrtUrlOptions::parse(&pull.url).map_err(|error| SourceEnd::Server(error.to_string()))?;
+    let mut options = config::link_options(&pull.config.protocol_keys, SrtDirection::Receive, DATAGRAM_BYTES_MAX);
+    options.latency = url.latency.unwrap_or(options.latency);
+    if !url.is_listener || !url.passphrase.is_empty() {
+        options.passphrase.clone_from(&url.passphrase);
+    }
+    let mut addresses = pull.step("resolving the host", resolve(&url)).await?.into_iter().peekable();
+    let mut failure = SourceEnd::Server("the host has no address".into());
+    while let Some(address) = addresses.next() {
+        let any = if address.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
+        let port = match open(
+            "SRT source",
+            if url.is_listener { address } else { SocketAddr::new(any, 0) },
+            read_buffer_bytes,
+        ) {
+            Ok(port) => port,
+            // A taken port must not move the listener to another address family.
+            Err(bind::BindError::Taken { holder, .. }) => return Err(SourceEnd::Server(holder)),
+            Err(error) => {
+                failure = SourceEnd::Server(error.to_string());
+                continue;
+            }
+        };
+        let phase = if url.is_listener {
+            SourcePhase::Listening(CookieSecret::default())
+        } else {
+            let (now, stream_id, key_bytes) = (pull.fabric.clock().now(), url.stream_id.clone(), url.key_bytes);
+            let call = CallerOptions { link: options.clone(), stream_id, key_bytes };
+            let limit = if addresses.peek().is_some() { ADDRESS_TIMEOUT } else { pull.read_timeout };
+            let caller = Box::new(Caller::new(call, address.ip(), &AwsLcCrypto, now));
+            SourcePhase::Calling(caller, canonical(address), now.after(limit))
+        };
+        let mut source = SrtSource { pull, options: options.clone(), port, phase, feed: None };
+        failure = source.run().await;
+        if !matches!(source.phase, SourcePhase::Calling(..)) || !matches!(failure, SourceEnd::TimedOut(_)) {
+            break;
+        }
+    }
+    Err(failure)
+}
+
+pub(super) async fn resolve(url: &SrtUrlOptions) -> Result<Vec<SocketAddr>, SourceEnd> {
+    if url.host.is_empty() {
+        return Ok(vec![(Ipv6Addr::UNSPECIFIED, url.port).into(), (Ipv4Addr::UNSPECIFIED, url.port).into()]);
+    }
+    let found = lookup_host((url.host.as_str(), url.port)).await;
+    Ok(found.map_err(|error| SourceEnd::Connect { host: format!("{}:{}", url.host, url.port), error })?.collect())
+}
+
+pub(super) fn open(
+    what: &'static str,
+    address: SocketAddr,
+    read_buffer_bytes: Option<usize>,
+) -> Result<Rc<UdpPort>, bind::BindError> {
+    let socket = bind::udp(what, address, 1, read_buffer_bytes, PortSharing::Exclusive)?.pop();
+    let port = socket.ok_or_else(|| io::ErrorKind::NotFound.into()).and_then(UdpPort::new);
+    port.map(Rc::new).map_err(|error| bind::BindError::Other { what, address, error })
+}
+
+/// A source's socket and the connection on it.
+struct SrtSource<'a> {
+    pull: &'a PullContext,
+    options: LinkOptions,
+    port: Rc<UdpPort>,
+    phase: SourcePhase,
+    feed: Option<Box<SrtFeed>>,
+}
+
+enum SourcePhase {
+    /// The call, the server, and the deadline.
+    Calling(Box<Caller>, SocketAddr, Now),
+    /// The call has succeeded.
+    Connected,
+    Listening(CookieSecret),
+}
+
+/// A connection that delivers the stream.
+struct SrtFeed {
+    link: SrtConnection,
+    outlet: Outlet,
+    /// The identity of the call, if this side listens.
+    call: Option<(u32, u32)>,
+    ingress: TsIngress,
+    claim: Option<LocalBoxFuture<'static, Result<Publication, PublishError>>>,
+}
+
+impl SrtSource<'_> {
+    async fn run(&mut self) -> SourceEnd {
+        let (port, inbox, clock) = (self.port.clone(), UdpInbox::default(), self.pull.fabric.clock());
+        let (mut timer, mut datagrams) = (SessionTimer::new(clock), Vec::new());
+        let receiving = async {
+            port.receive(|peer, local, datagram| inbox.deliver((peer, local), datagram)).await;
+            pending().await
+        };
+        let driving = poll_fn(|cx| {
+            loop {
+                let now = clock.now();
+                while inbox.poll(cx, &mut datagrams).is_ready() {
+                    datagrams.drain(..).try_for_each(|datagram| self.on_datagram(&datagram, now))?;
+                }
+                let is_tick = timer.take_tick(now);
+                timer.arm(self.advance(cx, is_tick, now)?);
+                if timer.poll(cx).is_pending() {
+                    return Poll::<Result<Infallible, SourceEnd>>::Pending;
+                }
+            }
+        });
+        tokio::select! {
+            Err(end) = driving => end,
+            end = receiving => end,
+        }
+    }
+
+    fn on_datagram(&mut self, datagram: &Datagram<DatagramOrigin>, now: Now) -> Result<(), SourceEnd> {
+        let Datagram { tag: (peer, local), bytes } = datagram;
+        let outlet = || Outlet::new(self.port.clone(), *local, *peer);
+        match &mut self.phase {
+            SourcePhase::Calling(caller, server, _) if server == peer => {
+                let refused = |rejection| SourceEnd::Server(format!("the server refused the call: {rejection}"));
+                if let Some(link) = caller.handle_datagram(bytes, now).map_err(refused)? {
+                    self.begin(link, outlet(), None, now);
+                    self.phase = SourcePhase::Connected;
+                }
+                return Ok(());
+            }
+            SourcePhase::Listening(cookies) => match cookies.parse(bytes, *peer, now) {
+                Some(ListenerInput::Reply(reply)) => outlet().send(&reply),
+                Some(ListenerInput::Call(call)) => self.answer(&call, outlet(), now),
+                _ => {}
+            },
+            _ => {}
+        }
+        if let Some(feed) = self.feed.as_mut().filter(|feed| feed.outlet.peer == *peer) {
+            feed.link.handle_datagram(bytes, now);
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, call: &IncomingCall, outlet: Outlet, now: Now) {
+        let accepted = match &mut self.feed {
+            Some(feed) if feed.outlet.peer == outlet.peer && feed.call == Some(call.identity()) => {
+                return feed.link.respond(now);
+            }
+            Some(feed) if now.since(feed.link.heard_at()) < REPLACE_AFTER => Err(Rejection::CONFLICT),
+            _ => call.accept(&self.options, random_socket_id(), &AwsLcCrypto, now),
+        };
+        match accepted {
+            Ok(mut link) => {
+                link.respond(now);
+                self.begin(link, outlet, Some(call.identity()), now);
+            }
+            Err(rejection) => {
+                let (path, peer) = (self.pull.path.as_str(), outlet.peer);
+                RefusedClient { who: "publisher", protocol: KIND.protocol, path, peer }.log(rejection);
+                outlet.send(&call.reject(rejection));
+            }
+        }
+    }
+
+    fn begin(&mut self, link: SrtConnection, outlet: Outlet, call: Option<(u32, u32)>, now: Now) {
+        let ingress = TsIngress::new(self.pull.path.clone(), &self.pull.config.protocol_keys, now);
+        self.feed = Some(Box::new(SrtFeed { link, outlet, call, ingress, claim: None }));
+    }
+
+    /// Does what is due, and returns the next deadline.
+    fn advance(&mut self, cx: &mut Context<'_>, is_tick: bool, now: Now) -> Result<Option<Now>, SourceEnd> {
+        if let SourcePhase::Calling(caller, server, deadline) = &mut self.phase {
+            if *deadline <= now {
+                // The failure then counts as one of connecting, which another node may be able to do.
+                self.pull.record.connecting();
+                return Err(SourceEnd::TimedOut("no response to the SRT handshake"));
+            }
+            if let Some(handshake) = caller.poll_transmit(now) {
+                Outlet::new(self.port.clone(), None, *server).send(&handshake);
+            }
+            return Ok(Some(caller.next_timeout()));
+        }
+        let Some(feed) = &mut self.feed else { return Ok(None) };
+        match feed.advance(self.pull, cx, is_tick, now) {
+            // The port stays open for the next caller.
+            Err(end @ (SourceEnd::Closed | SourceEnd::TimedOut(_) | SourceEnd::Server(_))) if feed.call.is_some() => {
+                let why =
+                    if matches!(end, SourceEnd::Closed) { "closed by the client".into() } else { end.to_string() };
+                info!(path = %self.pull.path, peer = %feed.outlet.peer, protocol = KIND.protocol, "publisher left: {why}");
+                feed.outlet.close(&mut feed.link, now);
+                self.feed = None;
+                Ok(None)
+            }
+            advanced => advanced,
+        }
+    }
+}
+
+impl Drop for SrtSource<'_> {
+    fn drop(&mut self) {
+        if let Some(feed) = &mut self.feed {
+            feed.outlet.close(&mut feed.link, self.pull.fabric.clock().now());
+        }
+    }
+}
+
+impl SrtFeed {
+    fn advance(
+        &mut self,
+        pull: &PullContext,
+        cx: &mut Context<'_>,
+        is_tick: bool,
+        now: Now,
+    ) -> Result<Option<Now>, SourceEnd> {
+        while let Some(payload) = self.link.poll_payload(now) {
+            self.ingress.push(&payload, now);
+        }
+        self.publish(pull, cx, now)?;
+        if self.link.is_closed() && self.claim.is_none() {
+            self.ingress.finish(now);
+            return Err(SourceEnd::Closed);
+        }
+        if is_tick {
+            let limit = config::idle_timeout(&pull.config.protocol_keys, pull.read_timeout);
+            if now.since(self.link.heard_at()) > limit
+                || now.since(self.ingress.last_media()) > limit + self.link.stats().latency
+            {
+                return Err(SourceEnd::TimedOut("no media"));
+            }
+        }
+        let is_running = self.outlet.poll_send(&mut self.link, now, cx)?.is_ready() && !self.link.is_closed();
+        Ok(is_running.then(|| self.link.next_timeout()).into_iter().chain(self.ingress.next_timeout()).min())
+    }
+
+    fn publish(&mut self, pull: &PullContext, cx: &mut Context<'_>, now: Now) -> Result<(), SourceEnd> {
+        loop {
+            let tracks = self.ingress.advance(now).map_err(|error| match error {
+                TsIngressError::Replaced => SourceEnd::Fabric(EndReason::Replaced),
+                error => SourceEnd::Server(error.to_string()),
+            })?;
+            if let Some(tracks) = tracks {
+                let (fabric, path, info) = (pull.fabric.clone(), pull.path.clone(), pull.info());
+                self.claim = Some(Box::pin(async move {
+                    let (source, labels) = (info.kind, labels(&tracks));
+                    let claimed = fabric.publish_source(path.clone(), info, tracks).await;
+                    claimed.inspect(|_| info!(%path, source, tracks = labels, "source ready"))
+                }));
+            }
+            let Some(Poll::Ready(claimed)) = self.claim.as_mut().map(|claim| claim.poll_unpin(cx)) else { break };
+            self.claim = None;
+            self.ingress.begin(claimed.map_err(SourceEnd::Refused)?);
+        }
+        while let Some(Poll::Ready(event)) = self.ingress.publication().map(|publication| publication.poll_event(cx)) {
+            if let PublisherEvent::Ended(reason) = event {
+                return Err(SourceEnd::Fabric(reason));
+            }
+        }
+        Ok(())
+    }
+}

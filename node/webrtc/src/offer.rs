@@ -1,0 +1,271 @@
+//! Creates a session and an SDP answer from an offer.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tracing::info;
+use uuid::Uuid;
+use weft_cluster::path::{PublishError, SessionInfo};
+use weft_cluster::stream::{Join, Start, Times};
+use weft_cluster::{Fabric, Publication, Subscription};
+use weft_media::egress::rtp_reader::{ReaderTrack, RtpReader};
+use weft_proto::id::PathName;
+use weft_proto::media::{TrackId, Tracks};
+use weft_proto::query::parameter;
+use weft_proto::webrtc::answer::{LocalDescription, LocalSection, SsrcAttributes};
+use weft_proto::webrtc::description::{DtlsSetup, IceCredentials, RemoteDescription};
+use weft_proto::webrtc::ice::LiteAgent;
+use weft_proto::webrtc::negotiate::{self, PublishTrack, ReadTrack};
+use weft_serve::session::datagram_loop::DatagramLoop;
+use weft_serve::session::permit::{Permit, Refusal, Role, standby_rank};
+use weft_serve::session::reading::Reading;
+use weft_serve::session::registry::SessionRecord;
+
+use super::CNAME;
+use super::activity::{labels, tracks_of};
+use super::candidate_pairs::new_credentials;
+use super::dtls::DtlsTransport;
+use super::ice_session::{IceSession, entity_tag};
+use super::outbound_track::rtx_ssrc;
+use super::play::{BFramePolicy, Player};
+use super::registry::{Details, KIND, register};
+use super::request::RequestHead;
+use super::respond::HttpError;
+use super::server::LocalServer;
+use super::session::{InitialActivity, Session, SessionParts};
+use super::session_request::new_secret;
+
+/// Maximum RTP packet size before encryption. Browsers use the same size, and it fits through any tunnel.
+pub(super) const PACKET_BYTES: usize = 1_200;
+
+/// Pacing rate of a reader's initial burst.
+const BURST_BYTES_PER_SECOND: u32 = 8 << 20;
+
+/// A publish request that is waiting for the client to connect.
+pub(super) struct PendingPublish {
+    path: PathName,
+    standby: Option<std::num::NonZeroU8>,
+    pub(super) negotiated: Vec<PublishTrack>,
+}
+
+impl PendingPublish {
+    /// Claims the path for these tracks.
+    pub(super) fn publish(
+        &self,
+        tracks: &[PublishTrack],
+        fabric: Fabric,
+        info: SessionInfo,
+    ) -> impl Future<Output = Result<Publication, PublishError>> + use<> {
+        let (path, standby) = (self.path.clone(), self.standby);
+        let tracks = tracks_of(tracks.iter().map(|mapping| &mapping.track));
+        async move { fabric.publish_as(path, info, tracks.ok_or(PublishError::Unavailable)?, standby).await }
+    }
+}
+
+/// A session that was opened.
+pub(super) struct OpenedSession {
+    pub(super) record: Arc<SessionRecord<Details>>,
+    /// The SDP answer.
+    pub(super) answer: String,
+    /// Identifies its ICE session.
+    pub(super) entity_tag: String,
+    /// Human-readable names of the stream's codecs that this client does not support; empty if it supports all.
+    pub(super) left_out: String,
+}
+
+/// Handles a publisher's offer.
+pub(super) fn publish(
+    local_server: &Rc<LocalServer>,
+    head: &RequestHead,
+    permit: Permit,
+    offer: &RemoteDescription,
+) -> Result<OpenedSession, HttpError> {
+    let standby = standby_rank(&head.query)?;
+    let (record, local) = new_record(local_server, head, &permit, Role::Publisher, offer);
+    let fabric = &local_server.server.services.fabric;
+    fabric.may_publish(&permit.path, &record.info().identity, standby.is_some()).map_err(Refusal::from)?;
+    let agreed = negotiate::publishing(offer);
+    if agreed.negotiated.is_empty() {
+        return Err(HttpError::Unusable(
+            "the offer has no supported codec: H.264, H.265, AV1, VP8, VP9, Opus, G.711, G.722 or L16".into(),
+        ));
+    }
+    let pending = Box::new(PendingPublish { path: permit.path, standby, negotiated: agreed.negotiated });
+    open(local_server, record, local, offer, &agreed.sections, InitialActivity::Publishing(pending))
+}
+
+/// Handles a reader's offer.
+pub(super) async fn read(
+    local_server: &Rc<LocalServer>,
+    head: &RequestHead,
+    permit: Permit,
+    offer: &RemoteDescription,
+) -> Result<OpenedSession, HttpError> {
+    let fabric = &local_server.server.services.fabric;
+    local_server.server.services.check_capacity().map_err(Refusal::from)?;
+    let (record, local) = new_record(local_server, head, &permit, Role::Reader, offer);
+    let path = permit.path;
+    let _demand = local_server.server.services.hooks.demand(&path, &permit.query, &permit.user);
+    let join = Join { from: Start::NewestGroup, times: Times::Squeezed, pace: Some(BURST_BYTES_PER_SECOND) };
+    let subscribed = fabric.subscribe(path.clone(), record.info(), join, local_server.worker.gate()).await;
+    let conversions = &local_server.server.services.conversions;
+    let accepts = |track: &_| negotiate::is_receivable(offer, track);
+    let subscription = conversions.adapt(subscribed.map_err(Refusal::from)?, &permit.query, accepts).await;
+    let tracks = subscription.tracks().clone();
+    let mut agreed = negotiate::reading(offer, &tracks);
+    if agreed.negotiated.is_empty() && agreed.data.is_empty() {
+        return Err(HttpError::Unusable(format!(
+            "the client offers no codec that the stream has: {}",
+            labels(tracks.iter().map(|(_, track)| track))
+        )));
+    }
+    let reordered = reordered(&subscription, &agreed.negotiated, head)?;
+    let left_out = labels(agreed.left_out.iter().filter_map(|id| tracks.get(*id)));
+    if !left_out.is_empty() {
+        info!(%path, session = %head.id, peer = %head.peer, protocol = "WebRTC", "skipping tracks that the client does not support: {left_out}");
+    }
+    let reader = reader(local_server, &subscription, &tracks, &agreed.negotiated);
+    name_sources(&mut agreed.sections, &agreed.negotiated, &reader);
+    let subscription = subscription.relying_on(reader.tracks().map(|(id, _)| id));
+    let player = Player::new(
+        Reading::new(subscription, &local_server.worker),
+        reader,
+        (&agreed.negotiated, &agreed.data),
+        reordered,
+    );
+    let label = |id: &TrackId| Some((*id, tracks.get(*id)?.codec.label().to_lowercase()));
+    let data = agreed.data.iter().filter_map(label).collect();
+    let begin = InitialActivity::Reading(Box::new(player), data);
+    let opened = open(local_server, record, local, offer, &agreed.sections, begin)?;
+    Ok(OpenedSession { left_out, ..opened })
+}
+
+/// Refuses a stream with B-frames unless the client accepts them. Browsers display frames in decoding order.
+fn reordered(subscription: &Subscription, agreed: &[ReadTrack], head: &RequestHead) -> Result<BFramePolicy, HttpError> {
+    if head.takes_reordered || parameter(&head.query, "reordered") == Some("1") {
+        return Ok(BFramePolicy::Taken);
+    }
+    let (mut kept, mut state) = (Vec::new(), BFramePolicy::Refused(Vec::new()));
+    subscription.peek(&mut kept);
+    for delivery in
+        kept.iter().filter(|delivery| agreed.iter().any(|mapping| mapping.track == delivery.entry.unit.track))
+    {
+        state.note(delivery).ok_or_else(|| {
+            HttpError::Unusable(
+                "the stream has B-frames, which browsers cannot play over WebRTC; encode without them (x264: \
+                 bframes=0, tune zerolatency), or add ?reordered=1 to the URL if this client can"
+                    .into(),
+            )
+        })?;
+    }
+    Ok(BFramePolicy::Refused(Vec::new()))
+}
+
+fn reader(
+    local_server: &Rc<LocalServer>,
+    subscription: &Subscription,
+    tracks: &Tracks,
+    agreed: &[ReadTrack],
+) -> RtpReader {
+    let egress = local_server.server.egresses.of(subscription.stream(), tracks, PACKET_BYTES);
+    let rtp_streams = egress.rtp_streams_of(tracks);
+    let track = |((id, track), rtp_stream): (
+        (TrackId, &weft_proto::media::Track),
+        Option<weft_media::egress::rtp::RtpStream>,
+    )| {
+        let agreed = agreed.iter().find(|mapping| mapping.track == id)?;
+        Some(ReaderTrack {
+            channel: 0,
+            payload_type: agreed.format.payload_type,
+            rate: track.clock_rate,
+            rtp_stream: rtp_stream?,
+            next_sequence: None,
+            packets: 0,
+            octets: 0,
+        })
+    };
+    let reader_tracks = tracks.iter().zip(rtp_streams).map(track).collect();
+    RtpReader::new(egress, tracks.clone(), reader_tracks, subscription.stream().born_wall())
+}
+
+/// Adds the SSRCs of the outgoing tracks to the answer.
+fn name_sources(sections: &mut [LocalSection], agreed: &[ReadTrack], reader: &RtpReader) {
+    for (id, track) in reader.tracks() {
+        let Some(mapping) = agreed.iter().find(|mapping| mapping.track == id) else { continue };
+        let Some(media) = sections.get_mut(mapping.section).and_then(|section| section.media.as_mut()) else {
+            continue;
+        };
+        let repeat = mapping.format.rtx_payload_type.map(|_| rtx_ssrc(track.rtp_stream.ssrc));
+        let track_name = format!("track{}", id.0);
+        media.source =
+            Some(SsrcAttributes { ssrc: track.rtp_stream.ssrc, repeat, cname: CNAME.into(), track: track_name });
+    }
+}
+
+/// Creates the session's record and the local ICE credentials.
+fn new_record(
+    local_server: &LocalServer,
+    head: &RequestHead,
+    permit: &Permit,
+    role: Role,
+    offer: &RemoteDescription,
+) -> (SessionRecord<Details>, IceCredentials) {
+    let local = new_credentials();
+    let ice = IceSession::new(&local, offer.transport.credentials.clone());
+    let details = Details::new(new_secret(&local_server.server), ice, local_server.server.ice_servers.permits());
+    let mut record = SessionRecord::new(&KIND, head.peer, details);
+    record.id = head.id;
+    record.set_user_agent(&head.user_agent);
+    record.set_role(Some(role));
+    record.grant(permit);
+    (record, local)
+}
+
+/// Starts the session on this worker and writes its answer.
+fn open(
+    local_server: &Rc<LocalServer>,
+    record: SessionRecord<Details>,
+    local: IceCredentials,
+    offer: &RemoteDescription,
+    sections: &[LocalSection],
+    begin: InitialActivity,
+) -> Result<OpenedSession, HttpError> {
+    let server = &local_server.server;
+    let candidates = server.candidates();
+    if candidates.is_empty() {
+        return Err(HttpError::RetryLater("the node has no address to offer as an ICE candidate".into()));
+    }
+    let remote = offer.transport.credentials.clone();
+    let entity_tag = entity_tag(&local);
+    let is_client = offer.transport.setup == DtlsSetup::Passive;
+    let answer = LocalDescription {
+        session: Uuid::new_v4().as_u64_pair().1 >> 1,
+        credentials: &local,
+        is_lite: true,
+        fingerprint: server.certificate.fingerprint(),
+        setup: if is_client { DtlsSetup::Active } else { DtlsSetup::Passive },
+        candidates: &candidates,
+        sections,
+    }
+    .to_string();
+    // The limits were checked before the offer was read, but many offers may be read concurrently.
+    let registered = register(&server.sessions, record).ok_or_else(full)?;
+    let record = registered.clone();
+    // A client that lists only private addresses reaches the TURN server from the address that we see.
+    record.details.permits.lock().add([record.peer.ip()].iter().chain(&offer.transport.addresses));
+    let session = Session::new(SessionParts {
+        local_server: local_server.clone(),
+        port: local_server.udp.clone(),
+        begin,
+        record: registered,
+        ice: LiteAgent::new(local, Some(remote)),
+        dtls: DtlsTransport::new(server.certificate.clone(), offer.transport.fingerprint, is_client),
+    });
+    actix_rt::spawn(DatagramLoop::new(session).run());
+    Ok(OpenedSession { record, answer, entity_tag, left_out: String::new() })
+}
+
+/// The error for a session that would exceed the limits.
+pub(super) fn full() -> HttpError {
+    HttpError::RetryLater("too many WebRTC sessions on this node".into())
+}

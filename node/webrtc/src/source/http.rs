@@ -1,0 +1,176 @@
+//! Signaling for a WHEP source (draft-ietf-wish-whep) or a WHIP forward (RFC 9725): fetches the ICE servers, posts the
+//! offer and deletes the session.
+
+use std::future::poll_fn;
+use std::net::IpAddr;
+use std::pin::Pin;
+
+use bytes::{Bytes, BytesMut};
+use http_body::Body as _;
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, LINK, LOCATION, USER_AGENT};
+use hyper::{Method, Request, Response, StatusCode};
+use tracing::debug;
+use url::{Origin, Url};
+use weft_proto::webrtc::description::DESCRIPTION_BYTES_MAX;
+
+use crate::TAKES_REORDERED;
+use weft_proto::webrtc::link::{self, IceServer};
+use weft_serve::pull::http::{AGENT, HttpClientConnection, basic, broken, host, secret};
+use weft_serve::pull::{Dialer, SourceEnd};
+
+/// Maximum number of redirects, the same as in MediaMTX's Go client.
+const REDIRECTS_MAX: usize = 10;
+
+/// Maximum number of ICE servers to use. Each is queried from every local address.
+const ICE_SERVERS_MAX: usize = 8;
+
+/// The HTTP client of one source or forward.
+pub(crate) struct SignalingClient<'a> {
+    dialer: Dialer<'a>,
+    /// The origin that the credentials are for, and the `Authorization` value.
+    login: Option<(Origin, HeaderValue)>,
+    connection: Option<HttpClientConnection>,
+}
+
+/// The server's response to an offer.
+pub(crate) struct OfferResponse {
+    /// The SDP answer.
+    pub(crate) sdp: Bytes,
+    /// The session URL, used to delete it.
+    pub(crate) resource: Option<Url>,
+}
+
+impl<'a> SignalingClient<'a> {
+    /// Creates a client for this URL. A token, unless it is empty, takes the place of the password.
+    pub(crate) fn new(dialer: Dialer<'a>, url: &Url, token: &str) -> Self {
+        let login = if token.is_empty() { basic(url) } else { secret(&format!("Bearer {token}")) };
+        Self { dialer, login: login.map(|login| (url.origin(), login)), connection: None }
+    }
+
+    /// This node's address on the connection to the server.
+    pub(crate) fn local(&self) -> Option<IpAddr> {
+        self.connection.as_ref().map(|connection| connection.local)
+    }
+
+    /// Fetches the ICE servers that the server advertises, if any (RFC 9725 section 4.6).
+    pub(crate) async fn ice_servers(&mut self, url: &Url) -> Result<Vec<IceServer>, SourceEnd> {
+        let asked = self.follow(&Method::OPTIONS, url, "").await?.0;
+        let links = asked.headers().get_all(LINK).iter().filter_map(|value| value.to_str().ok());
+        let servers = links.flat_map(link::ice_servers).take(ICE_SERVERS_MAX).collect();
+        self.read(asked.into_body()).await?;
+        Ok(servers)
+    }
+
+    /// Offers a session.
+    pub(crate) async fn offer(&mut self, url: &Url, sdp: &str) -> Result<OfferResponse, SourceEnd> {
+        let (response, url) = self.follow(&Method::POST, url, sdp).await?;
+        if !response.status().is_success() {
+            return Err(self.refused(response).await);
+        }
+        let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
+        let resource = location.and_then(|location| url.join(location).ok()).filter(is_http);
+        let sdp = self.read(response.into_body()).await?;
+        Ok(OfferResponse { sdp, resource })
+    }
+
+    /// Ends a session.
+    pub(crate) async fn end(&mut self, resource: &Url) {
+        if let Err(end) = self.ask(&Method::DELETE, resource, "").await {
+            debug!("cannot delete the WebRTC session on the server: {end}");
+        }
+    }
+
+    /// Sends a request and follows redirects. Returns the response and the final URL.
+    async fn follow(&mut self, method: &Method, url: &Url, body: &str) -> Result<(Response<Incoming>, Url), SourceEnd> {
+        let mut url = url.clone();
+        for _ in 0..=REDIRECTS_MAX {
+            let (dialer, asked) = (self.dialer, self.ask(method, &url, body));
+            let response = dialer.step("no answer from the server", asked).await?;
+            let location = response.headers().get(LOCATION);
+            let (true, Some(location)) = (response.status().is_redirection(), location) else {
+                return Ok((response, url));
+            };
+            let next = location.to_str().ok().and_then(|location| url.join(location).ok()).filter(is_http);
+            url = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
+            // The unread response body blocks the connection.
+            self.connection = None;
+        }
+        Err(SourceEnd::Server("too many redirects".into()))
+    }
+
+    /// Sends a request, reusing the connection if possible.
+    async fn ask(&mut self, method: &Method, url: &Url, body: &str) -> Result<Response<Incoming>, SourceEnd> {
+        let kept = self
+            .connection
+            .take()
+            .filter(|connection| connection.origin == url.origin() && !connection.sender.is_closed());
+        if let Some(mut connection) = kept {
+            // The server may have closed it meanwhile, which only shows when sending.
+            let asked = match connection.sender.ready().await {
+                Ok(()) => connection.sender.send_request(self.request(method, url, body)?).await,
+                Err(error) => Err(error),
+            };
+            if let Ok(response) = asked {
+                self.connection = Some(connection);
+                return Ok(response);
+            }
+        }
+        let request = self.request(method, url, body)?;
+        let connection = self.connection.insert(HttpClientConnection::to(self.dialer, url).await?);
+        connection.sender.send_request(request).await.map_err(broken)
+    }
+
+    fn request(&self, method: &Method, url: &Url, body: &str) -> Result<Request<String>, SourceEnd> {
+        let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let mut builder = Request::builder().method(method).uri(format!("{}{query}", url.path()));
+        builder = builder.header(HOST, host(url)).header(USER_AGENT, AGENT);
+        if !body.is_empty() {
+            builder = builder.header(CONTENT_TYPE, "application/sdp").header(TAKES_REORDERED, "1");
+        }
+        if let Some((_, login)) = self.login.as_ref().filter(|(origin, _)| *origin == url.origin()) {
+            builder = builder.header(AUTHORIZATION, login);
+        }
+        let request = builder.body(body.to_owned());
+        request.map_err(|error| SourceEnd::Server(format!("cannot build the request: {error}")))
+    }
+
+    /// Reads a whole body, so that the connection can be reused.
+    async fn read(&mut self, mut body: Incoming) -> Result<Bytes, SourceEnd> {
+        let read = async {
+            let mut all = BytesMut::new();
+            while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+                // Ignore trailers.
+                let Ok(data) = frame.map_err(broken)?.into_data() else { continue };
+                if all.len() + data.len() > DESCRIPTION_BYTES_MAX {
+                    return Err(SourceEnd::Server("the server's answer is too long".into()));
+                }
+                all.extend_from_slice(&data);
+            }
+            Ok(all.freeze())
+        };
+        self.dialer.step("the server stopped in the middle of a response", read).await
+    }
+
+    async fn refused(&mut self, response: Response<Incoming>) -> SourceEnd {
+        let status = response.status();
+        let hint = match status {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => ": wrong user, password or token".to_owned(),
+            StatusCode::NOT_FOUND => ": no such stream".to_owned(),
+            // Servers usually explain the error in the body.
+            _ => self.read(response.into_body()).await.ok().and_then(|body| error_summary(&body)).unwrap_or_default(),
+        };
+        SourceEnd::Server(format!("the server answered the offer with {status}{hint}"))
+    }
+}
+
+fn is_http(url: &Url) -> bool {
+    matches!(url.scheme(), "http" | "https")
+}
+
+/// The first line of an error body, sanitized for the log.
+fn error_summary(body: &[u8]) -> Option<String> {
+    let text = std::str::from_utf8(body).ok()?.lines().next()?.trim();
+    let shown: String = text.chars().filter(|letter| !letter.is_control()).take(200).collect();
+    (!shown.is_empty()).then(|| format!(": {shown}"))
+}
