@@ -1,7 +1,7 @@
 //! Clusters of real processes on loopback, which tests can kill, stop, wipe and partition.
 //!
-//! A monitor checks two invariants throughout: no two nodes own a path in the same epoch, and no node returns to an
-//! older epoch. A violation fails the test when it ends.
+//! A monitor checks two invariants in the nodes' logs: no two nodes own a path in the same epoch, and no node returns to
+//! an older epoch. A violation fails the test when it ends.
 
 mod invariants;
 mod node;
@@ -30,7 +30,7 @@ use crate::{failure, tools, wait};
 pub struct Cluster {
     /// The nodes, in creation order.
     pub nodes: Vec<Node>,
-    watch: InvariantMonitor,
+    monitor: InvariantMonitor,
     folder: TempDir,
 }
 
@@ -68,14 +68,14 @@ impl Cluster {
     pub fn begin_with(setups: &[Setup]) -> Self {
         let folder = TempDir::new().expect("make a temporary folder");
         fs::write(folder.path().join("secret"), "a secret of thirty-two characters").expect("write a secret");
-        let mut nodes: Vec<Node> = setups.iter().map(|setup| Node::new(setup, folder.path())).collect();
+        let monitor = InvariantMonitor::default();
+        let mut nodes: Vec<Node> = setups.iter().map(|setup| Node::new(setup, folder.path(), &monitor)).collect();
         let peers: Vec<String> = nodes.iter().map(Node::peer).collect();
         for node in &mut nodes {
             node.bootstrap(&peers);
             node.start();
         }
-        let watch = InvariantMonitor::start(&nodes);
-        Self { nodes, watch, folder }
+        Self { nodes, monitor, folder }
     }
 
     /// The file with the secret that its nodes share.
@@ -111,9 +111,7 @@ impl Cluster {
 
     /// Adds a stopped node without the secret. Start it with a join token.
     pub fn add(&mut self, setup: &Setup) -> usize {
-        self.nodes.push(Node::new(setup, self.folder.path()));
-        let node = self.nodes.last().expect("just pushed");
-        self.watch.add(node);
+        self.nodes.push(Node::new(setup, self.folder.path(), &self.monitor));
         self.nodes.len() - 1
     }
 
@@ -284,14 +282,14 @@ impl Cluster {
         status.is_some_and(|status| state_of(&status, &self.nodes[of].name) == Some(state))
     }
 
-    /// Stops checking the invariants, whose polling would distort a measurement of idle nodes.
-    pub fn stop_monitor(&mut self) {
-        self.watch.stop();
+    /// The owner of a path in this epoch, as the nodes have logged it.
+    pub fn logged_owner(&self, path: &str, epoch: u64) -> Option<String> {
+        self.monitor.owner(path, epoch)
     }
 
     /// Fails if an invariant was violated. Also runs on drop.
     pub fn check(&self) {
-        let seen = self.watch.violations();
+        let seen = self.monitor.violations();
         if !seen.is_empty() {
             failure::fatal(&format!("{}\n{}", seen.join("\n"), Logs(self)));
         }
@@ -300,7 +298,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.watch.stop();
+        let running = self.nodes.iter().filter(|node| node.is_running() && !std::thread::panicking());
+        running.filter_map(|node| node.get("/cluster/paths")).for_each(|paths| self.monitor.add_paths(&paths));
         if std::thread::panicking() || self.nodes.iter().any(|node| failure::find_panic(&node.log()).is_some()) {
             self.keep_logs("");
         }

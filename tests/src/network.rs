@@ -96,9 +96,4 @@ impl Machine {
         home.enter();
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
-
-    /// Moves the current thread to this machine permanently.
-    pub fn stay(&self) {
-        self.namespace.enter();
-    }
 }

@@ -36,17 +36,25 @@ pub struct Process {
 
 impl Process {
     /// Starts `command`. Its output is kept. It dies with the thread that started it.
-    pub fn start(name: impl Into<String>, mut command: Command) -> Self {
+    pub fn start(name: impl Into<String>, command: Command) -> Self {
+        Self::observed(name, command, |_| {})
+    }
+
+    /// Like [`Self::start`], and passes each line of its standard output to `observer`, even beyond the kept part.
+    pub fn observed(
+        name: impl Into<String>,
+        mut command: Command,
+        observer: impl FnMut(&str) + Send + 'static,
+    ) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         sys::kill_with_parent(&mut command);
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         let log = Arc::new(Mutex::new(String::new()));
-        let outputs: [Option<Box<dyn Read + Send>>; 2] = [
-            child.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>),
-            child.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn Read + Send>),
-        ];
         let panic = Arc::<OnceLock<String>>::default();
-        let listeners = outputs.into_iter().flatten().map(|pipe| listen(pipe, log.clone(), panic.clone())).collect();
+        let listeners = vec![
+            listen(child.stdout.take().expect("a pipe"), log.clone(), panic.clone(), observer),
+            listen(child.stderr.take().expect("a pipe"), log.clone(), panic.clone(), |_| {}),
+        ];
         let name = name.into();
         LOGS.lock().expect("nothing panics with the list held").push((name.clone(), Arc::downgrade(&log)));
         Self { name, child, log, panic, listeners, expects_panic: false }
@@ -164,12 +172,18 @@ fn print_tail(name: &str, log: &Mutex<String>) {
     eprintln!("--- last output of {name}:\n{}", lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n"));
 }
 
-fn listen(pipe: impl Read + Send + 'static, log: Arc<Mutex<String>>, panic: Arc<OnceLock<String>>) -> JoinHandle<()> {
+fn listen(
+    pipe: impl Read + Send + 'static,
+    log: Arc<Mutex<String>>,
+    panic: Arc<OnceLock<String>>,
+    mut observer: impl FnMut(&str) + Send + 'static,
+) -> JoinHandle<()> {
     std::thread::spawn(move || {
         let mut lines = BufReader::new(pipe);
         let mut line = Vec::new();
         while lines.read_until(b'\n', &mut line).is_ok_and(|bytes| bytes > 0) {
             let text = String::from_utf8_lossy(&line);
+            observer(&text);
             if let Some(found) = failure::find_panic(&text) {
                 panic.get_or_init(|| found.to_owned());
             }

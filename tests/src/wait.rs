@@ -4,28 +4,32 @@
 //! continues for a while: a state that comes late is a [timing failure](crate::failure), one that does not come is a real one.
 
 use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use crate::assert_timing;
 
-/// How often a state is checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The shortest and the longest interval between two checks of a state.
+const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_millis(200);
+
+/// The interval is this fraction of the time waited so far, which bounds the error of a measured wait.
+const BACKOFF_DIVISOR: u32 = 10;
 
 /// How long a wait continues after its limit.
 pub(crate) const GRACE: Duration = Duration::from_secs(30);
 
-/// Polls until `state` returns something. Panics, naming `what`, if that takes more than `seconds`.
+/// Polls, less and less often, until `state` returns something. Panics, naming `what`, if that takes more than `seconds`.
 pub fn until<T>(what: impl Display, seconds: u64, state: impl FnMut() -> Option<T>) -> T {
-    polling(POLL_INTERVAL, what, seconds, state)
+    with_grace(POLL_INTERVALS, what, [Duration::from_secs(seconds), GRACE], state)
 }
 
-/// Like [`until`], with a custom interval.
+/// Like [`until`], at a fixed interval.
 pub fn polling<T>(every: Duration, what: impl Display, seconds: u64, state: impl FnMut() -> Option<T>) -> T {
-    with_grace(every, what, [Duration::from_secs(seconds), GRACE], state)
+    with_grace(every..=every, what, [Duration::from_secs(seconds), GRACE], state)
 }
 
 fn with_grace<T>(
-    every: Duration,
+    intervals: RangeInclusive<Duration>,
     what: impl Display,
     [limit, grace]: [Duration; 2],
     mut state: impl FnMut() -> Option<T>,
@@ -39,7 +43,7 @@ fn with_grace<T>(
         let waited = begun.elapsed();
         assert!(waited < limit + grace, "after {waited:.0?} still waiting for {what}");
         has_expired = waited >= limit;
-        std::thread::sleep(every);
+        std::thread::sleep((waited / BACKOFF_DIVISOR).clamp(*intervals.start(), *intervals.end()));
     }
 }
 
@@ -52,13 +56,14 @@ mod tests {
     fn late_state_is_a_timing_failure() {
         let mut states = [None, Some(())].into_iter();
         let message =
-            panic_message(|| with_grace(POLL_INTERVAL, "x", [Duration::ZERO, GRACE], || states.next().flatten()));
+            panic_message(|| with_grace(POLL_INTERVALS, "x", [Duration::ZERO, GRACE], || states.next().flatten()));
         assert!(message.starts_with(TIMING), "{message}");
     }
 
     #[test]
     fn missing_state_is_a_real_failure() {
-        let message = panic_message(|| with_grace(POLL_INTERVAL, "x", [Duration::ZERO, POLL_INTERVAL], || None));
+        let message =
+            panic_message(|| with_grace(POLL_INTERVALS, "x", [Duration::ZERO, *POLL_INTERVALS.start()], || None));
         assert!(message.starts_with("after "), "{message}");
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tracing::debug;
 use weft_proto::id::PathName;
 
 use crate::ownership::{Entry, EntryResponse, NodeId, State};
@@ -65,6 +66,7 @@ impl Observer for ApplyNotifier {
             observer.applied(index, entry, answer, state);
         }
         trace_failover((self.id, self.incarnation), index, entry, answer, state);
+        state.paths().changed().iter().for_each(|path| log_ownership(path, state));
         self.changes.lock().add(self.id, entry, state);
         self.notify.notify_one();
     }
@@ -73,7 +75,15 @@ impl Observer for ApplyNotifier {
         if let Some(observer) = &self.observer {
             observer.installed(state);
         }
+        state.paths().iter().for_each(|(path, _)| log_ownership(path, state));
         *self.changes.lock() = AppliedChanges::everything();
         self.notify.notify_one();
     }
+}
+
+/// Logs a path's committed owner and epoch. The whole-system tests check the rules of ownership from these lines.
+fn log_ownership(path: &PathName, state: &State) {
+    let Some(record) = state.paths().get(path) else { return };
+    let owner = record.owner_node().and_then(|node| state.members().get(node));
+    debug!(%path, epoch = record.epoch.0, owner = owner.map(|member| member.facts.name.as_str()), "ownership committed");
 }

@@ -1,29 +1,18 @@
-//! Continuously polls all nodes for invariant violations.
+//! Checks the rules of ownership against the changes that the nodes log.
+//!
+//! Each node logs every change that it applies, so the monitor sees short-lived states too, and sends no requests.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::Node;
-use super::node::get;
+use serde_json::Value;
 
-/// The interval between polls of a node.
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The level and message of the line that `weft_cluster` logs for each change of a path's record.
+const COMMITTED: &str = " DEB ownership committed ";
 
-#[derive(Debug)]
-pub(super) struct InvariantMonitor {
-    shared: Arc<Shared>,
-    threads: Vec<JoinHandle<()>>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    stop: AtomicBool,
-    seen: Mutex<Observations>,
-}
+/// Collects what the nodes of one cluster report. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct InvariantMonitor(Arc<Mutex<Observations>>);
 
 #[derive(Debug, Default)]
 struct Observations {
@@ -33,64 +22,103 @@ struct Observations {
 }
 
 impl InvariantMonitor {
-    pub(super) fn start(nodes: &[Node]) -> Self {
-        let mut watch = Self { shared: Arc::default(), threads: Vec::new() };
-        nodes.iter().for_each(|node| watch.add(node));
-        watch
+    /// Returns an observer for the log of one process. A restarted node needs a new one, because it replays older epochs.
+    pub(super) fn observer(&self, node: &str) -> impl FnMut(&str) + Send + use<> {
+        let monitor = self.clone();
+        let node = node.to_owned();
+        let mut latest: BTreeMap<String, u64> = BTreeMap::new();
+        move |line| {
+            // A kill can cut the last line short.
+            let Some((_, fields)) = line.split_once(COMMITTED).filter(|_| line.ends_with('\n')) else { return };
+            let field = |name| fields.split_whitespace().find_map(|field| field.strip_prefix(name));
+            // The summary of a repeated line comes late, and adds nothing.
+            if field("times=").is_some() {
+                return;
+            }
+            let mut seen = monitor.lock();
+            let (Some(path), Some(Ok(epoch))) = (field("path="), field("epoch=").map(str::parse::<u64>)) else {
+                return seen.violations.push(format!("cannot parse {line}"));
+            };
+            if let Some(known) = latest.insert(path.to_owned(), epoch).filter(|known| epoch < *known) {
+                seen.violations.push(format!("{node} went from epoch {known} of {path} back to {epoch}"));
+            }
+            if let Some(owner) = field("owner=") {
+                seen.add_owner(path, epoch, owner);
+            }
+        }
     }
 
-    pub(super) fn add(&mut self, node: &Node) {
-        let (shared, name, api, lives) = (self.shared.clone(), node.name.clone(), node.api_address(), node.lives());
-        let machine = node.machine();
-        self.threads.push(std::thread::spawn(move || {
-            if let Some(machine) = machine {
-                machine.stay();
+    /// Adds a response of `/cluster/paths`. It covers a node whose log level hides the changes.
+    pub(super) fn add_paths(&self, paths: &Value) {
+        for path in paths.as_array().into_iter().flatten() {
+            let epoch = path["epoch"].as_str().and_then(|epoch| epoch.parse().ok());
+            if let (Some(name), Some(epoch), Some(owner)) = (path["name"].as_str(), epoch, path["node"].as_str()) {
+                self.lock().add_owner(name, epoch, owner);
             }
-            follow(&shared, &name, api, &lives);
-        }));
+        }
+    }
+
+    /// The owner that the nodes have reported for a path in this epoch.
+    pub(super) fn owner(&self, path: &str, epoch: u64) -> Option<String> {
+        self.lock().owners.get(&(path.to_owned(), epoch)).cloned()
     }
 
     pub(super) fn violations(&self) -> Vec<String> {
-        self.shared.seen.lock().expect("no watcher panics").violations.clone()
+        self.lock().violations.clone()
     }
 
-    pub(super) fn stop(&mut self) {
-        self.shared.stop.store(true, Ordering::Release);
-        for thread in self.threads.drain(..) {
-            let _ = thread.join();
+    fn lock(&self) -> MutexGuard<'_, Observations> {
+        self.0.lock().expect("no observer panics")
+    }
+}
+
+impl Observations {
+    fn add_owner(&mut self, path: &str, epoch: u64, owner: &str) {
+        let first = self.owners.entry((path.to_owned(), epoch)).or_insert_with(|| owner.to_owned());
+        if first != owner {
+            self.violations.push(format!("{first} and {owner} own {path} under epoch {epoch}"));
         }
     }
 }
 
-fn follow(shared: &Shared, name: &str, api: SocketAddr, lives: &AtomicU64) {
-    let mut last: BTreeMap<String, u64> = BTreeMap::new();
-    let mut life = 0;
-    while !shared.stop.load(Ordering::Acquire) {
-        std::thread::sleep(POLL_INTERVAL);
-        let before = lives.load(Ordering::Acquire);
-        let Some(paths) = get(api, "/cluster/paths") else { continue };
-        if lives.load(Ordering::Acquire) != before {
-            continue;
-        }
-        // A restarted process may report older epochs until it has caught up.
-        if before != life {
-            last.clear();
-            life = before;
-        }
-        let mut seen = shared.seen.lock().expect("no watcher panics");
-        for path in paths.as_array().into_iter().flatten() {
-            let (Some(path_name), Some(epoch)) = (path["name"].as_str(), path["epoch"].as_str()) else { continue };
-            let epoch: u64 = epoch.parse().unwrap_or(0);
-            let known = last.entry(path_name.to_owned()).or_default();
-            if epoch < *known {
-                seen.violations.push(format!("{name} went from epoch {known} of {path_name} back to {epoch}"));
-            }
-            *known = epoch;
-            let Some(owner) = path["node"].as_str() else { continue };
-            let first = seen.owners.entry((path_name.to_owned(), epoch)).or_insert_with(|| owner.to_owned()).clone();
-            if first != owner {
-                seen.violations.push(format!("{first} and {owner} own {path_name} under epoch {epoch}"));
-            }
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(fields: &str) -> String {
+        format!("2026-01-01T00:00:00Z DEB ownership committed {fields} node=n\n")
+    }
+
+    #[test]
+    fn two_owners_in_one_epoch() {
+        let monitor = InvariantMonitor::default();
+        monitor.observer("a")(&line("path=cam epoch=7 owner=a"));
+        monitor.observer("b")(&line("path=cam epoch=7"));
+        monitor.observer("b")(&line("path=cam epoch=8 owner=b"));
+        assert!(monitor.violations().is_empty());
+        monitor.observer("c")(&line("path=cam epoch=7 owner=c"));
+        monitor.add_paths(&serde_json::json!([{"name": "cam", "epoch": "8", "node": "d"}]));
+        assert_eq!(monitor.violations(), ["a and c own cam under epoch 7", "b and d own cam under epoch 8"]);
+    }
+
+    #[test]
+    fn only_a_restart_replays_older_epochs() {
+        let monitor = InvariantMonitor::default();
+        let mut running = monitor.observer("a");
+        running(&line("path=cam epoch=8"));
+        running(&line("path=cam epoch=6 times=2"));
+        monitor.observer("a")(&line("path=cam epoch=7"));
+        assert!(monitor.violations().is_empty());
+        running(&line("path=cam epoch=7"));
+        assert_eq!(monitor.violations(), ["a went from epoch 8 of cam back to 7"]);
+    }
+
+    #[test]
+    fn unreadable_line_is_a_violation() {
+        let monitor = InvariantMonitor::default();
+        monitor.observer("a")(line("path=cam epoch=7 owner=a").trim_end());
+        assert_eq!((monitor.owner("cam", 7), monitor.violations().len()), (None, 0), "a kill has cut it short");
+        monitor.observer("a")(&line("name=cam epoch=7"));
+        assert_eq!(monitor.violations().len(), 1);
     }
 }

@@ -6,11 +6,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::invariants::InvariantMonitor;
 use super::optional_ports::OptionalPorts;
 use crate::network::Machine;
 use crate::process::Process;
@@ -142,8 +142,7 @@ pub struct Node {
     is_upgraded: bool,
     process: Option<Process>,
     past: String,
-    /// Counts its starts.
-    lives: Arc<AtomicU64>,
+    monitor: InvariantMonitor,
 }
 
 /// The response timeout. A node without a quorum takes a moment to fall back to its local view.
@@ -153,7 +152,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 const RETRY_SECONDS: u64 = 15;
 
 impl Node {
-    pub(super) fn new(setup: &Setup, base: &Path) -> Self {
+    pub(super) fn new(setup: &Setup, base: &Path, monitor: &InvariantMonitor) -> Self {
         // A label may be reused by a later node.
         let folder = tempfile::Builder::new().prefix(&setup.name).tempdir_in(base).expect("make a folder").keep();
         Self {
@@ -175,7 +174,7 @@ impl Node {
             is_upgraded: false,
             process: None,
             past: String::new(),
-            lives: Arc::default(),
+            monitor: monitor.clone(),
         }
     }
 
@@ -191,10 +190,6 @@ impl Node {
             Some(machine) => machine.inside(work),
             None => work(),
         }
-    }
-
-    pub(super) fn machine(&self) -> Option<Arc<Machine>> {
-        self.machine.clone()
     }
 
     /// Picks a new mesh port for the next start.
@@ -297,8 +292,8 @@ impl Node {
         self.end();
         let mut command = self.command();
         command.args(arguments);
-        self.lives.fetch_add(1, Ordering::AcqRel);
-        self.process = Some(self.inside(|| Process::start(format!("node {}", self.name), command)));
+        let observer = self.monitor.observer(&self.name);
+        self.process = Some(self.inside(|| Process::observed(format!("node {}", self.name), command, observer)));
     }
 
     fn end(&mut self) {
@@ -402,13 +397,9 @@ impl Node {
         SocketAddr::from(([127, 0, 0, 1], self.api))
     }
 
-    pub(super) fn lives(&self) -> Arc<AtomicU64> {
-        self.lives.clone()
-    }
-
     /// Fetches JSON from the API. Returns `None` on a timeout or an error.
     pub fn get(&self, path: &str) -> Option<Value> {
-        self.inside(|| get(self.api_address(), path))
+        serde_json::from_str(&self.answer(path).filter(|answer| answer.status == 200)?.body).ok()
     }
 
     /// Like [`Self::get`], but retries until the node responds.
@@ -487,9 +478,4 @@ impl Node {
     pub fn heal(&self) {
         assert_eq!(self.send("DELETE", "/cluster/faults", &Value::Null).status, 204);
     }
-}
-
-pub(super) fn get(api: SocketAddr, path: &str) -> Option<Value> {
-    let answer = http::send("GET", api, path, "", RESPONSE_TIMEOUT).ok().filter(|answer| answer.status == 200)?;
-    serde_json::from_str(&answer.body).ok()
 }

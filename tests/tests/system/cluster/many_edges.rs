@@ -69,7 +69,6 @@ fn idle_cost_per_node() {
         Setup::new(&format!("n{n}")).with(&keys).with_variable("WEFT_LOGLEVEL", "info")
     };
     let mut cluster = Cluster::with(&(0..VOTERS).map(setup).collect::<Vec<_>>());
-    cluster.stop_monitor();
     for n in VOTERS..metrics.len() {
         let (token, edge) = (edge_token(&cluster), cluster.add(&setup(n)));
         cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);

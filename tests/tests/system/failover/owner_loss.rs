@@ -32,6 +32,9 @@ fn takeover_raises_epoch() {
     let second = cluster.wait_owner("cam", Some("b"));
     assert!(second > first, "{second} after {first}");
     assert_timing!(killed.elapsed().as_secs() < 10, "the takeover took {:?}", killed.elapsed());
+    cluster.wait("the monitor to see both owners", |cluster| {
+        [first, second].map(|epoch| cluster.logged_owner("cam", epoch)) == [Some("a".into()), Some("b".into())]
+    });
     let mut lives = cluster.incarnations();
     lives.remove("a");
     cluster.nodes[0].start();

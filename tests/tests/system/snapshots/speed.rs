@@ -24,8 +24,7 @@ const ENCODERS: [(&str, &str); 2] = [
 fn snapshot_times() {
     let _limit = Deadline::seconds(600);
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
-    cluster.stop_monitor();
+    let cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
     let [owner, other] = [0, 1].map(|node| cluster.nodes[node].hls_address());
     for (name, encoder) in ENCODERS {
         let clip = clip(folder.path(), name, &format!("{INPUT} {encoder}"));

@@ -162,7 +162,6 @@ fn three_hundred_cameras_stay_even() {
     let setup = |name| pulling(Setup::new(name).with_variable("WEFT_LOGLEVEL", "info"), &cameras, &names, "");
     let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
     cluster.wait_pulled(&cameras, &names);
-    cluster.stop_monitor();
     print_figure(&format!("at the start: {:?} paths", counts(&cluster.nodes[0])));
     for at in 0..3 {
         let what = format!("restart of {}", cluster.nodes[at].name);
