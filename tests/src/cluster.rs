@@ -6,6 +6,7 @@
 mod invariants;
 mod node;
 mod optional_ports;
+mod timers;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,17 +20,18 @@ use tempfile::TempDir;
 
 use self::invariants::InvariantMonitor;
 pub use self::node::{Node, Setup};
-use crate::figures::print_figure;
+pub use self::timers::Timers;
 use crate::mock::MockServer;
 use crate::numbered::NumberedPublisher;
 use crate::publisher::{Publisher, Refused};
-use crate::{failure, tools, wait};
+use crate::{assert_timing, failure, tools, wait};
 
 /// A cluster. Its processes are killed on drop.
 #[derive(Debug)]
 pub struct Cluster {
     /// The nodes, in creation order.
     pub nodes: Vec<Node>,
+    timers: Timers,
     monitor: InvariantMonitor,
     folder: TempDir,
 }
@@ -41,16 +43,31 @@ const SECONDS: u64 = 30;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 impl Cluster {
-    /// Starts nodes with these labels and a shared secret, and waits until all are up.
+    /// Starts nodes with these labels, a shared secret and [patient timers](Timers::Patient), and waits until all are up.
     pub fn form(names: &[&str]) -> Self {
-        Self::with(&names.iter().map(|name| Setup::new(name)).collect::<Vec<_>>())
+        Self::with(&Setup::named(names))
     }
 
     /// Like [`Self::form`], with per-node settings.
     pub fn with(setups: &[Setup]) -> Self {
+        Self::timed(Timers::Patient, setups)
+    }
+
+    /// Like [`Self::form`], with the [real timers](Timers::Real).
+    pub fn form_with_real_timers(names: &[&str]) -> Self {
+        Self::with_real_timers(&Setup::named(names))
+    }
+
+    /// Like [`Self::with`], with the [real timers](Timers::Real).
+    pub fn with_real_timers(setups: &[Setup]) -> Self {
+        Self::timed(Timers::Real, setups)
+    }
+
+    /// Like [`Self::with`], with these timers.
+    pub fn timed(timers: Timers, setups: &[Setup]) -> Self {
         // Retry only if another process took one of the ports.
         for _ in 0..5 {
-            let mut cluster = Self::begin_with(setups);
+            let mut cluster = Self::begin(timers, setups);
             if !cluster.port_was_taken() {
                 cluster.wait_formed();
                 return cluster;
@@ -59,23 +76,19 @@ impl Cluster {
         panic!("no port stays free");
     }
 
-    /// Starts nodes with these labels and a shared secret, without waiting for them.
-    pub fn begin(names: &[&str]) -> Self {
-        Self::begin_with(&names.iter().map(|name| Setup::new(name)).collect::<Vec<_>>())
-    }
-
-    /// Like [`Self::begin`], with per-node settings.
-    pub fn begin_with(setups: &[Setup]) -> Self {
+    /// Starts nodes with a shared secret, without waiting for them.
+    pub fn begin(timers: Timers, setups: &[Setup]) -> Self {
         let folder = TempDir::new().expect("make a temporary folder");
         fs::write(folder.path().join("secret"), "a secret of thirty-two characters").expect("write a secret");
         let monitor = InvariantMonitor::default();
-        let mut nodes: Vec<Node> = setups.iter().map(|setup| Node::new(setup, folder.path(), &monitor)).collect();
+        let mut nodes: Vec<Node> =
+            setups.iter().map(|setup| Node::new(setup, timers, folder.path(), &monitor)).collect();
         let peers: Vec<String> = nodes.iter().map(Node::peer).collect();
         for node in &mut nodes {
             node.bootstrap(&peers);
             node.start();
         }
-        Self { nodes, monitor, folder }
+        Self { nodes, timers, monitor, folder }
     }
 
     /// The file with the secret that its nodes share.
@@ -111,7 +124,7 @@ impl Cluster {
 
     /// Adds a stopped node without the secret. Start it with a join token.
     pub fn add(&mut self, setup: &Setup) -> usize {
-        self.nodes.push(Node::new(setup, self.folder.path(), &self.monitor));
+        self.nodes.push(Node::new(setup, self.timers, self.folder.path(), &self.monitor));
         self.nodes.len() - 1
     }
 
@@ -200,17 +213,15 @@ impl Cluster {
         nodes.filter_map(|node| Some((node["name"].as_str()?.to_owned(), node["incarnation"].as_u64()?))).collect()
     }
 
-    /// Asserts `is_so`, unless an incarnation has changed since `lives`: a busy machine can make a healthy node appear
-    /// dead.
-    pub fn assert_unless_missed(&self, lives: &BTreeMap<String, u64>, is_so: bool, what: &str) {
-        if is_so {
-            return;
-        }
-        let now = self.incarnations();
-        if lives.iter().all(|(name, life)| now.get(name) == Some(life)) {
+    /// Asserts something that holds only while no healthy node is declared down. If an incarnation has changed since
+    /// `before`, as a busy machine can cause, this is a timing failure.
+    pub fn assert_if_undisturbed(&self, before: &BTreeMap<String, u64>, holds: bool, what: &str) {
+        if !holds {
+            let now = self.incarnations();
+            let is_undisturbed = before.iter().all(|(name, incarnation)| now.get(name) == Some(incarnation));
+            assert_timing!(is_undisturbed, "a healthy node was declared down ({before:?}, now {now:?}): {what}");
             self.fail(what);
         }
-        print_figure(&format!("a node was presumed dead ({lives:?}, now {now:?}), so this was not checked: {what}"));
     }
 
     /// Moves a path's source to `node`, sending the request to another node.

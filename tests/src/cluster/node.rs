@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::Timers;
 use super::invariants::InvariantMonitor;
 use super::optional_ports::OptionalPorts;
 use crate::network::Machine;
@@ -46,6 +47,11 @@ impl Setup {
             workers: 1,
             variables: Vec::new(),
         }
+    }
+
+    /// A node with the defaults for each label.
+    pub fn named(names: &[&str]) -> Vec<Self> {
+        names.iter().map(|name| Self::new(name)).collect()
     }
 
     /// Runs the node on a simulated machine.
@@ -152,14 +158,14 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 const RETRY_SECONDS: u64 = 15;
 
 impl Node {
-    pub(super) fn new(setup: &Setup, base: &Path, monitor: &InvariantMonitor) -> Self {
+    pub(super) fn new(setup: &Setup, timers: Timers, base: &Path, monitor: &InvariantMonitor) -> Self {
         // A label may be reused by a later node.
         let folder = tempfile::Builder::new().prefix(&setup.name).tempdir_in(base).expect("make a folder").keep();
         Self {
             name: setup.name.clone(),
             more: setup.more.clone(),
             paths: setup.paths.clone(),
-            zone: setup.zone.clone(),
+            zone: setup.zone.clone() + timers.keys(),
             disk_megabytes: setup.disk_megabytes,
             machine: setup.machine.clone(),
             rtsp: ports::tcp(),

@@ -69,7 +69,7 @@ impl Experiment {
         let setups: Vec<Setup> =
             setups.iter().map(|setup| setup.clone().with_all_protocols().with("hlsVariant: lowLatency")).collect();
         Self {
-            cluster: Cluster::with(&setups),
+            cluster: Cluster::with_real_timers(&setups),
             report: Report::new(name),
             publishers: Vec::new(),
             contents: Contents::default(),

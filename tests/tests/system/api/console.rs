@@ -36,7 +36,7 @@ fn console_works_in_browser() {
             setup.with_path("aac", "convertAudio: no").with_path("door", &format!("source: '{}'", cameras.url("door")));
         (0..1000).fold(setup, |setup, number| setup.with_path(&format!("many/{number}"), ""))
     };
-    let mut cluster = Cluster::with(&[("a", "west"), ("b", "west"), ("c", "east")].map(setup));
+    let mut cluster = Cluster::with_real_timers(&[("a", "west"), ("b", "west"), ("c", "east")].map(setup));
     let _stage = cluster.publish(2, "stage");
     cluster.wait_owner("stage", Some("c"));
     let mut reader = Player::start(cluster.nodes[1].rtsp_address(), &cluster.nodes[1].rtsp("stage"));
@@ -119,7 +119,8 @@ fn event_stream_is_bounded_and_revocable() {
 #[test]
 fn relayed_path_not_live_after_owner_dies() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", "readerHold: 60s")));
+    let mut cluster =
+        Cluster::with_real_timers(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", "readerHold: 60s")));
     let _publisher = cluster.publish(2, "cam");
     cluster.wait_owner("cam", Some("c"));
     let _reader = Player::start(cluster.nodes[0].rtsp_address(), &cluster.nodes[0].rtsp("cam")).in_background();

@@ -16,7 +16,7 @@ use super::publish;
 fn nodes_serve_the_same_bytes_through_a_failover() {
     let _limit = Deadline::seconds(180);
     let setup = |name| Setup::new(name).with_all_protocols().with("pathDefaults: {readerHold: 60s}");
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
     let _first = publish("-c:a pcm_mulaw -ar 8000", 1, &cluster.nodes[0].rtsp("cam"));
     cluster.wait_owner("cam", Some("a"));
     let _standby = publish("-c:a pcm_s16be -ar 16000", 1, &cluster.nodes[1].rtsp("cam?standby=1"));

@@ -22,7 +22,8 @@ fn user_removal_is_clusterwide_and_durable() {
         json!({"user": "stays", "pass": PASSWORD, "ips": ["127.0.0.0/30"], "permissions": [{"action": "read"}]});
     let local = json!({"user": "any", "ips": ["127.0.0.1"], "permissions": [{"action": "api"}]});
     let users = format!("authInternalUsers: {}", json!([user("read"), user("publish"), stays, local]));
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(&users)));
+    let mut cluster =
+        Cluster::with_real_timers(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(&users)));
     let login = |user: &str| format!("user={user}&pass={PASSWORD}");
     let [a, b, c] = &cluster.nodes[..] else { unreachable!() };
     let mut publisher =

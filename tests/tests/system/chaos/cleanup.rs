@@ -22,7 +22,7 @@ fn has_faults(node: &Node) -> bool {
 #[test]
 fn faults_reverted_in_external_cluster() {
     let _limit = Deadline::seconds(200);
-    let (cluster, tool) = (Cluster::form(&["a", "b", "c"]), ChaosTool::new(&[]));
+    let (cluster, tool) = (Cluster::form_with_real_timers(&["a", "b", "c"]), ChaosTool::new(&[]));
     let line = cluster
         .nodes
         .iter()

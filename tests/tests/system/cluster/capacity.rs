@@ -56,11 +56,10 @@ fn set(node: &Node, keys: &Value) {
     assert_eq!(answer.status, 200, "{}", answer.body);
 }
 
-/// Four nodes, of which `a` has capacity for one viewer. No node is declared down during a test.
+/// Four nodes, of which `a` has capacity for one viewer.
 fn cluster() -> Cluster {
     let setup = |name| {
         let setup = Setup::new(name).with_all_protocols().known_as("127.0.0.1").with(USERS);
-        let setup = setup.in_cluster("suspectAfter: 20s").in_cluster("downAfter: 40s");
         setup.with_path("slate", "alwaysAvailable: yes, alwaysAvailableTracks: [{codec: H264}]")
     };
     Cluster::with(&[setup("a").with("capacityReaders: 1"), setup("b"), setup("c"), setup("d")])

@@ -73,7 +73,8 @@ fn standalone_accepts_publishers_with_full_disk() {
 #[test]
 fn witness_preserves_quorum() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::with(&[Setup::new("a"), Setup::new("b"), Setup::new("w").with("mode: witness")]);
+    let mut cluster =
+        Cluster::with_real_timers(&[Setup::new("a"), Setup::new("b"), Setup::new("w").with("mode: witness")]);
     let refused = Publisher::start(cluster.nodes[2].rtsp_address(), "cam");
     assert!(matches!(refused, Err(Refused::Status(503))), "{refused:?}");
     wait::until("the witness to log the reason", 5, || {
@@ -93,7 +94,7 @@ fn witness_preserves_quorum() {
 #[test]
 fn survivor_recovers_after_majority_loss() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let lost = cluster.publish(1, "cam");
     let first = cluster.wait_owner("cam", Some("b"));
     cluster.nodes.iter_mut().for_each(|node| {
@@ -129,7 +130,7 @@ fn survivor_recovers_after_majority_loss() {
 #[test]
 fn backup_restores_into_new_cluster() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let publisher = cluster.publish(1, "cam");
     let first = cluster.wait_owner("cam", Some("b"));
     let file = cluster.nodes[0].data().join("../backup");

@@ -117,7 +117,7 @@ fn edges_exchange_media_and_make_no_changes() {
 fn edge_restarts_without_uplink_and_rejoins() {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
-    let mut cluster = Cluster::form(&["a"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a"]);
     let edge = join_edge(&mut cluster, "shop");
     add_path(&cluster, "zoned", &json!({"source": cameras.url("zoned"), "sourceZone": "shop"}));
     add_path(
@@ -151,7 +151,7 @@ fn edge_restarts_without_uplink_and_rejoins() {
 #[test]
 fn absent_edge_rejoins_by_token_after_rekey() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a"]);
     let (present, absent) = (join_edge(&mut cluster, "shop"), join_edge(&mut cluster, "ship"));
     cluster.nodes[absent].kill();
     let answer = cluster.nodes[0].send("POST", "/cluster/rekey", &Value::Null);

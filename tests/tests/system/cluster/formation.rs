@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use weft_tests::cluster::{Cluster, Setup, state_of};
+use weft_tests::cluster::{Cluster, Setup, Timers, state_of};
 use weft_tests::deadline::Deadline;
 use weft_tests::wait;
 
@@ -31,7 +31,7 @@ fn id(cluster: &Cluster, name: &str) -> Option<String> {
 #[test]
 fn join_token_is_single_use() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let token = cluster.nodes[1].token(60);
     let fourth = cluster.add(&Setup::new("d"));
     cluster.nodes[fourth].start_with(&["--join", &token]);
@@ -50,7 +50,7 @@ fn join_token_is_single_use() {
 #[test]
 fn token_survives_crash_during_join() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     for run in 0..3 {
         let token = cluster.nodes[0].token(60);
         let asked = |cluster: &Cluster| {
@@ -95,7 +95,7 @@ fn expired_or_foreign_token_is_rejected() {
 #[test]
 fn removed_node_stays_out_wiped_gets_new_id() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     // The leader also removes a dead node whose name and address were reused. If it wins the race, wipe c again.
     let now = (0..5).find_map(|_| {
         cluster.wait_formed();
@@ -125,7 +125,7 @@ fn removed_node_stays_out_wiped_gets_new_id() {
 #[test]
 fn duplicate_removal_succeeds() {
     let _limit = Deadline::seconds(120);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let leader = cluster.leader();
     // The delay makes both nodes see the leader as a member before either proposal reaches it.
     let others = [1, 2].map(|step| &cluster.nodes[(leader + step) % 3]);
@@ -143,7 +143,7 @@ fn duplicate_removal_succeeds() {
 fn cluster_survives_early_founder_death() {
     let _limit = Deadline::seconds(120);
     // Wait only until the founder first reports ready.
-    let mut cluster = Cluster::begin(&["a", "b", "c"]);
+    let mut cluster = Cluster::begin(Timers::Real, &Setup::named(&["a", "b", "c"]));
     let founder = wait::until("a founder that is ready", 20, || {
         let founds = |at: &usize| cluster.nodes[*at].log().contains("this node bootstraps the cluster");
         (0..3).find(founds).filter(|at| cluster.nodes[*at].ready() == Some(200))
@@ -162,7 +162,7 @@ fn cluster_survives_early_founder_death() {
 #[test]
 fn restarted_founder_resumes_bootstrap() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::begin(&["a", "b", "c"]);
+    let mut cluster = Cluster::begin(Timers::Real, &Setup::named(&["a", "b", "c"]));
     let founder = wait::until("a founder", 20, || {
         (0..3).find(|at| cluster.nodes[*at].log().contains("this node bootstraps the cluster"))
     });

@@ -31,7 +31,7 @@ fn all_adapted(cluster: &Cluster) -> bool {
 #[test]
 fn timings_adapt_without_false_failures() {
     let _limit = Deadline::seconds(240);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     for node in &cluster.nodes {
         assert_timing!(
             !node.log().contains("timings adjusted to a round-trip time"),

@@ -29,7 +29,7 @@ fn media_ports_report_readiness() {
     let playback = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
     let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols());
     let a = a.with_variable("WEFT_PLAYBACK", "yes").with_variable("WEFT_PLAYBACKADDRESS", &playback.to_string());
-    let mut cluster = Cluster::with(&[a, b, c]);
+    let mut cluster = Cluster::with_real_timers(&[a, b, c]);
     cluster.wait("a to be ready", |cluster| probe(&cluster.nodes[0], playback, "/~ready") == [200; 3]);
     for (request, expected) in [("drain", 503), ("undrain", 200)] {
         assert_eq!(cluster.nodes[0].send("POST", &format!("/cluster/nodes/a/{request}"), &json!({})).status, 200);
@@ -96,8 +96,9 @@ fn hls_viewer_counts_once() {
     let _limit = Deadline::seconds(120);
     let metrics = [(); 3].map(|()| SocketAddr::from(([127, 0, 0, 1], ports::tcp())));
     let keys = |at: usize| format!("metrics: yes\nmetricsAddress: {}", metrics[at]);
-    let mut cluster =
-        Cluster::with(&[0, 1, 2].map(|at| Setup::new(["a", "b", "c"][at]).with_all_protocols().with(&keys(at))));
+    let mut cluster = Cluster::with_real_timers(
+        &[0, 1, 2].map(|at| Setup::new(["a", "b", "c"][at]).with_all_protocols().with(&keys(at))),
+    );
     let _publisher = cluster.publish_numbered(2, "cam", 1);
     let playlist = join(&cluster.nodes[0]);
     // Requests the playlist from a node, and returns how many readers that node reports.

@@ -68,7 +68,7 @@ fn idle_cost_per_node() {
         let keys = format!("metrics: yes\nmetricsAddress: {}", metrics[n]);
         Setup::new(&format!("n{n}")).with(&keys).with_variable("WEFT_LOGLEVEL", "info")
     };
-    let mut cluster = Cluster::with(&(0..VOTERS).map(setup).collect::<Vec<_>>());
+    let mut cluster = Cluster::with_real_timers(&(0..VOTERS).map(setup).collect::<Vec<_>>());
     for n in VOTERS..metrics.len() {
         let (token, edge) = (edge_token(&cluster), cluster.add(&setup(n)));
         cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);

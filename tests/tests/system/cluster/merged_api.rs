@@ -72,7 +72,7 @@ fn poll_until_down(cluster: &Cluster) -> Option<Duration> {
 #[test]
 fn any_node_answers_for_the_cluster() {
     let _limit = Deadline::seconds(120);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let publishers = [(0, "cam/1"), (1, "cam/2"), (2, "cam/3")].map(|(at, path)| cluster.publish(at, path));
     let mut over_rtmp = ffmpeg::publish_rtmp_to(&format!("rtmp://{}/cam/4", cluster.nodes[1].rtmp_address()));
     let at_b = cluster.nodes[1].rtsp_address();

@@ -20,7 +20,7 @@ const RUNS: usize = 2;
 
 fn cluster_on(network: &Network) -> Cluster {
     let setup = |(number, name): (usize, &&str)| Setup::new(name).on(network.machine(number));
-    Cluster::with(&NAMES.iter().enumerate().map(setup).collect::<Vec<_>>())
+    Cluster::with_real_timers(&NAMES.iter().enumerate().map(setup).collect::<Vec<_>>())
 }
 
 /// Partitions two nodes from the other three, then heals the network.

@@ -54,7 +54,7 @@ fn camera_goes_to_node_that_reaches_it() {
 #[test]
 fn relay_goes_round_cut_link_and_returns() {
     let _limit = Deadline::seconds(120);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     // The reader's node also loses its link with the leader.
     let owner = cluster.leader();
     let (reader, third) = ((owner + 1) % 3, (owner + 2) % 3);
@@ -91,7 +91,7 @@ fn moved_nodes_find_each_other_through_third() {
     let _limit = Deadline::seconds(120);
     // Their names never resolve, and the peers in their files will be stale.
     let moving = |name: &str| Setup::new(name).in_cluster(&format!("advertise: {name}.invalid:1"));
-    let mut cluster = Cluster::with(&[Setup::new("a"), moving("b"), moving("c")]);
+    let mut cluster = Cluster::with_real_timers(&[Setup::new("a"), moving("b"), moving("c")]);
     for node in &mut cluster.nodes[1..] {
         node.kill();
         node.change_mesh_port();

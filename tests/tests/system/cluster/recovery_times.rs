@@ -66,7 +66,7 @@ fn roles(cluster: &Cluster) -> [usize; 3] {
 #[test]
 fn killed_owner_path_is_reclaimed() {
     let _limit = limit();
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let [mut down, mut free, mut claimed, mut up] =
         ["down", "path free", "claimed elsewhere", "up again"].map(Figures::new);
     for run in 0..RUNS {
@@ -100,7 +100,7 @@ fn killed_owner_path_is_reclaimed() {
 #[test]
 fn failure_detected_right_after_peer_rejoins() {
     let _limit = limit();
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let (mut down, mut again) = (Figures::new("down, another one is back"), Figures::new("the same, at once"));
     for _ in 0..RUNS {
         for (waits, figures) in [(true, &mut down), (false, &mut again)] {
@@ -131,7 +131,7 @@ fn failure_detected_right_after_peer_rejoins() {
 #[test]
 fn frozen_node_is_marked_down() {
     let _limit = limit();
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let (mut down, mut leading) = (Figures::new("down, no leader"), Figures::new("down, leader"));
     for run in 0..RUNS {
         let [leader, other, third] = roles(&cluster);
@@ -157,7 +157,7 @@ fn frozen_node_is_marked_down() {
 #[test]
 fn claims_resume_after_leader_dies() {
     let _limit = limit();
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let mut claimed = Figures::new("claimed again");
     for run in 0..RUNS {
         let [leader, other, _] = roles(&cluster);
@@ -174,7 +174,7 @@ fn claims_resume_after_leader_dies() {
 #[test]
 fn thousand_paths_released_together() {
     let _limit = limit();
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let [leader, dies, _] = roles(&cluster);
     let server = cluster.nodes[dies].rtsp_address();
     let publishers: Vec<_> = (0..1000).map(|n| claim(server, &format!("cam{n}")).expect("published")).collect();
@@ -197,7 +197,7 @@ fn thousand_paths_released_together() {
 #[test]
 fn claims_are_durable_and_quick() {
     let _limit = limit();
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let servers: Vec<SocketAddr> = cluster.nodes.iter().map(Node::rtsp_address).collect();
     for clients in [1, 8, 64] {
         let each = samples(20).min(CLAIMS_MAX / clients);

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use weft_cluster::identity::{Authority, Leaf};
 use weft_proto::time::WallClock;
-use weft_tests::cluster::{Cluster, Node, Setup};
+use weft_tests::cluster::{Cluster, Node, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 use weft_tests::{tools, wait};
@@ -65,7 +65,7 @@ fn cluster_reforms_after_all_addresses_change() {
     let _limit = Deadline::seconds(120);
     // The advertised address does not resolve, like a container's private hostname. The nodes must still connect.
     let nobody = |name: &str| Setup::new(name).in_cluster("advertise: 'nobody.invalid:8700'");
-    let mut cluster = Cluster::with(&[nobody("a"), nobody("b"), nobody("c")]);
+    let mut cluster = Cluster::with_real_timers(&[nobody("a"), nobody("b"), nobody("c")]);
     cluster.move_all();
     cluster.wait_formed();
     let publisher = cluster.publish_numbered(0, "cam", 1);
@@ -78,7 +78,7 @@ fn cluster_reforms_after_all_addresses_change() {
 #[test]
 fn waiting_node_names_missing_peer() {
     let _limit = Deadline::seconds(60);
-    let mut cluster = Cluster::begin(&["a", "b", "c"]);
+    let mut cluster = Cluster::begin(Timers::Real, &Setup::named(&["a", "b", "c"]));
     cluster.nodes[2].kill();
     cluster.wait("the waiting node to name the one that is missing", |cluster| {
         let [here, missing] = [0, 2].map(|at| &cluster.nodes[at]);
@@ -97,7 +97,7 @@ fn waiting_node_names_missing_peer() {
 #[test]
 fn first_start_logs_no_warnings() {
     let _limit = Deadline::seconds(60);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let mut alarms: Vec<String> = cluster.nodes.iter().flat_map(alarms).collect();
     // On a busy machine a node may have to wait for the others.
     alarms.retain(|line| !line.contains("not in a cluster yet"));
@@ -111,7 +111,7 @@ fn wrong_secret_is_reported_and_fixable() {
     fs::write(&secret, "another secret, of the same size").expect("write a secret");
     let file = secret.path().to_str().expect("a name");
     let other = Setup::new("c").with_variable("WEFT_CLUSTER_BOOTSTRAP_SECRETFILE", file);
-    let mut cluster = Cluster::begin_with(&[Setup::new("a"), Setup::new("b"), other]);
+    let mut cluster = Cluster::begin(Timers::Patient, &[Setup::new("a"), Setup::new("b"), other]);
     for (here, there) in [(0, 2), (2, 0)] {
         let cause = format!("{} has a different secret (`cluster.bootstrap.secretFile`)", cluster.nodes[there].peer());
         cluster.wait("the log and `/ready` to name the secret", |cluster| {
@@ -130,7 +130,7 @@ fn wrong_secret_is_reported_and_fixable() {
 #[test]
 fn slow_certificate_write_does_not_block() {
     let _limit = Deadline::seconds(90);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     age_certificate(&mut cluster, 2, DUE_AFTER_MICROS - 8_000_000);
     cluster.nodes[2].start();
     let _publisher = cluster.publish(2, "cam");
@@ -147,7 +147,7 @@ fn slow_certificate_write_does_not_block() {
 #[test]
 fn non_voter_recovers_and_accepts_joins() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
     cluster.nodes.iter_mut().for_each(|node| {
         node.kill();
@@ -166,7 +166,7 @@ fn non_voter_recovers_and_accepts_joins() {
 #[test]
 fn rejoin_with_expired_or_damaged_certificate() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
     // It was off for 200 days.
     age_certificate(&mut cluster, fourth, 200 * DAY_MICROS);
@@ -191,7 +191,7 @@ fn rejoin_with_expired_or_damaged_certificate() {
 #[test]
 fn rolling_replacement_keeps_quorum() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     for at in [1, 2] {
         cluster.nodes[at].kill();
         cluster.nodes[at].wipe();
@@ -208,7 +208,7 @@ fn rolling_replacement_keeps_quorum() {
 #[test]
 fn rekey_does_not_interrupt_streams() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let fourth = with_fourth(&mut cluster);
     let before = cluster.nodes[0].token(60);
     let publisher = cluster.publish_numbered(0, "cam", 1);

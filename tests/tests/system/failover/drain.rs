@@ -99,7 +99,7 @@ fn drain_can_be_cancelled() {
     cluster.wait_owner("more", Some("a"));
     assert!(publisher.is_connected());
     let after = cluster.wait_owner("cam", Some("a"));
-    cluster.assert_unless_missed(&lives, after == epoch, "nothing has moved");
+    cluster.assert_if_undisturbed(&lives, after == epoch, "nothing has moved");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use weft_tests::{ffmpeg, wait};
 /// A follower, or the leader, is cut off from both others.
 fn cut_off(is_leader: bool) {
     let _limit = Deadline::seconds(120);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let leader = cluster.leader();
     let (alone, other) = if is_leader { (leader, (leader + 1) % 3) } else { ((leader + 1) % 3, leader) };
     let node = &cluster.nodes[alone];

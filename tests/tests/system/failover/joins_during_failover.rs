@@ -46,7 +46,7 @@ fn join(server: SocketAddr, path: &str, contents: &Contents, knows_parts: bool) 
 #[test]
 fn first_playlist_is_fully_loadable() {
     let _limit = Deadline::seconds(60 + 40 * RUNS as u64);
-    let mut cluster = Cluster::with(
+    let mut cluster = Cluster::with_real_timers(
         &["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with("hlsVariant: lowLatency")),
     );
     let mut figures = Figures::new("a playlist at a node without the path while its owner dies");

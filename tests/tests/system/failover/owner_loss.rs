@@ -24,7 +24,7 @@ fn incarnation(cluster: &Cluster, by: usize, of: usize) -> u64 {
 #[test]
 fn takeover_raises_epoch() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let _lost = cluster.publish(0, "cam");
     let first = cluster.wait_owner("cam", Some("a"));
     let killed = cluster.nodes[0].kill();
@@ -40,14 +40,14 @@ fn takeover_raises_epoch() {
     cluster.nodes[0].start();
     cluster.wait_formed();
     let after = cluster.wait_owner("cam", Some("b"));
-    cluster.assert_unless_missed(&lives, after == second, "the path stays on its new owner");
+    cluster.assert_if_undisturbed(&lives, after == second, "the path stays on its new owner");
     assert!(publisher.is_connected());
 }
 
 #[test]
 fn path_unowned_until_republished() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let _lost = cluster.publish(0, "cam");
     let first = cluster.wait_owner("cam", Some("a"));
     let before = incarnation(&cluster, 1, 0);
@@ -64,7 +64,7 @@ fn path_unowned_until_republished() {
 #[test]
 fn instant_restart_drops_ownership() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     // Retry if a busy machine makes the restart too slow.
     for _ in 0..10 {
         let _lost = cluster.publish(0, "cam");
@@ -87,7 +87,7 @@ fn instant_restart_drops_ownership() {
 #[test]
 fn thawed_owner_reclaims_free_path() {
     let _limit = Deadline::seconds(120);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     for at in [cluster.leader(), others(cluster.leader())[0]] {
         let (name, [other, _]) = (cluster.nodes[at].name.clone(), others(at));
         let path = format!("cam-{name}");
@@ -107,7 +107,7 @@ fn thawed_owner_reclaims_free_path() {
 #[test]
 fn thawed_owner_drops_replaced_publisher() {
     let _limit = Deadline::seconds(120);
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let old = cluster.publish(0, "cam");
     let first = cluster.wait_owner("cam", Some("a"));
     cluster.nodes[0].freeze();
@@ -124,7 +124,7 @@ fn thawed_owner_drops_replaced_publisher() {
 #[test]
 fn claims_work_after_leader_dies() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let leader = cluster.leader();
     let [other, third] = others(leader);
     let going = cluster.publish(other, "before");
@@ -140,7 +140,7 @@ fn claims_work_after_leader_dies() {
 #[test]
 fn committed_state_survives_full_crash() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let publishers: Vec<_> = (0..10).map(|n| cluster.publish(n % 3, &format!("cam{n}"))).collect();
     let highest = (0..10).map(|n| cluster.wait_owner(&format!("cam{n}"), Some(["a", "b", "c"][n % 3]))).max();
     let members = |status: &Value| -> Vec<(String, String)> {
@@ -169,7 +169,7 @@ fn committed_state_survives_full_crash() {
 #[test]
 fn node_missing_after_restart_is_down() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let publisher = cluster.publish(2, "cam");
     cluster.wait_owner("cam", Some("c"));
     for node in &mut cluster.nodes {
@@ -185,7 +185,7 @@ fn node_missing_after_restart_is_down() {
 #[test]
 fn death_right_after_start_is_detected() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     for _ in 0..5 {
         let before = incarnation(&cluster, 0, 2);
         cluster.nodes[2].kill();

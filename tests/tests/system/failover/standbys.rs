@@ -108,7 +108,7 @@ fn finish(figures: &Figures) {
 #[test]
 fn owner_killed() {
     let _limit = limit();
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let (mut other, mut leading) = (Figures::new("owner killed"), Figures::new("owner killed that leads"));
     let mut run = 0;
     while needs_run(run, [&other, &leading]) {
@@ -137,7 +137,7 @@ fn owner_killed() {
 #[test]
 fn frozen_owners_publisher_becomes_standby() {
     let _limit = limit();
-    let cluster = Cluster::form(&["a", "b", "c"]);
+    let cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let (mut other, mut leading) = (Figures::new("owner stopped"), Figures::new("owner stopped that leads"));
     let mut run = 0;
     while needs_run(run, [&other, &leading]) {
@@ -219,7 +219,7 @@ fn standby_on_same_node() {
         scene.first = None;
         gone.add(scene.taken_over(&cluster));
         let after = cluster.wait_owner(&scene.path, Some(&cluster.nodes[places[0]].name));
-        cluster.assert_unless_missed(&lives, after == epoch, "a local takeover keeps the epoch");
+        cluster.assert_if_undisturbed(&lives, after == epoch, "a local takeover keeps the epoch");
         let mut scene = StandbyFixture::set(&cluster, &format!("stalled{run}"), places);
         scene.first.iter().for_each(NumberedPublisher::stop_sending);
         stalled.add(scene.taken_over(&cluster));
@@ -255,7 +255,7 @@ fn preferred_publisher_fails_back() {
 fn real_clients_across_protocols() {
     let _limit = Deadline::seconds(120);
     let media = Media::new(Video::H264, Audio::Aac);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols()));
     let [leader, owner, waits] = roles(&cluster);
     let path = "live/cam";
     let _lost = Client::Ffmpeg.publish_looping(&cluster.nodes[owner], Transport::Tcp, path, media);

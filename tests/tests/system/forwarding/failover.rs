@@ -18,7 +18,7 @@ fn owner_moves_is_cut_off_and_is_killed() {
     let unfenced = RtmpSink::start();
     let unfenced_keys = forward_key(&[&unfenced.url("live#key")]) + ", forwardExclusive: no";
     let setup = |name| Setup::new(name).with_path("cam", &key).with_path("local", &unfenced_keys);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
     // Returns the ids, which any node reports.
     let wait_forwarded = |cluster: &Cluster, by: &str, asked: usize| {
         let ids = cluster.wait_for(&format!("{by} to forward"), |cluster| {

@@ -17,7 +17,7 @@ use weft_tests::browser::{Browser, screenshot};
 use weft_tests::clients::Client::{Ffmpeg, Ffmpeg9};
 use weft_tests::clients::Transport::{Rtmp, Tcp};
 use weft_tests::clients::{Client, Transport};
-use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::cluster::{Cluster, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::hls::{Contents, Playlist, Viewer};
 use weft_tests::http;
@@ -36,10 +36,10 @@ fn length() -> Duration {
     Duration::from_secs_f64(minutes.map_or(28.0, |minutes| minutes * 60.0))
 }
 
-fn three_nodes(variant: &str) -> Cluster {
+fn three_nodes(timers: Timers, variant: &str) -> Cluster {
     // The next publisher may start late, and viewers must wait for it.
     let more = format!("hlsVariant: {variant}\npathDefaults: {{readerHold: 60s}}");
-    Cluster::with(&NODES.map(|name| Setup::new(name).with_all_protocols().with(&more)))
+    Cluster::timed(timers, &NODES.map(|name| Setup::new(name).with_all_protocols().with(&more)))
 }
 
 fn hls_of(cluster: &Cluster, nodes: &[usize]) -> Vec<SocketAddr> {
@@ -63,7 +63,7 @@ fn publish(cluster: &Cluster, turn: usize) -> Process {
 #[expect(clippy::print_stdout, reason = "prints measurements")]
 fn watch(variant: &str) {
     let _limit = Deadline::seconds(length().as_secs() + 120);
-    let cluster = three_nodes(variant);
+    let cluster = three_nodes(Timers::Patient, variant);
     let mut publisher = publish(&cluster, 0);
     cluster.wait("the path to be ready everywhere", |cluster| {
         (0..3).all(|at| {
@@ -152,7 +152,7 @@ fn listed(cluster: &Cluster, at: usize, path: &str) -> BTreeMap<u64, (String, Ve
 #[test]
 fn sequence_is_contiguous_across_failover() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = three_nodes("lowLatency");
+    let mut cluster = three_nodes(Timers::Real, "lowLatency");
     let server = |cluster: &Cluster, at: usize| cluster.nodes[at].rtsp_address();
     let _first = NumberedPublisher::start(server(&cluster, 0), PATH, 1).expect("published");
     cluster.wait_owner(PATH, Some("a"));
@@ -181,7 +181,7 @@ fn sequence_is_contiguous_across_failover() {
 #[test]
 fn kicked_viewer_refused_on_all_nodes() {
     let _limit = Deadline::seconds(90);
-    let cluster = three_nodes("fmp4");
+    let cluster = three_nodes(Timers::Patient, "fmp4");
     let _publisher = publish(&cluster, 0);
     cluster.wait("the path to be ready", |cluster| {
         let path = cluster.nodes[0].get(&format!("/v3/paths/get/{PATH}"));
@@ -210,7 +210,7 @@ fn kicked_viewer_refused_on_all_nodes() {
 #[test]
 fn page_keeps_playing_while_publisher_moves() {
     let _limit = Deadline::seconds(length().as_secs() + 150);
-    let cluster = three_nodes("lowLatency");
+    let cluster = three_nodes(Timers::Patient, "lowLatency");
     let mut publisher = publish(&cluster, 0);
     cluster.wait("the path to be ready", |cluster| {
         let path = cluster.nodes[1].get(&format!("/v3/paths/get/{PATH}"));

@@ -13,7 +13,7 @@ fn commands_follow_path_owner() {
     let (ready, read) = (notes.command("ready $RTSP_PORT", ""), notes.command("read $RTSP_PORT", ""));
     let keys = format!("runOnDemand: {demand}, runOnAvailable: {ready}, runOnRead: {read}, readerHold: 60s");
     let setup = |name| Setup::new(name).with_path("always", &format!("runOnInit: {init}")).with_path("wanted", &keys);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
     let ports: Vec<String> = cluster.nodes.iter().map(|node| node.rtsp_address().port().to_string()).collect();
     let noted_by =
         |word: &str, node: usize| notes.all(word).last()?.strip_prefix(&ports[node]).map(|rest| rest.trim().to_owned());
@@ -34,7 +34,7 @@ fn commands_follow_path_owner() {
     assert_eq!(cluster.wait_for("runOnDemand after the move", |_| noted_by("demand", dies)), "n%3D1");
     cluster.wait_for("runOnAvailable after the move", |_| noted_by("ready", dies));
     let counts = ["init", "demand", "ready"].map(|word| notes.all(word).len());
-    cluster.assert_unless_missed(&lives, counts == [inits, 2, 2], "only the owner runs commands");
+    cluster.assert_if_undisturbed(&lives, counts == [inits, 2, 2], "only the owner runs commands");
 
     cluster.nodes[dies].kill();
     wait_exited(&pid);

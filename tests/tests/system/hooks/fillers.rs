@@ -87,7 +87,7 @@ fn readers_survive_source_changes() {
 fn filler_yields_and_survives_node_failure() {
     let keys = |overrides: &str| format!("{VIDEO_FILLER}, readerHold: 60s, overridePublisher: {overrides}");
     let setup = |name| Setup::new(name).with_path("kept", &keys("no")).with_path("open", &keys("yes"));
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
     for path in ["kept", "open"] {
         let reads = cluster.wait_owned(path);
         let (publishes, address) = ((reads + 1) % 3, cluster.nodes[reads].rtsp_address());

@@ -71,7 +71,7 @@ fn relays_false_alarm_and_dead_node() {
     let (folder, metrics) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_address()));
     let setup = |at: usize| Setup::new(["a", "b", "c"][at]).with(&metrics[at].1).with_path("cam", "");
     let (_process, prometheus) = start_prometheus(folder.path(), [0, 1, 2].map(|at| metrics[at].0));
-    let mut cluster = Cluster::with(&[0, 1, 2].map(setup));
+    let mut cluster = Cluster::with_real_timers(&[0, 1, 2].map(setup));
     let _publisher = cluster.publish_numbered(0, "cam", 1);
     cluster.wait_owner("cam", Some("a"));
     let mut reader = rtmp::Connection::open(cluster.nodes[1].rtmp_address(), "cam", false, None).unwrap();

@@ -52,7 +52,7 @@ fn health_exit_code_reflects_liveness() {
 #[test]
 fn isolated_node_is_live_but_unready() {
     let _limit = Deadline::seconds(90);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let api = cluster.nodes[0].api_address();
     assert_eq!(health(api, &["--ready"]), (Some(0), "ready".into()));
     for other in [1, 2] {

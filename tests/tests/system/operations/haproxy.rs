@@ -54,7 +54,7 @@ fn pages_survive_rolling_restart() {
         let setup = Setup::new(name).with_all_protocols().with(KEYS).known_as("127.0.0.9");
         setup.with_variable("WEFT_DRAINDELAY", "5s")
     };
-    let (mut cluster, folder) = (Cluster::with(&["a", "b", "c"].map(setup)), tempfile::tempdir().unwrap());
+    let (mut cluster, folder) = (Cluster::with_real_timers(&["a", "b", "c"].map(setup)), tempfile::tempdir().unwrap());
     let (_haproxy, [hls, webrtc]) = start_haproxy(&cluster.nodes, folder.path());
     let publisher =
         Browser::publish_clock(&format!("http://{webrtc}/cam/publish"), "h264", &screenshot("haproxy-publisher"));

@@ -66,7 +66,7 @@ fn parallel_adds_succeed_on_one_node() {
 #[test]
 fn parallel_adds_succeed_on_three_nodes() {
     let _limit = Deadline::seconds(180);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(Setup::new));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(Setup::new));
     let apis: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.api_address()).collect();
     wait::until("the first revision", 30, || (revision(apis[0]) != 0).then_some(()));
     add_in_parallel(&apis);
@@ -116,7 +116,7 @@ fn standalone_node_outgrows_the_document() {
 #[ignore = "a measurement: see CONTRIBUTING.md"]
 fn measure_cost_of_an_add() {
     let _limit = Deadline::seconds(900);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(Setup::new));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(Setup::new));
     let apis: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.api_address()).collect();
     wait::until("the first revision", 30, || (revision(apis[0]) != 0).then_some(()));
     let path = |n: usize| {

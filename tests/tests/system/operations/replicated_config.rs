@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use weft_tests::camera::Cameras;
-use weft_tests::cluster::{Cluster, Node, Setup};
+use weft_tests::cluster::{Cluster, Node, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::{Figures, samples};
 use weft_tests::http::{self, Answer};
@@ -27,9 +27,9 @@ fn limit(seconds: u64) -> Deadline {
 }
 
 /// Starts three nodes, each with a different path in its file, and waits until their configurations converge.
-fn form() -> Cluster {
+fn form(timers: Timers) -> Cluster {
     let setup = |name: &&str| Setup::new(name).with_path(&format!("own/{name}"), "maxReaders: 3");
-    let cluster = Cluster::with(&["a", "b", "c"].iter().map(setup).collect::<Vec<_>>());
+    let cluster = Cluster::timed(timers, &["a", "b", "c"].iter().map(setup).collect::<Vec<_>>());
     wait_converged(&cluster);
     cluster
 }
@@ -74,7 +74,7 @@ fn configured(node: &Node) -> BTreeSet<String> {
 fn changes_apply_on_all_nodes() {
     let _limit = limit(120);
     let cameras = Cameras::start();
-    let mut cluster = form();
+    let mut cluster = form(Timers::Patient);
     // The cluster adopts one node's file, and the other nodes report that theirs differ.
     let own: Vec<String> = configured(&cluster.nodes[0]).into_iter().filter(|name| name.starts_with("own/")).collect();
     assert_eq!(own.len(), 1, "{own:?}");
@@ -138,7 +138,7 @@ fn changes_apply_on_all_nodes() {
 #[test]
 fn concurrent_edits_are_not_lost() {
     let _limit = limit(90);
-    let cluster = form();
+    let cluster = form(Timers::Patient);
     for run in 0..RUNS {
         // If both edits are conditional on the same revision, one is rejected.
         let seen = revision(&cluster.nodes[0]).expect("a revision");
@@ -180,7 +180,7 @@ fn concurrent_edits_are_not_lost() {
 #[test]
 fn changes_are_rejected_without_quorum() {
     let _limit = limit(90);
-    let mut cluster = form();
+    let mut cluster = form(Timers::Real);
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     let begun = Instant::now();
@@ -236,7 +236,7 @@ fn is_added(server: SocketAddr, name: &str) -> bool {
 #[test]
 fn acknowledged_changes_are_never_lost() {
     let _limit = limit(180);
-    let mut cluster = form();
+    let mut cluster = form(Timers::Real);
     let mut total = 0;
     for run in 0..RUNS {
         let stop = Arc::new(AtomicBool::new(false));
@@ -298,7 +298,7 @@ fn acknowledged_changes_are_never_lost() {
 #[test]
 fn changes_are_durable_and_quick() {
     let _limit = limit(90);
-    let cluster = form();
+    let cluster = form(Timers::Patient);
     for paths in [0, 1000] {
         let names: Vec<String> =
             (0..paths).map(|n| format!("  p/{n}: {{source: 'rtsp://192.0.2.1/{n}', sourceOnDemand: yes}}\n")).collect();

@@ -59,7 +59,7 @@ fn check_all_routes(cluster: &Cluster, round: &str) {
 #[test]
 fn rolling_upgrade_keeps_readers_connected() {
     let _limit = Deadline::seconds(180);
-    let mut cluster = Cluster::form(&["a", "b", "c"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
     let leader = cluster.leader();
     // Upgrade the leader second, so that both an old and a new leader get followers of the other release.
     let [one, two, three] = [(leader + 1) % 3, leader, (leader + 2) % 3];

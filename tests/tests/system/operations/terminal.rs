@@ -115,7 +115,7 @@ fn list_filters_and_live_top() {
 #[test]
 fn doctor_distinguishes_own_node_from_conflicts() {
     let _limit = Deadline::seconds(90);
-    let mut cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
+    let mut cluster = Cluster::with_real_timers(&["a", "b"].map(|name| Setup::new(name).with_all_protocols()));
     let finds = |node: &Node, more: &str, expected: &[(&str, &str)]| {
         let report = as_json(node, &format!("doctor{more}"));
         let has = |(status, words): &(&str, &str)| {

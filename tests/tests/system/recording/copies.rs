@@ -35,7 +35,7 @@ fn footage_survives_its_node() {
     let keys = format!("record: yes, recordCopies: 2, recordUploadPath: '{}'", storage.path().display());
     let [a, b, c] = [("a", "east"), ("b", "east"), ("c", "west")]
         .map(|(name, zone)| Setup::new(name).in_zone(zone).with_path("cam", &keys));
-    let mut cluster = Cluster::with(&[a, b.with(&playback_keys), c]);
+    let mut cluster = Cluster::with_real_timers(&[a, b.with(&playback_keys), c]);
     let folders: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.data().with_file_name("recordings/cam")).collect();
     let _first = cluster.publish_numbered(0, "cam", 1);
     assert!(wait_files(&folders[2], 1).iter().all(is_copy) && files(&folders[1]).is_empty());
@@ -70,7 +70,7 @@ fn footage_survives_its_node() {
 fn copy_is_placed_anew() {
     let (playback, playback_keys) = playback_address();
     let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", "record: yes, recordCopies: 2"));
-    let mut cluster = Cluster::with(&[a.with(&playback_keys), b, c]);
+    let mut cluster = Cluster::with_real_timers(&[a.with(&playback_keys), b, c]);
     let folders: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.data().with_file_name("recordings/cam")).collect();
     let _publisher = cluster.publish_numbered(0, "cam", 1);
     let first = cluster.wait_for("a copy", |_| (1..3).find(|node| !files(&folders[*node]).is_empty()));

@@ -17,7 +17,7 @@ fn the_owner_records_and_any_node_serves() {
     let keys = format!("{SHORT}, runOnRecordSegmentCreate: {create}, runOnRecordSegmentComplete: {complete}");
     let (playback, playback_keys) = playback_address();
     let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", &keys));
-    let mut cluster = Cluster::with(&[a, b, c.with(&playback_keys)]);
+    let mut cluster = Cluster::with_real_timers(&[a, b, c.with(&playback_keys)]);
     let folders: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.data().with_file_name("recordings/cam")).collect();
     let play = |cluster: &Cluster, node: usize| {
         let address = cluster.nodes[node].rtsp_address();

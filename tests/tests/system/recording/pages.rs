@@ -30,7 +30,7 @@ fn browser_rewinds_across_a_failover() {
     let keys = format!("record: yes, recordPartDuration: 200ms, recordPath: '{RECORD_PATH}'");
     let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with(USERS).with_path("cam", &keys));
     let c = c.with_all_protocols().with(&playback_address().1);
-    let mut cluster = Cluster::with(&[a, b, c]);
+    let mut cluster = Cluster::with_real_timers(&[a, b, c]);
     let folder = cluster.nodes[0].data().parent().unwrap().to_owned();
 
     let _owner = publish_clock(&cluster.nodes[0].rtsp("cam"));

@@ -98,7 +98,7 @@ fn outage_in_mid_upload_loses_nothing() {
     backdate(&prepared);
     let (playback, playback_keys) = playback_address();
     let setup = Setup::new("a").with(&playback_keys).with_path("large", &keys).with_path("cam", &keys);
-    let mut cluster = Cluster::with(&[setup
+    let mut cluster = Cluster::with_real_timers(&[setup
         .with_variable("AWS_SHARED_CREDENTIALS_FILE", credentials.to_str().unwrap())
         .with_variable("AWS_EC2_METADATA_DISABLED", "true")]);
     stalled.recv_timeout(Duration::from_secs(60)).unwrap();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use weft_tests::assert_timing;
-use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::cluster::{Cluster, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::Figures;
 use weft_tests::media::{Audio, Media, Video};
@@ -52,14 +52,14 @@ impl Sources {
     }
 
     /// Starts three nodes that are configured with these sources.
-    fn cluster(&self, keys: &str) -> Cluster {
+    fn cluster(&self, timers: Timers, keys: &str) -> Cluster {
         let setup = |name: &&str| {
             let with_path = |setup: Setup, (number, playlist): (usize, &String)| {
                 setup.with_path(&path(number), &format!("source: '{}'{keys}", self.origin.url(playlist)))
             };
             self.playlists.iter().enumerate().fold(Setup::new(name), with_path)
         };
-        Cluster::with(&["a", "b", "c"].iter().map(setup).collect::<Vec<_>>())
+        Cluster::timed(timers, &["a", "b", "c"].iter().map(setup).collect::<Vec<_>>())
     }
 
     fn assert_overlap(&self) {
@@ -107,7 +107,7 @@ impl Reader {
 fn pulled_once_and_served_everywhere() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(6);
-    let cluster = sources.cluster("");
+    let cluster = sources.cluster(Timers::Patient, "");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     for node in 0..3 {
         for number in 0..6 {
@@ -128,7 +128,7 @@ fn pulled_once_and_served_everywhere() {
 fn readers_survive_manual_move() {
     let _limit = Deadline::seconds(90 + 20 * RUNS as u64);
     let sources = Sources::start(1);
-    let cluster = sources.cluster("");
+    let cluster = sources.cluster(Timers::Patient, "");
     let (path, playlist) = (path(0), &sources.playlists[0]);
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let mut figures = Figures::new("reader's gap when an HLS source is moved");
@@ -161,7 +161,7 @@ fn readers_survive_manual_move() {
 fn killed_node_sources_fail_over() {
     let _limit = Deadline::seconds(120 + 30 * RUNS as u64);
     let sources = Sources::start(6);
-    let mut cluster = sources.cluster("");
+    let mut cluster = sources.cluster(Timers::Real, "");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let (mut back, mut gaps) = (Figures::new("HLS source failover after a kill"), Figures::new("its reader's gap"));
     let victim = cluster.owner_of(&path(0)).expect("the source has an owner");
@@ -198,7 +198,7 @@ fn killed_node_sources_fail_over() {
 fn thawed_node_releases_reassigned_source() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(1);
-    let cluster = sources.cluster("");
+    let cluster = sources.cluster(Timers::Real, "");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let frozen = cluster.owner_of(&path(0)).expect("the source has an owner");
     cluster.nodes[frozen].freeze();
@@ -215,7 +215,7 @@ fn thawed_node_releases_reassigned_source() {
 fn drain_moves_sources_without_gap() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(6);
-    let cluster = sources.cluster("");
+    let cluster = sources.cluster(Timers::Patient, "");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
     let drained = cluster.owner_of(&path(0)).expect("the source has an owner");
     let other = (drained + 1) % 3;
@@ -237,7 +237,7 @@ fn drain_moves_sources_without_gap() {
 fn on_demand_source_is_pulled_once() {
     let _limit = Deadline::seconds(90);
     let sources = Sources::start(1);
-    let cluster = sources.cluster(", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
+    let cluster = sources.cluster(Timers::Patient, ", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
     assert_eq!(sources.origin.accesses().len(), 0);
     let mut readers = [0, 1, 2].map(|node| Reader::start(&cluster, node, &path(0)));
     readers.iter_mut().for_each(Reader::next);

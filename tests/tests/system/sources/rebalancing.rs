@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use weft_tests::assert_timing;
 use weft_tests::camera::{Cameras, FASTER};
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
@@ -21,9 +22,9 @@ fn pulling(setup: Setup, cameras: &Cameras, names: &[String], keys: &str) -> Set
     names.iter().fold(setup, |setup, path| setup.with_path(path, &format!("source: '{}'{keys}", cameras.url(path))))
 }
 
-/// A node that is not declared down merely because the machine is busy.
+/// A node whose claims do not time out merely because the machine is busy.
 fn patient(name: &str) -> Setup {
-    Setup::new(name).in_cluster("suspectAfter: 5s").in_cluster("downAfter: 10s")
+    Setup::new(name).in_cluster("claimTimeout: 20s")
 }
 
 /// The number of paths on each node.
@@ -81,7 +82,9 @@ fn sources_return_after_undrain() {
     cluster.wait_pulled(&cameras, &all);
     // On an overloaded machine a claim can time out, and the source is then placed again.
     let is_disturbed = cluster.nodes.iter().any(|node| node.log().contains("cannot take over the source"));
-    assert!(is_disturbed || free.iter().all(|name| has_no_gap(&cameras, name)), "{:?}", cameras.accesses());
+    let is_seamless = free.iter().all(|name| has_no_gap(&cameras, name));
+    assert_timing!(is_seamless || !is_disturbed, "a claim timed out, which left a gap: {:?}", cameras.accesses());
+    assert!(is_seamless, "{:?}", cameras.accesses());
 }
 
 #[test]
@@ -160,7 +163,7 @@ fn three_hundred_cameras_stay_even() {
     let _limit = Deadline::seconds(900);
     let (cameras, names) = (Cameras::start(), names(FASTER, 300));
     let setup = |name| pulling(Setup::new(name).with_variable("WEFT_LOGLEVEL", "info"), &cameras, &names, "");
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(setup));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(setup));
     cluster.wait_pulled(&cameras, &names);
     print_figure(&format!("at the start: {:?} paths", counts(&cluster.nodes[0])));
     for at in 0..3 {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use weft_tests::assert_timing;
 use weft_tests::camera::Cameras;
-use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::cluster::{Cluster, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::{Figures, best_of_three};
 use weft_tests::rtsp::Player;
@@ -29,13 +29,13 @@ const OVERLAP_MAX: Duration = Duration::from_secs(1);
 const GAP_MAX: Duration = Duration::from_secs(5);
 
 /// Starts three nodes that are configured with these cameras.
-fn cluster(cameras: &Cameras, names: &[String], keys: &str) -> Cluster {
+fn cluster(timers: Timers, cameras: &Cameras, names: &[String], keys: &str) -> Cluster {
     let setup = |name: &&str| {
         let with_path =
             |setup: Setup, path: &String| setup.with_path(path, &format!("source: '{}'{keys}", cameras.url(path)));
         names.iter().fold(Setup::new(name), with_path)
     };
-    Cluster::with(&["a", "b", "c"].iter().map(setup).collect::<Vec<_>>())
+    Cluster::timed(timers, &["a", "b", "c"].iter().map(setup).collect::<Vec<_>>())
 }
 
 fn names(count: usize) -> Vec<String> {
@@ -48,7 +48,7 @@ fn names(count: usize) -> Vec<String> {
 fn kill_and_measure(count: usize, longest: Duration) {
     let cameras = Cameras::start();
     let names = names(count);
-    let mut cluster = cluster(&cameras, &names, "");
+    let mut cluster = cluster(Timers::Real, &cameras, &names, "");
     let mut back = Figures::new(&format!("one of {count} cameras back"));
     let mut all_back = Figures::new(&format!("all of a dead node's {count} cameras back"));
     let mut overlaps = Figures::new("longest overlap of two pullers per run");
@@ -79,7 +79,7 @@ fn kill_and_measure(count: usize, longest: Duration) {
         owned.iter().for_each(|path| cluster.move_to(victim, path));
         cluster.wait_pulled(&cameras, &names);
         let still: Vec<usize> = others.iter().map(|name| cameras.accesses_of(name).len()).collect();
-        cluster.assert_unless_missed(&incarnations, still == kept, "cameras on other nodes must not move");
+        cluster.assert_if_undisturbed(&incarnations, still == kept, "cameras on other nodes must not move");
         overlaps.add(cameras.longest_overlap_since(killed));
     }
     [&back, &all_back, &overlaps].iter().for_each(|figures| figures.print());
@@ -104,7 +104,7 @@ fn thawed_node_releases_reassigned_source() {
     const TAKEOVER_MAX: Duration = Duration::from_secs(4);
     let _limit = Deadline::seconds(90 + 20 * RUNS_MAX as u64);
     let (cameras, names) = (Cameras::start(), names(1));
-    let cluster = cluster(&cameras, &names, "");
+    let cluster = cluster(Timers::Real, &cameras, &names, "");
     let [mut takeover, mut release] = ["takeover from a frozen node", "release after thawing"].map(Figures::new);
     cluster.wait_pulled(&cameras, &names);
     let frozen = cluster.wait_owned(&names[0]);
@@ -128,7 +128,7 @@ fn thawed_node_releases_reassigned_source() {
 fn remote_readers_survive_puller_death() {
     let _limit = Deadline::seconds(180);
     let (cameras, names) = (Cameras::start(), names(1));
-    let mut cluster = cluster(&cameras, &names, "");
+    let mut cluster = cluster(Timers::Real, &cameras, &names, "");
     let mut figures = Figures::new("reader's gap when the pulling node dies");
     let least = best_of_three(GAP_MAX, || {
         let gap = failover_gap(&mut cluster, &cameras, &names);
@@ -168,7 +168,7 @@ fn failover_gap(cluster: &mut Cluster, cameras: &Cameras, names: &[String]) -> D
 fn on_demand_source_is_pulled_once() {
     let _limit = Deadline::seconds(90);
     let (cameras, names) = (Cameras::start(), names(1));
-    let cluster = cluster(&cameras, &names, ", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
+    let cluster = cluster(Timers::Patient, &cameras, &names, ", sourceOnDemand: yes, sourceOnDemandCloseAfter: 500ms");
     assert_eq!(cameras.accesses().len(), 0);
     let read = |node: usize| {
         let server = cluster.nodes[node].rtsp_address();
@@ -197,7 +197,7 @@ fn only_exclusive_sources_need_quorum() {
         let setup = shared.iter().fold(Setup::new(name), with_path);
         setup.with_path(&exclusive, &format!("source: '{}', sourceExclusive: yes", cameras.url(&exclusive)))
     };
-    let mut cluster = Cluster::with(&["a", "b", "c"].iter().map(setup).collect::<Vec<_>>());
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].iter().map(setup).collect::<Vec<_>>());
     let all: Vec<String> = shared.iter().cloned().chain([exclusive.clone()]).collect();
     cluster.wait_pulled(&cameras, &all);
     let survivor = cluster.wait_owned(&exclusive);
@@ -213,7 +213,7 @@ fn only_exclusive_sources_need_quorum() {
     cluster.wait_formed();
     cluster.wait_pulled(&cameras, &all);
     let is_kept = owned.iter().all(|path| cameras.accesses_of(path).len() == 1);
-    cluster.assert_unless_missed(&incarnations, is_kept, "non-exclusive sources must not reconnect");
+    cluster.assert_if_undisturbed(&incarnations, is_kept, "non-exclusive sources must not reconnect");
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn retina_manual_move_has_no_gap() {
 fn move_by_command(keys: &str) {
     let _limit = Deadline::seconds(90);
     let (cameras, names) = (Cameras::start(), names(1));
-    let cluster = cluster(&cameras, &names, keys);
+    let cluster = cluster(Timers::Patient, &cameras, &names, keys);
     cluster.wait_pulled(&cameras, &names);
     let mut at = cluster.wait_owned(&names[0]);
     let overlap = best_of_three(OVERLAP_MAX, || {
@@ -247,7 +247,7 @@ fn move_by_command(keys: &str) {
     cameras.turn_on();
     cluster.wait_pulled(&cameras, &names);
     let after = cluster.wait_owner(&names[0], Some(&label));
-    cluster.assert_unless_missed(&incarnations, after == epoch, "a camera outage must not change the owner");
+    cluster.assert_if_undisturbed(&incarnations, after == epoch, "a camera outage must not change the owner");
 }
 
 /// Moves the source and asserts that the new node connects before the old one disconnects.
@@ -258,10 +258,10 @@ fn move_and_check(cluster: &Cluster, cameras: &Cameras, names: &[String], to: us
     cluster.wait_pulled(cameras, names);
     let accesses = cameras.accesses();
     let is_one_more = accesses.len() == before + 1;
-    cluster.assert_unless_missed(&incarnations, is_one_more, "a move opens exactly one connection");
+    cluster.assert_if_undisturbed(&incarnations, is_one_more, "a move opens exactly one connection");
     let until = accesses[before - 1].until.expect("the old connection has ended");
     let is_make_before_break = is_one_more && accesses[before].from < until;
-    cluster.assert_unless_missed(
+    cluster.assert_if_undisturbed(
         &incarnations,
         is_make_before_break,
         "the new connection must open before the old one closes",
@@ -272,7 +272,7 @@ fn move_and_check(cluster: &Cluster, cameras: &Cameras, names: &[String], to: us
 fn drain_moves_sources_without_gap() {
     let _limit = Deadline::seconds(120);
     let (cameras, names) = (Cameras::start(), names(6));
-    let cluster = cluster(&cameras, &names, "");
+    let cluster = cluster(Timers::Patient, &cameras, &names, "");
     let overlap = best_of_three(OVERLAP_MAX, || drain_and_check(&cluster, &cameras, &names));
     assert_timing!(overlap < OVERLAP_MAX, "{overlap:?}");
 }
@@ -296,7 +296,7 @@ fn drain_and_check(cluster: &Cluster, cameras: &Cameras, names: &[String]) -> Du
         let accesses = cameras.accesses_of(name);
         let is_make_before_break = accesses.len() == before + 1
             && accesses[before - 1].until.is_some_and(|until| accesses[before].from < until);
-        cluster.assert_unless_missed(
+        cluster.assert_if_undisturbed(
             &incarnations,
             is_make_before_break,
             "one new connection must open before the old one closes",

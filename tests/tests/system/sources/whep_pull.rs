@@ -145,7 +145,8 @@ fn one_node_of_a_cluster_pulls() {
     let _publisher = ffmpeg::publish_opus(&origin, "cam");
     origin.wait_ready("cam");
     let source = format!("source: '{}'", whep(&origin, "", "cam"));
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", &source)));
+    let mut cluster =
+        Cluster::with_real_timers(&["a", "b", "c"].map(|name| Setup::new(name).with_path("cam", &source)));
     let pulls = |count: usize| {
         let list = origin.api("/v3/webrtcsessions/list").json();
         list["items"].as_array().is_some_and(|items| items.iter().filter(|one| one["state"] == "read").count() == count)

@@ -13,7 +13,7 @@ use super::{H264_AAC, assert_intact};
 fn owner_killed_with_srt_standby() {
     let _limit = Deadline::seconds(180);
     let nodes = ["a", "b", "c"].map(|name| (name, ports::udp()));
-    let mut cluster = Cluster::with(&nodes.map(|(name, port)| {
+    let mut cluster = Cluster::with_real_timers(&nodes.map(|(name, port)| {
         Setup::new(name).with_variable("WEFT_SRT", "yes").with_variable("WEFT_SRTADDRESS", &format!("127.0.0.1:{port}"))
     }));
     let _first = SrtClient::Ffmpeg.publish(&url(nodes[0].1, "publish:cam"), H264_AAC);

@@ -21,7 +21,8 @@ fn linked_to_callers_at_any_log_level() {
     let collector = Collector::start();
     let setup =
         |name| collector.node(name, "http/protobuf").with_all_protocols().with_variable("WEFT_LOGLEVEL", "error");
-    let mut cluster = Cluster::with(&[setup("a").with_variable("OTEL_SERVICE_NAME", "video"), setup("b"), setup("c")]);
+    let mut cluster =
+        Cluster::with_real_timers(&[setup("a").with_variable("OTEL_SERVICE_NAME", "video"), setup("b"), setup("c")]);
     let post = |route: &str, body: &str| {
         cluster.wait(route, |cluster| {
             let answer = http::send_with(

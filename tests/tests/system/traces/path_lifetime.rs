@@ -19,7 +19,8 @@ fn trace_spans_three_nodes_and_failover() {
     let _limit = Deadline::seconds(240);
     let collector = Collector::start();
     let nodes = [("a", "grpc"), ("b", "http/protobuf"), ("c", "grpc")];
-    let mut cluster = Cluster::with(&nodes.map(|(name, protocol)| collector.node(name, protocol).with_all_protocols()));
+    let mut cluster =
+        Cluster::with_real_timers(&nodes.map(|(name, protocol)| collector.node(name, protocol).with_all_protocols()));
     let media = Media::new(Video::Vp8, Audio::Opus);
     let _publisher = Ffmpeg.publish_looping(&cluster.nodes[0], Tcp, "cam?key=hunter2", media);
     collector.wait("path cam > publish@a > claim@a > commit");
@@ -61,7 +62,7 @@ fn trace_spans_three_nodes_and_failover() {
 fn outage_starts_at_last_relayed_frame() {
     let _limit = Deadline::seconds(120);
     let collector = Collector::start();
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| collector.node(name, "grpc")));
+    let mut cluster = Cluster::with_real_timers(&["a", "b", "c"].map(|name| collector.node(name, "grpc")));
     let _publishers = [cluster.publish_numbered(0, "cam", 1), cluster.publish_numbered(1, "cam?standby=1", 2)];
     cluster.wait_standby("cam", 1);
     let mut reader = StrictReader::start(cluster.nodes[1].rtsp_address(), "cam");

@@ -8,7 +8,7 @@ use weft_tests::assert_timing;
 use weft_tests::browser::{Browser, Role, number, screenshot};
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
-use weft_tests::cluster::{Cluster, Node, Setup};
+use weft_tests::cluster::{Cluster, Node, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::figures::{best_of_three, print_figure};
 use weft_tests::media::{Audio, Media, Video};
@@ -26,8 +26,8 @@ const FAILOVER_MAX: Duration = Duration::from_secs(3);
 /// On a busy machine a browser may send audio long after video, and a late track is dropped permanently.
 const LONG_GATHER_TIMEOUT: &str = "webrtcTrackGatherTimeout: 10s";
 
-fn start_cluster() -> Cluster {
-    Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(LONG_GATHER_TIMEOUT)))
+fn start_cluster(timers: Timers) -> Cluster {
+    Cluster::timed(timers, &["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(LONG_GATHER_TIMEOUT)))
 }
 
 /// Returns the URL of the player page, unmuted and with `others` as fallback nodes.
@@ -59,7 +59,7 @@ fn wait_ready(cluster: &Cluster, at: usize) {
 #[test]
 fn camera_on_one_node_to_everything() {
     let _limit = Deadline::seconds(240);
-    let cluster = start_cluster();
+    let cluster = start_cluster(Timers::Patient);
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[1]);
     let publisher = Browser::open_webrtc(Role::Publish, &publisher_page(near, &[]), &screenshot("webrtc-publisher"));
     publisher
@@ -81,7 +81,7 @@ fn camera_on_one_node_to_everything() {
 #[test]
 fn canvas_to_canvas_latency_is_low() {
     let _limit = Deadline::seconds(150);
-    let cluster = start_cluster();
+    let cluster = start_cluster(Timers::Patient);
     let (near, far) = (&cluster.nodes[0], &cluster.nodes[1]);
     let publisher = Browser::open_webrtc(Role::Clock, &publisher_page(near, &[]), &screenshot("webrtc-clock"));
     publisher.wait_for("the clock to be published", 60, |state| number(state, "frames") > 25.0);
@@ -235,7 +235,7 @@ fn check_failover(leave: impl Fn(&mut Node) -> Instant) {
 
 /// Returns the longest gap between two frames during a failover.
 fn failover_gap(leave: impl Fn(&mut Node) -> Instant) -> Duration {
-    let mut cluster = start_cluster();
+    let mut cluster = start_cluster(Timers::Real);
     let publisher =
         Browser::open_webrtc(Role::Clock, &publisher_page(&cluster.nodes[0], &[]), &screenshot("webrtc-moves"));
     publisher.wait_for("the clock to be published", 60, |state| number(state, "frames") > 25.0);
@@ -268,7 +268,7 @@ fn player_fails_over_when_node_hangs() {
 #[test]
 fn publisher_fails_over_when_node_dies() {
     let _limit = Deadline::seconds(180);
-    let mut cluster = start_cluster();
+    let mut cluster = start_cluster(Timers::Real);
     let page = publisher_page(&cluster.nodes[0], &[&cluster.nodes[1]]);
     let publisher = Browser::open_webrtc(Role::Clock, &page, &screenshot("webrtc-publisher-moves"));
     publisher.wait_for("the clock to be published", 60, |state| number(state, "frames") > 25.0);

@@ -46,7 +46,8 @@ fn late_candidate_cannot_undo_ice_restart() {
 #[test]
 fn any_node_accepts_session_requests() {
     let _limit = Deadline::seconds(120);
-    let mut cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(PATIENT)));
+    let mut cluster =
+        Cluster::with_real_timers(&["a", "b", "c"].map(|name| Setup::new(name).with_all_protocols().with(PATIENT)));
     let [a, b] = [0, 1].map(|at| cluster.nodes[at].webrtc_address());
     restart_ice_and_delete(a, b);
 
