@@ -1,6 +1,6 @@
 //! Weft's chaos tool: load, probes and experiments against any media server.
 //!
-//! This crate is the library behind the `weft-chaos` binary.
+//! This crate is the library behind the `weft-chaos` binary. The harness of the whole-system tests uses parts of it.
 
 pub mod access;
 pub mod baseline;
@@ -10,3 +10,5 @@ pub mod load;
 pub mod probe;
 mod report;
 mod sys;
+
+pub use sys::process::{Signal, kill_with_parent, signal};

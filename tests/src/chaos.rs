@@ -37,7 +37,7 @@ impl ChaosTool {
         let mut command = Command::new(tools::chaos());
         command.args(line.split(' ')).current_dir(self.folder.path()).env("TMPDIR", self.folder.path());
         command.envs(self.variables.clone());
-        crate::sys::kill_with_parent(&mut command);
+        weft_chaos::kill_with_parent(&mut command);
         command
     }
 

@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use serde_json::Value;
+use weft_chaos::probe::decode_chunks;
 
 /// An HTTP response.
 #[derive(Clone, Debug)]
@@ -121,20 +122,7 @@ fn parse(bytes: &[u8]) -> Option<Answer> {
     let (head, body) = text.split_once("\r\n\r\n")?;
     let head = head.to_ascii_lowercase();
     let status = head.split(' ').nth(1)?.parse().ok()?;
-    let body = if head.contains("transfer-encoding: chunked") { chunks(body)? } else { body.to_owned() };
+    let is_chunked = head.contains("transfer-encoding: chunked");
+    let body = if is_chunked { String::from_utf8(decode_chunks(body.as_bytes())?).ok()? } else { body.to_owned() };
     Some(Answer { status, head, body })
-}
-
-/// RFC 9112 section 7.1.
-fn chunks(mut body: &str) -> Option<String> {
-    let mut whole = String::new();
-    loop {
-        let (size, rest) = body.split_once("\r\n")?;
-        let size = usize::from_str_radix(size.trim(), 16).ok()?;
-        if size == 0 {
-            return Some(whole);
-        }
-        whole.push_str(rest.get(..size)?);
-        body = rest.get(size + 2..)?;
-    }
 }

@@ -7,8 +7,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use weft_chaos::load::{ProcessSample, ProcessSampler};
+
 use crate::sys::Signal;
-use crate::{failure, sys, wait};
+use crate::{failure, wait};
 
 /// The limit on captured output per child.
 const LOG_BYTES_MAX: usize = 4 << 20;
@@ -47,7 +49,7 @@ impl Process {
         observer: impl FnMut(&str) + Send + 'static,
     ) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        sys::kill_with_parent(&mut command);
+        weft_chaos::kill_with_parent(&mut command);
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         let log = Arc::new(Mutex::new(String::new()));
         let panic = Arc::<OnceLock<String>>::default();
@@ -83,7 +85,7 @@ impl Process {
 
     /// Sends it a signal.
     pub fn signal(&self, signal: Signal) {
-        sys::signal(&self.child, signal);
+        weft_chaos::signal(self.pid(), signal);
     }
 
     /// Waits for the child to exit. On timeout, panics with its output.
@@ -122,12 +124,18 @@ impl Process {
 
     /// The CPU time used.
     pub fn processor_time(&self) -> Duration {
-        sys::processor_time(self.pid()).unwrap_or_else(|| panic!("{} has no processor time: it is gone", self.name))
+        self.usage().cpu
     }
 
     /// Resident memory in bytes.
     pub fn memory(&self) -> u64 {
-        sys::resident_bytes(self.pid()).unwrap_or_else(|| panic!("{} has no memory: it is gone", self.name))
+        self.usage().rss
+    }
+
+    fn usage(&self) -> ProcessSample {
+        let sample = ProcessSampler::new(&[self.pid()]).and_then(|sampler| sampler.sample());
+        // A process that has exited but is not reaped yet has no memory.
+        sample.ok().filter(|sample| sample.rss > 0).unwrap_or_else(|| panic!("{} is gone", self.name))
     }
 }
 

@@ -73,5 +73,5 @@ fn spawn(program: &Path, folder: &Path, address: SocketAddr) -> io::Result<Child
     command.env("WEFT_DATADIR", folder.join("data"));
     // MediaMTX listens for MoQ on all addresses. Its older releases would refuse the key in the file.
     command.env("MTX_MOQ", "no");
-    process::spawn_dependent(&mut command)
+    process::kill_with_parent(&mut command).spawn()
 }

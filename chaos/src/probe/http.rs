@@ -75,14 +75,14 @@ impl ResponseHead {
         let rest = bytes.get(self.length..)?;
         match self.length_of_body {
             BodyLength::Bytes(length) => rest.get(..length).map(Cow::Borrowed),
-            BodyLength::Chunked => chunks(rest).map(Cow::Owned),
+            BodyLength::Chunked => decode_chunks(rest).map(Cow::Owned),
         }
     }
 }
 
 /// Decodes a chunked body once its last chunk has arrived. A malformed body never completes, so it eventually hits the
 /// response size limit.
-fn chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
+pub fn decode_chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut joined = Vec::new();
     loop {
         let line = rest.windows(2).position(|two| two == b"\r\n")?;

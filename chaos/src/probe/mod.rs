@@ -24,6 +24,7 @@ pub mod webrtc;
 use std::io;
 use std::net::SocketAddr;
 
+pub use self::http::decode_chunks;
 pub use crate::sys::clock;
 
 /// An error from a publisher or reader.

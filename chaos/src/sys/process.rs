@@ -9,17 +9,30 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-#[derive(Clone, Copy, Debug)]
+/// A signal for another process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
-pub(crate) enum Signal {
+pub enum Signal {
+    /// SIGKILL.
     Kill = libc::SIGKILL,
+    /// SIGTERM.
     Terminate = libc::SIGTERM,
+    /// SIGINT.
+    Interrupt = libc::SIGINT,
+    /// SIGHUP.
+    HangUp = libc::SIGHUP,
+    /// SIGSTOP.
     Stop = libc::SIGSTOP,
+    /// SIGCONT.
     Continue = libc::SIGCONT,
+    /// SIGUSR1.
+    User1 = libc::SIGUSR1,
+    /// SIGUSR2.
+    User2 = libc::SIGUSR2,
 }
 
 /// Sends a signal, ignoring the error if the process has already exited.
-pub(crate) fn signal(pid: u32, signal: Signal) {
+pub fn signal(pid: u32, signal: Signal) {
     if let Ok(pid @ 2..) = i32::try_from(pid) {
         // SAFETY: kill takes no pointers.
         unsafe { libc::kill(pid, signal as i32) };
@@ -31,15 +44,15 @@ pub(crate) fn spawn_detached(command: &mut Command) -> io::Result<Child> {
     command.process_group(0).spawn()
 }
 
-/// Spawns a child that the kernel kills when the calling thread ends.
-pub(crate) fn spawn_dependent(command: &mut Command) -> io::Result<Child> {
+/// Has the kernel kill the command's process when the thread that spawns it ends.
+pub fn kill_with_parent(command: &mut Command) -> &mut Command {
     let follow_parent = || {
         // SAFETY: this option takes no pointers.
         unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };
         Ok(())
     };
     // SAFETY: prctl is async-signal-safe.
-    unsafe { command.pre_exec(follow_parent) }.spawn()
+    unsafe { command.pre_exec(follow_parent) }
 }
 
 /// Makes a program's path valid in any working directory. A name that is not a file here is left for `PATH`.

@@ -1,4 +1,4 @@
-//! Finds the stamp among the leading NAL units of each sample in an MP4 fragment (ISO/IEC 14496-12 section 8.8).
+//! Reads the samples of MP4 fragments, and finds the stamp among their leading NAL units (ISO/IEC 14496-12 section 8.8).
 
 /// Number of NAL units to search. A delimiter and parameter sets may precede the stamp.
 const BEFORE_STAMP: usize = 4;
@@ -6,16 +6,36 @@ const SEI: u8 = 6;
 
 /// Calls `each` with every sample's SEI NAL unit and its presentation time in the track's timescale.
 pub(crate) fn units(fragment: &[u8], mut each: impl FnMut(&[u8], u32)) {
-    let (mut rest, mut at) = (fragment, 0);
+    samples(fragment, |sample, time| {
+        if let Some(sei) = nal_units(sample).take(BEFORE_STAMP).find(|nal| nal[0] & 0x1f == SEI) {
+            each(sei, time as u32);
+        }
+    });
+}
+
+/// Calls `each` with every sample and its presentation time in the track's timescale. Returns whether all could be read.
+pub fn samples<'a>(fragment: &'a [u8], mut each: impl FnMut(&'a [u8], u64)) -> bool {
+    let mut rest = fragment;
+    let mut is_complete = true;
     while let Some((kind, content, size)) = first_box(rest) {
         if kind == b"moof" {
             for traf in boxes(content, b"traf") {
-                run(&fragment[at..], traf, &mut each);
+                is_complete &= run(rest, traf, &mut each).is_some();
             }
         }
-        at += size;
         rest = &rest[size..];
     }
+    is_complete && rest.is_empty()
+}
+
+/// The NAL units of an H.264 sample, without their lengths, up to the first that is empty or cut short.
+pub fn nal_units(mut sample: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (length, rest) = sample.split_first_chunk()?;
+        let (nal, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        sample = rest;
+        Some(nal).filter(|nal| !nal.is_empty())
+    })
 }
 
 /// Returns the type, payload and total size of the first box.
@@ -47,11 +67,11 @@ impl FieldReader<'_> {
 }
 
 /// Visits the samples of one track. `moof` starts at the box that data offsets are relative to.
-fn run(moof: &[u8], traf: &[u8], each: &mut impl FnMut(&[u8], u32)) -> Option<()> {
+fn run<'a>(moof: &'a [u8], traf: &[u8], each: &mut impl FnMut(&'a [u8], u64)) -> Option<()> {
     let time = boxes(traf, b"tfdt").next()?;
     let mut time = match time.first()? {
-        1 => u64::from_be_bytes(*time.get(4..)?.first_chunk()?) as u32,
-        _ => u32::from_be_bytes(*time.get(4..)?.first_chunk()?),
+        1 => u64::from_be_bytes(*time.get(4..)?.first_chunk()?),
+        _ => u32::from_be_bytes(*time.get(4..)?.first_chunk()?).into(),
     };
     for trun in boxes(traf, b"trun") {
         let mut numbers = FieldReader(trun);
@@ -72,26 +92,12 @@ fn run(moof: &[u8], traf: &[u8], each: &mut impl FnMut(&[u8], u32)) -> Option<()
                 numbers.next()?;
             }
             let offset = if flags & 0x800 != 0 { numbers.next()? } else { 0 };
-            if let Some(sei) = moof.get(at..at + size).and_then(first_sei) {
-                each(sei, time.wrapping_add(offset));
-            }
+            each(moof.get(at..at + size)?, time.wrapping_add_signed(offset.cast_signed().into()));
             at += size;
-            time = time.wrapping_add(duration);
+            time = time.wrapping_add(duration.into());
         }
     }
     Some(())
-}
-
-fn first_sei(mut sample: &[u8]) -> Option<&[u8]> {
-    for _ in 0..BEFORE_STAMP {
-        let (length, rest) = sample.split_first_chunk()?;
-        let (nal, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-        if nal.first()? & 0x1f == SEI {
-            return Some(nal);
-        }
-        sample = rest;
-    }
-    None
 }
 
 #[cfg(test)]

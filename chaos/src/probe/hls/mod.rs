@@ -1,7 +1,7 @@
 //! A minimal low-latency HLS client (RFC 8216bis). It alternates blocking playlist reloads and part requests on one
 //! connection. Parts are scanned for stamps and then discarded.
 
-pub(crate) mod fragment;
+pub mod fragment;
 mod viewer;
 
 use std::time::Duration;
