@@ -1,4 +1,4 @@
-//! Marks that tell `tests/summary.py` what kind of failure a test had.
+//! Marks that tell `tests/runner/summary.py` what kind of failure a test had.
 //!
 //! A failed test gets a second try only if all its panics come from [`assert_timing!`](crate::assert_timing) and it has reported
 //! nothing [`fatal`].

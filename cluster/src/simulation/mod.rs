@@ -10,7 +10,7 @@
 //! `Checker` observes every applied entry, client response and accepted frame. At the end all faults are healed, and
 //! the cluster must recover within a deadline.
 //!
-//! `WEFT_SEEDS=10000 cargo test --release -p weft-cluster simulation -- --nocapture` runs more seeds than the default.
+//! `WEFT_SEEDS=10000 tests/run measure drawn_seeds` runs more seeds than the default.
 //! `WEFT_SEED=17` runs one seed and prints its events; add `RUST_LOG=openraft=debug` for Raft's logs.
 
 mod checker;

@@ -1,17 +1,16 @@
 //! Runs many seeds, and verifies that deliberately broken invariants are detected.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
-
-use parking_lot::Mutex;
 
 use super::checker::Coverage;
 use super::world::{Options, Report, run};
 use crate::failpoints::{NO_DEMOTION, NO_FENCING, NO_INCARNATION_CHECK};
 
-/// The default number of seeds.
-const SEEDS: u64 = 1000;
+/// The number of seeds in one test.
+const SEEDS_PER_TEST: u64 = 125;
+
+/// The seeds below this number are the fixed ones.
+const FIXED_SEEDS: u64 = 1000;
 
 /// Events that must occur in at least one run for the coverage to be meaningful.
 const REQUIRED_COVERAGE: &[&str] = &[
@@ -77,51 +76,67 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "takeover: registrations",
 ];
 
-/// Runs seeds on all cores, stopping at the first violation.
-fn seeds(from: u64, count: u64, options: Options) -> Result<Coverage, (u64, Vec<String>)> {
-    let next = AtomicU64::new(from);
-    let coverage = Mutex::new(Coverage::new());
-    let failure = Mutex::new(None);
-    let work = || {
-        while failure.lock().is_none() {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= from + count {
-                break;
-            }
-            let report = run(seed, options);
-            if !report.violations.is_empty() {
-                *failure.lock() = Some((seed, report.violations));
-                break;
-            }
-            let mut all = coverage.lock();
-            report.coverage.into_iter().for_each(|(what, times)| *all.entry(what).or_default() += times);
-        }
-    };
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(work))));
-    failure.into_inner().map_or(Ok(coverage.into_inner()), Err)
+/// Runs one seed, and panics if it breaks a rule.
+fn checked(seed: u64) -> Coverage {
+    let Report { violations, coverage, .. } = run(seed, Options::default());
+    assert!(violations.is_empty(), "WEFT_SEED={seed} breaks rules: {violations:#?}");
+    coverage
 }
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-#[test]
-#[expect(clippy::print_stdout, reason = "prints the coverage report")]
-fn invariants_hold_under_all_faults() {
-    if let Some(seed) = number("WEFT_SEED") {
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
-        let report = run(seed, Options { verbose: true, ..Options::default() });
-        panic!("seed {seed}: {:#?}", report.violations);
+macro_rules! fixed_seeds {
+    ($($name:ident: $first:literal),*) => {$(
+        #[test]
+        fn $name() {
+            ($first..$first + SEEDS_PER_TEST).for_each(|seed| drop(checked(seed)));
+        }
+    )*};
+}
+
+/// The gate runs the first two; `.config/nextest.toml` puts the others into the long tier.
+mod invariants_hold_under_all_faults {
+    use super::*;
+
+    fixed_seeds!(from_0: 0, from_125: 125, from_250: 250, from_375: 375);
+    fixed_seeds!(from_500: 500, from_625: 625, from_750: 750, from_875: 875);
+
+    /// Runs new seeds on all cores, or those that `WEFT_FIRST_SEED` and `WEFT_SEEDS`, or `WEFT_SEED`, name.
+    #[test]
+    #[expect(clippy::print_stdout, reason = "prints the seeds")]
+    fn drawn_seeds() {
+        if let Some(seed) = number("WEFT_SEED") {
+            let filter = tracing_subscriber::EnvFilter::from_default_env();
+            tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
+            let report = run(seed, Options { verbose: true, ..Options::default() });
+            panic!("seed {seed}: {:#?}", report.violations);
+        }
+        let first = number("WEFT_FIRST_SEED").unwrap_or_else(|| FIXED_SEEDS + u64::from(rand::random::<u32>()));
+        let count = number("WEFT_SEEDS").unwrap_or(2 * SEEDS_PER_TEST);
+        println!("WEFT_FIRST_SEED={first} WEFT_SEEDS={count}");
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        std::thread::scope(|scope| {
+            for core in 0..cores {
+                let seeds = (first..first + count).skip(core).step_by(cores);
+                scope.spawn(move || seeds.for_each(|seed| drop(checked(seed))));
+            }
+        });
     }
-    let (from, count) = (number("WEFT_FIRST_SEED").unwrap_or(0), number("WEFT_SEEDS").unwrap_or(SEEDS));
-    let start = Instant::now();
-    let coverage = seeds(from, count, Options::default())
-        .unwrap_or_else(|(seed, violations)| panic!("WEFT_SEED={seed} breaks rules: {violations:#?}"));
-    println!("{count} seeds in {:.0?}: {coverage:#?}", start.elapsed());
-    let missing: Vec<_> = REQUIRED_COVERAGE.iter().filter(|what| !coverage.contains_key(**what)).collect();
-    assert!(missing.is_empty(), "never happened: {missing:?}");
+}
+
+#[test]
+fn every_fault_and_outcome_occurs() {
+    let mut missing = REQUIRED_COVERAGE.to_vec();
+    for seed in 0..FIXED_SEEDS {
+        let coverage = checked(seed);
+        missing.retain(|what| !coverage.contains_key(*what));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("never happened: {missing:?}");
 }
 
 #[test]

@@ -12,7 +12,8 @@ import summary
 
 
 def panic(message, thread="cluster::x"):
-    return f"\nthread '{thread}' (4711) panicked at tests/src/wait.rs:16:9:\n{message}\nnote: run with `RUST_BACKTRACE=1`\n"
+    head = f"thread '{thread}' (4711) panicked at tests/src/wait.rs:16:9:"
+    return f"\n{head}\n{message}\nnote: run with `RUST_BACKTRACE=1`\n"
 
 
 SLOW = panic("[timing] waited 21s instead of 20s for a leader")
@@ -24,12 +25,13 @@ def judge(first, second=(), program=summary.SYSTEM):
     return summarize(first, second, program)[:2]
 
 
-def summarize(first, second, program):
+def summarize(first, second, program, repeat=()):
     """Like `judge`, followed by the printed text."""
     with tempfile.TemporaryDirectory() as folder:
         run = Path(folder)
-        (run / "stages").write_text("tests\t1\t0\n")
-        for attempt, outputs in ("first", first), ("second", second):
+        (run / "stages").write_text("tests\t61\t2\t1.5\t0\n")
+        (run / "cpu").write_text(f"{program}\tt0\t0.25\n")
+        for attempt, outputs in ("first", first), ("first-2", repeat), ("second", second):
             suite = ElementTree.Element("testsuite")
             for number, output in enumerate(outputs):
                 case = ElementTree.SubElement(suite, "testcase", classname=program, name=f"t{number}", time="1")
@@ -83,8 +85,19 @@ class Judging(unittest.TestCase):
         printed = summarize([SLOW], [panic("no route\nthe logs")], summary.SYSTEM)[2]
         self.assertRegex(printed, r"FAILED .* t0\n +\[timing\] waited 21s .*\n +no route\n +logs: ")
 
+    def test_report_has_wall_and_cpu_times(self):
+        printed = summarize([PASSED], [], summary.SYSTEM)[2]
+        self.assertRegex(printed, r"0:01.0 +0:00.2 +weft-tests::system t0")
+        self.assertRegex(printed, r"1:01.0 +0:03.5 +tests")
+
+    def test_one_failed_run_fails_a_stress_test(self):
+        for first, repeat in ([SLOW], [PASSED]), ([PASSED], [SLOW]):
+            _, code, printed = summarize(first, [], summary.SYSTEM, repeat)
+            self.assertEqual(code, 1)
+            self.assertIn("in 1 of 2 runs", printed)
+
     def test_marks_match_the_harness(self):
-        harness = Path(__file__).with_name("src").joinpath("failure.rs").read_text()
+        harness = Path(__file__).parents[1].joinpath("src/failure.rs").read_text()
         self.assertIn(f'TIMING: &str = "{summary.TIMING}"', harness)
         self.assertIn(f'FATAL: &str = "{summary.FATAL}"', harness)
 

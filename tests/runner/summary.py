@@ -3,11 +3,13 @@
     summary.py retry RUN                    prints a filterset of the tests that failed only by timing
     summary.py report RUN TARGET SECONDS    keeps logs, prints times and failures, and exits with 1 if anything failed
 
-The folder RUN holds `stages` (name, seconds, exit code), `first*.xml` and, after a second try, `second.xml`.
+The folder RUN holds `stages` (name, wall, user and system seconds, exit code), `cpu` (program, test, seconds),
+`first*.xml` and, after a second try, `second.xml`.
 """
 
 import re
 import sys
+from collections import Counter
 from pathlib import Path
 from typing import NamedTuple
 from xml.etree import ElementTree
@@ -20,6 +22,10 @@ RETRIES_MAX = 20
 
 # How much of a panic's first line the report repeats.
 CAUSE_LENGTH_MAX = 300
+
+# The length of the lists of slow tests, and their heading.
+TESTS_SHOWN = 10
+COLUMNS = "    wall      CPU"
 
 # The markers defined in tests/src/failure.rs.
 TIMING = "[timing]"
@@ -38,18 +44,23 @@ class Result(NamedTuple):
     output: str
 
 
+def results(run, attempt):
+    """Yields the binary and name of each test of the first or second attempt, with its result."""
+    for file in run.glob(f"{attempt}*.xml"):
+        for case in ElementTree.parse(file).iter("testcase"):
+            if case.find("skipped") is None:
+                passed = case.find("failure") is None and case.find("error") is None
+                output = case.findtext("system-out", "") + case.findtext("system-err", "")
+                yield (case.get("classname"), case.get("name")), Result(float(case.get("time")), passed, output)
+
+
 def read(run, attempt):
-    """Returns the results of the first or second attempt, keyed by binary and test name."""
-    cases = (case for file in run.glob(f"{attempt}*.xml") for case in ElementTree.parse(file).iter("testcase"))
-    return {
-        (case.get("classname"), case.get("name")): Result(
-            float(case.get("time")),
-            case.find("failure") is None and case.find("error") is None,
-            case.findtext("system-out", "") + case.findtext("system-err", ""),
-        )
-        for case in cases
-        if case.find("skipped") is None
-    }
+    """Maps each test to its result. A test that ran several times, under stress, gets a failed one if it has any."""
+    return dict(sorted(results(run, attempt), key=lambda item: not item[1].passed))
+
+
+def rows(file):
+    return [line.split("\t") for line in file.read_text().splitlines()] if file.exists() else []
 
 
 def causes(result):
@@ -73,9 +84,29 @@ def retry(run):
         print(f"binary_id({SYSTEM}) & ({' | '.join(f'test(={name})' for name in names)})")
 
 
-def timed(seconds, what):
-    minutes, seconds = divmod(round(float(seconds)), 60)
-    return f"{minutes:4}:{seconds:02}  {what}"
+def timed(wall, cpu, what):
+    return f"{clock(wall)} {clock(cpu)}  {what}"
+
+
+def clock(seconds):
+    minutes, tenths = divmod(round(float(seconds) * 10), 600)
+    return f"{minutes:3}:{tenths / 10:04.1f}"
+
+
+def print_times(run, target, total, first):
+    cpu = {(binary, name): float(seconds) for binary, name, seconds in reversed(rows(run / "cpu"))}
+    line = {test: timed(result.seconds, cpu.get(test, 0), " ".join(test)) for test, result in first.items()}
+    slowest = [line[test] for test in sorted(first, key=lambda test: -first[test].seconds)]
+    Path(target).mkdir(exist_ok=True)
+    Path(target, "test-times.txt").write_text("\n".join([COLUMNS, *slowest]) + "\n")
+    if first:
+        print(f"\n== the slowest tests (all: {target}/test-times.txt)", COLUMNS, *slowest[:TESTS_SHOWN], sep="\n")
+    if len(first) > TESTS_SHOWN:
+        costliest = sorted(first, key=lambda test: -cpu.get(test, 0))[:TESTS_SHOWN]
+        print("\n== the tests with the most CPU time", COLUMNS, *map(line.get, costliest), sep="\n")
+    stages = [(wall, float(user) + float(system), name) for name, wall, user, system, _ in rows(run / "stages")]
+    stages.append((total, sum(stage[1] for stage in stages), "in all\n"))
+    print("\n== where the time went", COLUMNS, *(timed(*stage) for stage in stages), sep="\n")
 
 
 def keep_logs(folder, first, second):
@@ -88,15 +119,11 @@ def keep_logs(folder, first, second):
 
 def report(run, target, total):
     first, second = read(run, "first"), read(run, "second")
-    stages = [line.split("\t") for line in (run / "stages").read_text().splitlines()]
+    failures = Counter(test for test, result in results(run, "first") if not result.passed)
+    runs = Counter(test for test, _ in results(run, "first"))
+    print_times(run, target, total, first)
 
-    by_time = sorted(first, key=lambda test: -first[test].seconds)
-    times = [timed(first[test].seconds, test[1]) for test in by_time]
-    Path(target, "test-times.txt").write_text("\n".join(times) + "\n")
-    print(f"\n== the slowest tests (all: {target}/test-times.txt)", *times[:10], sep="\n")
-    print("\n== where the time went", *(timed(seconds, name) for name, seconds, _ in stages), timed(total, "in all\n"), sep="\n")
-
-    flaky, failed = [], [name.strip() for name, _, code in stages if code != "0"]
+    flaky, failed = [], [name for name, *_, code in rows(run / "stages") if code != "0"]
     for test, result in first.items():
         if not result.passed:
             folder, again = Path(target, "failed", test[1]), second.get(test)
@@ -104,6 +131,7 @@ def report(run, target, total):
             is_flaky = may_retry(test, result) and again and again.passed
             # A CI service may keep only the end of the output, and none of the files.
             why = [cause[:CAUSE_LENGTH_MAX] for attempt in (result, again) if attempt for cause in causes(attempt)[:2]]
+            why += [f"in {failures[test]} of {runs[test]} runs"] if runs[test] > 1 else []
             (flaky if is_flaky else failed).append("\n        ".join([" ".join(test), *why, f"logs: {folder}"]))
     for label, found in ("FLAKY ", flaky), ("FAILED", failed):
         for what in found:

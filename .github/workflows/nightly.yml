@@ -1,0 +1,45 @@
+# Runs both tiers of tests every night. CONTRIBUTING.md describes them.
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions: {}
+
+jobs:
+  all:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    permissions:
+      contents: read
+    container:
+      # Debian has the browsers as ordinary packages.
+      image: rust:1.95-bookworm
+      # The tests create namespaces and start a container engine.
+      options: --privileged --shm-size 2g
+    env:
+      CARGO_INCREMENTAL: "0"
+      CARGO_PROFILE_DEV_CODEGEN_UNITS: "1"
+      CARGO_PROFILE_DEV_DEBUG: "false"
+      WEFT_REQUIRE_DOCKER: "1"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: rustup component add clippy rustfmt
+      - run: tests/run all
+      # The folders are named after tests, and an artifact's paths may not contain colons.
+      - name: Pack the logs of failed and flaky tests
+        if: always()
+        run: test ! -d target/failed || tar -czf logs.tar.gz target/failed
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: logs.tar.gz
+          if-no-files-found: ignore
