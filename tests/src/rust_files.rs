@@ -18,6 +18,23 @@ pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests crate is in the workspace")
 }
 
+/// The folders of the crates in a top-level folder: that folder itself, and the ones directly below it that hold a crate
+/// of Weft.
+pub fn crates_in(part: &str) -> Vec<String> {
+    let is_own_crate = |folder: &String| {
+        let manifest = std::fs::read_to_string(root().join(folder).join("Cargo.toml"));
+        manifest.is_ok_and(|text| text.contains("\nversion.workspace = true"))
+    };
+    let entries = std::fs::read_dir(root().join(part)).unwrap_or_else(|error| panic!("{part}: {error}"));
+    let below = entries.map(|entry| format!("{part}/{}", entry.expect("read a folder").file_name().display()));
+    below.filter(is_own_crate).chain([part.to_owned()]).collect()
+}
+
+/// The [`production`] files of all crates in a top-level folder.
+pub fn production_in(part: &str) -> Vec<RustFile> {
+    crates_in(part).iter().flat_map(|folder| production(&format!("{folder}/src"))).collect()
+}
+
 /// All files of a folder of the workspace that are compiled into the product, in order.
 pub fn production(folder: &str) -> Vec<RustFile> {
     let mut paths = Vec::new();
@@ -40,7 +57,7 @@ fn collect(folder: &Path, into: &mut Vec<PathBuf>) {
 /// Recognizes test-only files by name.
 fn is_test(path: &Path) -> bool {
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
-    ["tests", "testing", "golden"].contains(&stem)
+    ["tests", "testing", "cases", "golden"].contains(&stem)
         || stem.ends_with("_test")
         || stem.ends_with("_tests")
         || path.components().any(|part| part.as_os_str() == "testdata")

@@ -1,20 +1,29 @@
 //! Checks the architecture: which crates and modules may use each other, and what each must not contain.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use serde_json::Value;
-use weft_tests::rust_files::{RustFile, production, root};
+use weft_tests::rust_files::{RustFile, crates_in, production, production_in, root};
 
-/// The product's crates in dependency order. Each may use those before it.
-const PRODUCT: &[&str] = &["weft-proto", "weft-cluster", "weft-node"];
+/// The crates in layers, lowest first. A crate may use only those of lower layers.
+const LAYERS: &[&str] = &[
+    "proto",
+    "cluster",
+    "base",
+    "config",
+    "media",
+    "serve",
+    "rtsp rtmp hls webrtc srt socket-source recording",
+    "admin",
+    "node",
+    "chaos",
+    "tests",
+    "test-runner",
+];
 
-/// Tools that the product's crates must not use.
-const TOOLS: &[&str] = &["weft-chaos", "weft-tests"];
-
-/// The folders of all crates.
-const CRATES: [&str; 5] = ["proto", "cluster", "node", "chaos", "tests"];
+/// The top-level folders that hold crates.
+const PARTS: [&str; 5] = ["proto", "cluster", "node", "chaos", "tests"];
 
 /// The only file that imports the protocols.
 const SERVERS: &str = "node/src/app/servers.rs";
@@ -29,14 +38,17 @@ fn cargo(arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// The direct dependencies of a crate, excluding dev-dependencies.
-fn dependencies(name: &str) -> BTreeSet<String> {
+/// Maps each of Weft's crates to its direct dependencies, excluding dev-dependencies.
+fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     let metadata: Value =
         serde_json::from_str(&cargo(&["metadata", "--format-version", "1", "--no-deps", "--offline"])).expect("JSON");
-    let packages = metadata["packages"].as_array().expect("packages");
-    let package = packages.iter().find(|package| package["name"] == name).unwrap_or_else(|| panic!("no crate {name}"));
-    let all = package["dependencies"].as_array().expect("dependencies").iter();
-    all.filter(|one| one["kind"] != "dev").map(|one| one["name"].as_str().expect("a name").to_owned()).collect()
+    let name = |item: &Value| item["name"].as_str().expect("a name").to_owned();
+    let used_by = |package: &Value| {
+        let all = package["dependencies"].as_array().expect("dependencies").iter();
+        all.filter(|one| one["kind"] != "dev").map(name).collect()
+    };
+    let packages = metadata["packages"].as_array().expect("packages").iter();
+    packages.map(|package| (name(package), used_by(package))).filter(|(name, _)| name.starts_with("weft-")).collect()
 }
 
 /// Fails and lists every line of code for which `is_bad` returns a complaint.
@@ -54,11 +66,11 @@ fn names(line: &str, words: &[&str]) -> Option<String> {
     words.iter().find(|word| line.contains(**word)).map(|word| format!("`{word}` in `{}`", line.trim()))
 }
 
-/// Returns the module names of the protocols in [`SERVERS`].
+/// Returns the names of the protocols in [`SERVERS`].
 fn protocols() -> Vec<String> {
     let list = std::fs::read_to_string(root().join(SERVERS)).expect("the list of protocols");
     let found: Vec<String> =
-        list.split("Protocol::of::<crate::protocols::").skip(1).map(|rest| first_word(rest).to_owned()).collect();
+        list.split("Protocol::of::<weft_").skip(1).map(|rest| first_word(rest).to_owned()).collect();
     assert!(found.iter().any(|protocol| protocol == "rtsp"), "{SERVERS} is no longer understood");
     found
 }
@@ -70,7 +82,12 @@ fn first_word(text: &str) -> &str {
 /// `["a", "b"]` for `CRATE/src/a/b.rs` and for `CRATE/src/a/b/mod.rs`.
 fn module_path(file: &RustFile) -> Vec<String> {
     let path = file.path.with_extension("");
-    path.iter().skip(2).map(|part| part.to_string_lossy().into_owned()).filter(|part| part != "mod").collect()
+    path.iter()
+        .skip_while(|part| *part != "src")
+        .skip(1)
+        .map(|part| part.to_string_lossy().into_owned())
+        .filter(|part| part != "mod")
+        .collect()
 }
 
 /// Asserts that every module is in one of `layers`, listed lowest first, and imports only from lower layers.
@@ -108,11 +125,13 @@ fn assert_layers(folder: &str, layers: &[&str]) {
 
 #[test]
 fn crates_depend_in_one_direction() {
-    for (index, name) in PRODUCT.iter().enumerate() {
-        let forbidden: Vec<String> = dependencies(name)
-            .into_iter()
-            .filter(|used| PRODUCT[index..].contains(&used.as_str()) || TOOLS.contains(&used.as_str()))
-            .collect();
+    let layer = |name: &str| {
+        let short = name.strip_prefix("weft-")?;
+        let found = LAYERS.iter().position(|layer| layer.split(' ').any(|member| member == short));
+        Some(found.unwrap_or_else(|| panic!("{name} is in no layer")))
+    };
+    for (name, used) in dependencies() {
+        let forbidden: Vec<&String> = used.iter().filter(|used| layer(used) >= layer(&name)).collect();
         assert!(forbidden.is_empty(), "{name} uses {forbidden:?}");
     }
 }
@@ -136,7 +155,7 @@ fn proto_dependencies_are_sans_io() {
     ]
     .into();
     let others: Vec<String> =
-        dependencies("weft-proto").into_iter().filter(|used| !allowed.contains(used.as_str())).collect();
+        dependencies()["weft-proto"].iter().filter(|used| !allowed.contains(used.as_str())).cloned().collect();
     assert!(others.is_empty(), "allow {others:?} here if it uses no I/O, clock or randomness");
     let tree = cargo(&["tree", "-p", "weft-proto", "-e", "normal", "--prefix", "none", "--offline"]);
     for banned in ["tokio", "mio", "socket2", "rand", "getrandom", "async-std", "chrono", "time", "actix"] {
@@ -177,32 +196,26 @@ fn cluster_names_no_protocol() {
     });
 }
 
+/// Cargo enforces the layers between the crates of `node`. These are the layers within them.
 #[test]
 fn node_modules_use_only_lower_layers() {
-    // The protocols share a layer, so none of them imports another.
-    let protocols: Vec<String> = protocols().iter().map(|name| format!("protocols::{name}")).collect();
-    let layers = [
-        "base::limits base::clock base::text base::rate base::exit",
-        "base::sys",
-        "config",
+    assert_layers("node/base/src", &["clock exit rate text", "sys"]);
+    assert_layers("node/media/src", &["limits", "convert", "egress filler ingress inspect snapshot srtp"]);
+    let serve = [
+        "limits",
         "io::client",
         "io::telemetry io::worker",
-        "media::convert",
-        "media::egress media::filler media::ingress media::inspect media::snapshot media::srtp",
         "auth",
         "hooks",
-        "serve::http",
-        "serve::pull serve::session",
-        "serve::forward",
-        "serve::server serve::snapshot",
-        &protocols.join(" "),
-        "recording::record",
-        "recording::playback",
-        "admin::acme admin::api admin::metrics",
-        "app",
-        "cli",
+        "http",
+        "pull session",
+        "forward",
+        "server snapshot",
     ];
-    assert_layers("node/src", &layers);
+    assert_layers("node/serve/src", &serve);
+    assert_layers("node/recording/src", &["limits", "record", "playback"]);
+    assert_layers("node/admin/src", &["limits", "acme api metrics"]);
+    assert_layers("node/src", &["limits", "app", "cli"]);
 }
 
 #[test]
@@ -240,14 +253,12 @@ fn proto_modules_use_only_lower_layers() {
 #[test]
 fn shared_code_names_no_protocol() {
     let protocols = protocols();
-    // `limits` adds up the bounds of all protocols, and `egress` knows the client libraries of each.
-    let may_name = |file: &RustFile| {
-        ["protocols", "media/egress", "base/limits.rs"]
-            .iter()
-            .any(|path| file.path.starts_with(format!("node/src/{path}")))
-            || file.path.ends_with(SERVERS)
-    };
-    let others: Vec<RustFile> = production("node/src").into_iter().filter(|file| !may_name(file)).collect();
+    // The configuration has the keys of all protocols, and `egress` knows the client libraries of each.
+    let own_crates = protocols.iter().map(|name| format!("node/{}", name.replace('_', "-")));
+    let allowed: Vec<String> =
+        own_crates.chain(["node/config/src/protocols", "node/media/src/egress", SERVERS].map(String::from)).collect();
+    let mut others = production_in("node");
+    others.retain(|file| !allowed.iter().any(|path| file.path.starts_with(path)));
     assert_nowhere(&others, |_, line| {
         // Skip string literals, which hold keys, flags and messages.
         let outside = |text: &str, quote| text.split(quote).step_by(2).collect::<String>();
@@ -281,16 +292,16 @@ fn os_specific_code_is_in_sys() {
         "cfg(unix",
         "target_os",
     ];
-    let files = CRATES.iter().flat_map(|name| production(&format!("{name}/src")));
+    let files = PARTS.into_iter().flat_map(production_in);
     let others: Vec<RustFile> = files.filter(|file| !module_path(file).contains(&"sys".to_owned())).collect();
     assert_nowhere(&others, |_, line| names(line, &words));
 }
 
 #[test]
 fn files_stay_small() {
-    let mut sizes: Vec<(usize, String)> = CRATES
-        .iter()
-        .flat_map(|part| production(&format!("{part}/src")))
+    let mut sizes: Vec<(usize, String)> = PARTS
+        .into_iter()
+        .flat_map(production_in)
         .map(|file| (file.production_lines, file.path.display().to_string()))
         .collect();
     sizes.sort_unstable();
@@ -314,14 +325,54 @@ fn no_ring_or_openssl() {
 
 #[test]
 fn every_crate_follows_the_workspace_lints() {
-    for part in CRATES {
-        let manifest = root().join(part).join("Cargo.toml");
-        let text =
-            std::fs::read_to_string(&manifest).unwrap_or_else(|error| panic!("{}: {error}", Path::new(part).display()));
+    for part in PARTS.into_iter().flat_map(crates_in) {
+        let manifest = root().join(&part).join("Cargo.toml");
+        let text = std::fs::read_to_string(&manifest).unwrap_or_else(|error| panic!("{part}: {error}"));
         assert!(text.contains("[lints]\nworkspace = true"), "{part} does not use the workspace lints");
     }
 }
 
+/// The gate builds with the feature `testing`, so it would not notice code that compiles only with it.
+#[test]
+fn product_needs_no_test_support() {
+    assert_nowhere(&production_in("node"), |_, line| names(line, &["testing::"]));
+    for folder in crates_in("node") {
+        let manifest = std::fs::read_to_string(root().join(&folder).join("Cargo.toml")).expect("a manifest");
+        let adds_dependency = manifest.lines().any(|line| line.starts_with("testing =") && line.contains("dep:"));
+        assert!(!adds_dependency, "{folder}: `testing` must not enable an optional dependency");
+    }
+}
+
+/// No command runs doctests, because that compiles every crate once more.
+#[test]
+fn no_doctests() {
+    for file in PARTS.into_iter().flat_map(production_in) {
+        let text = std::fs::read_to_string(root().join(&file.path)).expect("a source file");
+        let fence = |line| {
+            let comment = ["///", "//!"].iter().find_map(|marker| str::trim_start(line).strip_prefix(marker))?;
+            comment.trim().strip_prefix("```")
+        };
+        let is_text = text.lines().filter_map(fence).step_by(2).all(|language| language == "text");
+        assert!(is_text, "{}: mark the block as `text`, or make it a test or an example", file.path.display());
+    }
+}
+
+/// Otherwise `tests/run unit` would compile dependencies again, with other features.
+#[test]
+fn runner_selects_all_features() {
+    let features = |selection: &str| -> BTreeSet<String> {
+        let tree = cargo(&["tree", selection, "--offline", "--prefix=none", "--format={p} [{f}]"]);
+        tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    };
+    let selected = features("--package=weft-test-runner");
+    let names: BTreeSet<&str> = selected.iter().filter_map(|line| line.split(" [").next()).collect();
+    assert!(names.len() > 100, "cargo tree is no longer understood");
+    let mut missing = features("--workspace");
+    missing.retain(|line| line.split(" [").next().is_some_and(|name| names.contains(name)) && !selected.contains(line));
+    assert!(missing.is_empty(), "add dev-dependencies to tests/runner/Cargo.toml that enable: {missing:#?}");
+}
+
+/// The crates of a top-level folder count as one.
 #[test]
 fn type_names_are_unique_per_crate() {
     // Exceptions: role names that sibling modules, such as the protocols, each define.
@@ -334,8 +385,8 @@ fn type_names_are_unique_per_crate() {
         "chaos" => "State",
         _ => "Connection Player Shared State",
     };
-    for name in CRATES {
-        let mut files = production(&format!("{name}/src"));
+    for name in PARTS {
+        let mut files = production_in(name);
         // The Windows code mirrors the types of the Linux code.
         files.retain(|file| !module_path(file).contains(&"windows".to_owned()));
         let all: Vec<&str> =

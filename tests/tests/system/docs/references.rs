@@ -1,6 +1,6 @@
 //! Links, anchors, source files and messages that the pages name exist.
 
-use weft_tests::rust_files::{production, root};
+use weft_tests::rust_files::{production_in, root};
 
 use super::pages::{self, Page};
 
@@ -63,7 +63,7 @@ fn named_source_files_exist() {
 
 #[test]
 fn troubleshooting_messages_exist_in_source() {
-    let files = ["proto/src", "cluster/src", "node/src"].into_iter().flat_map(production);
+    let files = ["proto", "cluster", "node"].into_iter().flat_map(production_in);
     let lines: Vec<String> = files.flat_map(|file| file.code).map(|(_, line)| line.trim().to_owned()).collect();
     // A string literal continues after a backslash at the end of a line.
     let source = lines.join("\n").replace("\\\n", "");
