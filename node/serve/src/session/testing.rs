@@ -30,7 +30,7 @@ const PIPE_BYTES: usize = 8 << 10;
 
 /// A fabric and one worker, on the test's thread.
 pub struct TestNode {
-    /// What sessions use.
+    /// The node-wide services for sessions.
     pub services: Arc<Services>,
     /// The worker that runs the sessions.
     pub worker: Rc<Worker>,
