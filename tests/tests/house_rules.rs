@@ -213,7 +213,20 @@ fn node_modules_use_only_lower_layers() {
         "server snapshot",
     ];
     assert_layers("node/serve/src", &serve);
-    assert_layers("node/recording/src", &["limits", "record", "playback"]);
+    assert_layers(
+        "node/recording/src",
+        &[
+            "limits metrics",
+            "holder",
+            "files",
+            "local bucket remote",
+            "write",
+            "archive",
+            "retention",
+            "backup",
+            "service playback",
+        ],
+    );
     assert_layers("node/admin/src", &["limits", "acme api metrics"]);
     assert_layers("node/src", &["limits", "app", "cli"]);
 }

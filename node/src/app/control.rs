@@ -18,7 +18,7 @@ use tracing::debug;
 use weft_admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use weft_base::sys::{self, machine};
 use weft_config::Config;
-use weft_recording::record::Archive;
+use weft_recording::archive::Archive;
 use weft_serve::auth::AuthManager;
 use weft_serve::http::{self, HttpHandler, HttpOptions};
 use weft_serve::io::worker::admission::Admission;

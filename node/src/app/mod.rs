@@ -42,8 +42,8 @@ use weft_cluster::Fabric;
 use weft_cluster::membership::{Cluster, MemberExit};
 use weft_config::policy::ConfigPolicy;
 use weft_config::{EffectiveConfig, LoadSource, LoadedConfig};
+use weft_recording::Recording;
 use weft_recording::playback::PlaybackServer;
-use weft_recording::record::Recorders;
 use weft_serve::auth::AuthManager;
 use weft_serve::forward::Forwarder;
 use weft_serve::hooks::Hooks;
@@ -126,7 +126,7 @@ struct Node {
     acme: AcmeService,
     metrics: MetricsServer,
     playback: PlaybackServer,
-    recorders: Arc<Recorders>,
+    recording: Arc<Recording>,
     traces: Traces,
     sources: sources::SourceManager,
     forwarder: Forwarder,
@@ -204,7 +204,7 @@ impl Node {
         self.fabric.close_relays().await;
         self.cluster.leave().await;
         self.pool.stop();
-        self.recorders.finish().await;
+        self.recording.finish().await;
         self.hooks.finish().await;
         self.traces.finish().await;
         info!("stopped");

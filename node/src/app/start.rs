@@ -17,8 +17,8 @@ use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 use weft_config::policy::ConfigPolicy;
 use weft_config::{Config, LoadSource, LoadedConfig, Mode};
 use weft_media::convert::Conversions;
+use weft_recording::Recording;
 use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
-use weft_recording::record::{Archive, Recorders};
 use weft_serve::auth::AuthManager;
 use weft_serve::forward::{ForwardRegistry, Forwarder};
 use weft_serve::hooks::HookAuthenticator;
@@ -87,9 +87,8 @@ impl Node {
         let config = &effective.config;
         access::report_change(&loaded.config, config);
         access::warn_if_exposed(config);
-        let recorders = Recorders::start(&services);
-        let recordings = Archive::start(policy.config.clone(), recorders.clone(), &fabric, &cluster);
-        let playback = PlaybackHandler::new(services.clone(), recordings.clone());
+        let recording = Recording::start(&services, &cluster);
+        let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         services.playback.connect(PageServer::of(&playback));
         actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));
@@ -104,8 +103,15 @@ impl Node {
         let (forwards, clients) =
             (ForwardRegistry::new(fabric.node()), servers.iter().flat_map(RunningServer::forward_clients).collect());
         let forwarder = Forwarder::start(services.clone(), &pool, clients, forwards.clone(), host.isolation());
-        let measured =
-            MetricSources::new(&services, &servers, &cluster, relays.clone(), &auth, policy.clone(), registry.clone());
+        let measured = MetricSources::new(
+            &services,
+            &servers,
+            (&cluster, relays.clone()),
+            &auth,
+            policy.clone(),
+            registry.clone(),
+            recording.clone(),
+        );
         let metrics =
             MetricsServer::start(config, ScrapeHandler::new(measured.with(forwards.by_id())), metrics_sockets);
 
@@ -139,7 +145,7 @@ impl Node {
             others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
-            recordings,
+            recordings: recording.archive().clone(),
         };
         services.snapshots.clone().start(&cluster);
         let console = super::console::start(&answers, &fabric);
@@ -166,7 +172,7 @@ impl Node {
             acme,
             metrics,
             playback,
-            recorders,
+            recording,
             traces,
             sources,
             forwarder,

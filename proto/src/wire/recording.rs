@@ -94,31 +94,6 @@ impl RecordingRequest {
         matches!(self, Self::Delete(_) | Self::Event(_) | Self::Protect(_))
     }
 
-    /// Returns the request for the page after `response`, or `None` if the answer is complete.
-    pub fn next_page(&self, response: &RecordingResponse) -> Option<Self> {
-        match (self, response) {
-            (Self::PagedStarts((_, last)), RecordingResponse::PagedStarts((_, Some(next)))) => {
-                Some(Self::PagedStarts((next.clone(), last.clone())))
-            }
-            (Self::PagedSummaries((path, interval, _)), RecordingResponse::PagedSummaries((_, Some(next)))) => {
-                Some(Self::PagedSummaries((path.clone(), interval.clone(), Some(*next))))
-            }
-            (Self::Protect((path, interval, _, is_protected)), RecordingResponse::Protect((_, Some(next)))) => {
-                Some(Self::Protect((path.clone(), interval.clone(), Some(*next), *is_protected)))
-            }
-            (Self::Verify((path, start, _)), RecordingResponse::Verify(VerifyProgress::ContinueAt(offset))) => {
-                Some(Self::Verify((path.clone(), *start, *offset)))
-            }
-            // One page is wanted, but the node ran out of time before it had any segment.
-            (Self::Segments((path, starts, limit)), RecordingResponse::Segments((none, Some(next))))
-                if none.is_empty() =>
-            {
-                Some(Self::Segments((path.clone(), *next..starts.end, *limit)))
-            }
-            _ => None,
-        }
-    }
-
     /// Returns the request that asks an older node for all pages of this one at once.
     pub fn without_pages(&self) -> Option<Self> {
         match self {

@@ -53,7 +53,7 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 use weft_config::network::IpRange;
-use weft_recording::record::Archive;
+use weft_recording::archive::Archive;
 use weft_serve::auth::{AuthManager, Authenticator};
 
 use self::openapi::{Routes, Schema, get};

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStart};
+use weft_recording::archive::{Archive, Gathered};
 use weft_recording::limits::RECORDING_EVENT_MAX;
-use weft_recording::record::{Archive, Gathered};
 
 use super::openapi::{Routes, Schema, post};
 use super::recordings::{configured, time, timestamp};

@@ -14,8 +14,8 @@ use weft_base::clock::from_unix_micros;
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 use weft_proto::wire::recording::SegmentHealth;
+use weft_recording::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 use weft_recording::limits::RECORDING_PAGE_SEGMENTS_MAX;
-use weft_recording::record::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 
 use super::aggregate::MergedPage;
 use super::list::PageQuery;

@@ -23,7 +23,7 @@ use std::time::SystemTime;
 use weft_cluster::membership::Cluster;
 use weft_cluster::relay::Relays;
 use weft_config::policy::ConfigPolicy;
-use weft_proto::id::PathName;
+use weft_recording::Recording;
 use weft_serve::auth::AuthManager;
 use weft_serve::pull::SourceRegistry;
 use weft_serve::server::{RunningServer, ThreadedServer};
@@ -37,18 +37,6 @@ pub use self::request::ScrapeHandler;
 /// Serves `/metrics`.
 pub type MetricsServer = ThreadedServer<ScrapeHandler>;
 
-/// Lists the paths that have series even while they are idle.
-pub trait ConfiguredPaths: Send + Sync {
-    /// Their names.
-    fn names(&self) -> Arc<[PathName]>;
-}
-
-impl ConfiguredPaths for ConfigPolicy {
-    fn names(&self) -> Arc<[PathName]> {
-        self.named()
-    }
-}
-
 /// The data sources of a scrape.
 pub struct MetricSources {
     services: Arc<Services>,
@@ -56,8 +44,9 @@ pub struct MetricSources {
     cluster: Cluster,
     relays: Option<Relays>,
     auth: Arc<AuthManager>,
-    configured: Arc<dyn ConfiguredPaths>,
+    configured: Arc<ConfigPolicy>,
     pulled: SourceRegistry,
+    recording: Arc<Recording>,
     started: SystemTime,
 }
 
@@ -66,11 +55,11 @@ impl MetricSources {
     pub fn new(
         services: &Arc<Services>,
         servers: &[RunningServer],
-        cluster: &Cluster,
-        relays: Option<Relays>,
+        (cluster, relays): (&Cluster, Option<Relays>),
         auth: &Arc<AuthManager>,
-        configured: Arc<dyn ConfiguredPaths>,
+        configured: Arc<ConfigPolicy>,
         pulled: SourceRegistry,
+        recording: Arc<Recording>,
     ) -> Self {
         Self {
             services: services.clone(),
@@ -80,6 +69,7 @@ impl MetricSources {
             auth: auth.clone(),
             configured,
             pulled,
+            recording,
             started: SystemTime::now(),
         }
     }

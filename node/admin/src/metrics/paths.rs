@@ -17,7 +17,7 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
             live.binary_search_by(|(other, _)| other.cmp(name)).is_err()
                 && sources.cluster.standing(name).owner != OwnedBy::Other
         };
-        let (configured, unused) = (sources.configured.names(), PathSample::default());
+        let (configured, unused) = (sources.configured.named(), PathSample::default());
         let idle = configured.iter().filter(is_idle).map(|name| (name.as_str(), &unused));
         let all = live.iter().map(|(name, path)| (name.as_str(), path)).chain(idle);
         let paths: Vec<_> = all.filter(|(name, _)| wanted.matches(name)).collect();

@@ -5,7 +5,6 @@ use std::time::UNIX_EPOCH;
 
 use weft_base::sys::resources;
 use weft_base::sys::usage::ProcessUsage;
-use weft_recording::record;
 use weft_serve::auth::AuthManager;
 use weft_serve::hooks::Hooks;
 use weft_serve::io::telemetry::{heap, panics};
@@ -30,17 +29,17 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
         .value(weft_cluster::trace::dropped());
     write_auth(page, &sources.auth);
     write_hooks(page, &sources.services.hooks);
-    page.encode(&record::metrics::gather());
-    write_disks(page, &sources.services.config.load().data_dir);
+    page.encode(&sources.recording.metrics());
+    write_disks(page, sources);
 }
 
-fn write_disks(page: &mut MetricsPage, data_dir: &Path) {
+fn write_disks(page: &mut MetricsPage, sources: &MetricSources) {
     let free_bytes = |folder: &Path| resources::volume(folder).ok().map(|volume| volume.free_bytes);
-    if let Some(bytes) = free_bytes(data_dir) {
+    if let Some(bytes) = free_bytes(&sources.services.config.load().data_dir) {
         page.gauge("weft_data_free_bytes", "Free space on the disk of the data folder.").value(bytes);
     }
     // Recorders measure their own disks, so that a hung network mount cannot block a scrape.
-    let (least_free, stopped) = record::metrics::disk_status();
+    let (least_free, stopped) = sources.recording.disk_status();
     if let Some(bytes) = least_free.or_else(|| free_bytes(Path::new("."))) {
         page.gauge("weft_record_free_bytes", "Free space on the fullest disk that is being recorded to.").value(bytes);
     }

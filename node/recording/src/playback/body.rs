@@ -11,19 +11,18 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tracing::warn;
 use weft_proto::recording::FileRange;
 use weft_serve::session::permit::Permit;
 
 use super::error::PlaybackError;
-use crate::limits::{PLAYBACK_DOWNLOADS_MAX, RECORDING_READ_BYTES_MAX};
-use crate::record::{Archive, ArchiveError, LocatedSegment};
+use super::state::PlaybackState;
+use crate::archive::{ArchiveError, LocatedSegment};
+use crate::limits::RECORDING_READ_BYTES_MAX;
 
 /// Reads in flight for one download, which hide the round trip to another node.
 const READS_AT_ONCE: usize = 3;
-
-static DOWNLOADS: Semaphore = Semaphore::const_new(PLAYBACK_DOWNLOADS_MAX);
 
 /// A part of a body.
 #[derive(Clone, Debug)]
@@ -35,13 +34,12 @@ pub(super) enum Piece {
 /// The segments that [`FileRange::segment`] refers to. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct MediaFiles {
-    archive: Archive,
     segments: Arc<[LocatedSegment]>,
 }
 
 /// One of the node's concurrent downloads.
 pub(super) struct DownloadSlot {
-    _permit: SemaphorePermit<'static>,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// Consecutive pieces that one read serves.
@@ -52,8 +50,8 @@ struct Batch {
 }
 
 impl DownloadSlot {
-    pub(super) fn take() -> Result<Self, PlaybackError> {
-        DOWNLOADS.try_acquire().map(|_permit| Self { _permit }).map_err(|_| PlaybackError::Busy)
+    pub(super) fn take(state: &PlaybackState) -> Result<Self, PlaybackError> {
+        state.downloads.clone().try_acquire_owned().map(|_permit| Self { _permit }).map_err(|_| PlaybackError::Busy)
     }
 
     /// Returns a body that streams until `content` ends or `permit` is revoked.
@@ -89,8 +87,8 @@ impl DownloadSlot {
 }
 
 impl MediaFiles {
-    pub(super) fn new(archive: &Archive, segments: impl IntoIterator<Item = LocatedSegment>) -> Self {
-        Self { archive: archive.clone(), segments: segments.into_iter().collect() }
+    pub(super) fn new(segments: impl IntoIterator<Item = LocatedSegment>) -> Self {
+        Self { segments: segments.into_iter().collect() }
     }
 
     /// Returns the bytes of the pieces in order. Neighbouring pieces share a read.
@@ -160,7 +158,7 @@ impl Batch {
 
     async fn read(self, files: MediaFiles) -> Result<Bytes, ArchiveError> {
         let (start, stored) = match self.window {
-            Some((segment, window)) => (window.start, files.archive.read(&files.segments[segment], window).await?),
+            Some((segment, window)) => (window.start, files.segments[segment].read(window).await?),
             None => (0, Vec::new()),
         };
         let slices = self.pieces.iter().map(|piece| match piece {

@@ -12,9 +12,10 @@ use weft_serve::session::permit::Permit;
 use super::body::{DownloadSlot, MediaFiles, Piece};
 use super::error::PlaybackError;
 use super::fragmented::fragment;
+use super::state::PlaybackState;
 use super::timeline::read_movie;
+use crate::archive::{ArchiveError, Gathered, LocatedSegment};
 use crate::limits::RECORDING_READ_BYTES_MAX;
-use crate::record::{Archive, ArchiveError, Gathered, LocatedSegment};
 
 /// The size of a read at the start of a box. It usually holds a whole `moof` and the header of its `mdat`.
 const BOX_READ_BYTES: u64 = 4096;
@@ -32,7 +33,6 @@ pub(super) enum ChunkContent {
 
 /// Reads the boxes of a chunk without their media.
 struct BoxReader<'a> {
-    archive: &'a Archive,
     segment: &'a LocatedSegment,
     end: u64,
     /// The last read, and its offset.
@@ -41,37 +41,37 @@ struct BoxReader<'a> {
 
 /// Returns a response that streams the content.
 pub(super) async fn respond(
-    archive: &Archive,
+    state: &PlaybackState,
     chunk: &Chunk,
     content: ChunkContent,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
-    let slot = DownloadSlot::take()?;
-    let Gathered { found, missing } = archive.segment_at(&permit.path, chunk.file_micros).await?;
+    let slot = DownloadSlot::take(state)?;
+    let Gathered { found, missing } = state.archive.segment_at(&permit.path, chunk.file_micros).await?;
     let segment = found.ok_or_else(|| PlaybackError::not_found(&missing))?;
     let (pieces, content_type) = match content {
         ChunkContent::Init => {
-            (vec![Piece::Generated(mp4::init_of(&read_movie(archive, &segment).await?.tracks, None))], "video/mp4")
+            (vec![Piece::Generated(mp4::init_of(&read_movie(&segment).await?.tracks, None))], "video/mp4")
         }
-        ChunkContent::Fragments => (fragments(archive, &segment, chunk).await?, "video/mp4"),
+        ChunkContent::Fragments => (fragments(&segment, chunk).await?, "video/mp4"),
         ChunkContent::Packets => {
             // Each chunk must begin with the tables (RFC 8216 section 3.2).
-            let tables = if chunk.bytes.start == 0 { Vec::new() } else { archive.header(&segment).await? };
+            let tables = if chunk.bytes.start == 0 { Vec::new() } else { segment.header().await? };
             let packets =
                 FileRange { segment: 0, offset: chunk.bytes.start, length: chunk.bytes.end - chunk.bytes.start };
             (vec![Piece::Generated(tables.into()), Piece::Stored(packets)], "video/mp2t")
         }
     };
     let length = [(CONTENT_LENGTH, pieces.iter().map(Piece::length).sum::<u64>())];
-    let body = slot.stream(permit, MediaFiles::new(archive, [segment]).read(pieces));
+    let body = slot.stream(permit, MediaFiles::new([segment]).read(pieces));
     Ok(([(CONTENT_TYPE, content_type), (CACHE_CONTROL, "private, max-age=3600")], length, body).into_response())
 }
 
 /// Lays out the chunk's samples in new fragments, one for each stored one.
-async fn fragments(archive: &Archive, segment: &LocatedSegment, chunk: &Chunk) -> Result<Vec<Piece>, ArchiveError> {
+async fn fragments(segment: &LocatedSegment, chunk: &Chunk) -> Result<Vec<Piece>, ArchiveError> {
     let changed = || ArchiveError::Failed(format!("{} has changed since it was listed", segment.summary.file));
-    let mut movie = read_movie(archive, segment).await?;
-    let mut reader = BoxReader { archive, segment, end: chunk.bytes.end, window: (0, Vec::new()) };
+    let mut movie = read_movie(segment).await?;
+    let mut reader = BoxReader { segment, end: chunk.bytes.end, window: (0, Vec::new()) };
     let (mut pieces, mut offset, mut moof) = (Vec::new(), chunk.bytes.start, None);
     while offset < chunk.bytes.end {
         let head = reader.read(offset..chunk.bytes.end.min(offset + BoxHeader::BYTES_MAX as u64)).await?;
@@ -101,7 +101,7 @@ impl BoxReader<'_> {
             let end = self.end.min(range.start + BOX_READ_BYTES).max(range.end);
             (*offset, *bytes) = (range.start, Vec::new());
             for start in (range.start..end).step_by(RECORDING_READ_BYTES_MAX as usize) {
-                bytes.extend(self.archive.read(self.segment, start..end.min(start + RECORDING_READ_BYTES_MAX)).await?);
+                bytes.extend(self.segment.read(start..end.min(start + RECORDING_READ_BYTES_MAX)).await?);
             }
         }
         Ok(bytes[(range.start - *offset) as usize..(range.end - *offset) as usize].to_vec())

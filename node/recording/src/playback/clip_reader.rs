@@ -9,14 +9,13 @@ use weft_proto::wire::recording::StoredFragment;
 
 use super::body::MediaFiles;
 use super::timeline::read_movie;
-use crate::record::{Archive, ArchiveError, LocatedSegment};
+use crate::archive::{ArchiveError, LocatedSegment};
 
 /// The fragments that are searched for the first sample of each track of a run.
 const RUN_START_FRAGMENTS_MAX: usize = 64;
 
 /// The samples of one download.
 pub(super) struct ClipReader {
-    archive: Archive,
     segments: Vec<PlacedSegment<LocatedSegment>>,
     /// The tracks at the start. They describe the samples of all segments.
     pub(super) tracks: Vec<TrackEntry>,
@@ -29,7 +28,6 @@ pub(super) struct ClipReader {
 
 /// The read position in one segment.
 struct SegmentCursor {
-    archive: Archive,
     segment: LocatedSegment,
     movie: Movie,
     fragments: VecDeque<StoredFragment>,
@@ -40,13 +38,12 @@ struct SegmentCursor {
 impl ClipReader {
     /// Reads `span` from its start, into the kind of clip that `new_clip` creates.
     pub(super) async fn open(
-        archive: &Archive,
         span: &Span<'_, LocatedSegment>,
         new_clip: fn(&[TrackEntry], i64) -> Clip,
     ) -> Result<Self, ArchiveError> {
-        let (tracks, (segments, duration_micros)) = (read_movie(archive, span.first()).await?.tracks, span.layout());
+        let (tracks, (segments, duration_micros)) = (read_movie(span.first()).await?.tracks, span.layout());
         let clip = new_clip(&tracks, duration_micros);
-        Ok(Self { archive: archive.clone(), segments, tracks, duration_micros, clip, opened: 0, cursor: None })
+        Ok(Self { segments, tracks, duration_micros, clip, opened: 0, cursor: None })
     }
 
     /// After the last sample: the date up to which a recording that is still growing will not change. `None` if that
@@ -59,7 +56,7 @@ impl ClipReader {
 
     /// The segments that [`ClipSample::segment`] refers to.
     pub(super) fn files(&self) -> MediaFiles {
-        MediaFiles::new(&self.archive, self.segments.iter().map(|placed| placed.segment.clone()))
+        MediaFiles::new(self.segments.iter().map(|placed| placed.segment.clone()))
     }
 
     /// The samples of the next fragment that has any; `None` at the end.
@@ -86,28 +83,28 @@ impl ClipReader {
             if placed.begins_run {
                 match later.iter().find(|next| next.begins_run) {
                     Some(next) => {
-                        let first = SegmentCursor::open(&self.archive, &next.segment).await?.first_samples().await?;
+                        let first = SegmentCursor::open(&next.segment).await?.first_samples().await?;
                         self.clip.begin_run(Some((&first, next.shift_micros)));
                     }
                     None => self.clip.begin_run(None),
                 }
             }
-            self.cursor = Some(SegmentCursor::open(&self.archive, &placed.segment).await?);
+            self.cursor = Some(SegmentCursor::open(&placed.segment).await?);
             self.opened += 1;
         }
     }
 }
 
 impl SegmentCursor {
-    async fn open(archive: &Archive, segment: &LocatedSegment) -> Result<Self, ArchiveError> {
-        let (movie, fragments) = (read_movie(archive, segment).await?, VecDeque::new());
-        Ok(Self { archive: archive.clone(), segment: segment.clone(), movie, fragments, offset: Some(0) })
+    async fn open(segment: &LocatedSegment) -> Result<Self, ArchiveError> {
+        let (movie, fragments) = (read_movie(segment).await?, VecDeque::new());
+        Ok(Self { segment: segment.clone(), movie, fragments, offset: Some(0) })
     }
 
     /// The samples of the next fragment; `None` at the end. A damaged fragment ends the segment.
     async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
         if let Some(offset) = self.offset.filter(|_| self.fragments.is_empty()) {
-            self.fragments = self.archive.fragments(&self.segment, offset).await?.into();
+            self.fragments = self.segment.fragments(offset).await?.into();
             self.offset = self.fragments.back().map(|last| last.data.end);
         }
         let Some(StoredFragment { offset, moof, data }) = self.fragments.pop_front() else { return Ok(None) };

@@ -9,8 +9,8 @@ use hyper::header::{ALLOW, CONTENT_RANGE, HeaderValue, RETRY_AFTER};
 use serde_json::json;
 use weft_serve::auth::AuthError;
 
+use crate::archive::ArchiveError;
 use crate::limits::PLAYBACK_MP4_SAMPLES_MAX;
-use crate::record::ArchiveError;
 
 /// A failed request. The message is sent to the client.
 #[derive(Debug, thiserror::Error)]

@@ -13,20 +13,21 @@ use super::body::{DownloadSlot, Piece};
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
 use super::request::PlaybackRequest;
-use crate::record::{Archive, ArchiveError, LocatedSegment};
+use super::state::PlaybackState;
+use crate::archive::{ArchiveError, LocatedSegment};
 
 /// The samples that are looked up before their media is read: about a minute of video with audio.
 const LOOKAHEAD_SAMPLES: usize = 4096;
 
 /// Finds the first samples, and returns a response that streams the span.
 pub(super) async fn respond(
-    archive: &Archive,
+    state: &PlaybackState,
     span: &Span<'_, LocatedSegment>,
     request: &PlaybackRequest,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
-    let slot = DownloadSlot::take()?;
-    let mut reader = ClipReader::open(archive, span, Clip::fragmented).await?;
+    let slot = DownloadSlot::take(state)?;
+    let mut reader = ClipReader::open(span, Clip::fragmented).await?;
     let samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
     if request.is_head() {

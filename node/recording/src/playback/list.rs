@@ -8,7 +8,7 @@ use weft_proto::id::PathName;
 use weft_proto::recording::Span;
 
 use super::timeline::date;
-use crate::record::LocatedSegment;
+use crate::archive::LocatedSegment;
 
 /// One span, in MediaMTX's shape.
 #[derive(Serialize)]

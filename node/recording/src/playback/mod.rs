@@ -1,11 +1,12 @@
 //! The playback server: lists and serves recordings over HTTP, from any node for the whole cluster.
 //!
-//! It reads through the [`Archive`](crate::record::Archive) and never learns where a segment is. Samples are copied,
+//! It reads through the [`Archive`](crate::archive::Archive) and never learns where a segment is. Samples are copied,
 //! never parsed.
 //!
 //! | File | Job |
 //! |---|---|
 //! | `request` | Routes a request and checks its permission |
+//! | `state` | The limits and caches that requests share |
 //! | `pages` | Serves the timeline of the HLS page and the console, on their ports |
 //! | `query`, `error` | Parse the parameters; report errors |
 //! | `timeline`, `list` | Find the spans of an interval; `GET /list` |
@@ -29,6 +30,7 @@ mod query;
 mod request;
 mod scan;
 mod session;
+mod state;
 mod timeline;
 
 use weft_serve::server::ThreadedServer;

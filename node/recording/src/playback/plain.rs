@@ -13,27 +13,27 @@ use weft_serve::session::permit::Permit;
 
 use super::body::{DownloadSlot, MediaFiles};
 use super::error::PlaybackError;
-use super::plan::FilePlan;
 use super::query;
 use super::request::PlaybackRequest;
-use crate::record::{Archive, LocatedSegment};
+use super::state::PlaybackState;
+use crate::archive::LocatedSegment;
 
 /// A span that ended less than this ago may still grow.
 const GROWS_WITHIN: Duration = Duration::from_secs(30);
 
 /// Plans the file, and returns a response that streams the requested part of it.
 pub(super) async fn respond(
-    archive: &Archive,
+    state: &PlaybackState,
     span: &Span<'_, LocatedSegment>,
     request: &PlaybackRequest,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
-    let slot = DownloadSlot::take()?;
-    let plan = FilePlan::of(archive, span).await?;
+    let slot = DownloadSlot::take(state)?;
+    let plan = state.plans.plan(span).await?;
     let (interval, wanted) = (span.interval(), request.header(RANGE));
     let is_recent = from_unix_micros(interval.end) + GROWS_WITHIN > SystemTime::now();
     match plan.settled_date.filter(|_| is_recent) {
-        None if request.is_head() || !wanted.is_empty() => plan.keep(),
+        None if request.is_head() || !wanted.is_empty() => state.plans.keep(&plan),
         // The file would differ for each request, so a client that uses ranges is sent to one that is final.
         Some(end) if !wanted.is_empty() && (interval.start + 1..interval.end).contains(&end) => {
             let location = format!("get?{}", query::with_interval(request.query(), &(interval.start..end)));
@@ -56,7 +56,7 @@ pub(super) async fn respond(
     let length = [(CONTENT_LENGTH, range.end - range.start)];
     let mut response = (status, headers, length, content_range, ()).into_response();
     if !request.is_head() {
-        let files = MediaFiles::new(archive, span.layout().0.into_iter().map(|placed| placed.segment));
+        let files = MediaFiles::new(span.layout().0.into_iter().map(|placed| placed.segment));
         *response.body_mut() = slot.stream(permit, files.read(plan.slice(range)));
     }
     Ok(response)

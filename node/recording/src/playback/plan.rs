@@ -19,16 +19,18 @@ use weft_proto::recording::{Clip, Span, file_ranges};
 use super::body::Piece;
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
+use crate::archive::LocatedSegment;
 use crate::limits::{PLAYBACK_MP4_HEADERS_MAX, PLAYBACK_MP4_SAMPLES_MAX, PLAYBACK_PLANS_BYTES_MAX};
-use crate::record::{Archive, LocatedSegment};
 
 /// How long a plan is kept.
 const KEEP: Duration = Duration::from_secs(60);
 
-static PLANNERS: Semaphore = Semaphore::const_new(PLAYBACK_MP4_HEADERS_MAX);
-
-/// The kept plans, oldest first.
-static PLANS: Mutex<VecDeque<Arc<FilePlan>>> = Mutex::new(VecDeque::new());
+/// Builds plans, and keeps some.
+pub(super) struct PlanCache {
+    planners: Semaphore,
+    /// Oldest first.
+    kept: Mutex<VecDeque<Arc<FilePlan>>>,
+}
 
 /// The pieces of one file.
 pub(super) struct FilePlan {
@@ -42,20 +44,24 @@ pub(super) struct FilePlan {
     pub(super) settled_date: Option<i64>,
 }
 
-impl FilePlan {
+impl PlanCache {
+    pub(super) const fn new() -> Self {
+        Self { planners: Semaphore::const_new(PLAYBACK_MP4_HEADERS_MAX), kept: Mutex::new(VecDeque::new()) }
+    }
+
     /// Returns the kept plan of a span, or looks up all its samples.
-    pub(super) async fn of(archive: &Archive, span: &Span<'_, LocatedSegment>) -> Result<Arc<Self>, PlaybackError> {
+    pub(super) async fn plan(&self, span: &Span<'_, LocatedSegment>) -> Result<Arc<FilePlan>, PlaybackError> {
         let (segments, duration_micros) = span.layout();
         let placements = segments.iter().map(|placed| {
             let summary = &placed.segment.summary;
             format!("{} {} {}\n", summary.file, summary.start_micros, placed.shift_micros)
         });
         let key = digest(placements.chain([duration_micros.to_string()]));
-        if let Some(kept) = PLANS.lock().iter().find(|kept| kept.key == key) {
+        if let Some(kept) = self.kept.lock().iter().find(|kept| kept.key == key) {
             return Ok(kept.clone());
         }
-        let _turn = PLANNERS.acquire().await;
-        let mut reader = ClipReader::open(archive, span, Clip::plain).await?;
+        let _turn = self.planners.acquire().await;
+        let mut reader = ClipReader::open(span, Clip::plain).await?;
         let mut samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
         while let Some(more) = reader.next().await? {
             if samples.len() + more.len() > PLAYBACK_MP4_SAMPLES_MAX {
@@ -69,26 +75,29 @@ impl FilePlan {
         let mut pieces = vec![Piece::Generated(head)];
         pieces.extend(file_ranges(&samples).into_iter().map(Piece::Stored));
         let length = pieces.iter().map(Piece::length).sum();
-        Ok(Arc::new(Self { key, pieces, length, etag, settled_date: reader.settled_date() }))
+        Ok(Arc::new(FilePlan { key, pieces, length, etag, settled_date: reader.settled_date() }))
     }
 
-    /// Keeps the plan for later requests. Its files must not grow inside its interval any more.
-    pub(super) fn keep(self: &Arc<Self>) {
-        let mut plans = PLANS.lock();
-        if plans.iter().any(|kept| kept.key == self.key) {
+    /// Keeps a plan for later requests. Its files must not grow inside its interval any more.
+    pub(super) fn keep(self: &Arc<Self>, plan: &Arc<FilePlan>) {
+        let mut plans = self.kept.lock();
+        if plans.iter().any(|kept| kept.key == plan.key) {
             return;
         }
-        plans.push_back(self.clone());
+        plans.push_back(plan.clone());
         while plans.iter().map(|kept| kept.memory_bytes()).sum::<usize>() > PLAYBACK_PLANS_BYTES_MAX {
             plans.pop_front();
         }
-        let key = self.key.clone();
+        let key = plan.key.clone();
+        let cache = self.clone();
         actix_rt::spawn(async move {
             tokio::time::sleep(KEEP).await;
-            PLANS.lock().retain(|kept| kept.key != key);
+            cache.kept.lock().retain(|kept| kept.key != key);
         });
     }
+}
 
+impl FilePlan {
     /// The pieces of a byte range of the file.
     pub(super) fn slice(self: Arc<Self>, range: Range<u64>) -> impl Iterator<Item = Piece> {
         let mut end = 0;

@@ -16,9 +16,10 @@ use super::body::DownloadSlot;
 use super::error::PlaybackError;
 use super::scan;
 use super::session::PlaylistSession;
+use super::state::PlaybackState;
 use super::timeline::{interval_headers, name_missing, read_movie};
+use crate::archive::{Gathered, LocatedSegment};
 use crate::limits::PLAYBACK_PLAYLIST_BYTES_MAX;
-use crate::record::{Archive, Gathered, LocatedSegment};
 
 /// A file whose last frame is older than this and one part has been closed, or its node has died.
 const FINISHED_AFTER: Duration = Duration::from_secs(15);
@@ -35,15 +36,15 @@ pub(super) enum PlaylistKind {
 
 /// Returns a playlist of the session's interval as it is recorded now.
 pub(super) async fn respond(
-    archive: &Archive,
+    state: &PlaybackState,
     session: PlaylistSession<'_>,
     config: &RecordConfig,
     kind: PlaylistKind,
 ) -> Result<Response, PlaybackError> {
-    let (slot, format) = (DownloadSlot::take()?, config.options.format);
+    let (slot, format) = (DownloadSlot::take(state)?, config.options.format);
     // Taken before the search, so that a slow one does not make a growing file look finished.
     let past = SystemTime::now() - FINISHED_AFTER - config.options.part_duration;
-    let Gathered { found, missing } = archive.segments(&session.permit.path, session.interval.clone()).await?;
+    let Gathered { found, missing } = state.archive.segments(&session.permit.path, session.interval.clone()).await?;
     let runs = runs(&found, &session.interval, |_, _| true);
     let first = &runs.first().ok_or_else(|| PlaybackError::not_found(&missing))?.segments[0];
     let newest_start = found.iter().map(|segment| segment.summary.start_micros).max();
@@ -56,7 +57,7 @@ pub(super) async fn respond(
                 continue;
             }
             let is_finished = Some(file.start_micros) != newest_start || from_unix_micros(file.end_micros()) < past;
-            let index = scan::chunks(archive, segment, format, session.interval.end, is_finished).await?;
+            let index = scan::chunks(&state.scans, segment, format, session.interval.end, is_finished).await?;
             playlist.add(file, &index, is_finished);
             is_growing |= !is_finished;
             if playlist.chunk_count() * (ENTRY_BYTES + session.query.len()) > PLAYBACK_PLAYLIST_BYTES_MAX {
@@ -68,7 +69,7 @@ pub(super) async fn respond(
     let text = match kind {
         PlaylistKind::Media => media(&playlist, &session, format, playlist.is_complete() || (is_past && !is_growing)),
         PlaylistKind::Multivariant => {
-            let codecs = if format == RecordingFormat::Fmp4 { codecs(archive, first).await } else { None };
+            let codecs = if format == RecordingFormat::Fmp4 { codecs(first).await } else { None };
             let codecs = codecs.map(|codecs| format!(",CODECS=\"{codecs}\"")).unwrap_or_default();
             let (bandwidth, query) = (playlist.peak_bits_per_second().max(1), &session.query);
             format!("#EXTM3U\n#EXT-X-STREAM-INF:BANDWIDTH={bandwidth}{codecs}\nplaylist.m3u8?{query}\n")
@@ -93,8 +94,8 @@ fn media(
 }
 
 /// The `CODECS` of an MP4 segment, if all its tracks have a name. Without it, players inspect the media.
-async fn codecs(archive: &Archive, segment: &LocatedSegment) -> Option<String> {
-    let (tracks, mut demuxer) = (read_movie(archive, segment).await.ok()?.tracks, Mp4Demuxer::new());
+async fn codecs(segment: &LocatedSegment) -> Option<String> {
+    let (tracks, mut demuxer) = (read_movie(segment).await.ok()?.tracks, Mp4Demuxer::new());
     demuxer.push(&mp4::init_of(&tracks, None)).ok()?;
     let names: Vec<String> = demuxer.tracks().filter_map(|track| mp4::rfc6381(&track?.codec)).collect();
     (names.len() == tracks.len()).then(|| names.join(","))

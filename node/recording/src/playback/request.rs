@@ -34,15 +34,16 @@ use super::error::PlaybackError;
 use super::playlist::{self, PlaylistKind};
 use super::query::DownloadFormat;
 use super::session::PlaylistSession;
+use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, interval_headers, name_missing};
 use super::{fragmented, list, plain, query};
-use crate::record::Archive;
+use crate::archive::Archive;
 
 /// Answers the requests of all connections.
 #[derive(Clone)]
 pub struct PlaybackHandler {
     pub(super) services: Arc<Services>,
-    archive: Archive,
+    state: Arc<PlaybackState>,
 }
 
 /// A request and the configuration at its arrival.
@@ -85,8 +86,8 @@ impl HttpHandler for PlaybackHandler {
 
 impl PlaybackHandler {
     /// Creates a handler that serves the recordings in `archive`.
-    pub const fn new(services: Arc<Services>, archive: Archive) -> Self {
-        Self { services, archive }
+    pub fn new(services: Arc<Services>, archive: Archive) -> Self {
+        Self { services, state: Arc::new(PlaybackState::new(archive)) }
     }
 
     pub(super) async fn route(&self, request: &PlaybackRequest, route: &str) -> Result<Response, PlaybackError> {
@@ -118,7 +119,7 @@ impl PlaybackHandler {
         let Permit { path, .. } = self.permit(request).await?;
         let (interval, policy) = (query::list_interval(request.query())?, query::gap_policy(request.query())?);
         let format = request.record_config(&path)?.options.format;
-        let timeline = PathTimeline::load(&self.archive, &path, interval).await?;
+        let timeline = PathTimeline::load(&self.state.archive, &path, interval).await?;
         let spans = timeline.spans(policy);
         if spans.is_empty() {
             return Err(PlaybackError::not_found(&timeline.missing));
@@ -143,13 +144,13 @@ impl PlaybackHandler {
             let message = "MPEG-TS recordings are not served as MP4: use `format=hls`, or set `recordFormat: fmp4`";
             return Err(PlaybackError::BadRequest(message.into()));
         }
-        let timeline = PathTimeline::load(&self.archive, &permit.path, interval).await?;
+        let timeline = PathTimeline::load(&self.state.archive, &permit.path, interval).await?;
         let spans = timeline.spans(policy);
         let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
         let mut response = if format == DownloadFormat::Mp4 {
-            plain::respond(&self.archive, span, request, permit).await?
+            plain::respond(&self.state, span, request, permit).await?
         } else {
-            fragmented::respond(&self.archive, span, request, permit).await?
+            fragmented::respond(&self.state, span, request, permit).await?
         };
         response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
         Ok(name_missing(&timeline.missing, response))
@@ -162,17 +163,17 @@ impl PlaybackHandler {
         kind: PlaylistKind,
     ) -> Result<Response, PlaybackError> {
         let config = request.record_config(&session.permit.path)?;
-        playlist::respond(&self.archive, session, &config, kind).await
+        playlist::respond(&self.state, session, &config, kind).await
     }
 
     async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
         let session = self.session(request).await?;
         let chunk = session.chunk(request.query())?;
-        chunk::respond(&self.archive, &chunk, content, session.permit).await
+        chunk::respond(&self.state, &chunk, content, session.permit).await
     }
 
     pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
-        PlaylistSession::resume(&self.services, request.query(), request.client().ip()).await
+        PlaylistSession::resume(&self.services, &self.state.rechecked, request.query(), request.client().ip()).await
     }
 
     pub(super) async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {

@@ -11,8 +11,8 @@ use weft_proto::ts::PesStart;
 use weft_proto::wire::recording::StoredFragment;
 
 use super::timeline::read_movie;
+use crate::archive::{ArchiveError, LocatedSegment};
 use crate::limits::PLAYBACK_SCANS_BYTES_MAX;
-use crate::record::{Archive, ArchiveError, LocatedSegment};
 
 /// A file's name, start and tracks.
 type ScanKey = (String, i64, u32);
@@ -25,18 +25,16 @@ struct Scan {
 }
 
 /// Two generations of scans. When `recent` has half of the limit, it replaces `older`.
-struct ScanCache {
+#[derive(Default)]
+pub(super) struct ScanCache {
     recent: BTreeMap<ScanKey, Scan>,
     recent_bytes: usize,
     older: BTreeMap<ScanKey, Scan>,
 }
 
-static SCANS: Mutex<ScanCache> =
-    Mutex::new(ScanCache { recent: BTreeMap::new(), recent_bytes: 0, older: BTreeMap::new() });
-
 /// Returns the chunks of a file up to a date at least, or else up to its end.
 pub(super) async fn chunks(
-    archive: &Archive,
+    scans: &Mutex<ScanCache>,
     segment: &LocatedSegment,
     format: RecordingFormat,
     until_micros: i64,
@@ -44,7 +42,7 @@ pub(super) async fn chunks(
 ) -> Result<Arc<ChunkIndex>, ArchiveError> {
     let summary = &segment.summary;
     let key = (summary.file.clone(), summary.start_micros, summary.tracks_checksum);
-    let mut scan = SCANS
+    let mut scan = scans
         .lock()
         .get(&key)
         .filter(|scan| scan.index.complete_micros() <= summary.duration_micros)
@@ -53,16 +51,16 @@ pub(super) async fn chunks(
     while scan.final_micros != Some(summary.duration_micros)
         && scan.index.complete_micros() < until_micros.saturating_sub(summary.start_micros)
     {
-        let fragments = archive.fragments(segment, scan.index.end_offset).await?;
+        let fragments = segment.fragments(scan.index.end_offset).await?;
         if format == RecordingFormat::Fmp4 && movie.is_none() && !fragments.is_empty() {
-            movie = Some(read_movie(archive, segment).await?);
+            movie = Some(read_movie(segment).await?);
         }
         if fragments.is_empty() || !add(Arc::make_mut(&mut scan.index), movie.as_mut(), &fragments, &summary.file) {
             scan.final_micros = is_finished.then_some(summary.duration_micros);
             break;
         }
     }
-    SCANS.lock().insert(key, scan.clone());
+    scans.lock().insert(key, scan.clone());
     Ok(scan.index)
 }
 

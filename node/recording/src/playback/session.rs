@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
@@ -30,7 +31,7 @@ const SESSION_OVER: PlaybackError = PlaybackError::Auth(AuthError::SessionOver);
 const RECHECK_FOR: Duration = Duration::from_secs(600);
 
 /// The permits that the authentication endpoint rechecks, or has revoked. One request is too short for that.
-static RECHECKED: Mutex<BTreeMap<Uuid, Permit>> = Mutex::new(BTreeMap::new());
+pub(super) type RecheckedPermits = Arc<Mutex<BTreeMap<Uuid, Permit>>>;
 
 /// A client's right to play one interval of a path.
 pub(super) struct PlaylistSession<'a> {
@@ -54,7 +55,12 @@ impl<'a> PlaylistSession<'a> {
     }
 
     /// Verifies the token in a query, and that its permission still holds.
-    pub(super) async fn resume(services: &'a Services, query: &str, address: IpAddr) -> Result<Self, PlaybackError> {
+    pub(super) async fn resume(
+        services: &'a Services,
+        permits: &RecheckedPermits,
+        query: &str,
+        address: IpAddr,
+    ) -> Result<Self, PlaybackError> {
         let path = query_value(query, "path").and_then(|path| PathName::new(&path).ok()).ok_or(SESSION_OVER)?;
         let number = |name| parameter(query, name).map(|text| text.parse().map_err(|_| SESSION_OVER)).transpose();
         let interval = number("from")?.ok_or(SESSION_OVER)?..number("to")?.unwrap_or(i64::MAX);
@@ -66,7 +72,7 @@ impl<'a> PlaylistSession<'a> {
         let is_rechecked = matches!(grant, Grant::Endpoint(Some(_)));
         let permit = services.resume_permit(Action::Playback, services.unchecked_permit(path, "", ""), grant, address);
         let permit = permit.map_err(PlaybackError::Auth)?;
-        let permit = if is_rechecked { rechecked(subject.id, permit)? } else { permit };
+        let permit = if is_rechecked { rechecked(permits, subject.id, permit)? } else { permit };
         Ok(Self::new(services, subject.id, permit, interval, token))
     }
 
@@ -96,8 +102,8 @@ fn scope(path: &PathName, interval: &Range<i64>) -> String {
 }
 
 /// Returns the session's permit that is being rechecked, and starts that with `fresh` if there is none.
-fn rechecked(id: Uuid, fresh: Permit) -> Result<Permit, PlaybackError> {
-    let mut permits = RECHECKED.lock();
+fn rechecked(shared: &RecheckedPermits, id: Uuid, fresh: Permit) -> Result<Permit, PlaybackError> {
+    let mut permits = shared.lock();
     if let Some(known) = permits.get(&id) {
         return if known.is_revoked() { Err(SESSION_OVER) } else { Ok(known.clone()) };
     }
@@ -106,11 +112,12 @@ fn rechecked(id: Uuid, fresh: Permit) -> Result<Permit, PlaybackError> {
     }
     permits.insert(id, fresh.clone());
     let revoked = fresh.clone().revoked();
+    let shared = shared.clone();
     actix_rt::spawn(async move {
         if timeout(RECHECK_FOR, revoked).await.is_ok() {
             sleep(TOKEN_LIFETIME).await;
         }
-        RECHECKED.lock().remove(&id);
+        shared.lock().remove(&id);
     });
     Ok(fresh)
 }

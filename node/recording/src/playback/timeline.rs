@@ -11,8 +11,8 @@ use weft_proto::id::PathName;
 use weft_proto::mp4::{Movie, TrackEntry};
 use weft_proto::recording::{GapPolicy, SegmentSummary, Span, spans};
 
+use crate::archive::{Archive, ArchiveError, Gathered, LocatedSegment};
 use crate::limits::PLAYBACK_HEADER_GAPS_MAX;
-use crate::record::{Archive, ArchiveError, Gathered, LocatedSegment};
 
 /// The response headers that scripts on other origins may read.
 pub(super) const EXPOSED_HEADERS: &str =
@@ -37,8 +37,7 @@ impl PathTimeline {
             segments.iter().map(|segment| (segment.summary.tracks_checksum, segment)).collect();
         let mut tracks = BTreeMap::new();
         if examples.len() > 1 {
-            let mut movies =
-                stream::iter(examples.into_values()).map(|it| read_movie(archive, it)).buffered(HEADER_READS_AT_ONCE);
+            let mut movies = stream::iter(examples.into_values()).map(read_movie).buffered(HEADER_READS_AT_ONCE);
             // Segments whose tracks cannot be read join only those with the same checksum.
             while let Some(movie) = movies.next().await {
                 tracks.extend(movie.ok().map(|movie| (movie.tracks_checksum(), movie.tracks)));
@@ -62,9 +61,9 @@ impl PathTimeline {
 }
 
 /// Reads the header of an MP4 segment.
-pub(super) async fn read_movie(archive: &Archive, segment: &LocatedSegment) -> Result<Movie, ArchiveError> {
+pub(super) async fn read_movie(segment: &LocatedSegment) -> Result<Movie, ArchiveError> {
     let summary = &segment.summary;
-    let movie = Movie::parse(&archive.header(segment).await?).ok();
+    let movie = Movie::parse(&segment.header().await?).ok();
     let movie = movie.filter(|movie| movie.tracks_checksum() == summary.tracks_checksum);
     movie.ok_or_else(|| ArchiveError::Failed(format!("{} has been replaced", summary.file)))
 }

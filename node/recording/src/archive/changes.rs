@@ -1,0 +1,113 @@
+//! The changes that users request: events, protection and deletion.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use weft_proto::id::PathName;
+use weft_proto::wire::recording::{EventCommand, EventStatus};
+
+use super::holders::{Audience, HolderKind, STORAGE_LABEL};
+use super::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
+use crate::holder::{Holder, OverlapQuery};
+
+impl Archive {
+    /// Changes a path's event on all nodes. Returns it as the recording node knows it, or else as any node does, with
+    /// that node's label. Fails if the path's owner does not confirm it.
+    pub async fn event(
+        &self,
+        path: &PathName,
+        command: EventCommand,
+    ) -> Result<Gathered<Option<(EventStatus, String)>>, ArchiveError> {
+        let nodes = self.nodes(ArchiveScope::Cluster);
+        let answers = nodes.ask(|holder| async move {
+            match &holder.kind {
+                HolderKind::Node(node) => node.event(path.clone(), command).await,
+                _ => self.local_event(path, command).await,
+            }
+        });
+        let mut event = answers.await?.map(|answers| {
+            let known = answers.into_iter().filter_map(|(holder, status)| Some((status?, holder.label.clone())));
+            known.reduce(|best, next| if next.0.is_recording { next } else { best })
+        });
+        if let Some((EventStatus { dates, is_protected: true, .. }, _)) = &event.found {
+            let storages = self.storages(ArchiveScope::Cluster, Some(path));
+            let protected = protect_on(&storages, &OverlapQuery::new(path, dates.clone()), true).await;
+            event.missing.extend(protected.map_or_else(|_| [STORAGE_LABEL.to_owned()].into(), |it| it.missing));
+        }
+        match self.owner_label(path).filter(|owner| event.missing.contains(owner)) {
+            Some(owner) => {
+                Err(ArchiveError::Failed(format!("node {owner} owns the path and did not confirm the event")))
+            }
+            None => Ok(event),
+        }
+    }
+
+    /// The event takes effect without waiting for the disk. The recorder protects the segments that it writes later.
+    pub(crate) async fn local_event(
+        &self,
+        path: &PathName,
+        command: EventCommand,
+    ) -> Result<Option<EventStatus>, ArchiveError> {
+        let status = self.recorders.change_event(path, command)?;
+        if let Some(EventStatus { dates, is_protected: true, .. }) = &status {
+            <dyn Holder>::protect_all(&self.local, &OverlapQuery::new(path, dates.clone()), true).await?;
+        }
+        Ok(status)
+    }
+
+    /// Protects the segments that overlap an interval on all holders, or ends their protection. Returns their starts.
+    pub async fn protect(
+        &self,
+        path: &PathName,
+        interval: Range<i64>,
+        is_protected: bool,
+    ) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
+        let holders = self.holders(ArchiveScope::Cluster, Some(path));
+        protect_on(&holders, &OverlapQuery::new(path, interval), is_protected).await
+    }
+
+    /// Deletes a segment and its copies wherever they are, unless one is protected.
+    pub async fn delete(
+        &self,
+        scope: ArchiveScope,
+        path: &PathName,
+        start_micros: i64,
+    ) -> Result<Gathered<Deletion>, ArchiveError> {
+        let (starts, is_protected) = self.with_copies(scope, path, start_micros).await;
+        let mut all = Gathered { found: Deletion::NotFound, missing: BTreeSet::new() };
+        if is_protected {
+            return Ok(Gathered { found: Deletion::Protected, ..all });
+        }
+        // The storages come second, because a node may have been uploading the segment.
+        let audiences = [self.nodes(scope), self.storages(scope, Some(path))];
+        for start in starts {
+            for audience in &audiences {
+                let answers = audience.ask(|holder| async move { holder.delete(path.clone(), start).await }).await?;
+                let outcome = answers.found.into_iter().map(|(_, outcome)| outcome).max().unwrap_or_default();
+                all.found = all.found.max(outcome);
+                all.missing.extend(answers.missing);
+                if outcome == Deletion::Protected {
+                    break;
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    fn owner_label(&self, path: &PathName) -> Option<String> {
+        if self.fabric.is_online_here(path) {
+            return Some(self.fabric.node().to_owned());
+        }
+        let owner = self.fabric.owner(path)?;
+        self.cluster.state().read().members().get(owner).map(|member| member.facts.name.clone())
+    }
+}
+
+async fn protect_on(
+    holders: &Audience,
+    query: &OverlapQuery,
+    is_protected: bool,
+) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
+    let answers = holders.ask(|holder| async move { holder.protect_all(query, is_protected).await }).await?;
+    Ok(answers.map(|all| all.into_iter().flat_map(|(_, starts)| starts).collect()))
+}

@@ -1,0 +1,143 @@
+//! Chooses the holders that a request concerns, and asks them all at once.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
+use weft_proto::id::PathName;
+
+use super::{Archive, ArchiveScope, Gathered};
+use crate::bucket::{Bucket, StorageHolder};
+use crate::holder::{Holder, HolderResult};
+use crate::local::LocalHolder;
+use crate::remote::RemoteNode;
+
+/// The label of any second storage in lists of nodes.
+pub(crate) const STORAGE_LABEL: &str = "storage";
+
+/// A holder, and the name under which users know it.
+pub(crate) struct LabelledHolder {
+    pub(crate) label: String,
+    pub(crate) kind: HolderKind,
+}
+
+pub(crate) enum HolderKind {
+    Here(LocalHolder),
+    Node(RemoteNode),
+    /// Each node reads it directly.
+    Storage(StorageHolder),
+}
+
+/// The holders to ask.
+#[derive(Clone, Default)]
+pub(crate) struct Audience {
+    pub(crate) holders: Vec<Arc<LabelledHolder>>,
+    /// The labels of those that are down.
+    pub(crate) missing: BTreeSet<String>,
+}
+
+/// The answer of each holder that gave one.
+pub(crate) type Answers<T> = Gathered<Vec<(Arc<LabelledHolder>, T)>>;
+
+impl Archive {
+    /// The media nodes, beginning with this one.
+    pub(crate) fn nodes(&self, scope: ArchiveScope) -> Audience {
+        let mut audience = Audience::default();
+        audience.add(self.fabric.node(), HolderKind::Here(self.local.clone()));
+        let state = self.cluster.state().read();
+        let is_other = |(node, member): &(NodeId, &MemberRecord)| {
+            scope == ArchiveScope::Cluster && *node != self.cluster.id() && !member.facts.witness
+        };
+        for (node, member) in state.members().iter().filter(is_other) {
+            if member.state == MemberState::Down {
+                audience.missing.insert(member.facts.name.clone());
+            } else {
+                audience.add(&member.facts.name, HolderKind::Node(RemoteNode::new(&self.fabric, node)));
+            }
+        }
+        // A reinstalled machine is a new node with the same label.
+        audience.missing.retain(|label| audience.holders.iter().all(|up| up.label != *label));
+        audience
+    }
+
+    /// The second storages that may have segments of a path, or of any path.
+    pub(crate) fn storages(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
+        let config = self.config();
+        let buckets: Vec<Arc<Bucket>> = match path {
+            _ if scope == ArchiveScope::Local => Vec::new(),
+            None => self.buckets.configured(&config),
+            Some(path) => {
+                let target = config.path(path).and_then(|(_, path)| path.record.upload());
+                target.map(|target| self.buckets.of(target)).into_iter().collect()
+            }
+        };
+        let mut audience = Audience::default();
+        for bucket in buckets {
+            audience.add(STORAGE_LABEL, HolderKind::Storage(StorageHolder { bucket, config: config.clone() }));
+        }
+        audience
+    }
+
+    /// The nodes, and then the second storages.
+    pub(crate) fn holders(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
+        let mut audience = self.nodes(scope);
+        audience.holders.extend(self.storages(scope, path).holders);
+        audience
+    }
+}
+
+impl Audience {
+    /// Asks all holders at once. Fails only if every one of them does, and then returns the first error.
+    pub(crate) async fn ask<T, F: Future<Output = HolderResult<T>>>(
+        &self,
+        ask: impl Fn(Arc<LabelledHolder>) -> F,
+    ) -> HolderResult<Answers<T>> {
+        let mut answers = join_all(self.holders.iter().cloned().map(ask)).await;
+        if !answers.is_empty() && answers.iter().all(Result::is_err) {
+            answers.swap_remove(0)?;
+        }
+        let mut gathered = Gathered { found: Vec::new(), missing: self.missing.clone() };
+        for (holder, answer) in self.holders.iter().zip(answers) {
+            match answer {
+                Ok(answer) => gathered.found.push((holder.clone(), answer)),
+                Err(_) => drop(gathered.missing.insert(holder.label.clone())),
+            }
+        }
+        Ok(gathered)
+    }
+
+    fn add(&mut self, label: &str, kind: HolderKind) {
+        self.holders.push(Arc::new(LabelledHolder { label: label.to_owned(), kind }));
+    }
+}
+
+impl LabelledHolder {
+    pub(crate) const fn is_here(&self) -> bool {
+        matches!(self.kind, HolderKind::Here(_))
+    }
+
+    pub(crate) const fn is_storage(&self) -> bool {
+        matches!(self.kind, HolderKind::Storage(_))
+    }
+}
+
+impl Deref for LabelledHolder {
+    type Target = dyn Holder;
+
+    fn deref(&self) -> &Self::Target {
+        match &self.kind {
+            HolderKind::Here(holder) => holder,
+            HolderKind::Node(holder) => holder,
+            HolderKind::Storage(holder) => holder,
+        }
+    }
+}
+
+impl fmt::Debug for LabelledHolder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.label)
+    }
+}

@@ -1,0 +1,85 @@
+//! The recordings of the whole cluster. A segment stays on the node that wrote it, and others read it over relay
+//! connections, or from the second storage.
+//!
+//! Nodes may share a folder. A segment that several holders report counts once, and is read locally if possible.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `holders`, `paging` | Choose the holders of a request; fetch long answers in pages |
+//! | `lists`, `twins` | List and check segments; show an original and its copies as one |
+//! | `changes` | Events, protection and deletion on request |
+//! | `locate`, `read_ahead` | Find and read the segments to play; pipeline downloads |
+
+mod changes;
+mod holders;
+mod lists;
+mod locate;
+mod paging;
+mod read_ahead;
+mod twins;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use weft_cluster::Fabric;
+use weft_cluster::membership::Cluster;
+use weft_config::Config;
+use weft_proto::id::PathName;
+
+pub use self::lists::SegmentList;
+pub(crate) use self::locate::LocatedSegment;
+use crate::bucket::Buckets;
+pub use crate::holder::{ArchiveError, Deletion};
+use crate::local::{LocalHolder, template_of};
+use crate::write::Recorders;
+
+/// Finds, reads and deletes segments on any node. Cheap to clone.
+#[derive(Clone)]
+pub struct Archive {
+    pub(crate) local: LocalHolder,
+    pub(crate) buckets: Arc<Buckets>,
+    pub(crate) recorders: Arc<Recorders>,
+    pub(crate) fabric: Fabric,
+    pub(crate) cluster: Cluster,
+}
+
+/// The nodes to query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArchiveScope {
+    /// This node.
+    Local,
+    /// All nodes, and the second storage.
+    Cluster,
+}
+
+/// The merged result of the holders that responded.
+#[derive(Debug, Default)]
+pub struct Gathered<T> {
+    /// The merged responses.
+    pub found: T,
+    /// The labels of the nodes that are down, run an older release, or cannot read their disk, and `storage` if
+    /// the second storage does not answer.
+    pub missing: BTreeSet<String>,
+}
+
+impl Archive {
+    /// Whether the path is configured, so that its recordings can be located.
+    pub fn is_configured(&self, path: &PathName) -> bool {
+        self.config().path(path).is_some()
+    }
+
+    /// Whether the path has a usable `recordPath`.
+    pub fn is_recordable(&self, path: &PathName) -> bool {
+        template_of(&self.config(), path).is_some()
+    }
+
+    pub(crate) fn config(&self) -> Arc<Config> {
+        self.local.files.config.load_full()
+    }
+}
+
+impl<T> Gathered<T> {
+    pub(crate) fn map<U>(self, merge: impl FnOnce(T) -> U) -> Gathered<U> {
+        Gathered { found: merge(self.found), missing: self.missing }
+    }
+}

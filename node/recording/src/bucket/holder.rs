@@ -1,0 +1,151 @@
+//! One second storage as a holder.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+use async_trait::async_trait;
+use weft_config::Config;
+use weft_proto::id::PathName;
+use weft_proto::recording::{RecordingFormat, SegmentSummary, is_copy};
+use weft_proto::wire::recording::{
+    BLOCK_BYTES, ListedSegment, ListedStart, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
+};
+
+use super::Bucket;
+use super::catalog::CatalogEntry;
+use crate::files::{NAME_ERROR_MICROS, verify};
+use crate::holder::{
+    Deletion, Holder, HolderResult, OverlapQuery, PAGE_TIME, Paged, PathStarts, SEGMENT_MARGIN_MICROS,
+};
+use crate::limits::{RECORDING_PAGE_SEGMENTS_MAX, RECORDING_PAGE_STARTS_MAX, RECORDING_READ_BYTES_MAX};
+
+/// A query looks back at least this far for a segment that reaches into it. `recordSegmentDuration` may have been longer.
+const LOOK_BACK_MICROS_MIN: i64 = 2 * 3_600_000_000;
+
+/// A storage, and the configuration at the start of a request.
+#[derive(Clone)]
+pub(crate) struct StorageHolder {
+    pub(crate) bucket: Arc<Bucket>,
+    pub(crate) config: Arc<Config>,
+}
+
+impl StorageHolder {
+    async fn overlapping(&self, query: &OverlapQuery) -> io::Result<Paged<CatalogEntry>> {
+        let OverlapQuery { path, interval, cursor } = query;
+        let duration = self.config.path(path).map(|(_, path)| path.record.options.segment_duration);
+        let longest = 2 * duration.unwrap_or_default().as_micros() as i64 + SEGMENT_MARGIN_MICROS;
+        let first = interval.start.saturating_sub(LOOK_BACK_MICROS_MIN.max(longest));
+        let starts = cursor.unwrap_or(first)..interval.end;
+        let (mut entries, next) = self.bucket.page(path, starts, RECORDING_PAGE_SEGMENTS_MAX).await?;
+        entries.retain(|entry| entry.segment.summary.end_micros() > interval.start);
+        Ok((entries, next))
+    }
+}
+
+#[async_trait]
+impl Holder for StorageHolder {
+    async fn paths(&self) -> HolderResult<Vec<PathName>> {
+        let target = Some(&self.bucket.target);
+        let is_own = |path: &PathName| self.config.path(path).and_then(|(_, path)| path.record.upload()) == target;
+        Ok(self.bucket.paths().await?.into_iter().filter(is_own).collect())
+    }
+
+    async fn starts(&self, cursor: StartsCursor, last: PathName) -> HolderResult<Paged<PathStarts, StartsCursor>> {
+        let stored = if cursor.path == last { vec![last.clone()] } else { self.paths().await? };
+        let begun = Instant::now();
+        let mut all = Vec::new();
+        for path in stored.into_iter().filter(|path| (&cursor.path..=&last).contains(&path)) {
+            let from_micros = if path == cursor.path { cursor.from_micros } else { i64::MIN };
+            if begun.elapsed() > PAGE_TIME {
+                return Ok((all, Some(StartsCursor { path, from_micros })));
+            }
+            let (entries, next) = self.bucket.page(&path, from_micros..i64::MAX, RECORDING_PAGE_STARTS_MAX).await?;
+            let start =
+                |it: &CatalogEntry| ListedStart { micros: it.segment.listed_micros, is_copy: is_copy(it.key()) };
+            all.push((path.clone(), entries.iter().map(start).collect()));
+            if let Some(from_micros) = next {
+                return Ok((all, Some(StartsCursor { path, from_micros })));
+            }
+        }
+        Ok((all, None))
+    }
+
+    async fn segments(&self, path: PathName, starts: Range<i64>, limit: u32) -> HolderResult<Paged<ListedSegment>> {
+        let limit = (limit as usize).clamp(1, RECORDING_PAGE_SEGMENTS_MAX);
+        let (entries, next) = self.bucket.page(&path, starts, limit).await?;
+        Ok((entries.iter().map(listed).collect(), next))
+    }
+
+    async fn summaries(&self, mut query: OverlapQuery) -> HolderResult<Paged<SegmentSummary>> {
+        query.interval.start = query.interval.start.saturating_sub(SEGMENT_MARGIN_MICROS);
+        query.interval.end = query.interval.end.saturating_add(NAME_ERROR_MICROS);
+        let (entries, next) = self.overlapping(&query).await?;
+        let summaries = entries.into_iter().map(|entry| entry.segment.summary);
+        Ok((summaries.filter(|summary| summary.duration_micros > 0).collect(), next))
+    }
+
+    async fn protect(&self, query: OverlapQuery, is_protected: bool) -> HolderResult<Paged<i64>> {
+        self.bucket.listings.clear();
+        let (entries, next) = self.overlapping(&query).await?;
+        for entry in entries.iter().filter(|entry| entry.is_protected != is_protected) {
+            self.bucket.set_protected(entry.key(), is_protected).await?;
+        }
+        Ok((entries.iter().map(|entry| entry.segment.listed_micros).collect(), next))
+    }
+
+    async fn delete(&self, path: PathName, start_micros: i64) -> HolderResult<Deletion> {
+        // A recent listing may lack another node's upload or mark.
+        self.bucket.listings.clear();
+        let entries = self.bucket.starting_at(&path, start_micros).await?;
+        if entries.iter().any(|entry| entry.is_protected) {
+            return Ok(Deletion::Protected);
+        }
+        for entry in &entries {
+            self.bucket.delete_segment(entry.key()).await?;
+        }
+        Ok(if entries.is_empty() { Deletion::NotFound } else { Deletion::Deleted })
+    }
+
+    async fn verify(&self, path: PathName, start_micros: i64, offset: u64) -> HolderResult<VerifyProgress> {
+        let Some(entry) = self.bucket.starting_at(&path, start_micros).await?.pop() else {
+            return Ok(VerifyProgress::NotFound);
+        };
+        let format = if entry.key().ends_with(".ts") { RecordingFormat::Mpegts } else { RecordingFormat::Fmp4 };
+        let bucket = self.bucket.clone();
+        let check =
+            move || verify::check_with(&|| bucket.open(entry.key()), format, offset, Instant::now() + PAGE_TIME);
+        Ok(tokio::task::spawn_blocking(check).await.map_err(io::Error::other)?)
+    }
+
+    async fn header(&self, file: SegmentFile) -> HolderResult<Vec<u8>> {
+        Ok(self.bucket.outline(&file.name).await?.header.clone())
+    }
+
+    async fn fragments(&self, file: SegmentFile, offset: u64) -> HolderResult<Vec<StoredFragment>> {
+        Ok(self.bucket.outline(&file.name).await?.fragments_from(offset, RECORDING_READ_BYTES_MAX as usize))
+    }
+
+    async fn read(&self, file: SegmentFile, range: Range<u64>) -> HolderResult<Vec<u8>> {
+        if range.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(self.bucket.read(&file.name, range).await?.0.into())
+    }
+
+    async fn block(&self, file: SegmentFile, offset: u64) -> HolderResult<(Vec<u8>, u64)> {
+        let (bytes, length) = self.bucket.read(&file.name, offset..offset + BLOCK_BYTES).await?;
+        Ok((bytes.into(), length))
+    }
+}
+
+fn listed(entry: &CatalogEntry) -> ListedSegment {
+    ListedSegment {
+        start_micros: entry.segment.listed_micros,
+        duration_micros: Some(entry.segment.summary.duration_micros).filter(|micros| *micros > 0),
+        bytes: entry.bytes,
+        is_protected: entry.is_protected,
+        is_copy: is_copy(entry.key()),
+    }
+}

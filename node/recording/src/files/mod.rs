@@ -1,0 +1,52 @@
+//! Reads and checks one recorded file. Blocks.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `reader`, `transport` | Read an MP4 file; an MPEG-TS file |
+//! | `held` | Keeps the files of downloads open |
+//! | `verify` | Checks a file's structure |
+//! | `zone` | Finds the true start of a segment whose name is in local time |
+
+mod held;
+mod reader;
+mod transport;
+pub(crate) mod verify;
+pub(crate) mod zone;
+
+use std::fs;
+use std::io;
+
+use weft_proto::time::WallClock;
+
+pub(crate) use self::held::HeldFiles;
+pub(crate) use self::reader::{SegmentBytes, SegmentReader};
+
+/// The number of names to try. If a name is taken, its time is advanced by one step, so no file is ever overwritten.
+pub(crate) const NAME_ATTEMPTS: i64 = 10;
+
+/// A name may be later than its segment's start by this much, to avoid a collision.
+pub(crate) const NAME_ERROR_MICROS: i64 = (NAME_ATTEMPTS + 1) * 1_000_000;
+
+/// A file whose name fits its path's template.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FoundSegment {
+    /// After a visit of all files, it is the name's until [`zone::correct`] is applied.
+    pub(crate) start: WallClock,
+    pub(crate) file: String,
+    /// Whether the search reached it through a symbolic link below the root.
+    pub(crate) is_linked: bool,
+}
+
+impl FoundSegment {
+    /// Replaces the start with the time of the last write, for segments that are named by a publisher's clock.
+    pub(crate) fn date_by_last_write(&mut self) -> io::Result<()> {
+        let written = fs::metadata(&self.file)?.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        self.start = WallClock::from_unix_micros(i64::try_from(written.as_micros()).unwrap_or(i64::MAX));
+        Ok(())
+    }
+}
+
+/// The name of the mark that protects a segment, on a disk or in a second storage.
+pub(crate) fn mark_of(file: &str) -> String {
+    format!("{file}.protected")
+}

@@ -1,0 +1,150 @@
+//! This node's disks as a holder. Each request runs on the blocking pool.
+
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+use async_trait::async_trait;
+use tokio::sync::Semaphore;
+use weft_config::Config;
+use weft_proto::id::PathName;
+use weft_proto::recording::SegmentSummary;
+use weft_proto::wire::recording::{
+    BLOCK_BYTES, ListedSegment, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
+};
+
+use super::index::SegmentSelection;
+use super::lists::PageBounds;
+use super::{LocalFiles, is_protected, template_of};
+use crate::files::{FoundSegment, HeldFiles, SegmentReader, verify};
+use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PAGE_TIME, Paged, PathStarts};
+use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
+
+/// Serves requests for this node's recordings. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct LocalHolder {
+    pub(crate) files: Arc<LocalFiles>,
+    held: HeldFiles,
+    readers: Arc<Semaphore>,
+}
+
+impl LocalHolder {
+    pub(crate) fn new(files: Arc<LocalFiles>) -> Self {
+        Self { files, held: HeldFiles::default(), readers: Arc::new(Semaphore::new(RECORDING_READS_MAX)) }
+    }
+
+    /// Runs a job on the blocking pool.
+    pub(crate) async fn on_disk<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&LocalFiles, &Config) -> io::Result<T> + Send + 'static,
+    ) -> HolderResult<T> {
+        let slot = self.readers.clone().acquire_owned().await;
+        let files = self.files.clone();
+        let job = tokio::task::spawn_blocking(move || {
+            let _slot = slot;
+            job(&files, &files.config.load_full())
+        });
+        Ok(job.await.map_err(io::Error::other)??)
+    }
+
+    /// Opens a file if it is a segment of its path, and reads from it.
+    async fn with_reader<T: Send + 'static>(
+        &self,
+        SegmentFile { path, name }: SegmentFile,
+        read: impl FnOnce(SegmentReader) -> io::Result<T> + Send + 'static,
+    ) -> HolderResult<T> {
+        let held = self.held.clone();
+        self.on_disk(move |_, config| {
+            let named = template_of(config, &path).and_then(|template| template.parse(&name, Some(&path), |_| 0));
+            named.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "not a recording of this path"))?;
+            read(SegmentReader::open_held(&held, &name)?)
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl Holder for LocalHolder {
+    async fn paths(&self) -> HolderResult<Vec<PathName>> {
+        self.on_disk(|files, config| Ok(files.paths(config).into_iter().collect())).await
+    }
+
+    async fn starts(&self, cursor: StartsCursor, last: PathName) -> HolderResult<Paged<PathStarts, StartsCursor>> {
+        self.on_disk(move |files, config| files.starts(config, &cursor, &last, PageBounds::of_starts())).await
+    }
+
+    async fn segments(&self, path: PathName, starts: Range<i64>, limit: u32) -> HolderResult<Paged<ListedSegment>> {
+        let limit = limit as usize;
+        self.on_disk(move |files, config| files.segments(config, &path, starts, PageBounds::of_segments(limit))).await
+    }
+
+    async fn summaries(&self, query: OverlapQuery) -> HolderResult<Paged<SegmentSummary>> {
+        self.on_disk(move |files, config| files.summaries(config, &query, PageBounds::of_segments(usize::MAX))).await
+    }
+
+    async fn protect(&self, query: OverlapQuery, is_protected: bool) -> HolderResult<Paged<i64>> {
+        self.on_disk(move |files, config| {
+            files.protect(config, &query, is_protected, PageBounds::of_segments(usize::MAX))
+        })
+        .await
+    }
+
+    async fn delete(&self, path: PathName, start_micros: i64) -> HolderResult<Deletion> {
+        self.on_disk(move |files, config| files.delete(config, &path, start_micros)).await
+    }
+
+    async fn verify(&self, path: PathName, start_micros: i64, offset: u64) -> HolderResult<VerifyProgress> {
+        self.on_disk(move |files, config| {
+            let found = files.starting_at(config, &path, start_micros)?.zip(config.path(&path));
+            Ok(found.map_or(VerifyProgress::NotFound, |(segment, (_, path))| {
+                verify::check(&segment.file, path.record.options.format, offset, Instant::now() + PAGE_TIME)
+            }))
+        })
+        .await
+    }
+
+    async fn header(&self, file: SegmentFile) -> HolderResult<Vec<u8>> {
+        self.with_reader(file, |mut reader| reader.header()).await
+    }
+
+    async fn fragments(&self, file: SegmentFile, offset: u64) -> HolderResult<Vec<StoredFragment>> {
+        self.with_reader(file, move |mut reader| reader.fragments(offset)).await
+    }
+
+    async fn read(&self, file: SegmentFile, range: Range<u64>) -> HolderResult<Vec<u8>> {
+        if range.end.saturating_sub(range.start) > RECORDING_READ_BYTES_MAX {
+            return Err(ArchiveError::Failed("too many bytes at once".into()));
+        }
+        self.with_reader(file, move |mut reader| reader.read(&range)).await
+    }
+
+    async fn block(&self, file: SegmentFile, offset: u64) -> HolderResult<(Vec<u8>, u64)> {
+        self.with_reader(file, move |mut reader| {
+            let length = reader.length();
+            Ok((reader.read(&(offset.min(length)..offset.saturating_add(BLOCK_BYTES).min(length)))?, length))
+        })
+        .await
+    }
+}
+
+impl LocalFiles {
+    fn starting_at(&self, config: &Config, path: &PathName, start_micros: i64) -> io::Result<Option<FoundSegment>> {
+        let selection = SegmentSelection::all(start_micros..start_micros.saturating_add(1));
+        Ok(self.page(config, path, &selection)?.segments.into_iter().next())
+    }
+
+    fn delete(&self, config: &Config, path: &PathName, start_micros: i64) -> io::Result<Deletion> {
+        let found = self.starting_at(config, path, start_micros)?;
+        let Some((found, template)) = found.zip(template_of(config, path)) else { return Ok(Deletion::NotFound) };
+        if is_protected(&found.file) {
+            return Ok(Deletion::Protected);
+        }
+        self.ledger.cancel(&found.file);
+        match self.remove(template, &found.file) {
+            // Another node that shares the folder was faster.
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Deletion::NotFound),
+            removed => removed.map(|()| Deletion::Deleted),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Protects segments from deletion. Blocks.
+//!
+//! A segment is protected while a file with its name plus `.protected` exists. The mark therefore survives a restart,
+//! moves with a folder, and is seen by all nodes that share one.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use weft_base::sys;
+use weft_proto::recording::FileTemplate;
+
+use super::{FileChange, LocalFiles};
+use crate::files::mark_of;
+
+/// Whether a segment must be kept. In doubt it must.
+pub(crate) fn is_protected(file: &str) -> bool {
+    let is_absent = |error: io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidFilename);
+    !fs::symlink_metadata(mark_of(file)).is_err_and(is_absent)
+}
+
+impl LocalFiles {
+    /// Creates or removes a segment's mark.
+    pub(super) fn set_protected(&self, template: &FileTemplate, file: &str, is_protected: bool) -> io::Result<()> {
+        let mark = mark_of(file);
+        let (changed, already) = if is_protected {
+            let create = || sys::fs::private_file().create_new(true).open(&mark).map(drop);
+            (self.index.change(template, &mark, FileChange::Create, create), ErrorKind::AlreadyExists)
+        } else {
+            (self.index.change(template, &mark, FileChange::Remove, || fs::remove_file(&mark)), ErrorKind::NotFound)
+        };
+        match changed {
+            Err(error) if error.kind() != already => Err(io::Error::new(error.kind(), format!("{mark}: {error}"))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Protects the segment that a recorder has just written. If its name was taken, the file that has it is protected too.
+    pub(crate) fn protect_new(&self, template: &FileTemplate, names: impl Iterator<Item = String>) -> io::Result<()> {
+        names.take_while(|name| Path::new(name).exists()).try_for_each(|name| self.set_protected(template, &name, true))
+    }
+}

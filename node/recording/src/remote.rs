@@ -1,0 +1,186 @@
+//! Another node as a holder. Requests travel over relay connections.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use tokio::time::Instant;
+use weft_cluster::Fabric;
+use weft_cluster::ownership::NodeId;
+use weft_proto::id::PathName;
+use weft_proto::recording::SegmentSummary;
+use weft_proto::wire::WireFrame;
+use weft_proto::wire::recording::{
+    CopyLease, EventCommand, EventStatus, ListedSegment, ListedStart, RecordingRequest as Request,
+    RecordingResponse as Response, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
+};
+
+use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, Paged, PathStarts};
+use crate::limits::RECORDING_ANSWER_BYTES_MAX;
+
+/// The timeout of a request. It is longer than for other API lists because the node searches its disk.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A node that does not renew a lease within this time is replaced.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Sends a request, and returns the response if one arrives within the timeout.
+type Transport = dyn Fn(Request, Duration) -> BoxFuture<'static, Option<Response>> + Send + Sync;
+
+/// Sends requests to one node. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct RemoteNode(Arc<Transport>);
+
+/// Takes the content of the expected response. Any other one counts as no answer.
+macro_rules! expect {
+    ($response:expr, $variant:ident) => {
+        match $response {
+            Response::$variant(content) => Ok(content),
+            _ => Err(ArchiveError::NoAnswer),
+        }
+    };
+}
+
+impl RemoteNode {
+    pub(crate) fn new(fabric: &Fabric, node: NodeId) -> Self {
+        let fabric = fabric.clone();
+        Self::over(move |request, within| {
+            let fabric = fabric.clone();
+            async move {
+                let answer = fabric.ask(node, request.encode(), within, RECORDING_ANSWER_BYTES_MAX).await?;
+                Response::decode(&WireFrame::read(answer, RECORDING_ANSWER_BYTES_MAX).ok()?).ok()?
+            }
+            .boxed()
+        })
+    }
+
+    pub(crate) fn over(
+        transport: impl Fn(Request, Duration) -> BoxFuture<'static, Option<Response>> + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(transport))
+    }
+
+    /// Starts, extends or ends a path's event. Returns `None` if there is none to end.
+    pub(crate) async fn event(&self, path: PathName, command: EventCommand) -> HolderResult<Option<EventStatus>> {
+        expect!(self.ask(Request::Event((path, command))).await?, Event)
+    }
+
+    /// Makes the node record copies for a few seconds. Returns the paths that it refuses.
+    pub(crate) async fn lease_copies(&self, leases: Vec<CopyLease>) -> HolderResult<Vec<PathName>> {
+        expect!(self.ask_within(Request::Copies(leases), LEASE_TIMEOUT).await?, Copies)
+    }
+
+    async fn ask(&self, request: Request) -> HolderResult<Response> {
+        self.ask_within(request, RESPONSE_TIMEOUT).await
+    }
+
+    async fn ask_within(&self, request: Request, within: Duration) -> HolderResult<Response> {
+        match (self.0)(request, within).await.ok_or(ArchiveError::NoAnswer)? {
+            Response::Failed(why) => Err(ArchiveError::Failed(why)),
+            response => Ok(response),
+        }
+    }
+
+    /// Asks for a page. A node that does not know pages is asked for the whole list instead of the first one.
+    async fn ask_page(&self, request: Request, is_first: bool) -> HolderResult<Response> {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let older = request.without_pages().filter(|_| is_first);
+        match (self.ask(request).await, older) {
+            // An older node refuses at once, so the rest of the timeout is enough for it.
+            (Err(ArchiveError::NoAnswer), Some(older)) if Instant::now() < deadline => {
+                self.ask_within(older, deadline - Instant::now()).await
+            }
+            (page, _) => page,
+        }
+    }
+}
+
+#[async_trait]
+impl Holder for RemoteNode {
+    async fn paths(&self) -> HolderResult<Vec<PathName>> {
+        expect!(self.ask(Request::Paths(())).await?, Paths)
+    }
+
+    async fn starts(&self, cursor: StartsCursor, last: PathName) -> HolderResult<Paged<PathStarts, StartsCursor>> {
+        let is_first = cursor.from_micros == i64::MIN;
+        let originals = |starts: Vec<i64>| starts.into_iter().map(|micros| ListedStart { micros, is_copy: false });
+        match self.ask_page(Request::PagedStarts((cursor, last)), is_first).await? {
+            Response::Starts(paths) => {
+                Ok((paths.into_iter().map(|(path, starts)| (path, originals(starts).collect())).collect(), None))
+            }
+            page => expect!(page, PagedStarts),
+        }
+    }
+
+    async fn segments(&self, path: PathName, starts: Range<i64>, limit: u32) -> HolderResult<Paged<ListedSegment>> {
+        expect!(self.ask(Request::Segments((path, starts, limit))).await?, Segments)
+    }
+
+    async fn summaries(&self, query: OverlapQuery) -> HolderResult<Paged<SegmentSummary>> {
+        let OverlapQuery { path, interval, cursor } = query;
+        match self.ask_page(Request::PagedSummaries((path, interval, cursor)), cursor.is_none()).await? {
+            Response::Summaries(summaries) => Ok((summaries, None)),
+            page => expect!(page, PagedSummaries),
+        }
+    }
+
+    async fn protect(&self, query: OverlapQuery, is_protected: bool) -> HolderResult<Paged<i64>> {
+        expect!(self.ask(Request::Protect((query.path, query.interval, query.cursor, is_protected))).await?, Protect)
+    }
+
+    async fn delete(&self, path: PathName, start_micros: i64) -> HolderResult<Deletion> {
+        match self.ask(Request::Delete((path, start_micros))).await? {
+            Response::Deleted(true) => Ok(Deletion::Deleted),
+            Response::Deleted(false) => Ok(Deletion::NotFound),
+            Response::Undeletable(()) => Ok(Deletion::Protected),
+            _ => Err(ArchiveError::NoAnswer),
+        }
+    }
+
+    async fn verify(&self, path: PathName, start_micros: i64, offset: u64) -> HolderResult<VerifyProgress> {
+        expect!(self.ask(Request::Verify((path, start_micros, offset))).await?, Verify)
+    }
+
+    async fn header(&self, file: SegmentFile) -> HolderResult<Vec<u8>> {
+        expect!(self.ask(Request::Header(file)).await?, Bytes)
+    }
+
+    async fn fragments(&self, file: SegmentFile, offset: u64) -> HolderResult<Vec<StoredFragment>> {
+        expect!(self.ask(Request::Fragments((file, offset))).await?, Fragments)
+    }
+
+    async fn read(&self, file: SegmentFile, range: Range<u64>) -> HolderResult<Vec<u8>> {
+        expect!(self.ask(Request::Bytes((file, range))).await?, Bytes)
+    }
+
+    async fn block(&self, file: SegmentFile, offset: u64) -> HolderResult<(Vec<u8>, u64)> {
+        expect!(self.ask(Request::Block((file, offset))).await?, Block)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_media::testing::cam;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn older_node_gets_the_older_request() {
+        let older = RemoteNode::over(|request, _| {
+            let is_known = request == Request::Summaries((cam(), 0..10));
+            std::future::ready(is_known.then(|| Response::Summaries(Vec::new()))).boxed()
+        });
+        assert_eq!(older.summaries(OverlapQuery::new(&cam(), 0..10)).await.unwrap(), (Vec::new(), None));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_node_costs_one_timeout() {
+        let begun = Instant::now();
+        let silent = RemoteNode::over(|_, within| tokio::time::sleep(within).map(|()| None).boxed());
+        assert!(silent.summaries(OverlapQuery::new(&cam(), 0..10)).await.is_err());
+        assert_eq!(begun.elapsed().as_secs(), RESPONSE_TIMEOUT.as_secs());
+    }
+}

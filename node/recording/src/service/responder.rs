@@ -1,0 +1,85 @@
+//! Answers the requests that other nodes send through [`RemoteNode`](crate::remote::RemoteNode).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+use weft_cluster::relay::RequestHandler;
+use weft_proto::id::PathName;
+use weft_proto::recording::is_copy;
+use weft_proto::wire::WireFrame;
+use weft_proto::wire::recording::{RecordingRequest as Request, RecordingResponse as Response};
+
+use super::Recording;
+use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PathStarts};
+
+/// The size limit of a request, which holds a path and a file name, or a batch of leases.
+const REQUEST_BYTES_MAX: usize = 16 << 10;
+
+pub(super) struct Responder(pub(super) Arc<Recording>);
+
+impl RequestHandler for Responder {
+    fn permits_edge(&self, question: &Bytes) -> bool {
+        let frame = WireFrame::read(question.clone(), REQUEST_BYTES_MAX);
+        frame.is_ok_and(|frame| !matches!(Request::decode(&frame), Ok(Some(request)) if request.is_change()))
+    }
+
+    fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        let recording = self.0.clone();
+        async move {
+            let request = Request::decode(&WireFrame::read(question, REQUEST_BYTES_MAX).ok()?).ok()??;
+            let response = respond(&recording, request).await.unwrap_or_else(|error| match error {
+                ArchiveError::Failed(why) => Response::Failed(why),
+                other => Response::Failed(other.to_string()),
+            });
+            Some(vec![response.encode().into()])
+        }
+        .boxed_local()
+    }
+}
+
+async fn respond(recording: &Recording, request: Request) -> HolderResult<Response> {
+    let archive = &recording.archive;
+    let local: &(dyn Holder + 'static) = &archive.local;
+    Ok(match request {
+        Request::Paths(()) => Response::Paths(local.paths().await?),
+        Request::PagedStarts((cursor, last)) => Response::PagedStarts(local.starts(cursor, last).await?),
+        Request::Segments((path, starts, limit)) => Response::Segments(local.segments(path, starts, limit).await?),
+        Request::PagedSummaries((path, interval, cursor)) => {
+            Response::PagedSummaries(local.summaries(OverlapQuery { path, interval, cursor }).await?)
+        }
+        Request::Protect((path, interval, cursor, is_protected)) => {
+            Response::Protect(local.protect(OverlapQuery { path, interval, cursor }, is_protected).await?)
+        }
+        Request::Delete((path, start_micros)) => match local.delete(path, start_micros).await? {
+            Deletion::Protected => Response::Undeletable(()),
+            outcome => Response::Deleted(outcome == Deletion::Deleted),
+        },
+        Request::Verify((path, start, offset)) => Response::Verify(local.verify(path, start, offset).await?),
+        Request::Header(file) => Response::Bytes(local.header(file).await?),
+        Request::Fragments((file, offset)) => Response::Fragments(local.fragments(file, offset).await?),
+        Request::Bytes((file, range)) => Response::Bytes(local.read(file, range).await?),
+        Request::Block((file, offset)) => Response::Block(local.block(file, offset).await?),
+        Request::Event((path, command)) => Response::Event(archive.local_event(&path, command).await?),
+        Request::Copies(leases) => {
+            let refused = leases.into_iter().filter(|lease| !archive.recorders.lease_copy(lease));
+            Response::Copies(refused.map(|lease| lease.path).collect())
+        }
+        // Older nodes ask in these two forms, and would take copies for further footage.
+        Request::Starts((first, last)) => Response::Starts(original_starts(&local.all_starts(&first, &last).await?)),
+        Request::Summaries((path, interval)) => {
+            let summaries = local.all_summaries(&OverlapQuery::new(&path, interval)).await?;
+            Response::Summaries(summaries.into_iter().filter(|summary| !is_copy(&summary.file)).collect())
+        }
+    })
+}
+
+/// Leaves out copies, and joins the pages of each path.
+fn original_starts(pages: &[PathStarts]) -> Vec<(PathName, Vec<i64>)> {
+    let join = |pages: &[PathStarts]| {
+        let starts = pages.iter().flat_map(|(_, starts)| starts).filter(|start| !start.is_copy);
+        (pages[0].0.clone(), starts.map(|start| start.micros).collect())
+    };
+    pages.chunk_by(|one, next| one.0 == next.0).map(join).collect()
+}

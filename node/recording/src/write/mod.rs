@@ -1,0 +1,60 @@
+//! Turns this node's publishers into files.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `recorders` | Starts and stops a recorder for each publisher of this node, and for each copy |
+//! | `publisher`, `recorder` | Select one publisher's units in the log; cut them |
+//! | `events`, `protected` | Clips on request, with their pre-roll; the segments that they protect |
+//! | `writer` | Creates, appends to and closes the files |
+//! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
+//! | `recovery` | Completes the files that a killed node left open |
+
+mod events;
+mod protected;
+mod publisher;
+mod recorder;
+mod recorders;
+mod recovery;
+mod space;
+mod space_requests;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_base::sys::file_names;
+use weft_proto::id::PathName;
+use weft_proto::recording::is_copy;
+use weft_serve::hooks::Hooks;
+
+pub(crate) use self::recorders::Recorders;
+use self::space::SpaceReadings;
+pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests};
+#[cfg(test)]
+pub(crate) use self::writer::{SegmentWriter, WriteError};
+use crate::local::LocalFiles;
+use crate::metrics::RecordMetrics;
+
+/// What the writers of a node share.
+pub(crate) struct WriteContext {
+    pub(crate) files: Arc<LocalFiles>,
+    pub(crate) metrics: Arc<RecordMetrics>,
+    pub(crate) space_requests: Arc<SpaceRequests>,
+    pub(crate) readings: SpaceReadings,
+    hooks: Arc<Hooks>,
+}
+
+impl WriteContext {
+    pub(crate) fn new(files: Arc<LocalFiles>, metrics: Arc<RecordMetrics>, hooks: Arc<Hooks>) -> Self {
+        Self { files, metrics, space_requests: Arc::default(), readings: SpaceReadings::default(), hooks }
+    }
+
+    /// Passes a finished segment to the uploader, and to the hooks unless it is a copy.
+    fn announce_completed(&self, path: &PathName, file: &str, duration_micros: i64) {
+        self.files.ledger.add_finished(path, file);
+        if !is_copy(file) {
+            let duration = Duration::from_micros(duration_micros.max(0).cast_unsigned());
+            self.hooks.segment_completed(path, &file_names::native(file), duration);
+        }
+    }
+}

@@ -1,0 +1,416 @@
+//! The hidden reader that records one publisher.
+//!
+//! It holds units only until their date is known. While it waits for the disk, units stay in the stream's log. If the
+//! log drops them meanwhile, the recording has a gap, and no other reader is affected.
+//!
+//! With `record: no`, dated units go to the pre-roll instead, except during an [event](super::events).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, error, info, warn};
+use uuid::Uuid;
+use weft_cluster::stream::{Entry, Start, WorkerWaker};
+use weft_cluster::{Fabric, Subscription};
+use weft_config::audio::AudioChoice;
+use weft_config::record::RecordConfig;
+use weft_media::convert::Conversions;
+use weft_proto::id::PathName;
+use weft_proto::media::{CaptureClock, Kind, Tracks};
+use weft_proto::recording::{Arrival, DateQueue, RecordingEvent, RecordingSegmenter, stream_id};
+use weft_proto::time::{Now, WallClock};
+
+use super::WriteContext;
+use super::events::{EventWindow, HeldUnit, PreRoll, SharedEvent};
+use super::protected::ProtectedSegments;
+use super::publisher::RecordedPublisher;
+use super::writer::{SegmentWriter, WriteError};
+
+/// The pause after a failure, as in MediaMTX.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// A shorter silence is just the interval between two frames, and does not end a part.
+const SILENCE_MIN: Duration = Duration::from_millis(250);
+
+/// The shortest interval between two warnings about lost frames.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// A unit, and the wall clock at timestamp zero.
+type DatedEntry = (Arc<Entry>, WallClock);
+
+/// Records the units of one publisher.
+pub(super) struct Recorder {
+    context: Arc<WriteContext>,
+    path: PathName,
+    publisher: RecordedPublisher,
+    /// Whether the log has shown a unit of a later publisher.
+    is_superseded: bool,
+    /// Whether a copy waits for the start of a group, as it does at first and after the relay has lost units.
+    awaits_group: bool,
+    /// Closing this channel stops the recorder.
+    updates: watch::Receiver<Arc<RecordConfig>>,
+    config: Arc<RecordConfig>,
+    dates: DateQueue<Arc<Entry>>,
+    capture_clock: CaptureClock,
+    segmenter: RecordingSegmenter,
+    events: Vec<RecordingEvent>,
+    /// `None` while the blocking pool has it.
+    writer: Option<SegmentWriter>,
+    /// The last checked track list, and the names of its codecs that the format cannot carry.
+    left_out: Option<(Tracks, Vec<&'static str>)>,
+    /// Set from a failure until a part is written again. Units are dropped up to this time.
+    retry_at: Option<Instant>,
+    warned_slow_at: Option<Instant>,
+    warned_late_at: Option<Instant>,
+    /// Whether the publisher has been asked for the keyframe that the segmenter waits for.
+    has_requested_keyframe: bool,
+    event: SharedEvent,
+    pre_roll: PreRoll<DatedEntry>,
+    clip: ClipState,
+    protected: ProtectedSegments,
+    has_warned_of_memory: bool,
+}
+
+/// Whether a path with `record: no` is being written.
+#[derive(Clone, Copy)]
+enum ClipState {
+    /// Holds the [request](EventWindow::requested) that the last clip served.
+    Closed(Option<Now>),
+    Open {
+        needs_keyframe: bool,
+    },
+}
+
+impl Recorder {
+    pub(super) fn new(
+        path: PathName,
+        publisher: RecordedPublisher,
+        mut updates: watch::Receiver<Arc<RecordConfig>>,
+        writer: SegmentWriter,
+        (event, pre_roll): (SharedEvent, PreRoll<DatedEntry>),
+    ) -> Self {
+        let config = updates.borrow_and_update().clone();
+        Self {
+            context: writer.context.clone(),
+            path,
+            is_superseded: false,
+            awaits_group: publisher.is_copy(),
+            updates,
+            dates: DateQueue::default(),
+            capture_clock: CaptureClock::default(),
+            segmenter: segmenter(&config, &publisher),
+            publisher,
+            config,
+            events: Vec::new(),
+            writer: Some(writer),
+            left_out: None,
+            retry_at: None,
+            warned_slow_at: None,
+            warned_late_at: None,
+            has_requested_keyframe: false,
+            event,
+            pre_roll,
+            clip: ClipState::Closed(None),
+            protected: ProtectedSegments::default(),
+            has_warned_of_memory: false,
+        }
+    }
+
+    /// Records until the publisher has gone or recording is switched off, and completes the last segment.
+    pub(super) async fn run(
+        mut self,
+        fabric: &Fabric,
+        conversions: &Arc<Conversions>,
+        from: Start,
+        tolerates_delay: bool,
+    ) {
+        let (waker, mut woken) = (WorkerWaker::new(), Vec::new());
+        let subscription = match self.publisher.subscribe(fabric, &self.path, from, &waker).await {
+            Ok(subscription) => subscription,
+            // The publisher has already left, or the node is stopping.
+            Err(error) => return debug!(path = %self.path, "nothing to record: {error}"),
+        };
+        if tolerates_delay {
+            subscription.tolerate_delay();
+        }
+        let audio = conversions.settings(&self.path).map_or(AudioChoice::Original, |audio| audio.record);
+        let mut subscription = conversions.apply(subscription, audio, |_| true).await;
+        if self.config.enabled {
+            self.report_state("started");
+        }
+        let mut updates = self.updates.clone();
+        loop {
+            // Check this before reading, so that every unit from before the end is read.
+            let is_over = updates.has_changed().is_err() || subscription.ended().is_some();
+            let is_converting = is_over && subscription.stream().is_behind_source();
+            let has_more = self.read(&mut subscription).await || is_converting;
+            if self.is_superseded || is_over && !(has_more && self.publisher.has_left(fabric, &self.path)) {
+                break;
+            }
+            if has_more {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            tokio::select! {
+                biased;
+                () = waker.rung(&mut woken) => woken.clear(),
+                _ = updates.changed() => {}
+                () = sleep(self.config.options.part_duration.max(SILENCE_MIN)) => {
+                    self.dates.flush();
+                    self.push_dated(&subscription).await;
+                    let event = *self.event.lock();
+                    self.open_clip(event);
+                    self.segmenter.flush(&mut self.events);
+                    if event.is_none() {
+                        self.close_clip(None).await;
+                    }
+                }
+            }
+        }
+        self.dates.release();
+        self.push_dated(&subscription).await;
+        drop(subscription);
+        let event = *self.event.lock();
+        self.open_clip(event);
+        self.close_clip(event).await;
+        self.end_run().await;
+        if self.config.enabled {
+            self.report_state("stopped");
+        }
+    }
+
+    /// Records one batch. Returns whether the log has more units of this publisher.
+    async fn read(&mut self, subscription: &mut Subscription) -> bool {
+        let mut batch = Vec::new();
+        let state = subscription.read(&mut batch);
+        if let skipped @ 1.. = subscription.take_skipped() {
+            self.report_skipped(skipped);
+            self.interrupt(subscription).await;
+        }
+        for entry in batch.iter().map(|delivery| &delivery.entry) {
+            if self.publisher.order(entry).is_ne() {
+                continue;
+            }
+            if entry.missed && self.publisher.is_copy() && !self.awaits_group {
+                self.interrupt(subscription).await;
+            }
+            self.awaits_group &= !entry.group_start;
+            if self.awaits_group {
+                continue;
+            }
+            let arrival = Arrival { dts_micros: entry.dts_micros, at_micros: entry.arrived.micros().cast_signed() };
+            self.dates.push(entry.clone(), entry.weight(), arrival, is_leading(entry));
+            self.push_dated(subscription).await;
+        }
+        self.report_late();
+        self.write().await;
+        let has_successor = batch.last().is_some_and(|last| self.publisher.order(&last.entry).is_gt());
+        self.is_superseded = has_successor && self.publisher.is_copy();
+        state.more && !has_successor
+    }
+
+    /// Ends the run because units are missing, so that playback can take them from another recorder.
+    async fn interrupt(&mut self, subscription: &Subscription) {
+        self.dates.release();
+        self.push_dated(subscription).await;
+        self.end_run().await;
+        self.pre_roll.clear();
+        self.awaits_group = self.publisher.is_copy();
+    }
+
+    /// Passes the units whose date is known to the segmenter.
+    async fn push_dated(&mut self, subscription: &Subscription) {
+        let Some((entries, zero)) = self.dates.take(subscription.stream().clock_skew_micros()) else { return };
+        let event = *self.event.lock();
+        for entry in entries {
+            self.capture_clock.observe(&entry.unit, &entry.tracks);
+            // New settings wait for a keyframe, so that no frame is lost.
+            if entry.group_start && self.updates.has_changed().unwrap_or(false) {
+                self.reconfigure().await;
+            }
+            if self.config.enabled {
+                let is_protected = event.is_some_and(|event| event.is_protected && entry.arrived <= event.until);
+                self.push(&entry, self.origin(zero), is_protected);
+            } else {
+                self.push_for_event(entry, self.origin(zero), event).await;
+            }
+        }
+        // Browsers send keyframes only on request.
+        let needs_keyframe = self.segmenter.needs_keyframe(self.origin(zero))
+            || matches!(self.clip, ClipState::Open { needs_keyframe: true });
+        if !std::mem::replace(&mut self.has_requested_keyframe, needs_keyframe) && needs_keyframe {
+            subscription.want_keyframe();
+        }
+    }
+
+    async fn reconfigure(&mut self) {
+        self.close_clip(None).await;
+        self.end_run().await;
+        let was_enabled = std::mem::replace(&mut self.config, self.updates.borrow_and_update().clone()).enabled;
+        (self.segmenter, self.left_out) = (segmenter(&self.config, &self.publisher), None);
+        if self.config.enabled != was_enabled {
+            self.pre_roll.clear();
+            self.report_state(if was_enabled { "stopped" } else { "started" });
+        }
+    }
+
+    /// Records a unit if a clip is open, or else holds it. A clip ends before a keyframe, so that the next pre-roll
+    /// continues it without a missing frame.
+    async fn push_for_event(&mut self, entry: Arc<Entry>, zero: WallClock, event: Option<EventWindow>) {
+        self.open_clip(event);
+        let is_over = event.is_none_or(|event| entry.arrived > event.until);
+        if event.is_none() || is_over && entry.group_start {
+            self.close_clip(event).await;
+        }
+        if let ClipState::Open { needs_keyframe } = &mut self.clip {
+            *needs_keyframe = is_over || *needs_keyframe && !entry.group_start;
+            return self.push(&entry, zero, event.is_some_and(|event| event.is_protected));
+        }
+        let held = HeldUnit { arrived: entry.arrived, starts_group: entry.group_start, bytes: entry.weight() };
+        let fits = self.pre_roll.push((entry, zero), held, self.config.pre_roll);
+        if !fits && !std::mem::replace(&mut self.has_warned_of_memory, true) {
+            let advice = "lower it, the bitrate or the keyframe interval";
+            warn!(path = %self.path, "the pre-roll is shorter than `recordPreRoll` for lack of memory: {advice}");
+        }
+    }
+
+    /// Begins a clip with the pre-roll, if the event has had none.
+    fn open_clip(&mut self, event: Option<EventWindow>) {
+        let (Some(event), ClipState::Closed(served)) = (event, self.clip) else { return };
+        if self.config.enabled || served == Some(event.requested) {
+            return;
+        }
+        info!(path = %self.path, protected = event.is_protected, "clip started");
+        let held = self.pre_roll.take(event.from);
+        self.clip = ClipState::Open { needs_keyframe: held.is_empty() };
+        held.iter().for_each(|(entry, zero)| self.push(entry, *zero, event.is_protected));
+    }
+
+    /// Completes the open clip. An event that is not passed as `served` gets another.
+    async fn close_clip(&mut self, served: Option<EventWindow>) {
+        if let ClipState::Open { .. } = self.clip {
+            self.clip = ClipState::Closed(served.map(|event| event.requested));
+            self.end_run().await;
+            info!(path = %self.path, "clip ended");
+        }
+    }
+
+    /// The wall clock at timestamp zero: the publisher's if it is wanted and known, or else the node's.
+    fn origin(&self, by_node: WallClock) -> WallClock {
+        let origin = self.capture_clock.origin().filter(|_| self.config.uses_capture_time).unwrap_or(by_node);
+        // Requests name a segment by its start, so a copy must not have exactly that of its original.
+        WallClock::from_unix_micros(origin.unix_micros().saturating_add(self.publisher.is_copy().into()))
+    }
+
+    fn push(&mut self, entry: &Entry, zero: WallClock, is_protected: bool) {
+        if self.retry_at.is_none_or(|at| at <= Instant::now()) {
+            self.report_left_out(&entry.tracks);
+            self.protected.observe(zero.unix_micros().saturating_add(entry.dts_micros), is_protected);
+            self.segmenter.push(&entry.unit, &entry.tracks, zero, &mut self.events);
+        }
+    }
+
+    /// Completes the open segment. The next segment starts a new span.
+    async fn end_run(&mut self) {
+        self.report_late();
+        std::mem::replace(&mut self.segmenter, segmenter(&self.config, &self.publisher)).finish(&mut self.events);
+        self.write().await;
+    }
+
+    async fn write(&mut self) {
+        let events = std::mem::take(&mut self.events);
+        let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
+        let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
+        let job = tokio::task::spawn_blocking(move || {
+            let Ok(template) = &config.template else { return (writer, Ok(())) };
+            let written = writer.write(template, events);
+            let protect = |start| writer.context.files.protect_new(template, writer.names(template, start)).err();
+            for error in protected.into_iter().filter_map(protect) {
+                writer.context.metrics.errors.inc();
+                error!(%path, "cannot protect a segment: {error}: free some space, and call /v3/recordings/protect");
+            }
+            (writer, written)
+        });
+        // A panic has been logged, and has closed the file.
+        let Ok((writer, written)) = job.await else { return };
+        if writer.is_oversized() {
+            self.segmenter.request_cut();
+        }
+        self.writer = Some(writer);
+        match written {
+            Ok(()) if self.retry_at.take().is_some() => info!(path = %self.path, "recording works again"),
+            Ok(()) => {}
+            Err(error) => {
+                self.segmenter = segmenter(&self.config, &self.publisher);
+                self.report_failure(&error);
+            }
+        }
+        self.publisher.is_failing.store(self.retry_at.is_some(), Ordering::Relaxed);
+    }
+
+    fn report_state(&self, state: &str) {
+        info!(path = %self.path, "{} {state}", if self.publisher.is_copy() { "copy" } else { "recording" });
+    }
+
+    fn report_failure(&mut self, error: &WriteError) {
+        if let WriteError::Deleted { .. } = error {
+            return info!(path = %self.path, "{error}");
+        }
+        self.context.metrics.errors.inc();
+        if self.retry_at.replace(Instant::now() + RETRY_AFTER).is_none() {
+            error!(path = %self.path, "cannot record: {error}; the stream goes on, and recording is retried");
+        }
+    }
+
+    fn report_skipped(&mut self, skipped: u64) {
+        self.context.metrics.skipped.inc_by(skipped);
+        if is_warning_due(&mut self.warned_slow_at) {
+            let advice = "use a faster disk, or raise `logKeep` to bridge its pauses";
+            warn!(path = %self.path, skipped, "the disk is too slow, the recording has a gap: {advice}");
+        }
+    }
+
+    fn report_late(&mut self) {
+        let frames = self.segmenter.take_dropped();
+        self.context.metrics.late.inc_by(frames);
+        if frames > 0 && is_warning_due(&mut self.warned_late_at) {
+            let advice = "check the synchronization of the publisher's audio and video";
+            warn!(path = %self.path, frames, "frames arrived too late for their segment and were not recorded: {advice}");
+        }
+    }
+
+    fn report_left_out(&mut self, tracks: &Tracks) {
+        if self.left_out.as_ref().is_some_and(|(known, _)| known.is_same_list(tracks)) {
+            return;
+        }
+        let format = self.config.options.format;
+        let codecs = tracks.iter().map(|(_, track)| &track.codec);
+        let names: Vec<_> = codecs.filter(|codec| !format.carries(codec)).map(|codec| codec.label()).collect();
+        if !names.is_empty() && self.left_out.as_ref().is_none_or(|(_, told)| *told != names) {
+            warn!(path = %self.path, codecs = names.join(", "), "not recorded: this `recordFormat` cannot carry them");
+        }
+        self.left_out = Some((tracks.clone(), names));
+    }
+}
+
+/// Whether the unit belongs to the track that dates the recording: the video, or else any track with a steady clock.
+fn is_leading(entry: &Entry) -> bool {
+    let is_media = || entry.tracks.get(entry.unit.track).is_some_and(|track| track.kind() != Kind::Data);
+    entry.tracks.leading().map_or_else(is_media, |leading| leading == entry.unit.track)
+}
+
+fn is_warning_due(warned_at: &mut Option<Instant>) -> bool {
+    let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY);
+    if is_due {
+        *warned_at = Some(Instant::now());
+    }
+    is_due
+}
+
+fn segmenter(config: &RecordConfig, publisher: &RecordedPublisher) -> RecordingSegmenter {
+    let segmenter = RecordingSegmenter::new(config.options, stream_id(publisher.id, Uuid::new_v4().into_bytes()));
+    if config.has_copy { segmenter.aligned() } else { segmenter }
+}

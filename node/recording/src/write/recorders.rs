@@ -1,0 +1,277 @@
+//! Keeps one recorder for each publisher of this node whose path has `record: yes`, a pre-roll or an event.
+//!
+//! The fabric reports only active publishers, which are on the path's owner. Standbys and fillers are not recorded. A
+//! relayed publisher is recorded only as a copy, while its owner renews the lease.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use actix_rt::ArbiterHandle;
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tracing::warn;
+use weft_cluster::Fabric;
+use weft_cluster::path::{PublisherObserver, SessionInfo};
+use weft_cluster::stream::Start;
+use weft_config::record::RecordConfig;
+use weft_config::{Config, Mode};
+use weft_media::convert::Conversions;
+use weft_proto::id::PathName;
+use weft_proto::recording::PublisherId;
+use weft_proto::wire::recording::{CopyLease, EventCommand, EventStatus};
+use weft_serve::session::Services;
+
+use super::WriteContext;
+use super::events::{EventWindow, KEYFRAME_WAIT, PreRoll, SharedEvent};
+use super::publisher::{RecordedPublisher, RecorderFeed};
+use super::recorder::Recorder;
+use super::writer::SegmentWriter;
+use crate::limits::{RECORDING_COPIES_PER_PATH_MAX, RECORDING_EVENTS_MAX};
+
+/// How long shutdown waits for the disk. Recorders already started to finish when the sessions were closed.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a copy is recorded after its owner's last request. A copy that moves overlaps its successor by this much.
+const LEASE: Duration = Duration::from_secs(6);
+
+/// The recorders of one node.
+pub(crate) struct Recorders {
+    config: Arc<ArcSwap<Config>>,
+    fabric: Fabric,
+    pub(crate) context: Arc<WriteContext>,
+    conversions: Arc<Conversions>,
+    thread: ArbiterHandle,
+    /// At most one of a path's publishers is on this node. No list is empty.
+    publishers: Mutex<BTreeMap<PathName, Vec<Publisher>>>,
+    /// Notified when a publisher of this node may need a copy.
+    pub(crate) needs_copy: Notify,
+    /// Locked after `publishers`. Each event has a task that removes it.
+    events: Mutex<BTreeMap<PathName, EventWindow>>,
+    /// The bytes in the pre-rolls of all paths.
+    pre_roll_bytes: Arc<AtomicUsize>,
+    /// Each recorder holds a receiver until its last file is closed.
+    running: watch::Sender<()>,
+}
+
+struct Publisher {
+    recorded: RecordedPublisher,
+    /// The end of a copy's lease.
+    leased_until: Option<Instant>,
+    /// Sends new settings to the recorder. Dropping it stops the recorder.
+    recorder: Option<watch::Sender<Arc<RecordConfig>>>,
+    event: SharedEvent,
+}
+
+impl Recorders {
+    /// Starts recording future publishers. Call it on the control thread.
+    pub(crate) fn start(services: &Services, context: Arc<WriteContext>, thread: ArbiterHandle) -> Arc<Self> {
+        super::recovery::start(context.clone());
+        let fabric = &services.fabric;
+        let recorders = Arc::new(Self {
+            config: services.config.clone(),
+            fabric: fabric.clone(),
+            context,
+            conversions: services.conversions.clone(),
+            thread,
+            publishers: Mutex::default(),
+            needs_copy: Notify::new(),
+            events: Mutex::default(),
+            pre_roll_bytes: Arc::default(),
+            running: watch::Sender::default(),
+        });
+        fabric.add_publisher_observer(recorders.clone());
+        recorders
+    }
+
+    /// Applies the current configuration.
+    pub(crate) fn reconfigure(&self) {
+        for (path, publishers) in self.publishers.lock().iter_mut() {
+            publishers.iter_mut().for_each(|publisher| self.apply(path, publisher, Start::NewestGroup));
+        }
+    }
+
+    /// Completes all open segments at shutdown.
+    pub(crate) async fn finish(&self) {
+        self.publishers.lock().clear();
+        if tokio::time::timeout(FINISH_TIMEOUT, self.running.closed()).await.is_err() {
+            warn!("the disk is too slow: some recordings end with their last written part");
+        }
+    }
+
+    /// Starts, extends or ends a path's event, whether or not its publisher is here. Returns `None` if there is none
+    /// to end.
+    pub(crate) fn change_event(
+        self: &Arc<Self>,
+        path: &PathName,
+        command: EventCommand,
+    ) -> io::Result<Option<EventStatus>> {
+        let (config, clock) = (self.config.load(), self.fabric.clock());
+        let settings = &config.path(path).ok_or_else(|| io::Error::other("the path is not configured"))?.1.record;
+        let (mut publishers, mut events) = (self.publishers.lock(), self.events.lock());
+        let (current, now) = (events.get(path).copied(), clock.now());
+        let event = match (command, current) {
+            (EventCommand::Start(_), None) if events.len() >= RECORDING_EVENTS_MAX => {
+                return Err(io::Error::other("too many events at a time"));
+            }
+            (EventCommand::Start(request), _) => EventWindow::start(current, &request, settings, now),
+            (EventCommand::Stop, Some(current)) if now < current.until => EventWindow { until: now, ..current },
+            (EventCommand::Stop, _) => return Ok(None),
+        };
+        if events.insert(path.clone(), event).is_none() {
+            self.thread.spawn(self.clone().expire_event(path.clone()));
+        }
+        let mut is_recording = false;
+        for publisher in publishers.get_mut(path).into_iter().flatten() {
+            *publisher.event.lock() = Some(event);
+            self.apply(path, publisher, Start::NewestGroup);
+            is_recording |= publisher.recorder.is_some() && !publisher.recorded.is_copy();
+        }
+        Ok(Some(event.status(now, clock.wall(), is_recording)))
+    }
+
+    /// The publishers of this node that need a copy, with their generation and id.
+    pub(crate) fn wanted_copies(&self) -> Vec<(PathName, u32, PublisherId)> {
+        let (config, mut wanted) = (self.config.load(), Vec::new());
+        for (path, publishers) in self.publishers.lock().iter() {
+            for Publisher { recorded, .. } in publishers.iter().filter(|publisher| publisher.recorder.is_some()) {
+                if let RecorderFeed::Local { generation } = recorded.feed
+                    && has_copy(&config, path)
+                {
+                    wanted.push((path.clone(), generation, recorded.id));
+                }
+            }
+        }
+        wanted
+    }
+
+    /// Starts or continues recording a copy. Returns whether this node is able to.
+    pub(crate) fn lease_copy(self: &Arc<Self>, lease: &CopyLease) -> bool {
+        let CopyLease { path, epoch, publication, publisher: id } = lease;
+        if self.fabric.is_draining() || !has_copy(&self.config.load(), path) {
+            return false;
+        }
+        let feed = RecorderFeed::Relayed { epoch: *epoch, publication: *publication };
+        let mut all = self.publishers.lock();
+        let publishers = all.entry(path.clone()).or_default();
+        let is_leased = |publisher: &Publisher| (publisher.recorded.feed, publisher.recorded.id) == (feed, *id);
+        if !publishers.iter().any(is_leased) && publishers.len() < RECORDING_COPIES_PER_PATH_MAX {
+            publishers.push(self.new_publisher(path, RecordedPublisher { id: *id, feed, is_failing: Arc::default() }));
+            self.thread.spawn(self.clone().expire_leases(path.clone()));
+        }
+        let Some(publisher) = publishers.iter_mut().find(|publisher| is_leased(publisher)) else { return false };
+        publisher.leased_until = Some(Instant::now() + LEASE);
+        // A recorder ends by itself if its relay does.
+        publisher.recorder.take_if(|recorder| recorder.is_closed());
+        self.apply(path, publisher, Start::Everything);
+        publisher.recorder.is_some() && !publisher.recorded.is_failing.load(Ordering::Relaxed)
+    }
+
+    /// Runs until one of a path's leases has ended.
+    async fn expire_leases(self: Arc<Self>, path: PathName) {
+        self.context.metrics.copies.inc();
+        let is_over = |publisher: &Publisher| publisher.leased_until.is_some_and(|until| until <= Instant::now());
+        while !remove_first(&mut self.publishers.lock(), &path, is_over) {
+            tokio::time::sleep(LEASE / 8).await;
+        }
+        self.context.metrics.copies.dec();
+    }
+
+    fn new_publisher(&self, path: &PathName, recorded: RecordedPublisher) -> Publisher {
+        let event = self.events.lock().get(path).copied().filter(|event| self.fabric.clock().now() < event.until);
+        Publisher { recorded, leased_until: None, recorder: None, event: Arc::new(Mutex::new(event)) }
+    }
+
+    /// Removes a path's event once its clip has had time to end. The end may move either way, so it is polled.
+    async fn expire_event(self: Arc<Self>, path: PathName) {
+        loop {
+            tokio::time::sleep(KEYFRAME_WAIT / 4).await;
+            let (mut publishers, mut events) = (self.publishers.lock(), self.events.lock());
+            if events.get(&path).is_none_or(|event| event.until.after(KEYFRAME_WAIT) <= self.fabric.clock().now()) {
+                events.remove(&path);
+                for publisher in publishers.get_mut(&path).into_iter().flatten() {
+                    *publisher.event.lock() = None;
+                    self.apply(&path, publisher, Start::NewestGroup);
+                }
+                return;
+            }
+        }
+    }
+
+    /// Starts, changes or ends a publisher's recorder. A new one begins at `from`.
+    fn apply(&self, path: &PathName, publisher: &mut Publisher, from: Start) {
+        let (config, has_event) = (self.config.load(), publisher.event.lock().is_some());
+        let wanted = config.path(path).map(|(_, path)| &path.record).filter(|it| it.needs_recorder(has_event));
+        match (wanted, &publisher.recorder) {
+            (None, _) => publisher.recorder = None,
+            (Some(wanted), Some(recorder)) => {
+                let is_changed = {
+                    let old = recorder.borrow();
+                    (&old.template, old.options, old.enabled) != (&wanted.template, wanted.options, wanted.enabled)
+                        || old.has_copy != wanted.has_copy
+                        || !wanted.enabled && old.pre_roll != wanted.pre_roll
+                };
+                if is_changed {
+                    recorder.send_replace(wanted.clone());
+                }
+            }
+            (Some(wanted), None) => {
+                let (sender, settings) = watch::channel(wanted.clone());
+                let mut writer = SegmentWriter::new(path.clone(), self.context.clone());
+                if publisher.recorded.is_copy() {
+                    writer.write_copies();
+                }
+                let clips =
+                    (publisher.event.clone(), PreRoll::new(self.pre_roll_bytes.clone(), self.fabric.budget().max()));
+                let recorder = Recorder::new(path.clone(), publisher.recorded.clone(), settings, writer, clips);
+                let (fabric, running) = (self.fabric.clone(), self.running.subscribe());
+                let conversions = self.conversions.clone();
+                // In a cluster, input that still waits in a socket would leave a hole when the path moves.
+                let tolerates_delay = self.config.load().mode == Mode::Standalone;
+                self.thread.spawn(async move {
+                    recorder.run(&fabric, &conversions, from, tolerates_delay).await;
+                    drop(running);
+                });
+                publisher.recorder = Some(sender);
+            }
+        }
+        if wanted.is_some_and(|wanted| wanted.has_copy) && !publisher.recorded.is_copy() {
+            self.needs_copy.notify_one();
+        }
+    }
+}
+
+impl PublisherObserver for Recorders {
+    fn publisher_changed(&self, path: &PathName, publisher: Option<&SessionInfo>) {
+        let mut publishers = self.publishers.lock();
+        remove_first(&mut publishers, path, |publisher| !publisher.recorded.is_copy());
+        if let Some(generation) = publisher.and_then(|_| self.fabric.publisher_generation(path)) {
+            let mut publisher = self.new_publisher(path, RecordedPublisher::local(generation));
+            // Its first units may reach the log before the recorder subscribes.
+            self.apply(path, &mut publisher, Start::Everything);
+            publishers.entry(path.clone()).or_default().push(publisher);
+        }
+    }
+}
+
+/// A relay counts as demand, so a copy would keep an on-demand path running.
+fn has_copy(config: &Config, path: &PathName) -> bool {
+    config.path(path).is_some_and(|(_, path)| path.record.has_copy && path.on_demand().is_none())
+}
+
+/// Removes a publisher, which stops its recorder. Returns whether one matched.
+fn remove_first(
+    all: &mut BTreeMap<PathName, Vec<Publisher>>,
+    path: &PathName,
+    matches: impl Fn(&Publisher) -> bool,
+) -> bool {
+    let Some(publishers) = all.get_mut(path) else { return false };
+    let removed = publishers.iter().position(matches).map(|index| publishers.swap_remove(index));
+    if publishers.is_empty() {
+        all.remove(path);
+    }
+    removed.is_some()
+}

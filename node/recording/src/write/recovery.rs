@@ -1,0 +1,100 @@
+//! Completes the segments that a killed node left open, and runs their hook. Blocks.
+//!
+//! Nodes may share a folder of recordings, so an unfinished file there may belong to a running recorder. Each node
+//! therefore notes its own open segments in its data folder.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tracing::{debug, info, warn};
+use uuid::Uuid;
+use weft_base::sys;
+use weft_proto::id::PathName;
+use weft_proto::mp4::{FragmentIndex, Movie};
+
+use super::WriteContext;
+use super::writer::complete_mp4;
+use crate::files::SegmentReader;
+
+/// The folder of the markers, in the data folder.
+const MARKERS: &str = "open-segments";
+
+/// A file that names an open segment: the path, a line feed, and the segment's file name. Removed when dropped.
+pub(super) struct OpenMarker(PathBuf);
+
+impl OpenMarker {
+    /// Returns `None` if the data folder cannot be written. Recording does not depend on it.
+    pub(super) fn create(data_dir: &Path, path: &PathName, file: &str) -> Option<Self> {
+        let folder = data_dir.join(MARKERS);
+        // Usually it exists.
+        let _ = fs::create_dir(&folder);
+        let marker = Self(folder.join(Uuid::new_v4().to_string()));
+        let created = sys::fs::private_file().create_new(true).open(&marker.0);
+        let written = created.and_then(|mut created| created.write_all(format!("{path}\n{file}").as_bytes()));
+        written.inspect_err(|error| debug!(%path, file, "cannot note an open segment: {error}")).ok().map(|()| marker)
+    }
+}
+
+impl Drop for OpenMarker {
+    fn drop(&mut self) {
+        // A marker that remains only repeats a hook after the next start.
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+/// Starts completing the segments of the previous process. Call it before any recorder starts.
+pub(super) fn start(context: Arc<WriteContext>) {
+    let entries = fs::read_dir(context.files.config.load().data_dir.join(MARKERS)).into_iter().flatten().flatten();
+    let markers: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    if !markers.is_empty() {
+        tokio::task::spawn_blocking(move || markers.into_iter().for_each(|name| recover(&OpenMarker(name), &context)));
+    }
+}
+
+fn recover(marker: &OpenMarker, context: &WriteContext) {
+    let text = fs::read_to_string(&marker.0).unwrap_or_default();
+    let Some((Ok(path), file)) = text.split_once('\n').map(|(path, file)| (PathName::new(path), file)) else { return };
+    match complete(file) {
+        Ok(micros @ 1..) => {
+            info!(%path, file, "completed a segment that was open when the node ended");
+            context.announce_completed(&path, file, micros);
+        }
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            warn!(%path, file, "cannot complete a segment that was open when the node ended: {error}");
+        }
+        // It has no part, or has been deleted.
+        _ => {}
+    }
+}
+
+/// Drops a partly written part and adds the duration and the index. Returns the duration.
+fn complete(name: &str) -> io::Result<i64> {
+    let mut reader = SegmentReader::open(name)?;
+    let mut file = File::options().write(true).open(name)?;
+    let modified = file.metadata()?.modified()?;
+    let duration_micros = if reader.is_transport_stream()? {
+        file.set_len(reader.packets_end())?;
+        reader.transport_duration_micros()?
+    } else {
+        let header = reader.header()?;
+        let parse = || Movie::parse(&header).map_err(io::Error::other);
+        let (mut movie, mut index) = (parse()?, FragmentIndex::new(parse()?));
+        if movie.duration_micros > 0 {
+            return Ok(movie.duration_micros);
+        }
+        let (end, duration_micros) = reader.measure(&mut movie, |offset, samples| index.add(offset, samples))?;
+        // The header counts milliseconds. Rounding up keeps all that was listed before.
+        let duration_micros = (duration_micros + 999) / 1000 * 1000;
+        // Other damage is left as it is, because tools may recover what follows it.
+        if duration_micros > 0 && reader.is_unfinished_fragment(end)? {
+            file.set_len(end)?;
+            complete_mp4(&mut file, duration_micros, &index)?;
+        }
+        duration_micros
+    };
+    // Retention may go by this time.
+    file.set_modified(modified)?;
+    Ok(duration_micros)
+}

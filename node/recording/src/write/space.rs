@@ -1,0 +1,120 @@
+//! Keeps `recordMinFree` free on the disks that recordings are written to, by stopping or by asking for space. Blocks.
+//!
+//! Recordings often share a disk with the data folder, and a node that cannot write its Raft log has no vote.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use weft_base::sys;
+use weft_base::sys::resources::Volume;
+use weft_proto::id::PathName;
+
+use super::writer::WriteError;
+use super::{SpaceNeed, WriteContext};
+
+/// Resuming needs some headroom above the reserve, and deleting frees as much, to avoid a new file or a search for
+/// every part. The headroom is this fraction of the usable space, up to a maximum.
+const HEADROOM_SHARE: u64 = 16;
+const HEADROOM_BYTES_MAX: u64 = 64 << 20;
+
+/// With `deleteOldest`, open segments end early once they take this fraction of the disk, since only closed ones can
+/// go.
+const OPEN_SHARE: u64 = 4;
+
+/// The last measurement of each recorder.
+#[derive(Default)]
+pub(crate) struct SpaceReadings {
+    samples: Mutex<BTreeMap<u64, SpaceSample>>,
+    next_id: AtomicU64,
+}
+
+#[derive(Clone, Copy)]
+struct SpaceSample {
+    free_bytes: u64,
+    is_stopped: bool,
+}
+
+/// Checks the free space for one recorder.
+pub(super) struct SpaceGuard {
+    id: u64,
+    path: PathName,
+    context: Arc<WriteContext>,
+    is_stopped: bool,
+    segment_bytes_max: u64,
+}
+
+impl SpaceReadings {
+    /// Returns the least free space of any disk in use, and the number of recorders that have stopped for lack of space.
+    pub(crate) fn summary(&self) -> (Option<u64>, usize) {
+        let samples = self.samples.lock();
+        (samples.values().map(|it| it.free_bytes).min(), samples.values().filter(|it| it.is_stopped).count())
+    }
+}
+
+impl SpaceGuard {
+    pub(super) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
+        let id = context.readings.next_id.fetch_add(1, Ordering::Relaxed);
+        Self { id, path, context, is_stopped: false, segment_bytes_max: u64::MAX }
+    }
+
+    /// The size at which the open segment should end early.
+    pub(super) const fn segment_bytes_max(&self) -> u64 {
+        self.segment_bytes_max
+    }
+
+    /// Ensures that writing a part of `bytes` to `file` leaves the reserve free. With zero bytes, checks that the file
+    /// may be created. A disk that reports no size, as some FUSE mounts do, is not limited.
+    pub(super) fn admit(&mut self, file: &str, bytes: u64) -> Result<(), WriteError> {
+        let config = self.context.files.config.load_full();
+        let Some(settings) = config.path(&self.path).map(|(_, path)| &path.record) else { return Ok(()) };
+        let Some((folder, volume)) = volume_of(file).filter(|(_, volume)| volume.total_bytes > 0) else {
+            return Ok(());
+        };
+        let reserve = settings.min_free_bytes(volume.total_bytes);
+        let (needed, usable) = (reserve.saturating_add(bytes), volume.total_bytes.saturating_sub(reserve));
+        let headroom = (usable / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX);
+        // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
+        let needed = needed.saturating_add(if self.is_stopped && bytes == 0 { headroom } else { 0 });
+        let need = || SpaceNeed { folder: folder.to_owned(), needed, wanted: needed.saturating_add(headroom) };
+        let requests = &self.context.space_requests;
+        let fits = if volume.free_bytes >= needed {
+            // Asking early leaves time to check with the second storage before files are deleted.
+            if settings.deletes_oldest && volume.free_bytes - needed < headroom / 4 {
+                requests.announce(need());
+            }
+            true
+        } else {
+            let may_borrow = !self.is_stopped && volume.free_bytes >= bytes.saturating_add(reserve / 2);
+            settings.deletes_oldest && requests.demand(&need(), may_borrow)
+        };
+        self.is_stopped = !fits || self.is_stopped && bytes == 0;
+        self.context
+            .readings
+            .samples
+            .lock()
+            .insert(self.id, SpaceSample { free_bytes: volume.free_bytes, is_stopped: self.is_stopped });
+        let shares = OPEN_SHARE * self.context.files.open.lock().len().max(1) as u64;
+        self.segment_bytes_max = if settings.deletes_oldest { usable / shares } else { u64::MAX };
+        if fits {
+            return Ok(());
+        }
+        let (folder, deletes_oldest) = (folder.display().to_string(), settings.deletes_oldest);
+        Err(WriteError::Full { folder, free_bytes: volume.free_bytes, reserve, deletes_oldest })
+    }
+}
+
+impl Drop for SpaceGuard {
+    fn drop(&mut self) {
+        self.context.readings.samples.lock().remove(&self.id);
+    }
+}
+
+/// Returns the nearest existing folder above `file`, and its disk.
+fn volume_of(file: &str) -> Option<(&Path, Volume)> {
+    let mut folders = Path::new(file).ancestors().skip(1);
+    let folder = folders.find(|folder| folder.is_dir()).unwrap_or(Path::new("."));
+    Some((folder, sys::resources::volume(folder).ok()?))
+}

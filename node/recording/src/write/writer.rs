@@ -1,0 +1,239 @@
+//! Executes a segmenter's events: creates, appends to and closes the files of one recorder. Blocks.
+//!
+//! Each part is written to the kernel immediately, so it survives a crash of the process. Nothing is synced.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Seek as _, SeekFrom, Write as _};
+use std::path::Path;
+use std::sync::Arc;
+
+use tracing::debug;
+use weft_base::sys::{self, ReadAccess, file_names};
+use weft_proto::id::PathName;
+use weft_proto::mp4::{self, FragmentIndex};
+use weft_proto::recording::{FileTemplate, RecordingEvent, copy_name};
+use weft_proto::time::WallClock;
+
+use super::WriteContext;
+use super::recovery::OpenMarker;
+use super::space::SpaceGuard;
+use crate::files::NAME_ATTEMPTS;
+use crate::local::FileChange;
+
+const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
+const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
+                                 in a linked folder need `recordDeleteThroughLinks`, and those with a \
+                                 `recordUploadPath` must be uploaded first)";
+
+/// The reason why a segment ended early.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteError {
+    #[error("{file}: {error}: {}", advice(error))]
+    Io { file: String, error: io::Error },
+    #[error(
+        "{folder}: No space left for recordings: {:.1} MB are free, and `recordMinFree` reserves {:.1} MB: {}",
+        *free_bytes as f64 / 1e6,
+        *reserve as f64 / 1e6,
+        if *deletes_oldest { NOTHING_TO_DELETE } else { FREE_SPACE }
+    )]
+    Full { folder: String, free_bytes: u64, reserve: u64, deletes_oldest: bool },
+    #[error("{file} was deleted while it was being written: a new segment begins")]
+    Deleted { file: String },
+}
+
+/// Writes the files of one path, one after the other.
+pub(crate) struct SegmentWriter {
+    path: PathName,
+    pub(super) context: Arc<WriteContext>,
+    space: SpaceGuard,
+    /// Copies have names of their own, and run no hooks.
+    is_copy: bool,
+    open: Option<OpenSegment>,
+}
+
+struct OpenSegment {
+    name: String,
+    file: File,
+    /// `None` for a transport stream, which has neither an index nor a duration to fill in.
+    index: Option<FragmentIndex>,
+    /// The length up to the end of the last complete part.
+    length: u64,
+    /// The duration of the complete parts, or `None` before the first.
+    duration_micros: Option<i64>,
+    /// Exists from the first part on.
+    marker: Option<OpenMarker>,
+}
+
+impl SegmentWriter {
+    pub(crate) fn new(path: PathName, context: Arc<WriteContext>) -> Self {
+        let space = SpaceGuard::new(path.clone(), context.clone());
+        Self { path, context, space, is_copy: false, open: None }
+    }
+
+    /// Makes it write copies.
+    pub(crate) const fn write_copies(&mut self) {
+        self.is_copy = true;
+    }
+
+    /// The names that a segment may get, in the order in which they are tried.
+    pub(crate) fn names(&self, template: &FileTemplate, start: WallClock) -> impl Iterator<Item = String> {
+        (0..NAME_ATTEMPTS).map(move |attempt| self.name(template, start, attempt))
+    }
+
+    fn name(&self, template: &FileTemplate, start: WallClock, attempt: i64) -> String {
+        let start = WallClock::from_unix_micros(start.unix_micros() + attempt * template.resolution_micros());
+        let name = template.format(&self.path, start, sys::time_zone::offset_seconds(start));
+        if self.is_copy { copy_name(&name) } else { name }
+    }
+
+    /// Whether the open segment should end early because it takes too much of the disk.
+    pub(crate) fn is_oversized(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.length > self.space.segment_bytes_max())
+    }
+
+    /// After an error the open segment is complete as far as it was written, and the remaining events are dropped.
+    pub(crate) fn write(&mut self, template: &FileTemplate, events: Vec<RecordingEvent>) -> Result<(), WriteError> {
+        let written = events.into_iter().try_for_each(|event| match event {
+            RecordingEvent::Begin { start, header } => self.begin(template, start, &header),
+            RecordingEvent::Part { bytes, duration_micros } => self.append_part(&bytes, duration_micros),
+            RecordingEvent::End { duration_micros } => {
+                self.close(Some(duration_micros));
+                Ok(())
+            }
+        });
+        written.inspect_err(|_| self.close(None))
+    }
+
+    fn begin(&mut self, template: &FileTemplate, start: WallClock, header: &[u8]) -> Result<(), WriteError> {
+        let access =
+            self.context.files.config.load().path(&self.path).map(|(_, path)| path.record.access).unwrap_or_default();
+        let mut attempt = 0;
+        let (name, file) = loop {
+            let name = self.name(template, start, attempt);
+            attempt += 1;
+            self.space.admit(&name, 0)?;
+            // The cleaner may remove a folder between its creation and the file's.
+            let is_transient =
+                |error: &io::Error| matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound);
+            let create = || create(Path::new(&template.root(None).folder), Path::new(&name), access);
+            match self.context.files.index.change(template, &name, FileChange::Create, create) {
+                Ok(file) => break (name, file),
+                Err(error) if is_transient(&error) && attempt < NAME_ATTEMPTS => {}
+                Err(error) => return Err(WriteError::Io { file: name, error }),
+            }
+        };
+        self.context.files.open.lock().insert(name.clone());
+        self.context.metrics.open_segments.inc();
+        let open = OpenSegment {
+            name,
+            file,
+            index: FragmentIndex::of_header(header),
+            length: 0,
+            duration_micros: None,
+            marker: None,
+        };
+        self.open.insert(open).append(header, &self.context)
+    }
+
+    fn append_part(&mut self, bytes: &[u8], duration_micros: i64) -> Result<(), WriteError> {
+        let Some(open) = &mut self.open else { return Ok(()) };
+        if open.is_deleted() {
+            return Err(WriteError::Deleted { file: open.name.clone() });
+        }
+        self.space.admit(&open.name, bytes.len() as u64)?;
+        let offset = open.length;
+        open.append(bytes, &self.context)?;
+        if let Some(index) = &mut open.index {
+            index.add_part(offset, bytes);
+        }
+        if open.duration_micros.replace(duration_micros).is_none() {
+            open.marker = OpenMarker::create(&self.context.files.config.load().data_dir, &self.path, &open.name);
+            debug!(path = %self.path, file = open.name, "segment created");
+            if !self.is_copy {
+                self.context.hooks.segment_created(&self.path, &file_names::native(&open.name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes the open segment, or removes it if it has no part. `None` uses the duration of the written parts.
+    fn close(&mut self, duration_micros: Option<i64>) {
+        let Some(mut open) = self.open.take() else { return };
+        let duration_micros = duration_micros.or(open.duration_micros);
+        let is_deleted = open.is_deleted();
+        let closed = match duration_micros {
+            Some(micros) => open.complete(micros),
+            None => fs::remove_file(&open.name),
+        };
+        // Readers then measure the file by its parts.
+        if let Err(error) = closed {
+            debug!(path = %self.path, file = open.name, "cannot complete a segment: {error}");
+        }
+        let OpenSegment { name, file, marker, .. } = open;
+        drop((file, marker));
+        self.context.files.open.lock().remove(&name);
+        self.context.metrics.open_segments.dec();
+        if let Some(micros) = duration_micros.filter(|_| !is_deleted) {
+            self.context.metrics.segments.inc();
+            self.context.announce_completed(&self.path, &name, micros);
+        }
+    }
+}
+
+impl Drop for SegmentWriter {
+    /// A segment is still open only after a panic.
+    fn drop(&mut self) {
+        self.close(None);
+    }
+}
+
+impl OpenSegment {
+    fn append(&mut self, bytes: &[u8], context: &WriteContext) -> Result<(), WriteError> {
+        self.file.write_all(bytes).map_err(|error| WriteError::Io { file: self.name.clone(), error })?;
+        self.length += bytes.len() as u64;
+        context.metrics.bytes.inc_by(bytes.len() as u64);
+        Ok(())
+    }
+
+    fn is_deleted(&self) -> bool {
+        sys::fs::is_deleted(&self.file)
+    }
+
+    /// Truncates the remains of a failed write, and adds the duration and the index.
+    fn complete(&mut self, duration_micros: i64) -> io::Result<()> {
+        if self.file.stream_position()? > self.length {
+            self.file.set_len(self.length)?;
+        }
+        if let Some(index) = &self.index {
+            complete_mp4(&mut self.file, duration_micros, index)?;
+        }
+        Ok(())
+    }
+}
+
+/// Fills in the duration of a file that ends with a whole part, and appends its index.
+pub(super) fn complete_mp4(file: &mut File, duration_micros: i64, index: &FragmentIndex) -> io::Result<()> {
+    let (offset, duration) = mp4::duration_field(duration_micros);
+    file.seek(SeekFrom::Start(offset))?;
+    file.write_all(&duration)?;
+    let length = file.seek(SeekFrom::End(0))?;
+    // On a full disk the file stays valid without an index.
+    file.write_all(&index.to_bytes()).or_else(|error| file.set_len(length).and(Err(error)))
+}
+
+fn create(root: &Path, file: &Path, access: ReadAccess) -> io::Result<File> {
+    if let Some(folder) = file.parent() {
+        sys::fs::create_folders(folder, access)?;
+        file_names::check_case(root, folder)?;
+    }
+    sys::fs::file_for(access).create_new(true).open(file)
+}
+
+fn advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free some space, or lower `recordDeleteAfter`",
+        ErrorKind::InvalidFilename => "rename the path, or change `recordPath`",
+        ErrorKind::FileTooLarge => "lower `recordSegmentDuration`",
+        _ => "set `recordPath` to a folder that this node's user can write",
+    }
+}
