@@ -45,6 +45,9 @@ const MEET_MICROS: u64 = 1_000_000;
 /// Linked segments continue each other unless the date jumps by more than this between them. Drift stays below it.
 const LINKED_MEET_MICROS: u64 = 5_000_000;
 
+/// A segment may end this much before the next one in the stream's time, because its tracks end at different times.
+const HOLE_MICROS_MAX: i64 = 1_000_000;
+
 /// Recorders of one publisher whose dates differ by more than this are joined by date, like any others.
 const SKEW_MICROS_MAX: u64 = 10_000_000;
 
@@ -67,10 +70,18 @@ impl SegmentSummary {
         }
     }
 
+    /// Whether it is the next segment after one that has lost its end.
+    pub(super) fn follows_cut(&self, previous: &Self) -> bool {
+        let is_next = self.link.zip(previous.link).is_some_and(|(link, previous)| link.follows(&previous));
+        is_next && self.micros_after(previous).saturating_sub(previous.duration_micros) > HOLE_MICROS_MAX
+    }
+
     fn continues(&self, previous: &Self) -> bool {
         let gap_micros = self.start_micros.abs_diff(previous.end_micros());
         match (&self.link, &previous.link) {
-            (Some(link), Some(previous)) => link.follows(previous) && gap_micros <= LINKED_MEET_MICROS,
+            (Some(link), Some(before)) => {
+                link.follows(before) && gap_micros <= LINKED_MEET_MICROS && !self.follows_cut(previous)
+            }
             (None, None) => gap_micros <= MEET_MICROS,
             _ => false,
         }

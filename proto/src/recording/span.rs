@@ -97,8 +97,10 @@ pub fn spans<'a, T: AsRef<SegmentSummary>>(
     for mut run in runs(segments, interval, &can_join) {
         if let Some(span) = spans.last_mut()
             && let Some(previous) = span.runs.last_mut()
-            // A recorder never repeats footage. Its runs are separated by a jump of the date, or by a lost file.
-            && (policy == GapPolicy::Skip || !is_same_recorder(previous.last(), run.first()))
+            // A recorder never repeats footage. Its runs are separated by a jump of the date, or by lost footage.
+            && (policy == GapPolicy::Skip
+                || !is_same_recorder(previous.last(), run.first())
+                || run.first().follows_cut(previous.last()))
         {
             if run.end_micros <= previous.end_micros {
                 continue;

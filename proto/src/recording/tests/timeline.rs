@@ -61,6 +61,13 @@ fn lost_segment_ends_the_span() {
 }
 
 #[test]
+fn lost_end_of_a_segment_is_a_gap() {
+    let segments = [segment(1, 0, 0..8), segment(1, 1, 10..16), segment(1, 2, 20..30)];
+    assert_eq!(listed(&segments, 0..99, GapPolicy::Stop), [(0, 16), (20, 30)]);
+    assert_eq!(seconds(spans_of(&segments, 0..99, GapPolicy::Stop)[0].gaps()), [(8, 10)]);
+}
+
+#[test]
 fn other_codec_ends_the_span() {
     let segments = [segment(1, 0, 0..10), SegmentSummary { tracks_checksum: 1, ..segment(2, 0, 8..20) }];
     for policy in [GapPolicy::Stop, GapPolicy::Skip] {
