@@ -27,6 +27,8 @@ pub struct AuthConfig {
     pub first_users: Vec<UserConfig>,
     /// The user wrote `api: yes`. MediaMTX's API is off by default, so a file without it does not mean to expose one.
     pub is_api_explicit: bool,
+    /// The permissions that allow more than they seem to: the key that has each, and a warning.
+    pub ignored_paths: Vec<(&'static str, String)>,
 }
 
 /// `authMethod` with its keys.

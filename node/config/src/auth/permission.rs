@@ -94,12 +94,7 @@ impl AccessRule {
 
     /// Whether it allows the action on all paths.
     pub(super) fn is_blanket(&self, action: Action) -> bool {
-        self.permissions.iter().filter(|one| one.action == action).any(|one| match &one.paths {
-            PathPattern::All => true,
-            PathPattern::Regex(expression) => matches!(expression.as_str(), ".*" | "^.*$"),
-            PathPattern::Entry(name, paths) => is_catch_all(name) && paths.iter().len() == 1,
-            PathPattern::Exact(_) => false,
-        })
+        self.permissions.iter().any(|one| one.action == action && one.paths.is_everything())
     }
 
     /// Whether the rule allows the action on at least one path.
@@ -128,6 +123,21 @@ impl Permission {
         Ok(Self { action, paths })
     }
 
+    /// If the action concerns no path but the permission names one, describes what it allows instead.
+    pub fn ignored_path(&self) -> Option<String> {
+        let effect = match self.action {
+            _ if self.paths.is_everything() => return None,
+            Action::Publish | Action::Read | Action::Playback => return None,
+            Action::Api => "is a full administrator, who can watch, change and delete everything",
+            Action::Metrics => "reads the metrics of all paths",
+            Action::Pprof => "reads all profiles",
+        };
+        Some(format!(
+            "`path` has no effect with `action: {}`: whoever has that permission {effect}",
+            self.action.as_str()
+        ))
+    }
+
     /// Whether the action and path match. The enclosing rule checks the address.
     pub fn allows(&self, access: &Access<'_>) -> bool {
         self.action == access.action && access.path.is_none_or(|path| self.paths.matches(path))
@@ -142,6 +152,15 @@ impl PathPattern {
                 .map_err(|_| format!("`{}` is not a regular expression", sanitize(text))),
             None if text.is_empty() => Ok(Self::All),
             None => Ok(Self::Exact(text.to_owned())),
+        }
+    }
+
+    fn is_everything(&self) -> bool {
+        match self {
+            Self::All => true,
+            Self::Regex(expression) => matches!(expression.as_str(), ".*" | "^.*$"),
+            Self::Entry(name, paths) => is_catch_all(name) && paths.iter().len() == 1,
+            Self::Exact(_) => false,
         }
     }
 

@@ -43,7 +43,32 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
             }
         }
     }
-    (AuthConfig { anonymous, method, first_users, is_api_explicit }, reader.problems)
+    let ignored_paths = ignored_paths(&reader.keys);
+    (AuthConfig { anonymous, method, first_users, is_api_explicit, ignored_paths }, reader.problems)
+}
+
+/// Finds the permissions in effect whose `path` is ignored.
+fn ignored_paths(keys: &KeySet) -> Vec<(&'static str, String)> {
+    let method = keys.text("authMethod");
+    let lists = [
+        ("authInternalUsers", method == "internal" || keys.bool("authInternalUsersFirst")),
+        ("authHTTPExclude", method == "http"),
+        ("authJWTExclude", method == "jwt"),
+    ];
+    let mut found = Vec::new();
+    for (key, _) in lists.into_iter().filter(|(_, is_used)| *is_used) {
+        for (number, record) in (1..).zip(keys.records(key)) {
+            let permissions = record["permissions"].as_array().map_or(std::slice::from_ref(&record), Vec::as_slice);
+            // A name may be hashed, and is then as secret as a password.
+            let name = record["user"].as_str().filter(|name| !name.contains(':'));
+            let user = name.map(|name| format!(" (user `{}`)", sanitize(name))).unwrap_or_default();
+            let ignored =
+                permissions.iter().flat_map(Permission::parse).filter_map(|permission| permission.ignored_path());
+            found.extend(ignored.map(|warning| (key, format!("entry {number} of `{key}`{user}: {warning}"))));
+        }
+    }
+    found.dedup();
+    found
 }
 
 /// Whether the access rules depend on `paths`, because some have deprecated credentials.

@@ -32,8 +32,18 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
         let key = "authHTTPRecheckInterval";
         layers.problem(&origin(layers, key), format!("`{key}` expects 0s, or at least 1s"));
     }
+    config.auth.ignored_paths.iter().for_each(|(key, warning)| warn(layers, key, warning));
+    unused_fingerprints(layers, &keys);
     keys_of_other_methods(layers, &keys);
     open_api(layers, config);
+}
+
+fn unused_fingerprints(layers: &mut Layers, keys: &KeySet) {
+    for (key, address) in [("authHTTPFingerprint", "authHTTPAddress"), ("authJWTJWKSFingerprint", "authJWTJWKS")] {
+        if !keys.text(key).is_empty() && keys.text(address).to_ascii_lowercase().starts_with("http://") {
+            warn(layers, key, &format!("`{key}` has no effect, because `{address}` is not encrypted: use https://"));
+        }
+    }
 }
 
 fn keys_of_other_methods(layers: &mut Layers, keys: &KeySet) {

@@ -119,3 +119,28 @@ fn users_beside_an_endpoint_are_opt_in() {
         assert!(!is_open(&config.auth, Action::Read, "cam", "192.0.2.1"));
     }
 }
+
+#[test]
+fn ignored_restrictions_cause_a_warning() {
+    let user = |permission| format!("authInternalUsers: [{{user: staff, pass: b, permissions: [{permission}]}}]");
+    let endpoint = "authMethod: http\nauthHTTPAddress: http://localhost/\n";
+    for (file, expected) in [
+        (
+            user("{action: api, path: door}"),
+            Some(
+                "(user `staff`): `path` has no effect with `action: api`: whoever has that permission is a full administrator",
+            ),
+        ),
+        (user("{action: metrics, path: '~^door'}"), Some("reads the metrics of all paths")),
+        (
+            format!("{endpoint}authHTTPExclude: [{{action: pprof, path: door}}]"),
+            Some("entry 1 of `authHTTPExclude`: `path`"),
+        ),
+        (format!("{endpoint}authHTTPFingerprint: '{}'", "ab".repeat(32)), Some("is not encrypted")),
+        (user("{action: api, path: ''}, {action: api, path: '~^.*$'}, {action: read, path: door}"), None),
+    ] {
+        let warnings = loaded(&file).warnings;
+        assert_eq!(warnings.len(), expected.iter().len(), "{file}: {warnings:?}");
+        assert!(expected.is_none_or(|expected| warnings[0].message.contains(expected)), "{warnings:?}");
+    }
+}

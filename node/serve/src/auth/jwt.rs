@@ -1,6 +1,6 @@
 //! `authMethod: jwt`: a signed token (RFC 7519) lists the client's permissions.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
@@ -8,6 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Header, Validation};
 use serde_json::Value as Json;
+use tracing::warn;
 use weft_config::auth::{Access, IssuerConfig, Permission};
 
 use super::jwks::{Jwks, JwksCache};
@@ -18,6 +19,7 @@ use crate::io::worker::admission::Admission;
 pub(super) struct JwtIssuer {
     pub(super) config: IssuerConfig,
     keys: Arc<JwksCache>,
+    ignored_path_warning: Once,
 }
 
 /// Verifies that the token allows the access, and returns its subject and grant.
@@ -66,7 +68,7 @@ pub(super) fn time_until(expires: u64) -> Duration {
 
 impl JwtIssuer {
     pub(super) fn new(config: &IssuerConfig) -> Self {
-        Self { config: config.clone(), keys: JwksCache::new(config) }
+        Self { config: config.clone(), keys: JwksCache::new(config), ignored_path_warning: Once::new() }
     }
 
     fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {
@@ -102,8 +104,9 @@ impl JwtIssuer {
             claim => claim.as_array().cloned(),
         };
         let permissions: Vec<Json> = permissions.ok_or(AuthError::NoPermissionsClaim)?;
-        if !permissions.iter().flat_map(Permission::parse).any(|permission| permission.allows(access)) {
-            return Err(AuthError::Forbidden);
+        let allowing = permissions.iter().flat_map(Permission::parse).find(|permission| permission.allows(access));
+        if let Some(warning) = allowing.ok_or(AuthError::Forbidden)?.ignored_path() {
+            self.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
         }
         let expires = expires.filter(|_| self.config.expiry_ends_sessions);
         Ok((claims["sub"].as_str().unwrap_or_default().into(), Grant::Jwt { issuer: self.config.revision, expires }))
