@@ -120,7 +120,7 @@ class Recordings {
 
   /** Returns the newest footage of the last month, if there is any. */
   async newest() {
-    for (const length of SEARCH_LENGTHS) {
+    for (const length of [...SEARCH_LENGTHS, this.now()]) {
       const last = (await this.load({ start: this.now() - length, end: this.now() + MINUTE })).at(-1);
       if (last) return last;
     }

@@ -22,6 +22,8 @@ class Replay {
   #dateAt = null;
   /** The date of media time zero, with MSE. */
   #origin = NaN;
+  /** The codecs that are left out of the replay. */
+  #unplayable = '';
   #hasFailed = false;
   isActive = false;
   isPaused = false;
@@ -86,7 +88,7 @@ class Replay {
   }
 
   #shown() {
-    this.#tell(this.video.videoWidth ? '' : 'Audio only');
+    this.#tell(this.video.videoWidth ? '' : `Audio only${this.#unplayable && `: this browser cannot play ${this.#unplayable}`}`);
     this.#hasFailed = false;
     this.#still.hidden = true;
   }
@@ -217,10 +219,12 @@ class Replay {
   #playable(/** @type {Uint8Array} */ init) {
     const tracks = describeTracks(init);
     const played = tracks.filter(({ codec }) => this.#Source.isTypeSupported(mediaType([codec.toLowerCase()])));
+    const unplayable = tracks.filter((track) => !played.includes(track));
+    this.#unplayable = unplayable.map(({ codec }) => codec).join(' or ');
     return {
       type: mediaType(played.map(({ codec }) => codec)),
       families: played.map(({ id, codec }) => `${id} ${codec.split('.')[0]}`).join(),
-      leftOut: tracks.filter((track) => !played.includes(track)).map(({ id }) => id),
+      leftOut: unplayable.map(({ id }) => id),
       all: tracks.map(({ codec }) => codec).join(' or '),
     };
   }
