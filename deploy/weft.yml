@@ -535,6 +535,8 @@ pathDefaults:
   recordMinFree: auto
   # At `recordMinFree`, stop until space is free, or delete the oldest recordings.
   recordWhenFull: stop
+  # With `deleteOldest`, also delete recordings that await their upload, if nothing else frees enough space.
+  recordDeleteBeforeUpload: no
 
   ###############################################
   # RTSP

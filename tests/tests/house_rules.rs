@@ -216,14 +216,15 @@ fn node_modules_use_only_lower_layers() {
     assert_layers(
         "node/recording/src",
         &[
-            "limits metrics",
-            "holder",
-            "files",
-            "local bucket remote",
+            "limits amount",
+            "problems holder",
+            "metrics files",
+            "local",
+            "bucket remote",
             "write",
             "archive",
             "retention",
-            "backup",
+            "backup status",
             "service playback",
         ],
     );

@@ -9,6 +9,11 @@ pub fn from_unix_micros(micros: i64) -> SystemTime {
     UNIX_EPOCH + Duration::from_micros(micros.max(0).cast_unsigned())
 }
 
+/// Converts to microseconds since 1970. Earlier times are clamped to 1970.
+pub fn unix_micros(time: SystemTime) -> i64 {
+    i64::try_from(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()).unwrap_or(i64::MAX)
+}
+
 /// Formats a time as Go does, to the nanosecond and without trailing zeros: `2026-11-23T22:30:00.1234Z`.
 pub fn rfc3339(time: SystemTime) -> String {
     timestamp(time).to_string()

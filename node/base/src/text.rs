@@ -1,5 +1,7 @@
 //! Sanitizes untrusted text for terminals and logs. Letters of all languages are preserved.
 
+use std::time::Duration;
+
 /// Escapes characters that could move the cursor, change colours, start a new line or change the text direction.
 pub fn sanitize(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
@@ -48,6 +50,40 @@ pub fn redact_query(query: &str) -> String {
 /// Matches control characters, line and paragraph separators, and bidirectional controls.
 fn is_dangerous(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Formats an amount with the largest fitting unit. Each unit is a thousand times the one before.
+pub fn scaled(mut amount: f64, units: &[&str]) -> String {
+    let mut unit = 0;
+    while amount >= 1000.0 && unit + 1 < units.len() {
+        amount /= 1000.0;
+        unit += 1;
+    }
+    let digits = usize::from(unit > 0);
+    format!("{amount:.digits$} {}", units[unit])
+}
+
+/// Formats bytes with a decimal unit.
+pub fn size(bytes: u64) -> String {
+    scaled(bytes as f64, &["B", "KB", "MB", "GB", "TB", "PB"])
+}
+
+/// Formats a number with its noun.
+pub fn count(n: usize, what: &str) -> String {
+    format!("{n} {what}{}", if n == 1 { "" } else { "s" })
+}
+
+/// Formats a duration in its largest unit, adding the next unit if the amount is below 10.
+pub fn length(time: Duration) -> String {
+    let seconds = time.as_secs();
+    let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
+    let Some(first) = units.iter().position(|(length, _)| seconds >= *length) else { return "0s".to_owned() };
+    let (length, name) = units[first];
+    let amount = seconds / length;
+    match units.get(first + 1).map(|(next, name)| (seconds % length / next, name)) {
+        Some((rest @ 1.., next)) if amount < 10 => format!("{amount}{name} {rest}{next}"),
+        _ => format!("{amount}{name}"),
+    }
 }
 
 #[cfg(test)]

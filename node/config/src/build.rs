@@ -68,6 +68,7 @@ pub(crate) fn build(layers: &Layers) -> Config {
             cadence: sections().find_map(|section| section.declaration(&view).cadence).unwrap_or_default(),
         },
         paths,
+        default_record: default_record(layers),
         connect_hook: HookConfig::of(&view, HookKind::Connect),
         webhooks: WebhookConfig::all(&view),
     }
@@ -154,7 +155,7 @@ fn paths(layers: &Layers) -> Paths {
 }
 
 fn default_record(layers: &Layers) -> Arc<RecordConfig> {
-    Arc::new(RecordConfig::of(&KeySet::of(&keys::PATH, &[&layers.path_defaults])))
+    Arc::new(RecordConfig::of(&Values::new(), &layers.path_defaults))
 }
 
 /// `pathDefaults`, kept to build a path's settings when it is first used.
@@ -210,7 +211,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         standby_return: view.bool("standbyReturn"),
         log_keep: view.duration("logKeep"),
         is_log_keep_explicit: view.is_set("logKeep"),
-        record: if has_own_record { Arc::new(RecordConfig::of(&view)) } else { default_record.clone() },
+        record: if has_own_record { Arc::new(RecordConfig::of(own, defaults)) } else { default_record.clone() },
         uses_capture_time: view.bool("useAbsoluteTimestamp"),
         hooks: PathHooks::of(&view),
         forward: ForwardConfig::of(&view),

@@ -75,6 +75,11 @@ impl Draft {
         Ok(rebuilt.warnings)
     }
 
+    /// All paths, with the edits.
+    pub const fn paths(&self) -> &Paths {
+        &self.paths
+    }
+
     /// The paths that may have changed.
     pub const fn touched(&self) -> &BTreeSet<String> {
         &self.touched

@@ -81,6 +81,8 @@ pub struct Config {
     pub webhooks: Vec<WebhookConfig>,
     /// `paths`.
     pub paths: Paths,
+    /// The `record…` keys of `pathDefaults`.
+    pub default_record: Arc<RecordConfig>,
 }
 
 impl Config {
@@ -88,6 +90,11 @@ impl Config {
     /// name order, then `all` or `all_others`.
     pub fn path(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
         self.paths.lookup(name)
+    }
+
+    /// The recording settings of a path, or those of `pathDefaults` if it is not configured.
+    pub fn record(&self, name: &PathName) -> &RecordConfig {
+        self.paths.record(name).map_or(&self.default_record, |(_, record)| record)
     }
 }
 

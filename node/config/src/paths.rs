@@ -118,9 +118,23 @@ impl Paths {
 
     /// See [`Config::path`](super::Config::path).
     pub(crate) fn lookup(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
+        self.entry(name).map(|(name, entry)| (name, entry.config()))
+    }
+
+    /// Finds a path's recording settings and the name of its entry, without building its other settings.
+    pub fn record(&self, name: &PathName) -> Option<(&str, &RecordConfig)> {
+        self.entry(name).map(|(name, entry)| (name, entry.record()))
+    }
+
+    /// Whether `paths` has an entry of this name or pattern.
+    pub fn has_entry(&self, entry: &str) -> bool {
+        self.named.contains_key(entry)
+    }
+
+    fn entry(&self, name: &PathName) -> Option<(&str, &PathEntry)> {
         let exact = self.named.get_key_value(name.as_str()).filter(|(name, _)| !is_last(name));
         let (name, entry) = exact.or_else(|| self.named.get_key_value(self.wildcard_entry(name)?))?;
-        Some((name, entry.config()))
+        Some((name, entry))
     }
 
     /// The capture groups, in order, from matching `name` against the regular expression entry `conf_name`.

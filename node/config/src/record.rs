@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use weft_base::sys::ReadAccess;
 use weft_proto::recording::{FileTemplate, RecordingFormat, RecordingOptions, TemplateError};
 
 use super::key_set::KeySet;
 use super::keys::PATH;
-use super::layers::Layers;
+use super::layers::{Layers, Values};
 use super::model::Config;
 use super::rules::report;
 use super::section::Violation;
@@ -31,12 +32,16 @@ pub struct RecordConfig {
     pub delete_after: Option<Duration>,
     /// The `recordDeleteAfter` that has no effect until `recordDeleteWhenOff` is set.
     pub ignored_delete_after: Option<Duration>,
+    /// Where `recordDeleteAfter` is set.
+    pub delete_after_source: KeySource,
     /// `recordCopies: 2`.
     pub has_copy: bool,
     /// `recordUploadPath`, or the reason why the configuration is refused.
     upload: Result<Option<UploadTarget>, &'static str>,
     /// `recordUploadDeleteAfter`; `None` is never.
     pub upload_delete_after: Option<Duration>,
+    /// Where `recordUploadDeleteAfter` is set.
+    pub upload_delete_after_source: KeySource,
     /// `recordPreRoll`.
     pub pre_roll: Duration,
     /// `recordDeleteThroughLinks`.
@@ -45,8 +50,22 @@ pub struct RecordConfig {
     min_free: Option<MinFree>,
     /// `recordWhenFull: deleteOldest`.
     pub deletes_oldest: bool,
+    /// `recordDeleteBeforeUpload`.
+    pub deletes_before_upload: bool,
     /// `useAbsoluteTimestamp`: segments are named by the publisher's clock, so their names do not tell their age.
     pub uses_capture_time: bool,
+}
+
+/// The level from which a path takes the value of a key, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum KeySource {
+    /// The key is not set.
+    BuiltIn,
+    /// `pathDefaults`.
+    PathDefaults,
+    /// The path's entry in `paths`.
+    Entry,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +79,14 @@ const AUTO_FREE_BYTES_MIN: u64 = 16 << 20;
 const AUTO_FREE_BYTES_MAX: u64 = 1 << 30;
 
 impl RecordConfig {
-    pub(super) fn of(keys: &KeySet) -> Self {
+    /// Reads the keys of an entry and of `pathDefaults`.
+    pub(super) fn of(own: &Values, defaults: &Values) -> Self {
+        let keys = KeySet::of(&PATH, &[own, defaults]);
+        let source = |key: &str| match (own.contains_key(key), defaults.contains_key(key)) {
+            (true, _) => KeySource::Entry,
+            (false, true) => KeySource::PathDefaults,
+            (false, false) => KeySource::BuiltIn,
+        };
         let format =
             if keys.text("recordFormat") == "mpegts" { RecordingFormat::Mpegts } else { RecordingFormat::Fmp4 };
         let (enabled, after) = (keys.bool("record"), keys.duration("recordDeleteAfter"));
@@ -88,13 +114,16 @@ impl RecordConfig {
             },
             delete_after: Some(after).filter(|after| deletes && !after.is_zero()),
             ignored_delete_after: Some(after).filter(|_| !deletes),
+            delete_after_source: source("recordDeleteAfter"),
             has_copy: keys.int("recordCopies") > 1,
             upload: UploadTarget::parse(&keys.text("recordUploadPath")),
             upload_delete_after: Some(keys.duration("recordUploadDeleteAfter")).filter(|after| !after.is_zero()),
+            upload_delete_after_source: source("recordUploadDeleteAfter"),
             pre_roll: keys.duration("recordPreRoll"),
             deletes_through_links: keys.bool("recordDeleteThroughLinks"),
             min_free,
             deletes_oldest: keys.text("recordWhenFull") == "deleteOldest",
+            deletes_before_upload: keys.bool("recordDeleteBeforeUpload"),
             uses_capture_time: keys.bool("useAbsoluteTimestamp"),
         }
     }
@@ -117,7 +146,7 @@ impl RecordConfig {
         self.template.is_ok() && (self.enabled || has_event || !self.pre_roll.is_zero())
     }
 
-    /// MediaMTX refuses the two settings that only get a warning here. The first release accepted them.
+    /// MediaMTX refuses the first two settings, which only get a warning here. The first release accepted them.
     fn violations(&self) -> impl Iterator<Item = Violation> {
         let unusable = self.template.as_ref().err().map(|error| {
             let message = format!("`recordPath` cannot be used, so nothing is recorded there: {error}");
@@ -139,7 +168,11 @@ impl RecordConfig {
             self.upload.as_ref().err().map(|why| {
                 Violation::error(&["recordUploadPath"], format!("`recordUploadPath` cannot be used: {why}"))
             });
-        unusable.into_iter().chain(brief).chain(invalid).chain(upload)
+        let unused = (self.deletes_before_upload && !self.deletes_oldest).then(|| {
+            let message = "`recordDeleteBeforeUpload` has no effect without `recordWhenFull: deleteOldest`";
+            Violation::warning(&["recordDeleteBeforeUpload"], message)
+        });
+        unusable.into_iter().chain(brief).chain(unused).chain(invalid).chain(upload)
     }
 }
 
@@ -162,9 +195,20 @@ mod tests {
 
     #[test]
     fn automatic_reserve_follows_the_disk_size() {
-        let config = RecordConfig::of(&KeySet::of(&PATH, &[]));
+        let config = RecordConfig::of(&Values::new(), &Values::new());
         let reserves = [2, 64, 1000, 1 << 20].map(|megabytes: u64| config.min_free_bytes(megabytes << 20) >> 20);
         assert_eq!(reserves, [1, 16, 100, 1024]);
+    }
+
+    #[test]
+    fn retention_knows_its_source() {
+        let source = |yaml: &str| {
+            let config = crate::testing::config(yaml);
+            config.paths.records().next().map(|(_, record)| record.delete_after_source)
+        };
+        assert_eq!(source("paths: {a: {record: yes}}"), Some(KeySource::BuiltIn));
+        assert_eq!(source("pathDefaults: {recordDeleteAfter: 1d}\npaths: {a: }"), Some(KeySource::PathDefaults));
+        assert_eq!(source("paths: {a: {recordDeleteAfter: 1d}}"), Some(KeySource::Entry));
     }
 
     #[test]

@@ -15,7 +15,7 @@ pub enum UploadTarget {
     Bucket(BucketLocation),
 }
 
-/// `s3://BUCKET/PREFIX?endpoint=&region=&profile=`. The parameters override the environment.
+/// `s3://BUCKET/PREFIX?endpoint=&region=&profile=&checksum=`. The parameters override the environment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BucketLocation {
     /// The bucket's name.
@@ -28,6 +28,8 @@ pub struct BucketLocation {
     pub region: Option<String>,
     /// The section of the credential files.
     pub profile: Option<String>,
+    /// Whether uploads carry a SHA-256 checksum; `None` leaves it to the service.
+    pub has_checksum: Option<bool>,
 }
 
 const NO_SECRETS: &str = "it must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
@@ -57,11 +59,24 @@ impl UploadTarget {
                 "endpoint" => check_endpoint(&value).map(|()| &mut location.endpoint)?,
                 "region" => &mut location.region,
                 "profile" => &mut location.profile,
-                _ => return Err("its only parameters are `endpoint`, `region` and `profile`"),
+                "checksum" if matches!(&*value, "sha256" | "none") => {
+                    location.has_checksum = Some(value == "sha256");
+                    continue;
+                }
+                "checksum" => return Err("`checksum` must be `sha256` or `none`"),
+                _ => return Err("its only parameters are `endpoint`, `region`, `profile` and `checksum`"),
             };
             *parameter = Some(value.into_owned());
         }
         Ok(Some(Self::Bucket(location)))
+    }
+
+    /// Names the place itself, without the settings for reaching it. Data folders store this name.
+    pub fn identity(&self) -> String {
+        match self {
+            Self::Bucket(BucketLocation { endpoint: Some(endpoint), .. }) => format!("{self}?endpoint={endpoint}"),
+            _ => self.to_string(),
+        }
     }
 }
 
@@ -97,8 +112,9 @@ mod tests {
             endpoint: Some("http://nas:9000".into()),
             region: Some("eu".into()),
             profile: None,
+            has_checksum: Some(true),
         };
-        let parsed = UploadTarget::parse("S3://video/site 1/a/?endpoint=http://nas:9000&region=eu");
+        let parsed = UploadTarget::parse("S3://video/site 1/a/?endpoint=http://nas:9000&region=eu&checksum=sha256");
         assert_eq!(parsed, Ok(Some(UploadTarget::Bucket(expected))));
     }
 
@@ -106,7 +122,7 @@ mod tests {
     fn mistakes_are_refused() {
         let mistakes =
             ["gs://a", "s3://", "s3://k:s@a", "s3://nas:9000/a", "s3://a?key=1", "s3://a?endpoint=nas", "/%path"];
-        for text in mistakes {
+        for text in mistakes.into_iter().chain(["s3://a?checksum=md5"]) {
             assert!(UploadTarget::parse(text).is_err(), "{text}");
         }
     }

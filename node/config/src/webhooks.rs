@@ -25,6 +25,12 @@ pub(super) static KEYS: &[Key] = &[key(
 .shared()
 .served()];
 
+/// The event of a recording that cannot be written.
+pub const RECORD_STOP: &str = "recordStop";
+
+/// The event of a recording that is written again.
+pub const RECORD_RESUME: &str = "recordResume";
+
 /// An endpoint that receives events.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookConfig {
@@ -95,7 +101,7 @@ pub(super) fn check(layers: &mut Layers) {
 
 fn events(list: &Json) -> Result<Vec<&'static str>, String> {
     let names = HookKind::ALL.into_iter().flat_map(|kind| [Some(kind.start()), kind.end()]).flatten();
-    let known: Vec<&str> = names.map(|name| name.event).collect();
+    let known: Vec<&str> = names.map(|name| name.event).chain([RECORD_STOP, RECORD_RESUME]).collect();
     let events = match list {
         Json::Null => Some(Vec::new()),
         Json::Array(events) => events.iter().map(|event| known.iter().copied().find(|name| event == name)).collect(),

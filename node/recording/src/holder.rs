@@ -71,6 +71,8 @@ pub(crate) struct OverlapQuery {
     pub(crate) interval: Range<i64>,
     /// `None` for the first page.
     pub(crate) cursor: Option<i64>,
+    /// The client repeats this query, and accepts an older listing of a second storage, which charges for each.
+    pub(crate) is_poll: bool,
 }
 
 /// The outcome of deleting a segment. If holders differ, the greatest counts.
@@ -94,12 +96,15 @@ pub enum ArchiveError {
     /// The node sent no response, or an invalid one.
     #[error("the node that has the recording does not answer")]
     NoAnswer,
+    /// A file holds less than it claimed, and no holder has the same one intact. The next query takes that into account.
+    #[error("{0} is damaged")]
+    Damaged(String),
 }
 
 impl OverlapQuery {
     /// Selects the first page.
     pub(crate) fn new(path: &PathName, interval: Range<i64>) -> Self {
-        Self { path: path.clone(), interval, cursor: None }
+        Self { path: path.clone(), interval, cursor: None, is_poll: false }
     }
 
     pub(crate) fn at(&self, cursor: Option<i64>) -> Self {

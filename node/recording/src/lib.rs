@@ -7,6 +7,7 @@
 //!
 //! | Module | Job |
 //! |---|---|
+//! | [`problems`] | The conditions that users should know about |
 //! | `holder` | The interface of a place that has segments |
 //! | `files` | Reads and checks one file |
 //! | `local` | This node's segments: index, marks, confirmed uploads |
@@ -16,9 +17,11 @@
 //! | [`archive`] | All holders as one |
 //! | `retention` | The only code that decides to delete |
 //! | `backup` | Copies and uploads |
+//! | [`status`] | The state of recordings, for users |
 //! | `service` | Starts all of these, and answers other nodes |
 //! | [`playback`] | The HTTP server |
 
+mod amount;
 pub mod archive;
 mod backup;
 mod bucket;
@@ -28,11 +31,15 @@ pub mod limits;
 mod local;
 mod metrics;
 pub mod playback;
+pub mod problems;
 mod remote;
 mod retention;
 mod service;
+pub mod status;
 #[cfg(test)]
 mod tests;
 mod write;
 
-pub use self::service::Recording;
+pub use self::amount::Amount;
+pub use self::backup::RepairOutcome;
+pub use self::service::{AdoptError, Recording};

@@ -38,14 +38,31 @@ pub const RECORDING_EVENT_MAX: Duration = Duration::from_secs(86_400);
 /// Publishers of one path whose copies a node records at a time. Further ones are refused.
 pub(crate) const RECORDING_COPIES_PER_PATH_MAX: usize = 8;
 
-/// Segments that a node uploads at a time. Each holds up to three parts of 8 MB.
-pub(crate) const RECORDING_UPLOADS_MAX: usize = 4;
+/// Segments that a node uploads at a time, in all and to one storage. Each holds up to three parts of 8 MB.
+pub(crate) const RECORDING_UPLOADS_MAX: usize = 8;
+/// See [`RECORDING_UPLOADS_MAX`].
+pub(crate) const RECORDING_UPLOADS_PER_STORAGE_MAX: usize = 4;
 
 /// How long a listing of a second storage is reused. Other nodes see an upload or a deletion that much later.
 pub(crate) const RECORDING_LISTING_LIFETIME: Duration = Duration::from_secs(3);
 
 /// Size of a stored segment's outline: about a day in parts of 1 s. Without one, playback scans the object.
 pub(crate) const RECORDING_OUTLINE_BYTES_MAX: usize = 64 << 20;
+
+/// Objects and folders in one folder of a second storage. A larger folder counts as unreadable.
+pub(crate) const RECORDING_LISTING_ENTRIES_MAX: usize = 1_000_000;
+
+/// Problems of one kind that a node shows. Further ones are left out.
+pub(crate) const RECORDING_PROBLEMS_PER_KIND_MAX: usize = 1000;
+
+/// The beginnings and ends of problems that a node remembers for the console.
+pub(crate) const RECORDING_PROBLEM_CHANGES_MAX: usize = 50;
+
+/// Damaged files that playback remembers. Beyond that, it forgets all of them.
+pub(crate) const RECORDING_DAMAGED_FILES_MAX: usize = 10_000;
+
+/// Size of a file about recordings, such as the retention that they remember: about 200,000 paths.
+pub(crate) const RECORDING_NOTES_BYTES_MAX: u64 = 64 << 20;
 
 /// Paths with a running event. Further events are refused.
 pub(crate) const RECORDING_EVENTS_MAX: usize = 100_000;

@@ -2,7 +2,9 @@
 
 use prometheus::core::Collector as _;
 use prometheus::proto::MetricFamily;
-use prometheus::{IntCounter, IntGauge};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts};
+
+use crate::problems::{ProblemKind, Problems};
 
 /// The help texts in [`Self::new`] describe the fields.
 pub(crate) struct RecordMetrics {
@@ -10,6 +12,9 @@ pub(crate) struct RecordMetrics {
     pub(crate) copies: IntGauge,
     pub(crate) copies_missing: IntGauge,
     pub(crate) uploads_pending: IntGauge,
+    pub(crate) held_bytes: IntGauge,
+    pub(crate) undeletable: IntGauge,
+    problems: IntGaugeVec,
     pub(crate) uploads: IntCounter,
     pub(crate) upload_errors: IntCounter,
     pub(crate) segments: IntCounter,
@@ -23,12 +28,17 @@ pub(crate) struct RecordMetrics {
 
 impl RecordMetrics {
     /// Returns the current values.
-    pub(crate) fn gather(&self) -> Vec<MetricFamily> {
-        let Self { open_segments, copies, copies_missing, uploads_pending, uploads, upload_errors, .. } = self;
-        let Self { segments, bytes, errors, skipped, late, expired, evicted, .. } = self;
-        let gauges = [open_segments, copies, copies_missing, uploads_pending].into_iter().flat_map(IntGauge::collect);
+    pub(crate) fn gather(&self, problems: &Problems) -> Vec<MetricFamily> {
+        for kind in ProblemKind::ALL {
+            self.problems.with_label_values(&[kind.name()]).set(problems.count(kind) as i64);
+        }
+        let Self { open_segments, copies, copies_missing, uploads_pending, held_bytes, undeletable, .. } = self;
+        let Self { segments, bytes, errors, skipped, late, expired, evicted, uploads, upload_errors, .. } = self;
+        let gauges = [open_segments, copies, copies_missing, uploads_pending, held_bytes, undeletable];
         let counters = [segments, bytes, errors, skipped, late, expired, evicted, uploads, upload_errors];
-        gauges.chain(counters.into_iter().flat_map(IntCounter::collect)).collect()
+        let plain =
+            gauges.into_iter().flat_map(IntGauge::collect).chain(counters.into_iter().flat_map(IntCounter::collect));
+        plain.chain(self.problems.collect()).collect()
     }
 
     pub(crate) fn new() -> Self {
@@ -39,6 +49,16 @@ impl RecordMetrics {
             copies: gauge("weft_record_copies", "Publishers of other nodes of which this node records a copy."),
             copies_missing: gauge("weft_record_copies_missing", "Publishers of this node that lack their copy."),
             uploads_pending: gauge("weft_record_uploads_pending", "Files not yet safe in the second storage."),
+            held_bytes: gauge(
+                "weft_record_held_bytes",
+                "Footage that only an earlier retention or a doubtful clock keeps.",
+            ),
+            undeletable: gauge(
+                "weft_record_undeletable_segments",
+                "Expired files that the last round could not delete.",
+            ),
+            problems: IntGaugeVec::new(Opts::new("weft_record_problems", "Problems with recordings."), &["kind"])
+                .expect("a valid name"),
             uploads: counter("weft_record_uploads_total", "Files uploaded to the second storage."),
             upload_errors: counter("weft_record_upload_errors_total", "Attempts to upload a file that failed."),
             segments: counter("weft_record_segments_total", "Files that were completed."),

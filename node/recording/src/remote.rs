@@ -15,7 +15,7 @@ use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{
     CopyLease, EventCommand, EventStatus, ListedSegment, ListedStart, RecordingRequest as Request,
-    RecordingResponse as Response, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
+    RecordingResponse as Response, RepairTarget, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
 };
 
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, Paged, PathStarts};
@@ -26,6 +26,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node that does not renew a lease within this time is replaced.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A repair transfers a whole segment.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Sends a request, and returns the response if one arrives within the timeout.
 type Transport = dyn Fn(Request, Duration) -> BoxFuture<'static, Option<Response>> + Send + Sync;
@@ -71,6 +74,26 @@ impl RemoteNode {
     /// Makes the node record copies for a few seconds. Returns the paths that it refuses.
     pub(crate) async fn lease_copies(&self, leases: Vec<CopyLease>) -> HolderResult<Vec<PathName>> {
         expect!(self.ask_within(Request::Copies(leases), LEASE_TIMEOUT).await?, Copies)
+    }
+
+    /// Makes the node repair a segment. Returns whether it has replaced a file.
+    pub(crate) async fn repair(&self, path: PathName, start_micros: i64, target: RepairTarget) -> HolderResult<bool> {
+        expect!(self.ask_within(Request::Repair((path, start_micros, target)), REPAIR_TIMEOUT).await?, Confirmed)
+    }
+
+    /// Whether the node has uploaded files to the second storage of this name.
+    pub(crate) async fn has_uploaded(&self, storage: String) -> HolderResult<bool> {
+        expect!(self.ask(Request::HasUploaded(storage)).await?, Confirmed)
+    }
+
+    /// The state of the node's recordings, as JSON.
+    pub(crate) async fn status(&self) -> HolderResult<String> {
+        expect!(self.ask(Request::Status(())).await?, Status)
+    }
+
+    /// Makes the node delete the held footage of one path, or of all.
+    pub(crate) async fn release(&self, path: Option<PathName>) -> HolderResult<()> {
+        expect!(self.ask(Request::Release(path)).await?, Confirmed).map(drop)
     }
 
     async fn ask(&self, request: Request) -> HolderResult<Response> {
@@ -120,7 +143,7 @@ impl Holder for RemoteNode {
     }
 
     async fn summaries(&self, query: OverlapQuery) -> HolderResult<Paged<SegmentSummary>> {
-        let OverlapQuery { path, interval, cursor } = query;
+        let OverlapQuery { path, interval, cursor, .. } = query;
         match self.ask_page(Request::PagedSummaries((path, interval, cursor)), cursor.is_none()).await? {
             Response::Summaries(summaries) => Ok((summaries, None)),
             page => expect!(page, PagedSummaries),

@@ -21,6 +21,7 @@ use weft_proto::bitstream::{CodecProp, codec_props};
 use weft_proto::id::PathName;
 use weft_proto::media::Codec;
 use weft_proto::time::WallClock;
+use weft_recording::Recording;
 use weft_serve::forward::{ForwardRegistry, ForwardView};
 use weft_serve::http::HealthProbes;
 use weft_serve::pull::SourceRegistry;
@@ -38,6 +39,7 @@ pub(super) struct NodeApi {
     sources: SourceRegistry,
     forwards: ForwardRegistry,
     policy: Arc<ConfigPolicy>,
+    recording: Arc<Recording>,
     drain: Drain,
     moves: Arc<SourceMoves>,
     collections: Vec<Collection>,
@@ -52,7 +54,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl NodeApi {
     pub(super) fn new(
-        services: &Arc<Services>,
+        (services, recording): (&Arc<Services>, Arc<Recording>),
         cluster: Cluster,
         sources: SourceRegistry,
         forwards: ForwardRegistry,
@@ -70,6 +72,7 @@ impl NodeApi {
             policy,
             drain,
             moves,
+            recording,
             collections,
             started: SystemTime::now(),
             since: Instant::now(),
@@ -150,6 +153,7 @@ impl NodeApi {
             outbound_bytes: path.outbound_bytes,
             inbound_frames_in_error: path.inbound_units_in_error,
             trouble: self.failure(&path.name),
+            record_state: self.recording.recorder(&path.name),
             node: path.node.clone(),
         }
     }
@@ -193,6 +197,7 @@ impl NodeApi {
             outbound_bytes: 0,
             inbound_frames_in_error: 0,
             trouble: self.failure(name),
+            record_state: self.recording.recorder(name),
             node: String::new(),
         })
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use weft_admin::api::{
     ClusterError, ClusterFuture, ClusterSource, DetourView, LoadView, MoveTarget, NamedNode, NodeView, PathView,
@@ -14,6 +15,7 @@ use weft_cluster::ownership::{
 };
 use weft_cluster::raft::ProposeError;
 use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
+use weft_config::Config;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
@@ -28,6 +30,7 @@ pub(super) struct ClusterApi {
     /// `None` on a standalone node.
     relays: Option<Relays>,
     offers: Arc<SourceOffers>,
+    config: Arc<ArcSwap<Config>>,
 }
 
 /// How long a read waits to catch up with the leader before it falls back to local state.
@@ -49,8 +52,9 @@ impl ClusterApi {
         node: String,
         relays: Option<Relays>,
         offers: Arc<SourceOffers>,
+        config: Arc<ArcSwap<Config>>,
     ) -> Self {
-        Self { cluster, history, node, relays, offers }
+        Self { cluster, history, node, relays, offers, config }
     }
 
     /// Refers a change to the core nodes, if this node is an edge.
@@ -239,6 +243,7 @@ impl ClusterSource for ClusterApi {
                 log: [status.raft_status.last, status.raft_status.applied],
                 nodes,
                 troubles: self.troubles(&status),
+                warnings: self.config.load().auth.ignored_paths.iter().map(|(_, warning)| warning.clone()).collect(),
                 detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
             })
         }

@@ -20,6 +20,7 @@ pub(super) fn start(api: &ApiBackends, fabric: &Fabric) -> Arc<Console> {
         cluster: api.cluster.clone(),
         config: api.config.clone(),
         others: api.others.clone(),
+        recording: api.recordings.clone(),
         paths: Arc::new(ConsolePaths { fabric: fabric.clone(), cluster, history }),
     })
 }

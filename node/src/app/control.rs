@@ -18,7 +18,7 @@ use tracing::debug;
 use weft_admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
 use weft_base::sys::{self, machine};
 use weft_config::Config;
-use weft_recording::archive::Archive;
+use weft_recording::Recording;
 use weft_serve::auth::AuthManager;
 use weft_serve::http::{self, HttpHandler, HttpOptions};
 use weft_serve::io::worker::admission::Admission;
@@ -41,7 +41,7 @@ pub(super) struct ApiBackends {
     pub(super) others: Arc<peer_queries::MeshPeers>,
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
     pub(super) auth: Arc<AuthManager>,
-    pub(super) recordings: Archive,
+    pub(super) recordings: Arc<Recording>,
 }
 
 /// The API, serving on the control thread.
@@ -153,7 +153,6 @@ fn serve(
         others: Some(answers.others.clone()),
         services: Some(answers.node.services.clone()),
         recordings: Some(answers.recordings.clone()),
-
         faults: answers.faults.clone().map(|faults| faults as Arc<dyn FaultSource>),
         allow_origins: config.api.allow_origins.clone(),
         hosts: hosts(config),

@@ -132,7 +132,7 @@ impl Node {
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.hooks.reconfigure();
-        self.recording.reconfigure();
+        self.recording.reconfigure(effective.revision);
         self.forwarder.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();

@@ -87,7 +87,7 @@ impl Node {
         let config = &effective.config;
         access::report_change(&loaded.config, config);
         access::warn_if_exposed(config);
-        let recording = Recording::start(&services, &cluster);
+        let recording = Recording::start(&services, &cluster, effective.revision);
         let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
         services.playback.connect(PageServer::of(&playback));
@@ -121,7 +121,7 @@ impl Node {
         let moves =
             moves::SourceMoves::new(cluster.clone(), fabric.clone(), registry.clone(), policy.clone(), offers.clone());
         let api = Arc::new(api::NodeApi::new(
-            &services,
+            (&services, recording.clone()),
             cluster.clone(),
             registry,
             forwards,
@@ -133,19 +133,31 @@ impl Node {
         api.report_readiness(&services.probes);
         acme.start(config, &cluster);
         let label = cluster::name(config);
-        let (configuration, edit_requests) =
-            ConfigManager::start((cluster.clone(), clock), label.clone(), effective.clone(), revision);
+        let (configuration, edit_requests) = ConfigManager::start(
+            (cluster.clone(), clock),
+            label.clone(),
+            effective.clone(),
+            revision,
+            recording.clone(),
+        );
         host.retry_deferred().iter().for_each(|path| cluster.let_go(path));
         let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
         let answers = control::ApiBackends {
             node: api,
-            cluster: Arc::new(cluster_api::ClusterApi::new(cluster.clone(), history, label, relays, offers.clone())),
+            cluster: Arc::new(cluster_api::ClusterApi::new(
+                cluster.clone(),
+                history,
+                label,
+                relays,
+                offers.clone(),
+                policy.config.clone(),
+            )),
             balance: Arc::new(routing::BalanceApi::new(cluster.clone(), policy.clone(), moves)),
             config: configuration.clone(),
             others: Arc::new(peer_queries::MeshPeers::new(cluster.clone())),
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
-            recordings: recording.archive().clone(),
+            recordings: recording.clone(),
         };
         services.snapshots.clone().start(&cluster);
         let console = super::console::start(&answers, &fabric);

@@ -50,7 +50,7 @@ pub(super) enum CliCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
-    /// List, export, delete and verify recordings
+    /// List, export, delete and verify recordings, and show their state
     #[command(subcommand)]
     Recordings(RecordingsCommand),
     /// Watch nodes and paths with their bitrates, live

@@ -1,8 +1,8 @@
 //! The output of `weft cluster rebalance`, and the table of the nodes' load.
 
 use serde_json::Value;
+use weft_base::text::count;
 
-use super::config::count;
 use super::table::{bit_rate, table, text};
 
 /// Formats a plan. `is_started` means that it was requested, and not only shown.

@@ -95,7 +95,17 @@ impl ApiClient {
 
     /// Like `get`, with a custom timeout for slow routes.
     pub(super) fn get_within<T: DeserializeOwned>(&self, path: &str, within: Duration) -> Result<T, ApiClientError> {
-        let body = self.ask_within(&json_request(Method::GET, None), path, within)?;
+        self.send_within(Method::GET, path, within)
+    }
+
+    /// Sends a request without a body, and parses the JSON of its response.
+    pub(super) fn send_within<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        within: Duration,
+    ) -> Result<T, ApiClientError> {
+        let body = self.ask_within(&json_request(method, None), path, within)?;
         serde_json::from_slice(&body).map_err(|error| ApiClientError::BadAnswer(error.to_string()))
     }
 

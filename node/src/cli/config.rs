@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use weft_base::exit::Exit;
+use weft_base::text::count;
 use weft_config::{Config, ConfigErrors, LoadSource, docs, sample};
 
 use super::{complain, refuse, say};
@@ -43,9 +44,4 @@ pub(super) fn sample() -> Exit {
 pub(super) fn docs() -> Exit {
     say(docs::markdown().trim_end());
     Exit::Ok
-}
-
-/// Formats a number with its noun.
-pub(super) fn count(n: usize, what: &str) -> String {
-    format!("{n} {what}{}", if n == 1 { "" } else { "s" })
 }

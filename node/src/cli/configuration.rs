@@ -1,6 +1,5 @@
 //! `weft config import|diff|history|rollback`: manages the shared configuration through any node.
 
-use std::io::{IsTerminal as _, stderr, stdin};
 use std::path::Path;
 
 use axum::http::Method;
@@ -11,6 +10,7 @@ use weft_config::encoding;
 use super::args::ChangeArgs;
 use super::change_summary::ChangeSummary;
 use super::client::{ApiClient, ApiClientError};
+use super::prompt::{confirm, is_terminal};
 use super::table::{some, table, text, time};
 use super::{complain, say};
 
@@ -73,26 +73,25 @@ pub(super) fn history(client: &ApiClient) -> Exit {
     }
 }
 
-/// Sends an import or a rollback. On a terminal it first asks about removals; `None` if the user declines.
+/// Sends an import or a rollback. On a terminal it first asks about removals and expiring footage; `None` if the user declines.
 fn send_change(
     client: &ApiClient,
     path: &str,
     mut request: Value,
     args: ChangeArgs,
 ) -> Result<Option<Value>, ApiClientError> {
-    let is_interactive = !args.dry_run && !args.yes && stdin().is_terminal() && stderr().is_terminal();
+    let is_interactive = !args.dry_run && !args.yes && is_terminal();
     request["dryRun"] = (args.dry_run || is_interactive).into();
     let answer = parse(&client.post_change(path, request.clone(), None)?)?;
     if !is_interactive {
         return Ok(Some(answer));
     }
     let summary = ChangeSummary::of(&answer["differences"]);
-    if summary.removes_something() {
-        complain(&format!("{}\nThis {summary}. Continue? [y/N]", differences(&answer["differences"])));
-        let mut reply = String::new();
-        if stdin().read_line(&mut reply).is_err() || !matches!(reply.trim().to_lowercase().as_str(), "y" | "yes") {
-            return Ok(None);
-        }
+    let warnings = answer["warnings"].as_array().into_iter().flatten().filter(|_| answer["expiresFootage"] == true);
+    let warnings: Vec<_> = warnings.map(|warning| format!("warning: {}\n", text(warning))).collect();
+    let question = format!("{}\n{}This {summary}.", differences(&answer["differences"]), warnings.concat());
+    if (summary.removes_something() || !warnings.is_empty()) && !confirm(&question) {
+        return Ok(None);
     }
     request["dryRun"] = false.into();
     // A path that was added since the dry run must not be removed unseen.

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use axum::http::Method;
 use serde_json::{Value, json};
 use weft_base::exit::Exit;
+use weft_base::text::count;
 
 use super::client::ApiClient;
 use super::cluster::finish;
-use super::config::count;
 use super::say;
 use super::table::text;
 

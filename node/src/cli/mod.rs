@@ -18,6 +18,7 @@ mod list;
 mod local_node;
 mod paths;
 mod progress;
+mod prompt;
 mod reach;
 mod recordings;
 mod service;

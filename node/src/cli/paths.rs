@@ -1,4 +1,6 @@
-//! `weft paths`: lists the paths of the whole cluster.
+//! `weft paths`: lists the paths of the whole cluster, and the state of their recordings.
+
+use std::collections::BTreeSet;
 
 use clap::Args;
 use serde_json::Value;
@@ -7,6 +9,7 @@ use weft_cluster::relay::RELAY_KIND;
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
+use super::recordings::status;
 use super::table::{age, bytes, table, text, time};
 
 #[derive(Debug, Args)]
@@ -22,7 +25,14 @@ pub(super) fn run(filter: &PathFilter, api: &ApiClient) -> Result<(), ApiClientE
     let mut list = ItemList::fetch(api, "paths")?;
     let wanted = filter.state.as_deref().unwrap_or_default();
     list.items.retain(|path| filter.common.matches(path, "name") && state(path).starts_with(wanted));
-    list.print(api.json, render);
+    let is_recorded = list.items.iter().any(|path| path["recordState"].is_object());
+    // The list of paths is still useful if a disk hangs.
+    let recordings = (is_recorded && !api.json).then(|| status::fetch(api).ok()).flatten().map(|mut recordings| {
+        let listed: BTreeSet<&str> = list.items.iter().filter_map(|path| path["name"].as_str()).collect();
+        recordings.paths.retain(|path| listed.contains(path.name.as_str()));
+        format!("\n\n{}", status::render(&recordings))
+    });
+    list.print(api.json, |paths| render(paths) + &recordings.unwrap_or_default());
     Ok(())
 }
 

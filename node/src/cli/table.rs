@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, presets};
 use serde_json::Value;
 use weft_base::clock;
-use weft_base::text::sanitize;
+use weft_base::text::{length, sanitize, scaled, size};
 
 /// Formats a JSON value for a table cell.
 pub(super) fn text(value: &Value) -> String {
@@ -41,7 +41,7 @@ pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
 
 /// Bytes with a unit.
 pub(super) fn bytes(value: &Value) -> String {
-    value.as_f64().map_or_else(|| text(value), |bytes| scaled(bytes, &["B", "KB", "MB", "GB", "TB", "PB"]))
+    value.as_f64().map_or_else(|| text(value), |bytes| size(bytes as u64))
 }
 
 /// Bits per second with a unit.
@@ -62,35 +62,12 @@ pub(super) fn wrapped(prefix: &str, text: &str) -> String {
     format!("{prefix}{}", lines.join(&format!("\n{}", " ".repeat(prefix.len()))))
 }
 
-fn scaled(mut amount: f64, units: &[&str]) -> String {
-    let mut unit = 0;
-    while amount >= 1000.0 && unit + 1 < units.len() {
-        amount /= 1000.0;
-        unit += 1;
-    }
-    let digits = usize::from(unit > 0);
-    format!("{amount:.digits$} {}", units[unit])
-}
-
 /// Formats the time elapsed since an API timestamp.
 pub(super) fn age(value: &Value) -> String {
     let since = value.as_str().and_then(clock::parse_seconds);
     let Some(since) = since else { return text(value) };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     length(now.saturating_sub(Duration::from_secs(since)))
-}
-
-/// Formats a duration in its largest unit, adding the next unit if the amount is below 10.
-fn length(time: Duration) -> String {
-    let seconds = time.as_secs();
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
-    let Some(first) = units.iter().position(|(length, _)| seconds >= *length) else { return "0s".to_owned() };
-    let (length, name) = units[first];
-    let amount = seconds / length;
-    match units.get(first + 1).map(|(next, name)| (seconds % length / next, name)) {
-        Some((rest @ 1.., next)) if amount < 10 => format!("{amount}{name} {rest}{next}"),
-        _ => format!("{amount}{name}"),
-    }
 }
 
 /// Formats an API timestamp without fractional seconds.

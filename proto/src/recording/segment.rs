@@ -27,6 +27,11 @@ impl RecordingFormat {
         }
     }
 
+    /// The format of a segment, by its file name or object key.
+    pub fn of_name(name: &str) -> Self {
+        if name.ends_with(".ts") { Self::Mpegts } else { Self::Fmp4 }
+    }
+
     /// Whether the format supports the codec. Writing may still need the codec's parameters.
     pub fn carries(self, codec: &Codec) -> bool {
         let is_latm = matches!(codec, Codec::Opaque(config) if latm::is_configured_in_band(config));

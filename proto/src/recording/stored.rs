@@ -24,12 +24,18 @@ pub struct StoredSegment {
 }
 
 impl StoredSegment {
-    /// Returns the key for a local segment.
-    pub fn key(path: &PathName, listed_micros: i64, local: &SegmentSummary) -> String {
+    /// Returns the beginning of the keys of all segments with this start.
+    pub fn key_prefix(path: &PathName, listed_micros: i64) -> String {
         let CivilTime { year, month, day, hour, minute, second, micros } =
             CivilTime::in_utc(WallClock::from_unix_micros(listed_micros));
+        format!("{path}/{year:04}-{month:02}-{day:02}/{hour:02}-{minute:02}-{second:02}-{micros:06}Z_")
+    }
+
+    /// Returns the key for a local segment.
+    pub fn key(path: &PathName, listed_micros: i64, local: &SegmentSummary) -> String {
         let mut key = format!(
-            "{path}/{year:04}-{month:02}-{day:02}/{hour:02}-{minute:02}-{second:02}-{micros:06}Z_{}_{}_{:08x}",
+            "{}{}_{}_{:08x}",
+            Self::key_prefix(path, listed_micros),
             local.start_micros.saturating_sub(listed_micros),
             local.duration_micros,
             local.tracks_checksum

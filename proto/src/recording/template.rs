@@ -3,9 +3,10 @@
 //! No name can escape the template's leading folder. A [`PathName`] has no empty, `.` or `..` segment and cannot form
 //! one with the surrounding text, and the template has no `..` after its first variable.
 
-use core::fmt::Write as _;
+use core::fmt::{self, Write as _};
 use core::ops::Range;
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use super::copies::{COPY_MARK, is_copy};
 use super::windows_names::{path_of_windows_name, windows_name, windows_template};
@@ -15,7 +16,10 @@ use crate::time::{CivilTime, WallClock, zone_minutes};
 /// A valid `recordPath` with its extension.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileTemplate {
-    tokens: Vec<NameToken>,
+    /// They end with [`MP4`] in either format.
+    tokens: Arc<[NameToken]>,
+    /// Names end with `.ts` instead.
+    is_transport_stream: bool,
     /// Paths are spelled by [`windows_name`].
     is_windows: bool,
 }
@@ -67,6 +71,9 @@ enum NameToken {
 /// The letters of the numeric variables, and their digits.
 const NUMBERS: [(char, usize); 8] = [('Y', 4), ('m', 2), ('d', 2), ('H', 2), ('M', 2), ('S', 2), ('f', 6), ('s', 10)];
 
+const MP4: &str = ".mp4";
+const TS: &str = ".ts";
+
 /// Linux's `PATH_MAX`. It also bounds the recursion of matching.
 const TEMPLATE_BYTES_MAX: usize = 4096;
 
@@ -82,7 +89,7 @@ struct Captures<'a> {
 }
 
 impl FileTemplate {
-    /// Reads a template, and appends a dot and `extension`.
+    /// Reads a template, and appends a dot and `extension`, which is `mp4` or `ts`.
     pub fn new(text: &str, extension: &str) -> Result<Self, TemplateError> {
         Self::read(text, extension, false)
     }
@@ -97,7 +104,7 @@ impl FileTemplate {
             return Err(TemplateError::TooLong);
         }
         // Normalize, because names are compared as text with those that a directory walk produces.
-        let text = format!("{text}.{extension}");
+        let text = format!("{text}{MP4}");
         let kept = if is_windows && text.starts_with("//") { 2 } else { 1 };
         let parts = text.split('/').enumerate().filter(|(index, part)| *index < kept || !matches!(*part, "" | "."));
         let tokens = tokens(&parts.map(|(_, part)| part).collect::<Vec<_>>().join("/"));
@@ -110,7 +117,7 @@ impl FileTemplate {
         } else if tokens.iter().skip(1).any(|token| matches!(token, NameToken::Text(text) if text.contains("/../"))) {
             Err(TemplateError::LeavesRoot)
         } else {
-            Ok(Self { tokens, is_windows })
+            Ok(Self { tokens: tokens.into(), is_transport_stream: extension == "ts", is_windows })
         }
     }
 
@@ -121,7 +128,7 @@ impl FileTemplate {
         let numbers = [year, month, day, hour, minute, second, micros, start.unix_micros().div_euclid(1_000_000)];
         let (sign, minutes) = (if offset_seconds < 0 { '-' } else { '+' }, offset_seconds.abs() / 60);
         let mut name = String::new();
-        for token in &self.tokens {
+        for token in &*self.tokens {
             // Writing to a string does not fail.
             let _ = match token {
                 NameToken::Text(text) => name.write_str(text),
@@ -131,10 +138,20 @@ impl FileTemplate {
                 NameToken::Number(at) => write!(name, "{:0digits$}", numbers[*at], digits = NUMBERS[*at].1),
             };
         }
+        if self.is_transport_stream {
+            name.replace_range(name.len() - MP4.len().., TS);
+        }
         name
     }
 
-    /// Parses the name of a segment or of a copy. Returns `None` if it does not match the template or `path`.
+    /// The template for MP4. All formats are [parsed](Self::parse) alike, so it stands for them in searches.
+    #[must_use]
+    pub fn for_search(&self) -> Self {
+        Self { is_transport_stream: false, ..self.clone() }
+    }
+
+    /// Parses the name of a segment or of a copy, in either format. Returns `None` if it does not match the template or
+    /// `path`.
     /// `offset_at` gives the local UTC offset in seconds, for names without a zone.
     pub fn parse(
         &self,
@@ -143,6 +160,8 @@ impl FileTemplate {
         offset_at: impl Fn(WallClock) -> i64,
     ) -> Option<NamedSegment> {
         let path = path.map(|path| self.spell(path));
+        let as_mp4 = name.strip_suffix(TS).map(|stem| [stem, MP4].concat());
+        let name = as_mp4.as_deref().unwrap_or(name);
         let original = name.rsplit_once(COPY_MARK).filter(|_| is_copy(name)).map(|(stem, rest)| [stem, rest].concat());
         let name = original.as_deref().unwrap_or(name);
         let found = capture(&self.tokens, name, Captures { path: path.as_deref(), ..Captures::default() })?;
@@ -176,7 +195,7 @@ impl FileTemplate {
     /// slash. Returns `None` if the folder cannot have any.
     pub fn folder_times(&self, folder: &str, path: &PathName) -> Option<Range<i64>> {
         let (spelled, mut rest, mut found) = (self.spell(path), folder, Captures::default());
-        for token in &self.tokens {
+        for token in &*self.tokens {
             rest = match known_text(token, Some(&spelled)) {
                 _ if rest.is_empty() => break,
                 Some(text) if text.starts_with(rest) => "",
@@ -202,6 +221,20 @@ impl FileTemplate {
 
     fn spell<'a>(&self, path: &'a PathName) -> Cow<'a, str> {
         if self.is_windows { windows_name(path) } else { path.as_str().into() }
+    }
+}
+
+/// Writes the `recordPath`.
+impl fmt::Display for FileTemplate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |token: &NameToken| match token {
+            NameToken::Text(text) => text.clone(),
+            NameToken::Path => "%path".into(),
+            NameToken::Zone => "%z".into(),
+            NameToken::Number(at) => format!("%{}", NUMBERS[*at].0),
+        };
+        let text: String = self.tokens.iter().map(text).collect();
+        f.write_str(&text[..text.len() - MP4.len()])
     }
 }
 
@@ -323,10 +356,20 @@ mod tests {
     }
 
     #[test]
+    fn formats_share_a_template() {
+        let text = "./100%/%path/%Y%m%d_%H%M%S-%f%z";
+        let transport = FileTemplate::new(text, "ts").unwrap();
+        let name = transport.format(&path("a"), START, 0);
+        assert_eq!(name, "./100%/a/20261127_074036-000123Z.ts");
+        assert_eq!(template(text).parse(&name, None, |_| 0).map(|named| named.start), Some(START));
+        assert_eq!((transport.for_search(), transport.to_string()), (template(text), text.to_owned()));
+    }
+
+    #[test]
     fn other_files_do_not_match() {
         let template = template("r/%path/%s");
         for name in
-            ["r/a/1795765236.mp4.bak", "r/a/1795765236.ts", "r/a/+795765236.mp4", "r/../1795765236.mp4", "r/ä", ""]
+            ["r/a/1795765236.mp4.bak", "r/a/1795765236.mkv", "r/a/+795765236.mp4", "r/../1795765236.mp4", "r/ä", ""]
         {
             assert_eq!(template.parse(name, None, |_| 0), None, "{name}");
         }

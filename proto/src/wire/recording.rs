@@ -47,6 +47,14 @@ messages! {
         70 => Verify((PathName, i64, u64)),
         /// Starts or continues recording copies of the sender's publishers, for a few seconds.
         71 => Copies(Vec<CopyLease>),
+        /// Repairs the segment that starts at this time.
+        72 => Repair((PathName, i64, RepairTarget)),
+        /// Asks whether the receiver has uploaded files to the second storage of this name.
+        73 => HasUploaded(String),
+        /// Asks for the state of the receiver's recordings.
+        74 => Status(()),
+        /// Lets the held footage of one path or of all be deleted.
+        75 => Release(Option<PathName>),
     }
 }
 
@@ -85,13 +93,17 @@ messages! {
         87 => Verify(VerifyProgress),
         /// Response to `Copies`: the paths that the node cannot record now.
         88 => Copies(Vec<PathName>),
+        /// Response to `Repair`, `HasUploaded` and `Release`: whether the node has done so.
+        89 => Confirmed(bool),
+        /// Response to `Status`, as JSON, so that releases can add fields.
+        90 => Status(String),
     }
 }
 
 impl RecordingRequest {
     /// Whether the request changes or deletes recordings beyond what the configuration asks for.
     pub const fn is_change(&self) -> bool {
-        matches!(self, Self::Delete(_) | Self::Event(_) | Self::Protect(_))
+        matches!(self, Self::Delete(_) | Self::Event(_) | Self::Protect(_) | Self::Repair(_) | Self::Release(_))
     }
 
     /// Returns the request that asks an older node for all pages of this one at once.
@@ -177,6 +189,15 @@ pub enum SegmentHealth {
     Unfinished,
     /// It has this fault.
     Damaged(String),
+}
+
+/// The damaged file that a node replaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RepairTarget {
+    /// Its own file, by that of another holder.
+    Disk,
+    /// The object in the second storage, by its own file.
+    Storage,
 }
 
 /// A change of a path's event.
@@ -321,6 +342,21 @@ mod tests {
         let lease = CopyLease { path: path.clone(), epoch: Epoch(1), publication: 2, publisher: [3; 8] };
         let (request, response) = (RecordingRequest::Copies(vec![lease]), RecordingResponse::Copies(vec![path]));
         assert_golden("recording-copies.bin", &round_trip([request], [response]));
+    }
+
+    #[test]
+    fn upkeep_messages_match_golden_bytes() {
+        let path = PathName::new("cam").unwrap();
+        let requests = [
+            RecordingRequest::Repair((path.clone(), 1, RepairTarget::Disk)),
+            RecordingRequest::Repair((path.clone(), 1, RepairTarget::Storage)),
+            RecordingRequest::Release(Some(path)),
+            RecordingRequest::HasUploaded("s3://video/".into()),
+            RecordingRequest::Status(()),
+        ];
+        assert_eq!(requests.each_ref().map(RecordingRequest::is_change), [true, true, true, false, false]);
+        let responses = [RecordingResponse::Confirmed(true), RecordingResponse::Status("{}".into())];
+        assert_golden("recording-upkeep.bin", &round_trip(requests, responses));
     }
 
     fn round_trip<const N: usize, const M: usize>(

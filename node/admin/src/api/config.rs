@@ -14,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 use weft_config::protected::is_protected;
 use weft_config::{
     Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, check_own, keys,
@@ -25,7 +26,7 @@ use super::aggregate::{MergedPage, MissingNodes};
 use super::list::{PageQuery, is_set};
 use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
 use super::source::ApiSource;
-use super::{OK, OkBody, failure, needs_credentials};
+use super::{OK, failure, needs_credentials};
 use super::{config_batch, revisions};
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
@@ -88,6 +89,8 @@ pub struct WriteResponse {
     pub revision: u64,
     /// Warnings for the user.
     pub warnings: Vec<String>,
+    /// Descriptions of the footage that is older than the new retention.
+    pub expiry: Vec<String>,
 }
 
 /// The result of a dry run.
@@ -99,6 +102,17 @@ pub struct DryRunResponse {
     pub differences: Vec<Difference>,
     /// Warnings for the user.
     pub warnings: Vec<String>,
+    /// Descriptions of the footage that is older than the new retention.
+    pub expiry: Vec<String>,
+}
+
+/// The answer to a change.
+#[derive(Serialize, ToSchema)]
+pub(super) struct ChangedBody {
+    status: &'static str,
+    /// The footage that is older than the new retention, and what becomes of it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// A stored revision.
@@ -146,7 +160,7 @@ pub(super) type Caller = Option<Extension<User>>;
 pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>> {
     let (global_keys, path_keys) =
         (|| Schema::Keys(KeyLevelSchema::GlobalConf), || Schema::Keys(KeyLevelSchema::PathConf));
-    let change = |operation| conditional(operation).returns(Schema::of::<OkBody>());
+    let change = |operation| conditional(operation).returns(Schema::of::<ChangedBody>());
     let of_path = |operation| change(operation).may_take(path_keys());
     let with_secrets = |operation: Operation| operation.query("secrets", "boolean", "Show the password in `source`");
     let mut routes = Routes::default()
@@ -313,7 +327,7 @@ pub(super) async fn change(
     headers: &HeaderMap,
 ) -> ConfigResult {
     let written = source.write(edit, write_request(headers, caller)?).await?;
-    Ok(tagged(written.revision, OK))
+    Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.expiry }))
 }
 
 /// Patches a path, or else `pathDefaults`.

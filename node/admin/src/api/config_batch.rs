@@ -10,14 +10,13 @@ use utoipa::ToSchema;
 use weft_base::text::sanitize;
 use weft_config::{Edit, EditError, EditFields, keys, without_nulls};
 
-use super::OkBody;
-use super::config::{Caller, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional};
+use super::config::{Caller, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional};
 use super::openapi::{Routes, Schema, post};
 
 /// Builds the route.
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
     let operation = conditional(post("/v3/config/paths/batch", "Add, change and delete many paths at once"));
-    Routes::default().route(operation.takes(Schema::of::<BatchRequest>()).returns(Schema::of::<OkBody>()), batch)
+    Routes::default().route(operation.takes(Schema::of::<BatchRequest>()).returns(Schema::of::<ChangedBody>()), batch)
 }
 
 /// Changes to paths. Each works like the route of the same name, and a path may appear only once.

@@ -27,6 +27,7 @@ mod list;
 mod move_path;
 mod openapi;
 mod recording_events;
+mod recording_status;
 mod recordings;
 mod revisions;
 mod rows;
@@ -53,7 +54,7 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 use weft_config::network::IpRange;
-use weft_recording::archive::Archive;
+use weft_recording::Recording;
 use weft_serve::auth::{AuthManager, Authenticator};
 
 use self::openapi::{Routes, Schema, get};
@@ -110,7 +111,7 @@ pub struct RouterOptions {
     /// Enables `/cluster/inspect` and `/cluster/snapshot`.
     pub services: Option<Arc<weft_serve::session::Services>>,
     /// Enables `/v3/recordings`.
-    pub recordings: Option<Archive>,
+    pub recordings: Option<Arc<Recording>>,
     /// Enables `/cluster/faults`.
     pub faults: Option<Arc<dyn FaultSource>>,
     /// The keys of the open listeners. A server's lists have routes only while it listens.

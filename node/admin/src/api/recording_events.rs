@@ -12,7 +12,7 @@ use weft_recording::archive::{Archive, Gathered};
 use weft_recording::limits::RECORDING_EVENT_MAX;
 
 use super::openapi::{Routes, Schema, post};
-use super::recordings::{configured, time, timestamp};
+use super::recordings::{configured, known, time, timestamp};
 use super::shapes::Timestamp;
 use super::source::ApiError;
 
@@ -111,7 +111,8 @@ async fn protect(
     Query(interval): Query<ProtectionQuery>,
     is_protected: bool,
 ) -> Result<Json<ProtectionView>, ApiError> {
-    let (path, interval) = (configured(&archive, &name)?, time("start", &interval.start)?..time("end", &interval.end)?);
+    let (path, interval) =
+        (known(&archive, &name).await?, time("start", &interval.start)?..time("end", &interval.end)?);
     if interval.is_empty() {
         return Err(ApiError::BadRequest("'end' must be later than 'start'".into()));
     }

@@ -14,12 +14,13 @@ use weft_base::clock::from_unix_micros;
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 use weft_proto::wire::recording::SegmentHealth;
+use weft_recording::Recording;
 use weft_recording::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 use weft_recording::limits::RECORDING_PAGE_SEGMENTS_MAX;
 
 use super::aggregate::MergedPage;
 use super::list::PageQuery;
-use super::openapi::{Operation, Routes, Schema, delete, get};
+use super::openapi::{Operation, Routes, Schema, delete, get, post};
 use super::shapes::Timestamp;
 use super::source::{ApiError, ApiSource};
 use super::v3::{ScopeQuery, with_missing_nodes};
@@ -28,7 +29,7 @@ use super::{OK, OkBody};
 /// The default `limit` of a page of segments.
 const SEGMENTS_PER_PAGE: u32 = 1000;
 
-pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
+pub(super) fn routes(service: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
     let recording = Schema::of::<RecordingView>;
     let [lists, gets, pages, verifies, deletes] = [
         get("/v3/recordings/list", "List the paths that have recordings").lists(recording()),
@@ -47,14 +48,20 @@ pub(super) fn routes(archive: Archive) -> Routes<Arc<dyn ApiSource>> {
             .returns(Schema::of::<OkBody>()),
     ]
     .map(|operation: Operation| operation.query("local", "boolean", "Query only this node"));
+    let repairs =
+        post("/v3/recordings/repair/{*name}", "Check a segment, and replace its damaged files by intact ones")
+            .required_query("start", "date-time")
+            .returns(Schema::of::<VerificationView>());
     Routes::default()
+        .route(repairs, repair)
         .route(lists, list)
         .route(gets, one)
         .route(pages, segments)
         .route(verifies, verify)
         .route(deletes, delete_segment)
         .merge(super::recording_events::routes())
-        .with_state(archive)
+        .with_state(service.archive().clone())
+        .merge(super::recording_status::routes(service))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -101,7 +108,7 @@ struct VerificationView {
 #[derive(Serialize, ToSchema)]
 struct SegmentHealthView {
     node: String,
-    /// `intact`, `unfinished` or `damaged`.
+    /// `intact`, `unfinished`, `damaged`, or `repaired` by this request.
     state: &'static str,
     /// The damage.
     error: Option<String>,
@@ -149,7 +156,7 @@ async fn one(
     Path(name): Path<String>,
     Query(query): Query<ScopeQuery>,
 ) -> Result<Response, ApiError> {
-    let path = configured(&archive, &name)?;
+    let path = known(&archive, &name).await?;
     let Gathered { mut found, missing } = archive.starts(scope(query.is_local()), &path, &path).await?;
     Ok(with_missing_nodes(&missing, Json(RecordingView::new(&path, found.remove(&path))).into_response()))
 }
@@ -161,7 +168,7 @@ async fn segments(
     Query(LimitQuery { limit }): Query<LimitQuery>,
     Query(query): Query<ScopeQuery>,
 ) -> Result<Response, ApiError> {
-    let (path, starts) = (configured(&archive, &name)?, interval.parse()?);
+    let (path, starts) = (known(&archive, &name).await?, interval.parse()?);
     let limit = limit.map_or(SEGMENTS_PER_PAGE, |limit| limit.clamp(1, RECORDING_PAGE_SEGMENTS_MAX as u64) as u32);
     let Gathered { found, missing } = archive.list(scope(query.is_local()), &path, starts, limit).await?;
     let items = found.segments.into_iter().map(|(segment, nodes)| SegmentDetailsView {
@@ -182,15 +189,22 @@ async fn verify(
     Query(StartQuery { start }): Query<StartQuery>,
     Query(query): Query<ScopeQuery>,
 ) -> Result<Response, ApiError> {
-    let (path, start) = (configured(&archive, &name)?, time("start", &start)?);
+    let (path, start) = (known(&archive, &name).await?, time("start", &start)?);
     let Gathered { found, missing } = archive.verify(scope(query.is_local()), &path, start).await?;
-    let items = found.into_iter().map(|(node, health)| match health {
-        SegmentHealth::Intact => SegmentHealthView { node, state: "intact", error: None },
-        SegmentHealth::Unfinished => SegmentHealthView { node, state: "unfinished", error: None },
-        SegmentHealth::Damaged(why) => SegmentHealthView { node, state: "damaged", error: Some(why) },
+    Ok(VerificationView::respond(found.into_iter().map(|(node, health)| SegmentHealthView::of(node, health)), &missing))
+}
+
+async fn repair(
+    State(archive): State<Archive>,
+    Path(name): Path<String>,
+    Query(StartQuery { start }): Query<StartQuery>,
+) -> Result<Response, ApiError> {
+    let Gathered { found, missing } = archive.repair(&known(&archive, &name).await?, time("start", &start)?).await?;
+    let items = found.into_iter().map(|file| match SegmentHealthView::of(file.node, file.health) {
+        view if file.is_repaired => SegmentHealthView { state: "repaired", ..view },
+        view => view,
     });
-    let view = VerificationView { items: items.collect(), missing_nodes: missing.iter().cloned().collect() };
-    Ok(with_missing_nodes(&missing, Json(view).into_response()))
+    Ok(VerificationView::respond(items, &missing))
 }
 
 async fn delete_segment(
@@ -198,10 +212,15 @@ async fn delete_segment(
     Query(segment): Query<SegmentQuery>,
     Query(query): Query<ScopeQuery>,
 ) -> Result<Json<OkBody>, ApiError> {
-    let path = configured(&archive, &segment.path)?;
+    let path = known(&archive, &segment.path).await?;
     let start = time("start", &segment.start)?;
     match archive.delete(scope(query.is_local()), &path, start).await? {
-        Gathered { found: Deletion::Deleted, .. } => Ok(Json(OK)),
+        Gathered { found: Deletion::Deleted, missing } if missing.is_empty() => Ok(Json(OK)),
+        Gathered { found: Deletion::Deleted, missing } => Err(ApiError::Unavailable(format!(
+            "segment deleted where possible, but it may remain on a holder that does not answer or may not delete it; \
+             repeat the request later: {}",
+            Vec::from_iter(missing).join(", ")
+        ))),
         Gathered { found: Deletion::Protected, .. } => {
             Err(ApiError::BadRequest("the segment is protected: call /v3/recordings/unprotect first".into()))
         }
@@ -214,12 +233,23 @@ async fn delete_segment(
     }
 }
 
+/// Returns a path that is configured or has recordings.
+pub(super) async fn known(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
+    let path = path_name(name)?;
+    if archive.is_known(&path).await { Ok(path) } else { Err(not_configured(&path)) }
+}
+
 pub(super) fn configured(archive: &Archive, name: &str) -> Result<PathName, ApiError> {
-    let path = PathName::new(name).map_err(|error| ApiError::BadRequest(error.to_string()))?;
-    if !archive.is_configured(&path) {
-        return Err(ApiError::BadRequest(format!("path '{path}' is not configured")));
-    }
-    Ok(path)
+    let path = path_name(name)?;
+    if archive.is_configured(&path) { Ok(path) } else { Err(not_configured(&path)) }
+}
+
+fn path_name(name: &str) -> Result<PathName, ApiError> {
+    PathName::new(name).map_err(|error| ApiError::BadRequest(error.to_string()))
+}
+
+fn not_configured(path: &PathName) -> ApiError {
+    ApiError::BadRequest(format!("path '{path}' is not configured"))
 }
 
 /// Parses the parameter `name` as Unix microseconds.
@@ -232,7 +262,7 @@ pub(super) fn timestamp(micros: i64) -> Timestamp {
     Timestamp(from_unix_micros(micros))
 }
 
-const fn scope(is_local: bool) -> ArchiveScope {
+pub(super) const fn scope(is_local: bool) -> ArchiveScope {
     if is_local { ArchiveScope::Local } else { ArchiveScope::Cluster }
 }
 
@@ -241,6 +271,23 @@ impl IntervalQuery {
     fn parse(&self) -> Result<Range<i64>, ApiError> {
         let start = self.start.as_ref().map_or(Ok(i64::MIN), |text| time("start", text))?;
         Ok(start..self.end.as_ref().map_or(Ok(i64::MAX), |text| time("end", text))?)
+    }
+}
+
+impl VerificationView {
+    fn respond(items: impl Iterator<Item = SegmentHealthView>, missing: &BTreeSet<String>) -> Response {
+        let view = Self { items: items.collect(), missing_nodes: missing.iter().cloned().collect() };
+        with_missing_nodes(missing, Json(view).into_response())
+    }
+}
+
+impl SegmentHealthView {
+    fn of(node: String, health: SegmentHealth) -> Self {
+        match health {
+            SegmentHealth::Intact => Self { node, state: "intact", error: None },
+            SegmentHealth::Unfinished => Self { node, state: "unfinished", error: None },
+            SegmentHealth::Damaged(why) => Self { node, state: "damaged", error: Some(why) },
+        }
     }
 }
 

@@ -198,6 +198,8 @@ struct ChangeResponse {
     /// Node-local keys in the file, which were not imported.
     own: Vec<String>,
     warnings: Vec<String>,
+    /// Whether some of the warnings are about footage that is older than the new retention.
+    expires_footage: bool,
 }
 
 async fn import_file(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
@@ -250,8 +252,13 @@ async fn apply_change(
             .filter(|warning| !warnings.iter().any(|known| known.contains(warning)))
             .collect::<Vec<_>>(),
     );
+    let expires_footage = !tried.expiry.is_empty();
+    warnings.extend(tried.expiry);
     let revision = if dry_run { tried.revision } else { source.write(edit, write_request).await?.revision };
-    Ok(tagged(revision, ChangeResponse { revision, dry_run, differences: tried.differences, own, warnings }))
+    Ok(tagged(
+        revision,
+        ChangeResponse { revision, dry_run, differences: tried.differences, own, warnings, expires_footage },
+    ))
 }
 
 fn request<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 use weft_base::clock::rfc3339;
+use weft_recording::status::RecorderStatus;
 
 /// A wall-clock time, serialized as RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ToSchema)]
@@ -156,6 +157,8 @@ pub struct PathInfo {
     pub inbound_frames_in_error: u64,
     /// The source's current error, and when it began.
     pub trouble: Option<(String, Timestamp)>,
+    /// Whether it is being recorded, if it should be.
+    pub record_state: Option<RecorderStatus>,
     /// The name of the node that owns it.
     pub node: String,
 }
@@ -196,6 +199,8 @@ pub(super) struct PathBody<'a> {
     source_error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     source_error_time: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    record_state: Option<&'a RecorderStatus>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -231,6 +236,7 @@ impl Serialize for PathInfo {
             takeovers: self.takeovers,
             source_error: self.trouble.as_ref().map(|(reason, _)| reason.as_str()),
             source_error_time: self.trouble.as_ref().map(|(_, since)| *since),
+            record_state: self.record_state.as_ref(),
         }
         .serialize(serializer)
     }

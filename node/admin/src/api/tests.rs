@@ -59,6 +59,7 @@ fn a_path() -> PathInfo {
         outbound_bytes: 20,
         inbound_frames_in_error: 3,
         trouble: None,
+        record_state: None,
         node: "a".into(),
     }
 }

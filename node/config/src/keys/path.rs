@@ -226,6 +226,14 @@ pub(super) static RECORD: &[Key] = &[
     )
     .shared()
     .since("0.2.0"),
+    key(
+        "recordDeleteBeforeUpload",
+        Bool,
+        "no",
+        "With `deleteOldest`, also delete recordings that await their upload, if nothing else frees enough space.",
+    )
+    .shared()
+    .since("0.2.0"),
 ];
 
 /// Keys that several protocols read. They are part of every set of protocol keys.

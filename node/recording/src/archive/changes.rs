@@ -30,7 +30,7 @@ impl Archive {
             known.reduce(|best, next| if next.0.is_recording { next } else { best })
         });
         if let Some((EventStatus { dates, is_protected: true, .. }, _)) = &event.found {
-            let storages = self.storages(ArchiveScope::Cluster, Some(path));
+            let storages = self.storages(ArchiveScope::Cluster);
             let protected = protect_on(&storages, &OverlapQuery::new(path, dates.clone()), true).await;
             event.missing.extend(protected.map_or_else(|_| [STORAGE_LABEL.to_owned()].into(), |it| it.missing));
         }
@@ -62,24 +62,26 @@ impl Archive {
         interval: Range<i64>,
         is_protected: bool,
     ) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
-        let holders = self.holders(ArchiveScope::Cluster, Some(path));
+        let holders = self.holders(ArchiveScope::Cluster);
         protect_on(&holders, &OverlapQuery::new(path, interval), is_protected).await
     }
 
-    /// Deletes a segment and its copies wherever they are, unless one is protected.
+    /// Deletes a segment and its copies wherever they are, unless one is protected. A holder that is missing may
+    /// still have it.
     pub async fn delete(
         &self,
         scope: ArchiveScope,
         path: &PathName,
         start_micros: i64,
     ) -> Result<Gathered<Deletion>, ArchiveError> {
-        let (starts, is_protected) = self.with_copies(scope, path, start_micros).await;
-        let mut all = Gathered { found: Deletion::NotFound, missing: BTreeSet::new() };
-        if is_protected {
-            return Ok(Gathered { found: Deletion::Protected, ..all });
+        let Gathered { found: files, missing } = self.with_copies(scope, path, start_micros).await?;
+        if files.iter().any(|(_, file)| file.is_protected) {
+            return Ok(Gathered { found: Deletion::Protected, missing });
         }
+        let starts: BTreeSet<i64> = files.iter().map(|(_, file)| file.start_micros).chain([start_micros]).collect();
+        let mut all = Gathered { found: Deletion::NotFound, missing };
         // The storages come second, because a node may have been uploading the segment.
-        let audiences = [self.nodes(scope), self.storages(scope, Some(path))];
+        let audiences = [self.nodes(scope), self.storages(scope)];
         for start in starts {
             for audience in &audiences {
                 let answers = audience.ask(|holder| async move { holder.delete(path.clone(), start).await }).await?;

@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
-use weft_proto::id::PathName;
 
 use super::{Archive, ArchiveScope, Gathered};
-use crate::bucket::{Bucket, StorageHolder};
+use crate::bucket::StorageHolder;
 use crate::holder::{Holder, HolderResult};
 use crate::local::LocalHolder;
 use crate::remote::RemoteNode;
@@ -63,28 +62,20 @@ impl Archive {
         audience
     }
 
-    /// The second storages that may have segments of a path, or of any path.
-    pub(crate) fn storages(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
+    /// The second storages. Each knows which paths it has to be searched for.
+    pub(crate) fn storages(&self, scope: ArchiveScope) -> Audience {
         let config = self.config();
-        let buckets: Vec<Arc<Bucket>> = match path {
-            _ if scope == ArchiveScope::Local => Vec::new(),
-            None => self.buckets.configured(&config),
-            Some(path) => {
-                let target = config.path(path).and_then(|(_, path)| path.record.upload());
-                target.map(|target| self.buckets.of(target)).into_iter().collect()
-            }
-        };
         let mut audience = Audience::default();
-        for bucket in buckets {
+        for bucket in self.buckets.configured(&config).into_iter().filter(|_| scope == ArchiveScope::Cluster) {
             audience.add(STORAGE_LABEL, HolderKind::Storage(StorageHolder { bucket, config: config.clone() }));
         }
         audience
     }
 
     /// The nodes, and then the second storages.
-    pub(crate) fn holders(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
+    pub(crate) fn holders(&self, scope: ArchiveScope) -> Audience {
         let mut audience = self.nodes(scope);
-        audience.holders.extend(self.storages(scope, path).holders);
+        audience.holders.extend(self.storages(scope).holders);
         audience
     }
 }

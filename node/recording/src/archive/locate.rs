@@ -6,13 +6,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use tracing::warn;
 use weft_proto::id::PathName;
-use weft_proto::recording::{SegmentSummary, drop_redundant_copies};
+use weft_proto::recording::{RecordingFormat, SegmentSummary, drop_redundant_copies};
 use weft_proto::wire::recording::{SegmentFile, StoredFragment};
 
-use super::holders::LabelledHolder;
+use super::damage::DamageLog;
+use super::holders::{HolderKind, LabelledHolder};
 use super::read_ahead::ReadAhead;
 use super::{Archive, ArchiveError, ArchiveScope, Gathered};
+use crate::bucket::Claim;
+use crate::files::END_SLACK_MICROS;
 use crate::holder::{HolderResult, OverlapQuery};
 
 /// A recorder writes a frame within this time and one part.
@@ -20,6 +24,9 @@ const GROWING_FOR: Duration = Duration::from_secs(10);
 
 /// The header of a closed segment rounds its duration to milliseconds.
 const DURATION_SLACK_MICROS: i64 = 1000;
+
+/// An intact file without an index may end this much before its duration.
+const BARE_END_SLACK_MICROS: i64 = 1_000_000;
 
 /// A segment and the places that hold it. Clones read from the same place.
 #[derive(Clone, Debug)]
@@ -30,6 +37,7 @@ pub(crate) struct LocatedSegment {
     sources: Vec<SegmentSource>,
     /// The index of the source that is read.
     active: Arc<AtomicUsize>,
+    damage: Arc<DamageLog>,
     /// If the first source is not this node: the reader of its segments in this result, and the index in it.
     read_ahead: Option<(Arc<ReadAhead>, usize)>,
 }
@@ -40,13 +48,9 @@ type SegmentSource = (Arc<LabelledHolder>, SegmentFile);
 impl Archive {
     /// Returns the segments from which to play an interval of a path, in the order that `spans` expects. They include
     /// copies only where the originals are missing.
-    pub(crate) async fn segments(
-        &self,
-        path: &PathName,
-        interval: Range<i64>,
-    ) -> Result<Gathered<Vec<LocatedSegment>>, ArchiveError> {
-        let mut all = self.all_segments(path, interval.clone()).await?;
-        drop_redundant_copies(&mut all.found, &interval, self.growing_after(path));
+    pub(crate) async fn segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
+        let mut all = self.all_segments(query).await?;
+        drop_redundant_copies(&mut all.found, &query.interval, self.growing_after(&query.path));
         add_read_ahead(&mut all.found);
         Ok(all)
     }
@@ -56,44 +60,78 @@ impl Archive {
         &self,
         path: &PathName,
         start_micros: i64,
-    ) -> Result<Gathered<Option<LocatedSegment>>, ArchiveError> {
-        let Gathered { mut found, missing } =
-            self.all_segments(path, start_micros..start_micros.saturating_add(1)).await?;
-        found.retain(|segment| segment.summary.start_micros == start_micros);
-        add_read_ahead(&mut found);
-        Ok(Gathered { found: found.into_iter().next(), missing })
+    ) -> HolderResult<Gathered<Option<LocatedSegment>>> {
+        let find = async |is_poll| {
+            let query =
+                OverlapQuery { is_poll, ..OverlapQuery::new(path, start_micros..start_micros.saturating_add(1)) };
+            let all = self.all_segments(&query).await?;
+            HolderResult::Ok(all.map(|all| all.into_iter().find(|it| it.summary.start_micros == start_micros)))
+        };
+        let mut first = find(true).await?;
+        if first.found.is_none() && first.missing.is_empty() {
+            first = find(false).await?;
+        }
+        add_read_ahead(first.found.as_mut_slice());
+        Ok(first)
     }
 
     /// Returns the originals and copies that may overlap an interval.
-    pub(crate) async fn all_segments(
-        &self,
-        path: &PathName,
-        interval: Range<i64>,
-    ) -> Result<Gathered<Vec<LocatedSegment>>, ArchiveError> {
-        let query = &OverlapQuery::new(path, interval);
-        let holders = self.holders(ArchiveScope::Cluster, Some(path));
+    pub(crate) async fn all_segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
+        let mut all = self.segments_by_holder(query).await?;
+        drop_foreign_overlaps(&mut all.found);
+        merge_equal(&mut all.found);
+        Ok(all)
+    }
+
+    /// Like [`Self::all_segments`], with one item for each holder of a segment.
+    pub(crate) async fn segments_by_holder(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
+        let holders = self.holders(ArchiveScope::Cluster);
         let answers = holders.ask(|holder| async move { holder.all_summaries(query).await }).await?;
         Ok(answers.map(|answers| {
             let mut all = Vec::new();
             for (holder, summaries) in answers {
-                all.extend(summaries.into_iter().map(|summary| LocatedSegment::new(&holder, path, summary)));
+                all.extend(summaries.into_iter().filter_map(|summary| self.locate(&holder, &query.path, summary)));
             }
-            merge_equal(&mut all);
             all
         }))
     }
 
+    /// Returns `None` if the file is known to be damaged from its start.
+    fn locate(
+        &self,
+        holder: &Arc<LabelledHolder>,
+        path: &PathName,
+        mut summary: SegmentSummary,
+    ) -> Option<LocatedSegment> {
+        if let Some(playable) = self.damage.playable_micros(&holder.label, &summary.file) {
+            summary.duration_micros = summary.duration_micros.min(playable);
+        }
+        let sources = vec![(holder.clone(), SegmentFile { path: path.clone(), name: summary.file.clone() })];
+        let damage = self.damage.clone();
+        (summary.duration_micros > 0).then(|| LocatedSegment {
+            summary,
+            sources,
+            active: Arc::default(),
+            damage,
+            read_ahead: None,
+        })
+    }
+
     /// A segment that ends after this time may still be growing.
     pub(crate) fn growing_after(&self, path: &PathName) -> i64 {
-        let part = self.config().path(path).map_or(Duration::ZERO, |(_, path)| path.record.options.part_duration);
+        let part = self.config().record(path).options.part_duration;
         self.fabric.clock().wall().unix_micros() - (GROWING_FOR + part).as_micros() as i64
     }
 }
 
 impl LocatedSegment {
-    fn new(holder: &Arc<LabelledHolder>, path: &PathName, summary: SegmentSummary) -> Self {
-        let file = SegmentFile { path: path.clone(), name: summary.file.clone() };
-        Self { summary, sources: vec![(holder.clone(), file)], active: Arc::default(), read_ahead: None }
+    /// The nearest holder, and its name for the segment.
+    pub(crate) fn first_source(&self) -> &SegmentSource {
+        &self.sources[0]
+    }
+
+    pub(crate) fn format(&self) -> RecordingFormat {
+        RecordingFormat::of_name(&self.summary.file)
     }
 
     /// Whether a second storage has it.
@@ -136,6 +174,29 @@ impl LocatedSegment {
         .await
     }
 
+    /// Checks the point at which the valid fragments of an MP4 file end. If that is too early, the file is damaged.
+    /// Returns `true` if another holder continues from `offset`, and fails if there is none.
+    pub(crate) async fn continues_after(&self, offset: u64, end_micros: i64) -> HolderResult<bool> {
+        let missing_micros = self.summary.duration_micros.saturating_sub(end_micros);
+        if missing_micros <= END_SLACK_MICROS {
+            return Ok(false);
+        }
+        let active = self.active.load(Ordering::Relaxed);
+        let (holder, file) = &self.sources[active];
+        let next_box = holder.read(file.clone(), offset..offset + 8).await.ok();
+        if next_box.map_or(missing_micros <= BARE_END_SLACK_MICROS, |head| head.ends_with(b"mfra")) {
+            return Ok(false);
+        }
+        let advice = "`weft recordings verify --repair` restores it if an intact one exists";
+        warn!(node = holder.label, file = file.name, offset, "a recording is damaged: {advice}");
+        self.damage.add(&holder.label, &file.name, end_micros);
+        if active + 1 == self.sources.len() {
+            return Err(ArchiveError::Damaged(file.name.clone()));
+        }
+        self.active.fetch_max(active + 1, Ordering::Relaxed);
+        Ok(true)
+    }
+
     fn read_ahead(&self) -> Option<&(Arc<ReadAhead>, usize)> {
         self.read_ahead.as_ref().filter(|_| self.active.load(Ordering::Relaxed) == 0)
     }
@@ -160,6 +221,28 @@ impl AsRef<SegmentSummary> for LocatedSegment {
     fn as_ref(&self) -> &SegmentSummary {
         &self.summary
     }
+}
+
+/// Removes the segments of another installation's storage that overlap those of this one's nodes. They are from
+/// another camera of the same name.
+fn drop_foreign_overlaps(segments: &mut Vec<LocatedSegment>) {
+    let is_foreign = |segment: &LocatedSegment| matches!(&segment.sources[0].0.kind, HolderKind::Storage(storage) if storage.bucket.last_claim() == Some(Claim::Foreign));
+    if !segments.iter().any(is_foreign) {
+        return;
+    }
+    let mut own: Vec<_> = segments.iter().filter(|it| !is_foreign(it)).map(|it| it.summary.clone()).collect();
+    own.sort_by_key(|summary| summary.start_micros);
+    let stream = |summary: &SegmentSummary| summary.link.map(|link| link.stream);
+    segments.retain(|segment| {
+        let stored = &segment.summary;
+        let earlier = &own[..own.partition_point(|own| own.start_micros < stored.end_micros() - END_SLACK_MICROS)];
+        let mut overlapping =
+            earlier.iter().rev().take_while(|own| own.end_micros() > stored.start_micros + END_SLACK_MICROS);
+        let is_same_recorder = |own: &SegmentSummary| {
+            own.sort_key() == stored.sort_key() || stream(own).is_some() && stream(own) == stream(stored)
+        };
+        !is_foreign(segment) || overlapping.clone().next().is_none() || overlapping.any(is_same_recorder)
+    });
 }
 
 /// Sorts segments, and keeps the longest of those that several holders have.

@@ -8,9 +8,11 @@
 //! | `holders`, `paging` | Choose the holders of a request; fetch long answers in pages |
 //! | `lists`, `twins` | List and check segments; show an original and its copies as one |
 //! | `changes` | Events, protection and deletion on request |
+//! | `damage` | Remembers the files that hold less than they claim |
 //! | `locate`, `read_ahead` | Find and read the segments to play; pipeline downloads |
 
 mod changes;
+mod damage;
 mod holders;
 mod lists;
 mod locate;
@@ -26,6 +28,8 @@ use weft_cluster::membership::Cluster;
 use weft_config::Config;
 use weft_proto::id::PathName;
 
+use self::damage::DamageLog;
+pub(crate) use self::holders::{HolderKind, LabelledHolder};
 pub use self::lists::SegmentList;
 pub(crate) use self::locate::LocatedSegment;
 use crate::bucket::Buckets;
@@ -41,6 +45,7 @@ pub struct Archive {
     pub(crate) recorders: Arc<Recorders>,
     pub(crate) fabric: Fabric,
     pub(crate) cluster: Cluster,
+    pub(crate) damage: Arc<DamageLog>,
 }
 
 /// The nodes to query.
@@ -63,9 +68,16 @@ pub struct Gathered<T> {
 }
 
 impl Archive {
-    /// Whether the path is configured, so that its recordings can be located.
+    /// Whether the path is configured.
     pub fn is_configured(&self, path: &PathName) -> bool {
-        self.config().path(path).is_some()
+        self.config().paths.record(path).is_some()
+    }
+
+    /// Whether the path is configured, or any holder that answers has segments of it.
+    pub async fn is_known(&self, path: &PathName) -> bool {
+        let first = || self.list(ArchiveScope::Cluster, path, i64::MIN..i64::MAX, 1);
+        self.is_configured(path)
+            || first().await.is_ok_and(|page| !page.found.segments.is_empty() || page.found.next.is_some())
     }
 
     /// Whether the path has a usable `recordPath`.

@@ -19,7 +19,7 @@ pub(super) type HeldSegment = (ListedSegment, Vec<String>);
 
 /// The tolerances for one path.
 #[derive(Clone, Copy)]
-pub(super) struct TwinRule {
+pub(crate) struct TwinRule {
     start_micros: i64,
     /// Larger, because either recorder may have written one more part.
     end_micros: i64,
@@ -38,6 +38,11 @@ impl TwinRule {
     pub(super) const fn starts_near(self, start_micros: i64) -> Range<i64> {
         let longest = 2 * self.segment_micros + SEGMENT_MARGIN_MICROS;
         start_micros.saturating_sub(self.start_micros)..start_micros.saturating_add(longest)
+    }
+
+    /// Whether two files begin with the same frame.
+    pub(crate) const fn begin_together(self, one_micros: i64, other_micros: i64) -> bool {
+        one_micros.abs_diff(other_micros) <= self.start_micros.cast_unsigned()
     }
 
     /// Whether `copy` is a copy of `segment`, or of a part of it.

@@ -16,6 +16,7 @@ use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::recording::CopyLease;
 
 use crate::archive::Archive;
+use crate::problems::ProblemKind;
 use crate::remote::RemoteNode;
 
 const RENEW_EVERY: Duration = Duration::from_secs(1);
@@ -124,12 +125,22 @@ impl CopyPlacer {
     }
 
     fn report_missing(&mut self) {
+        let problems = &self.archive.local.files.problems;
+        let is_missing = |path: &str| {
+            PathName::new(path).is_ok_and(|path| self.copies.get(&path).is_some_and(|copy| copy.node.is_none()))
+        };
+        problems.resolve_if(ProblemKind::CopyMissing, |path| !is_missing(path));
         let mut missing = 0;
         for (path, copy) in self.copies.iter_mut().filter(|(_, copy)| copy.node.is_none()) {
             missing += 1;
             if copy.confirmed_at.elapsed() >= WARN_AFTER && !std::mem::replace(&mut copy.has_warned, true) {
                 let advice = "`recordCopies: 2` needs another node that is up and can write to `recordPath`";
                 warn!(%path, "no copy is being recorded: {advice}");
+                problems.report(
+                    ProblemKind::CopyMissing,
+                    path.as_str(),
+                    format!("{path} is recorded without its copy: {advice}"),
+                );
             }
         }
         self.archive.recorders.context.metrics.copies_missing.set(missing);

@@ -2,22 +2,21 @@
 //!
 //! A copy is uploaded only if it has footage that no original has, so each moment is normally stored once.
 
-use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::task::spawn_blocking;
-use tracing::debug;
-use weft_config::record::RecordConfig;
+use tracing::{debug, warn};
 use weft_proto::id::PathName;
 use weft_proto::recording::{Coverage, is_copy};
 
 use crate::archive::{Archive, Gathered};
-use crate::bucket::{Bucket, scan_outline};
-use crate::files::SegmentReader;
-use crate::local::{LocalSegment, Safety, is_protected};
-use crate::retention::is_past_storage;
+use crate::bucket::{Bucket, Claim, Lookup, found};
+use crate::files::verify::is_damaged;
+use crate::holder::OverlapQuery;
+use crate::local::{LocalSegment, Safety, UploadLedger, is_protected};
+use crate::retention::{Retention, may_replace};
 
 /// A file that this process did not write is left alone until it has been unchanged for this long. In a shared folder,
 /// another node may be writing or uploading it.
@@ -42,59 +41,112 @@ pub(super) struct UploadJob {
     pub(super) is_own: bool,
 }
 
-pub(super) enum UploadOutcome {
+enum UploadOutcome {
     Safe(Safety),
     /// Try again after this time.
     Later(Duration),
-    /// The file is gone, or no longer has a second storage.
+    /// The file is gone, or is too old for the storage.
     Void,
 }
 
-/// `started` is the start of this process.
-pub(super) async fn settle(
-    archive: &Archive,
-    settings: &Arc<RecordConfig>,
-    job: &UploadJob,
-    started: SystemTime,
-) -> io::Result<UploadOutcome> {
-    let Some(bucket) = settings.upload().map(|target| archive.buckets.of(target)) else {
-        return Ok(UploadOutcome::Void);
-    };
-    let (own_settings, UploadJob { path, file, .. }) = (settings.clone(), job.clone());
-    let files = archive.local.files.clone();
-    let local = match spawn_blocking(move || LocalSegment::read(&files, &own_settings, &path, &file)).await? {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(UploadOutcome::Void),
-        local => local?,
-    };
-    if is_past_storage(settings, &local) {
-        return Ok(UploadOutcome::Safe(Safety::Unneeded));
+/// Works on the files of one node. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct UploadWorker {
+    pub(super) archive: Archive,
+    pub(super) retention: Arc<Retention>,
+    /// The start of this process.
+    pub(super) started: SystemTime,
+}
+
+impl UploadWorker {
+    /// Works on a file once. Returns the time until the next attempt, if one is needed.
+    pub(super) async fn attempt(&self, bucket: &Arc<Bucket>, job: &UploadJob) -> io::Result<Option<Duration>> {
+        let safety = match self.settle(bucket, job).await? {
+            UploadOutcome::Safe(safety) => safety,
+            UploadOutcome::Later(wait) => return Ok(Some(wait)),
+            UploadOutcome::Void => return Ok(None),
+        };
+        let has_marker = bucket.claim().await? != Claim::Unmarked;
+        let files = self.archive.local.files.clone();
+        let id = UploadLedger::id(&bucket.target.identity(), &job.file);
+        let identity = bucket.target.identity();
+        let confirm = move || {
+            files.ledger.set(id, Some(safety));
+            if has_marker && !files.memory.read(|known| known.uploaded_to.contains(&identity)) {
+                files.memory.change(|known| known.uploaded_to.insert(identity));
+            }
+        };
+        spawn_blocking(confirm).await?;
+        Ok(None)
     }
-    if bucket.has(&local.key, local.bytes).await? {
-        return Ok(UploadOutcome::Safe(Safety::Stored));
+
+    async fn settle(&self, bucket: &Arc<Bucket>, job: &UploadJob) -> io::Result<UploadOutcome> {
+        let files = self.archive.local.files.clone();
+        let UploadJob { path, file, .. } = job.clone();
+        let read = move || LocalSegment::read(&files, &files.places(&files.config.load()), &path, &file);
+        let Some(local) = found(spawn_blocking(read).await?)? else { return Ok(UploadOutcome::Void) };
+        if self.retention.is_past_storage(&local) {
+            return Ok(UploadOutcome::Void);
+        }
+        if bucket.is_below_marker(&job.path).await? {
+            let why = format!("the folder of path {} lies inside another installation's storage", job.path);
+            return Err(io::Error::other(format!("{}: {why}: rename the path", bucket.target)));
+        }
+        if self.is_stored(bucket, job, &local).await? {
+            return Ok(UploadOutcome::Safe(Safety::Stored));
+        }
+        let part = self.archive.config().record(&job.path).options.part_duration;
+        let quiet = if local.modified < self.started { RESUME_AFTER + 3 * part } else { ADOPT_AFTER };
+        if let Some(wait) = quiet.checked_sub(local.age()).filter(|_| !job.is_own) {
+            return Ok(UploadOutcome::Later(wait));
+        }
+        if is_copy(&job.file)
+            && let Some(outcome) = defer_to_originals(&self.archive, &job.path, &local).await?
+        {
+            return Ok(outcome);
+        }
+        self.upload(bucket, &local).await
     }
-    let quiet = if local.modified < started { RESUME_AFTER + 3 * settings.options.part_duration } else { ADOPT_AFTER };
-    if let Some(wait) = quiet.checked_sub(local.age()).filter(|_| !job.is_own) {
-        return Ok(UploadOutcome::Later(wait));
+
+    /// Whether the storage has an object of the file that the file must not replace.
+    async fn is_stored(&self, bucket: &Arc<Bucket>, job: &UploadJob, local: &LocalSegment) -> io::Result<bool> {
+        let lookup = match self
+            .archive
+            .local
+            .files
+            .ledger
+            .confirmation(UploadLedger::id(&bucket.target.identity(), &job.file))
+        {
+            _ if job.is_own => Lookup::New,
+            Some(_) => Lookup::Confirmed,
+            None => Lookup::Unknown,
+        };
+        let Some(stored) = bucket.stored_bytes(local, lookup).await? else { return Ok(false) };
+        if stored > local.bytes {
+            let advice = "the upload is kept, and `weft recordings verify --repair` restores the file";
+            warn!(path = %job.path, file = job.file, "a recording is shorter than its upload: {advice}");
+        }
+        Ok(!may_replace(stored, local.bytes) || is_damaged(&job.file).await?)
     }
-    if is_copy(&job.file)
-        && let Some(outcome) = defer_to_originals(archive, &job.path, &local).await?
-    {
-        return Ok(outcome);
+
+    async fn upload(&self, bucket: &Arc<Bucket>, local: &LocalSegment) -> io::Result<UploadOutcome> {
+        let file = local.summary.file.clone();
+        let ledger = &self.archive.local.files.ledger;
+        let is_misdated = self.retention.is_misdated(local);
+        ledger.begin_upload(&file);
+        let uploaded = bucket.upload(local, is_misdated).await;
+        if ledger.end_upload(&file) {
+            return bucket.delete_segment(&local.key, is_misdated).await.map(|()| UploadOutcome::Void);
+        }
+        uploaded?;
+        self.archive.recorders.context.metrics.uploads.inc();
+        debug!(path = %local.path, file, key = local.key, "segment uploaded");
+        // The file may have been protected during the upload.
+        if !local.is_protected && spawn_blocking(move || is_protected(&file)).await? {
+            bucket.set_protected(&local.key, true).await?;
+        }
+        Ok(UploadOutcome::Safe(Safety::Stored))
     }
-    archive.local.files.ledger.begin_upload(&job.file);
-    let uploaded = upload(&bucket, &local).await;
-    if archive.local.files.ledger.end_upload(&job.file) {
-        return bucket.delete_segment(&local.key).await.map(|()| UploadOutcome::Void);
-    }
-    uploaded?;
-    archive.recorders.context.metrics.uploads.inc();
-    debug!(path = %job.path, file = job.file, key = local.key, "segment uploaded");
-    // The file may have been protected during the upload.
-    let file = job.file.clone();
-    if !local.is_protected && spawn_blocking(move || is_protected(&file)).await? {
-        bucket.set_protected(&local.key, true).await?;
-    }
-    Ok(UploadOutcome::Safe(Safety::Stored))
 }
 
 /// Returns `None` if the copy must be uploaded.
@@ -104,30 +156,14 @@ async fn defer_to_originals(
     copy: &LocalSegment,
 ) -> io::Result<Option<UploadOutcome>> {
     let dates = copy.summary.start_micros..copy.summary.end_micros();
-    let Gathered { found, missing } = archive.all_segments(path, dates.clone()).await.map_err(io::Error::other)?;
+    let Gathered { found, missing } =
+        archive.all_segments(&OverlapQuery::new(path, dates.clone())).await.map_err(io::Error::other)?;
     let stored = found.iter().filter(|segment| segment.is_stored()).map(|segment| &segment.summary);
     if !dates.is_empty() && Coverage::of(stored, i64::MAX).includes(&copy.summary, &dates) {
-        return Ok(Some(UploadOutcome::Safe(Safety::Unneeded)));
+        return Ok(Some(UploadOutcome::Safe(Safety::Redundant)));
     }
     let originals = found.iter().map(|segment| &segment.summary).filter(|summary| !is_copy(&summary.file));
     let is_expected = Coverage::of(originals, archive.growing_after(path)).includes(&copy.summary, &dates)
         || !missing.is_empty() && copy.age() < ORIGINAL_WAIT;
     Ok(is_expected.then(|| UploadOutcome::Later((copy.age() / 4).clamp(RECHECK_MIN, RECHECK_MAX))))
-}
-
-/// The segment comes last, so that it is never listed without its outline or its mark.
-async fn upload(bucket: &Arc<Bucket>, local: &LocalSegment) -> io::Result<()> {
-    let name = local.summary.file.clone();
-    let read = move || {
-        let outline = scan_outline(&mut SegmentReader::open(&name)?).ok();
-        File::open(&name).map(|file| (file, outline.map(|outline| outline.to_bytes())))
-    };
-    let (file, outline) = spawn_blocking(read).await??;
-    if let Some(outline) = outline {
-        bucket.put_outline(&local.key, outline).await?;
-    }
-    if local.is_protected {
-        bucket.set_protected(&local.key, true).await?;
-    }
-    bucket.put_file(&local.key, file, local.bytes).await
 }

@@ -1,7 +1,10 @@
 //! Schedules the uploads of this node: segments as they are finished, and any others that a survey of the disk finds.
+//!
+//! Each storage has a queue of its own, so that one that hangs delays no other.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::StreamExt as _;
@@ -10,11 +13,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
+use weft_config::upload::UploadTarget;
 
-use super::upload::{self, UploadJob, UploadOutcome};
+use super::upload::{UploadJob, UploadWorker};
 use crate::archive::Archive;
-use crate::limits::RECORDING_UPLOADS_MAX;
-use crate::local::LocalFiles;
+use crate::limits::{RECORDING_UPLOADS_MAX, RECORDING_UPLOADS_PER_STORAGE_MAX};
+use crate::local::{Reach, UploadLedger};
+use crate::problems::ProblemKind;
+use crate::retention::Retention;
 
 /// Surveys follow changes of the configuration, within these bounds.
 const SURVEY_MIN: Duration = Duration::from_secs(1);
@@ -28,131 +34,174 @@ const RETRY_MAX: Duration = Duration::from_secs(15);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 pub(crate) struct Uploader {
-    archive: Archive,
-    started: SystemTime,
+    worker: UploadWorker,
+    queues: BTreeMap<UploadTarget, UploadQueue>,
+}
+
+/// The files for one storage.
+#[derive(Default)]
+struct UploadQueue {
     /// The waiting files by the time of their next attempt and their name, with the pause after another failure.
-    queue: BTreeMap<(Instant, String), (UploadJob, Duration)>,
+    waiting: BTreeMap<(Instant, String), (UploadJob, Duration)>,
     /// The names of the files that wait or are being worked on.
     pending: HashSet<String>,
+    /// Those whose last attempt has failed.
+    failing: HashSet<String>,
+    running: usize,
     warned_at: Option<Instant>,
 }
 
+/// The end of an attempt.
+struct UploadAttempt {
+    target: UploadTarget,
+    job: UploadJob,
+    pause: Duration,
+    /// The time until the next attempt, if one is needed.
+    outcome: io::Result<Option<Duration>>,
+}
+
 impl Uploader {
-    pub(crate) fn new(archive: Archive) -> Self {
-        let (queue, pending) = Default::default();
-        Self { archive, started: SystemTime::now(), queue, pending, warned_at: None }
+    pub(crate) fn new(archive: Archive, retention: Arc<Retention>) -> Self {
+        Self { worker: UploadWorker { archive, retention, started: SystemTime::now() }, queues: BTreeMap::new() }
     }
 
     /// Runs until the node stops.
     pub(crate) async fn run(mut self, reconfigured: watch::Receiver<()>) {
+        let archive = self.worker.archive.clone();
         let (found, mut surveys) = mpsc::channel(1);
-        actix_rt::spawn(keep_surveying(self.archive.clone(), reconfigured, found));
-        let files = self.archive.local.files.clone();
+        actix_rt::spawn(keep_surveying(self.worker.retention.clone(), reconfigured, found));
         let mut running = FuturesUnordered::new();
         loop {
+            // The storage with the fewest running uploads goes first.
             while running.len() < RECORDING_UPLOADS_MAX
-                && let Some(due) = self.queue.first_entry().filter(|first| first.key().0 <= Instant::now())
+                && let due =
+                    self.queues.iter_mut().filter(|(_, it)| it.next_due().is_some_and(|at| at <= Instant::now()))
+                && let Some((target, queue)) = due.min_by_key(|(_, queue)| (queue.running, queue.next_due()))
+                && let Some((_, (job, pause))) = queue.waiting.pop_first()
             {
-                running.push(attempt(self.archive.clone(), due.remove(), self.started));
+                queue.running += 1;
+                running.push(attempt(self.worker.clone(), target.clone(), job, pause));
             }
-            self.archive.recorders.context.metrics.uploads_pending.set(self.pending.len() as i64);
-            let next = self.queue.keys().next().map(|(due, _)| *due).filter(|_| running.len() < RECORDING_UPLOADS_MAX);
+            let pending: usize = self.queues.values().map(|queue| queue.pending.len()).sum();
+            archive.recorders.context.metrics.uploads_pending.set(pending as i64);
+            let next = self.queues.values().filter_map(UploadQueue::next_due).min();
+            let next = next.filter(|_| running.len() < RECORDING_UPLOADS_MAX);
             tokio::select! {
                 biased;
-                () = files.ledger.has_finished.notified() => self.add_finished(),
-                Some((job, pause, outcome)) = running.next() => self.conclude(job, pause, outcome),
+                () = archive.local.files.ledger.has_finished.notified() => {
+                    let finished = archive.local.files.ledger.take_finished().into_iter();
+                    finished.for_each(|(path, file)| self.add(UploadJob { path, file, is_own: true }));
+                }
+                Some(attempt) = running.next() => self.conclude(attempt),
                 Some(jobs) = surveys.recv() => jobs.into_iter().for_each(|job| self.add(job)),
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
             }
         }
     }
 
-    fn add_finished(&mut self) {
-        let config = self.archive.config();
-        for (path, file) in self.archive.local.files.ledger.take_finished() {
-            if config.path(&path).is_some_and(|(_, path)| path.record.upload().is_some()) {
-                // A survey may have found it first, and would let it wait.
-                if self.pending.contains(&file) && self.queue.extract_if(.., |key, _| key.1 == file).count() > 0 {
-                    self.pending.remove(&file);
-                }
-                self.add(UploadJob { path, file, is_own: true });
-            }
-        }
-    }
-
     fn add(&mut self, job: UploadJob) {
-        if self.pending.insert(job.file.clone()) {
-            self.queue.insert((Instant::now(), job.file.clone()), (job, RETRY_MIN));
+        let config = self.worker.archive.config();
+        let Some(target) = config.paths.record(&job.path).and_then(|(_, record)| record.upload()) else { return };
+        let queue = self.queues.entry(target.clone()).or_default();
+        let is_new = queue.pending.insert(job.file.clone());
+        // A survey may have found a finished file first, and would let it wait.
+        if is_new || job.is_own && queue.waiting.extract_if(.., |(_, file), _| *file == job.file).count() > 0 {
+            queue.waiting.insert((Instant::now(), job.file.clone()), (job, RETRY_MIN));
         }
     }
 
-    fn conclude(&mut self, job: UploadJob, pause: Duration, outcome: io::Result<Option<Duration>>) {
-        let (wait, pause) = match outcome {
-            Ok(None) => {
-                self.pending.remove(&job.file);
-                return;
+    fn conclude(&mut self, UploadAttempt { target, job, pause, outcome }: UploadAttempt) {
+        let Some(queue) = self.queues.get_mut(&target) else { return };
+        let context = &self.worker.archive.recorders.context;
+        queue.running -= 1;
+        let retry = match outcome {
+            Ok(wait) => {
+                queue.failing.remove(&job.file);
+                wait.map(|wait| (wait, RETRY_MIN))
             }
-            Ok(Some(wait)) => (wait, RETRY_MIN),
             Err(error) => {
-                self.archive.recorders.context.metrics.upload_errors.inc();
-                if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-                    self.warned_at = Some(Instant::now());
-                    let (file, waiting) = (&job.file, self.pending.len());
-                    warn!(file, waiting, "cannot upload a segment: {error}; it is kept, and retried");
+                context.metrics.upload_errors.inc();
+                queue.failing.insert(job.file.clone());
+                let message = format!("cannot upload a segment: {error}; it is kept, and retried");
+                if queue.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+                    queue.warned_at = Some(Instant::now());
+                    warn!(file = job.file, waiting = queue.pending.len(), "{message}");
                 }
-                (pause, (pause * 2).min(RETRY_MAX))
+                // An outage is a problem of its own.
+                if self.worker.archive.buckets.of(&target).check_up().is_ok() {
+                    context.files.problems.report(ProblemKind::UploadFails, &target.identity(), message);
+                }
+                Some((pause, (pause * 2).min(RETRY_MAX)))
             }
         };
-        self.queue.insert((Instant::now() + wait, job.file.clone()), (job, pause));
+        if queue.failing.is_empty() {
+            context.files.problems.resolve(ProblemKind::UploadFails, &target.identity());
+        }
+        match retry {
+            Some((wait, pause)) => drop(queue.waiting.insert((Instant::now() + wait, job.file.clone()), (job, pause))),
+            None => drop(queue.pending.remove(&job.file)),
+        }
+        if queue.pending.is_empty() {
+            self.queues.remove(&target);
+        }
     }
 }
 
-/// Works on a file once. The outcome is the time until the next attempt, if one is needed.
-async fn attempt(
-    archive: Archive,
-    (job, pause): (UploadJob, Duration),
-    started: SystemTime,
-) -> (UploadJob, Duration, io::Result<Option<Duration>>) {
-    let Some(settings) = archive.config().path(&job.path).map(|(_, path)| path.record.clone()) else {
-        return (job, pause, Ok(None));
-    };
-    let outcome = upload::settle(&archive, &settings, &job, started).await.map(|outcome| match outcome {
-        UploadOutcome::Safe(safety) => {
-            settings.upload().inspect(|target| archive.local.files.ledger.set_safety(target, &job.file, Some(safety)));
-            None
-        }
-        UploadOutcome::Later(wait) => Some(wait),
-        UploadOutcome::Void => None,
-    });
-    (job, pause, outcome)
+impl UploadQueue {
+    /// The time of the next attempt, unless the storage has all the uploads that it may have.
+    fn next_due(&self) -> Option<Instant> {
+        self.waiting.keys().next().map(|(due, _)| *due).filter(|_| self.running < RECORDING_UPLOADS_PER_STORAGE_MAX)
+    }
+}
+
+async fn attempt(worker: UploadWorker, target: UploadTarget, job: UploadJob, pause: Duration) -> UploadAttempt {
+    let config = worker.archive.config();
+    let is_wanted = config.paths.record(&job.path).and_then(|(_, record)| record.upload()) == Some(&target);
+    let outcome = if is_wanted { worker.attempt(&worker.archive.buckets.of(&target), &job).await } else { Ok(None) };
+    UploadAttempt { target, job, pause, outcome }
 }
 
 /// Surveys the disk now and then, and after a change of the configuration.
-async fn keep_surveying(archive: Archive, mut reconfigured: watch::Receiver<()>, found: mpsc::Sender<Vec<UploadJob>>) {
+async fn keep_surveying(
+    retention: Arc<Retention>,
+    mut reconfigured: watch::Receiver<()>,
+    found: mpsc::Sender<Vec<UploadJob>>,
+) {
+    retention.first_survey().await;
     loop {
-        if !archive.buckets.configured(&archive.config()).is_empty() {
-            let files = archive.local.files.clone();
+        let buckets = retention.buckets.configured(&retention.files.config.load());
+        if !buckets.is_empty() {
+            let retention = retention.clone();
             // A panic has been logged.
-            let jobs = spawn_blocking(move || survey(&files)).await.unwrap_or_default();
+            let jobs = spawn_blocking(move || survey(&retention)).await.unwrap_or_default();
             if found.send(jobs).await.is_err() {
                 return;
             }
+        }
+        // This finds the problems and the clock of a storage that is not used otherwise.
+        for bucket in buckets {
+            actix_rt::spawn(async move { bucket.claim().await });
         }
         sleep(SURVEY_MIN).await;
         let _ = timeout(SURVEY_MAX, reconfigured.changed()).await;
     }
 }
 
-/// Finds the closed files that are not known to be safe. Blocks.
-fn survey(files: &LocalFiles) -> Vec<UploadJob> {
+/// Finds the closed files that this process has not found to be safe. Blocks.
+fn survey(retention: &Retention) -> Vec<UploadJob> {
+    let files = &retention.files;
     let config = files.config.load_full();
-    let (begun, mut ids, mut jobs) = (std::time::Instant::now(), HashSet::new(), Vec::new());
-    files.visit_all(&config, |path, segment| {
-        let Some(target) = config.path(&path).and_then(|(_, path)| path.record.upload()) else { return };
-        let id = files.ledger.id(target, &segment.file);
-        ids.insert(id);
-        if !files.ledger.is_settled(id) && !files.is_open(&segment.file) {
-            jobs.push(UploadJob { path, file: segment.file, is_own: false });
+    let begun = std::time::Instant::now();
+    let mut ids = HashSet::new();
+    let mut jobs = Vec::new();
+    files.visit(&files.current_places(&config), Reach::Known, |series, segment| {
+        let target = config.paths.record(&series.path).and_then(|(_, record)| record.upload());
+        let id = target.map(|target| UploadLedger::id(&target.identity(), &segment.file));
+        let earlier = retention.earlier_storage(series).map(|storage| UploadLedger::id(&storage, &segment.file));
+        ids.extend(id.into_iter().chain(earlier));
+        let is_unchecked = |id| files.ledger.confirmation(id).is_none_or(|known| known.at.is_none());
+        if id.is_some_and(is_unchecked) && !files.is_open(&segment.file) {
+            jobs.push(UploadJob { path: series.path.clone(), file: segment.file, is_own: false });
         }
     });
     files.ledger.retain(&ids, begun);

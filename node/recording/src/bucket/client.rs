@@ -1,27 +1,34 @@
 //! One second storage. Its requests run on a thread of their own, because signing and TLS would delay the recorders.
 //!
-//! After a failed listing it counts as down, and queries fail at once until a probe succeeds. Otherwise an outage would
-//! delay the playback of local files too.
+//! If a request times out, or the marker cannot be read, the storage counts as down, and queries fail at once until a
+//! probe succeeds. Otherwise an outage would delay the playback of local files too. Any other failure affects only its
+//! own folder or object.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use object_store::GetOptions;
 use object_store::path::Path;
-use object_store::{GetOptions, ListResult, ObjectStore};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::{sleep, timeout};
 use tracing::{error, info};
 use weft_config::upload::UploadTarget;
 
-use super::catalog::ListingCache;
-use super::connect::connect;
-use super::outline::OutlineCache;
+use super::BucketContext;
+use super::cache::ListingCache;
+use super::connect::{StorageClient, connect};
+use super::listing::RawListing;
+use super::marker::ClaimState;
+use super::responses::ServiceFacts;
+use crate::problems::ProblemKind;
 
-const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of requests that carry no media.
+pub(super) const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
+
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
@@ -31,13 +38,14 @@ pub(super) struct StorageThread(OnceLock<io::Result<Handle>>);
 
 pub(crate) struct Bucket {
     pub(crate) target: UploadTarget,
-    thread: Arc<StorageThread>,
-    pub(super) outlines: Arc<OutlineCache>,
+    pub(super) shared: Arc<BucketContext>,
     /// Dropped after a failure, so that changed credential files are read.
-    client: Mutex<Option<Arc<dyn ObjectStore>>>,
-    /// The error that began an outage.
+    client: Mutex<Option<Arc<StorageClient>>>,
+    pub(super) facts: Arc<ServiceFacts>,
+    /// The cause of an outage.
     outage: Mutex<Option<String>>,
-    pub(crate) listings: ListingCache,
+    pub(super) claim: ClaimState,
+    pub(super) listings: ListingCache,
 }
 
 impl StorageThread {
@@ -54,98 +62,155 @@ impl StorageThread {
 }
 
 impl Bucket {
-    pub(super) fn new(target: UploadTarget, thread: Arc<StorageThread>, outlines: Arc<OutlineCache>) -> Self {
+    pub(super) fn new(target: UploadTarget, shared: Arc<BucketContext>) -> Self {
         Self {
             target,
-            thread,
-            outlines,
+            shared,
             client: Mutex::default(),
+            facts: Arc::default(),
             outage: Mutex::default(),
+            claim: ClaimState::default(),
             listings: ListingCache::default(),
         }
     }
 
+    /// The present time by the clock of a bucket's service. A folder has no clock of its own.
+    pub(crate) fn now(&self) -> Option<SystemTime> {
+        self.facts.now()
+    }
+
+    /// Fails during an outage.
+    pub(crate) fn check_up(&self) -> io::Result<()> {
+        self.outage.lock().clone().map_or(Ok(()), |why| Err(io::Error::other(why)))
+    }
+
     /// Waits for a request on a thread that may block.
     pub(crate) fn block_on<T>(&self, request: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-        self.thread.handle()?.block_on(request)
+        self.shared.thread.handle()?.block_on(request)
     }
 
     /// Runs a job on the storage thread. It continues if the caller does not wait.
-    pub(crate) async fn call<T: Send + 'static, F: Future<Output = io::Result<T>> + Send + 'static>(
+    pub(super) async fn call<T: Send + 'static, F: Future<Output = io::Result<T>> + Send + 'static>(
         self: &Arc<Self>,
-        job: impl FnOnce(Arc<dyn ObjectStore>) -> F + Send + 'static,
+        job: impl FnOnce(Arc<StorageClient>) -> F + Send + 'static,
     ) -> io::Result<T> {
         let bucket = self.clone();
-        let done = self.thread.handle()?.spawn(async move { job(bucket.client().await?).await }).await?;
-        done.map_err(|error| io::Error::new(error.kind(), format!("{}: {}", self.target, describe(&error))))
+        let run = async move {
+            let done = async { job(timeout(SHORT_TIMEOUT, bucket.client()).await??).await }.await;
+            done.map_err(|error| bucket.note_failure(&error))
+        };
+        self.shared.thread.handle()?.spawn(run).await?
     }
 
-    /// Lists the objects and folders directly in a folder.
-    pub(crate) async fn list(self: &Arc<Self>, folder: &str) -> io::Result<ListResult> {
-        if let Some(why) = self.outage.lock().clone() {
-            return Err(io::Error::other(why));
-        }
-        let listed = self.try_list(folder).await;
-        if let Err(cause) = &listed
-            && self.outage.lock().replace(cause.to_string()).is_none()
-        {
-            error!("cannot use the second storage: {cause}; segments stay on this node, and it is retried");
-            self.thread.handle()?.spawn(probe(Arc::downgrade(self), folder.to_owned()));
+    /// Lists the entries whose key begins with `start`. A folder that cannot be listed is reported.
+    pub(super) async fn list(self: &Arc<Self>, start: &str) -> io::Result<RawListing> {
+        self.claim().await?;
+        let listed = self.list_unchecked(start).await;
+        let folder = self.describe_folder(start);
+        match &listed {
+            Ok(_) => self.shared.problems.resolve(ProblemKind::Unreadable, &folder),
+            Err(error) => {
+                self.current_claim().await?;
+                let message = format!("cannot list the folder {folder}, so it is skipped: {error}");
+                self.shared.problems.warn(ProblemKind::Unreadable, &folder, &message);
+            }
         }
         listed
     }
 
+    pub(super) async fn list_unchecked(self: &Arc<Self>, start: &str) -> io::Result<RawListing> {
+        let start = start.to_owned();
+        self.call(|client| async move { client.lister.list(start).await }).await
+    }
+
     /// Returns a range of an object, cut off at its end, and the object's length.
-    pub(crate) async fn read(self: &Arc<Self>, key: &str, range: Range<u64>) -> io::Result<(Bytes, u64)> {
+    pub(super) async fn read(self: &Arc<Self>, key: &str, range: Range<u64>) -> io::Result<(Bytes, u64)> {
         let key = object_path(key)?;
         self.call(|client| async move {
             let read = async {
-                let object = client.get_opts(&key, GetOptions::new().with_range(Some(range))).await?;
+                let object = client.objects.get_opts(&key, GetOptions::new().with_range(Some(range))).await?;
                 let length = object.meta.size;
                 Ok::<_, io::Error>((object.bytes().await?, length))
             };
-            timeout(READ_TIMEOUT, read).await?
+            // A slow link is no outage.
+            timeout(READ_TIMEOUT, read).await.map_err(io::Error::other)?
         })
         .await
     }
 
-    async fn try_list(self: &Arc<Self>, folder: &str) -> io::Result<ListResult> {
-        let folder = object_path(folder)?;
-        let list = |client: Arc<dyn ObjectStore>| async move {
-            Ok(timeout(LIST_TIMEOUT, client.list_with_delimiter(Some(&folder))).await??)
-        };
-        self.call(list).await.inspect_err(|_| self.reconnect())
+    /// Names the folder of a key for users.
+    pub(super) fn describe_folder(&self, key: &str) -> String {
+        let folder = &key[..key.rfind('/').map_or(0, |slash| slash + 1)];
+        format!("{}/{folder}", self.target.to_string().trim_end_matches('/'))
     }
 
-    async fn client(&self) -> io::Result<Arc<dyn ObjectStore>> {
+    /// Makes queries fail at once until the marker can be read again.
+    pub(super) fn begin_outage(self: &Arc<Self>, cause: &io::Error) {
+        let message = format!("cannot use the second storage: {cause}; segments stay on this node, and it is retried");
+        let is_new = self.outage.lock().replace(cause.to_string()).is_none();
+        if is_new && let Ok(thread) = self.shared.thread.handle() {
+            error!("{message}");
+            thread.spawn(probe(Arc::downgrade(self)));
+        }
+        self.shared.problems.report(ProblemKind::StorageDown, &self.target.identity(), message);
+    }
+
+    pub(super) fn end_outage(&self) {
+        if self.outage.lock().take().is_some() {
+            self.shared.problems.resolve(ProblemKind::StorageDown, &self.target.identity());
+            info!(storage = %self.target, "the second storage works again");
+        }
+    }
+
+    /// Returns the error with the storage's name.
+    fn note_failure(self: &Arc<Self>, error: &io::Error) -> io::Error {
+        let named = io::Error::new(error.kind(), format!("{}: {}", self.target, describe(error)));
+        if error.kind() != ErrorKind::NotFound {
+            *self.client.lock() = None;
+        }
+        if error.kind() == ErrorKind::TimedOut {
+            self.begin_outage(&named);
+        }
+        named
+    }
+
+    async fn client(&self) -> io::Result<Arc<StorageClient>> {
         // A folder is looked for each time, because a share may have been unmounted.
         let known = self.client.lock().clone().filter(|_| matches!(self.target, UploadTarget::Bucket(_)));
         if let Some(client) = known {
             return Ok(client);
         }
         let target = self.target.clone();
-        let client = tokio::task::spawn_blocking(move || connect(&target)).await??;
-        Ok(self.client.lock().insert(client).clone())
-    }
-
-    /// Makes the next request read the credentials again.
-    pub(crate) fn reconnect(&self) {
-        *self.client.lock() = None;
+        let facts = self.facts.clone();
+        let client = tokio::task::spawn_blocking(move || connect(&target, facts)).await??;
+        Ok(self.client.lock().insert(Arc::new(client)).clone())
     }
 }
 
-pub(crate) fn object_path(key: &str) -> io::Result<Path> {
+impl Drop for Bucket {
+    /// The storage is no longer configured.
+    fn drop(&mut self) {
+        let identity = self.target.identity();
+        let root = self.describe_folder("");
+        for kind in ProblemKind::ALL {
+            let is_below = |subject: &str| kind == ProblemKind::Unreadable && subject.starts_with(&root);
+            self.shared.problems.resolve_if(kind, |subject| subject == identity || is_below(subject));
+        }
+    }
+}
+
+pub(super) fn object_path(key: &str) -> io::Result<Path> {
     Path::parse(key).map_err(io::Error::other)
 }
 
-/// Repeats a failed listing until it works, or the storage is no longer configured.
-async fn probe(bucket: Weak<Bucket>, folder: String) {
+/// Runs until the outage is over, or the storage is no longer configured.
+async fn probe(bucket: Weak<Bucket>) {
     loop {
         sleep(PROBE_EVERY).await;
-        let Some(bucket) = bucket.upgrade() else { return };
-        if bucket.try_list(&folder).await.is_ok() {
-            *bucket.outage.lock() = None;
-            return info!(storage = %bucket.target, "the second storage works again");
+        let Some(bucket) = bucket.upgrade().filter(|bucket| bucket.check_up().is_err()) else { return };
+        match bucket.read_claim().await {
+            Ok(_) => return bucket.end_outage(),
+            Err(cause) => bucket.begin_outage(&cause),
         }
     }
 }

@@ -5,14 +5,16 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 use weft_config::upload::{BucketLocation, UploadTarget};
 
+use super::listing::Lister;
 use super::profile;
+use super::responses::{ObservingConnector, ServiceFacts};
 
 /// The client repeats a request only briefly. The uploader retries for ever, and a player should not wait.
 const RETRIES_MAX: usize = 2;
@@ -28,18 +30,28 @@ const PROFILE_SECRETS: [(&str, Key); 3] = [
     ("aws_session_token", Key::Token),
 ];
 
-pub(crate) fn connect(target: &UploadTarget) -> io::Result<Arc<dyn ObjectStore>> {
+/// A connected storage.
+pub(super) struct StorageClient {
+    pub(super) objects: Box<dyn ObjectStore>,
+    pub(super) lister: Lister,
+}
+
+pub(super) fn connect(target: &UploadTarget, facts: Arc<ServiceFacts>) -> io::Result<StorageClient> {
     match target {
         // Creating it could hide a share that is not mounted, and local files would then be deleted.
         UploadTarget::Folder(folder) if !folder.is_dir() => {
             Err(io::Error::other("the folder does not exist: create it, or mount it"))
         }
         UploadTarget::Folder(folder) => {
-            Ok(Arc::new(LocalFileSystem::new_with_prefix(folder)?.with_fsync(true).with_automatic_cleanup(true)))
+            let objects = LocalFileSystem::new_with_prefix(folder)?.with_fsync(true).with_automatic_cleanup(true);
+            Ok(StorageClient { objects: Box::new(objects), lister: Lister::Folder(folder.clone()) })
         }
         UploadTarget::Bucket(location) => {
             let prefix = Path::parse(&location.prefix).map_err(io::Error::other)?;
-            Ok(Arc::new(PrefixStore::new(builder(location)?.build()?, prefix)))
+            let client = builder(location)?.with_http_connector(ObservingConnector(facts)).build()?;
+            let root = if location.prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+            let objects = Box::new(PrefixStore::new(client.clone(), prefix));
+            Ok(StorageClient { objects, lister: Lister::Bucket(client, root) })
         }
     }
 }
@@ -66,9 +78,14 @@ fn builder(location: &BucketLocation) -> io::Result<AmazonS3Builder> {
         Key::ContainerCredentialsFullUri,
     ];
     let endpoint = [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
+    let is_aws = endpoint.as_ref().is_none_or(|endpoint| endpoint.contains(".amazonaws.com"));
+    // Object Lock needs a checksum on each upload. Not every other service knows this kind.
+    if location.has_checksum.unwrap_or(is_aws) {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
     // Other services do not take the credentials of an EC2 instance.
-    let may_ask_instance = endpoint.as_ref().is_none_or(|endpoint| endpoint.contains(".amazonaws.com"))
-        && !env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
+    let may_ask_instance =
+        is_aws && !env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
     if !may_ask_instance && !sources.iter().any(|key| is_set(&builder, key)) {
         let advice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE";
         return Err(io::Error::other(format!("no credentials: {advice}")));
@@ -84,4 +101,18 @@ fn builder(location: &BucketLocation) -> io::Result<AmazonS3Builder> {
 
 fn is_set(builder: &AmazonS3Builder, key: &Key) -> bool {
     builder.get_config_value(key).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uploads_to_aws_have_a_checksum() {
+        let has_checksum = |has_checksum| {
+            let location = BucketLocation { bucket: "video".into(), has_checksum, ..BucketLocation::default() };
+            is_set(&builder(&location).unwrap(), &Key::Checksum)
+        };
+        assert_eq!([None, Some(true), Some(false)].map(has_checksum), [true, true, false]);
+    }
 }

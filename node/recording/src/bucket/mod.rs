@@ -5,50 +5,96 @@
 //! | File | Job |
 //! |---|---|
 //! | `connect`, `profile` | Build the client; read AWS's credential files |
-//! | `client` | Runs its requests on the storage thread, and notices an outage |
-//! | `catalog` | Finds paths and segments in recent listings |
+//! | `responses` | Learns the service's time and versioning from its responses |
+//! | `listing` | Lists one folder |
+//! | `client` | Runs requests on the storage thread, and notices an outage |
+//! | `marker` | Finds out whether the storage belongs to this installation |
+//! | `cache`, `catalog` | Keep recent listings; find paths and segments in them |
 //! | `objects`, `outline` | Write and delete one segment; find its fragments |
 //! | `holder` | Serves the archive |
 
+mod cache;
 mod catalog;
 mod client;
 mod connect;
 mod holder;
+mod listing;
+mod marker;
 mod objects;
 mod outline;
 mod profile;
+mod responses;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use weft_config::Config;
 use weft_config::upload::UploadTarget;
 
+pub(crate) use self::cache::{CatalogEntry, Freshness};
 pub(crate) use self::client::Bucket;
 use self::client::StorageThread;
 pub(crate) use self::holder::StorageHolder;
+pub(crate) use self::marker::{Claim, Installation, StorageMarker};
+pub(crate) use self::objects::{Lookup, found};
 use self::outline::OutlineCache;
-pub(crate) use self::outline::scan as scan_outline;
+use crate::problems::Problems;
 
 /// The second storages that are in use.
-#[derive(Default)]
 pub(crate) struct Buckets {
-    open: Mutex<BTreeMap<UploadTarget, Arc<Bucket>>>,
-    thread: Arc<StorageThread>,
-    outlines: Arc<OutlineCache>,
+    open: Mutex<OpenBuckets>,
+    shared: Arc<BucketContext>,
+}
+
+#[derive(Default)]
+struct OpenBuckets {
+    by_target: BTreeMap<UploadTarget, Arc<Bucket>>,
+    /// The last configuration that was looked at, and its storages.
+    config: Weak<Config>,
+    configured: Vec<Arc<Bucket>>,
+}
+
+/// What all storages share.
+struct BucketContext {
+    thread: StorageThread,
+    outlines: OutlineCache,
+    installation: Arc<dyn Installation>,
+    problems: Arc<Problems>,
 }
 
 impl Buckets {
-    pub(crate) fn of(&self, target: &UploadTarget) -> Arc<Bucket> {
-        let new = || Arc::new(Bucket::new(target.clone(), self.thread.clone(), self.outlines.clone()));
-        self.open.lock().entry(target.clone()).or_insert_with(new).clone()
+    pub(crate) fn new(installation: Arc<dyn Installation>, problems: Arc<Problems>) -> Self {
+        let shared = BucketContext {
+            thread: StorageThread::default(),
+            outlines: OutlineCache::default(),
+            installation,
+            problems,
+        };
+        Self { open: Mutex::default(), shared: Arc::new(shared) }
     }
 
-    /// Returns all storages in the configuration, and forgets the others.
-    pub(crate) fn configured(&self, config: &Config) -> Vec<Arc<Bucket>> {
-        let targets: BTreeSet<_> = config.paths.records().filter_map(|(_, record)| record.upload()).collect();
-        self.open.lock().retain(|target, _| targets.contains(target));
-        targets.into_iter().map(|target| self.of(target)).collect()
+    pub(crate) fn of(&self, target: &UploadTarget) -> Arc<Bucket> {
+        self.open.lock().get(target, &self.shared)
+    }
+
+    /// Returns the storages of all paths and of `pathDefaults`, and forgets the others.
+    pub(crate) fn configured(&self, config: &Arc<Config>) -> Vec<Arc<Bucket>> {
+        let mut open = self.open.lock();
+        if open.config.as_ptr() != Arc::as_ptr(config) {
+            let records = config.paths.records().map(|(_, record)| record).chain([&*config.default_record]);
+            let targets: BTreeSet<_> = records.filter_map(|record| record.upload()).collect();
+            open.by_target.retain(|target, _| targets.contains(target));
+            open.configured = targets.into_iter().map(|target| open.get(target, &self.shared)).collect();
+            open.config = Arc::downgrade(config);
+        }
+        open.configured.clone()
+    }
+}
+
+impl OpenBuckets {
+    fn get(&mut self, target: &UploadTarget, shared: &Arc<BucketContext>) -> Arc<Bucket> {
+        let new = || Arc::new(Bucket::new(target.clone(), shared.clone()));
+        self.by_target.entry(target.clone()).or_insert_with(new).clone()
     }
 }

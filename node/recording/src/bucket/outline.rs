@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::join;
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use weft_proto::wire::outline::StoredOutline;
@@ -32,12 +33,12 @@ struct ObjectBytes {
     window: (u64, Bytes),
 }
 
-pub(crate) fn outline_key(key: &str) -> String {
+pub(super) fn outline_key(key: &str) -> String {
     format!("{key}.outline")
 }
 
 /// Scans a segment. Blocks.
-pub(crate) fn scan(reader: &mut SegmentReader) -> io::Result<StoredOutline> {
+pub(super) fn scan(reader: &mut SegmentReader) -> io::Result<StoredOutline> {
     let mut outline = StoredOutline { header: reader.header()?, fragments: Vec::new() };
     loop {
         let more = reader.fragments(outline.fragments.last().map_or(0, |last| last.data.end))?;
@@ -52,21 +53,26 @@ pub(crate) fn scan(reader: &mut SegmentReader) -> io::Result<StoredOutline> {
 }
 
 impl Bucket {
-    pub(crate) async fn outline(self: &Arc<Self>, key: &str) -> io::Result<Arc<StoredOutline>> {
-        if let Some((_, outline, _)) = self.outlines.lock().iter().rfind(|(known, ..)| known == key) {
+    pub(super) async fn outline(self: &Arc<Self>, key: &str) -> io::Result<Arc<StoredOutline>> {
+        if let Some((_, outline, _)) = self.shared.outlines.lock().iter().rfind(|(known, ..)| known == key) {
             return Ok(outline.clone());
         }
-        let stored = match self.read(&outline_key(key), 0..RECORDING_OUTLINE_BYTES_MAX as u64).await {
-            Ok((bytes, _)) => StoredOutline::from_bytes(&bytes),
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            Err(error) => return Err(error),
-        };
+        let stored_key = outline_key(key);
+        let (stored, length) =
+            join(self.read(&stored_key, 0..RECORDING_OUTLINE_BYTES_MAX as u64), self.length(key)).await;
+        let length = length?.ok_or(ErrorKind::NotFound)?;
         let (bucket, scanned) = (self.clone(), key.to_owned());
-        let outline = Arc::new(match stored {
+        let mut outline = match stored.ok().and_then(|(bytes, _)| StoredOutline::from_bytes(&bytes)) {
             Some(outline) => outline,
             None => spawn_blocking(move || scan(&mut bucket.open(&scanned)?)).await??,
-        });
-        let mut kept = self.outlines.lock();
+        };
+        // The object has been cut short. Its outline is not kept, because any node may repair it.
+        if outline.fragments.last().is_some_and(|last| last.data.end > length) {
+            outline.fragments.retain(|fragment| fragment.data.end <= length);
+            return Ok(Arc::new(outline));
+        }
+        let outline = Arc::new(outline);
+        let mut kept = self.shared.outlines.lock();
         kept.push_back((key.to_owned(), outline.clone(), size_of_outline(&outline)));
         while kept.len() > KEPT_MAX || kept.iter().map(|(.., bytes)| bytes).sum::<usize>() > RECORDING_OUTLINE_BYTES_MAX
         {
@@ -75,8 +81,12 @@ impl Bucket {
         Ok(outline)
     }
 
+    pub(super) fn forget_outline(&self, key: &str) {
+        self.shared.outlines.lock().retain(|(known, ..)| known != key);
+    }
+
     /// Opens a segment's object. Blocks.
-    pub(crate) fn open(self: &Arc<Self>, key: &str) -> io::Result<SegmentReader> {
+    pub(super) fn open(self: &Arc<Self>, key: &str) -> io::Result<SegmentReader> {
         let (first, length) = self.block_on(self.read(key, 0..WINDOW_BYTES))?;
         Ok(SegmentReader::new(ObjectBytes { bucket: self.clone(), key: key.to_owned(), window: (0, first) }, length))
     }

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use weft_config::encoding;
 
 /// The settings of one profile, by their name in lower case.
-pub(crate) type AwsProfile = BTreeMap<String, String>;
+pub(super) type AwsProfile = BTreeMap<String, String>;
 
 /// Reads the profile that is named here, or by `AWS_PROFILE`. Only the default one may be missing.
-pub(crate) fn load(name: Option<&str>) -> io::Result<AwsProfile> {
+pub(super) fn load(name: Option<&str>) -> io::Result<AwsProfile> {
     let named = name.map(str::to_owned).or_else(|| env::var("AWS_PROFILE").ok()).filter(|name| !name.is_empty());
     let (name, mut profile) = (named.as_deref().unwrap_or("default"), AwsProfile::new());
     for (variable, default) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {

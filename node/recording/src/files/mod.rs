@@ -3,12 +3,16 @@
 //! | File | Job |
 //! |---|---|
 //! | `reader`, `transport` | Read an MP4 file; an MPEG-TS file |
+//! | `tail` | Finds how much of an MP4 file is really there |
+//! | `json` | Reads and replaces the small files about recordings |
 //! | `held` | Keeps the files of downloads open |
 //! | `verify` | Checks a file's structure |
 //! | `zone` | Finds the true start of a segment whose name is in local time |
 
 mod held;
+pub(crate) mod json;
 mod reader;
+mod tail;
 mod transport;
 pub(crate) mod verify;
 pub(crate) mod zone;
@@ -16,6 +20,7 @@ pub(crate) mod zone;
 use std::fs;
 use std::io;
 
+use weft_base::clock::unix_micros;
 use weft_proto::time::WallClock;
 
 pub(crate) use self::held::HeldFiles;
@@ -26,6 +31,9 @@ pub(crate) const NAME_ATTEMPTS: i64 = 10;
 
 /// A name may be later than its segment's start by this much, to avoid a collision.
 pub(crate) const NAME_ERROR_MICROS: i64 = (NAME_ATTEMPTS + 1) * 1_000_000;
+
+/// The frames of an intact file may end this much before its duration.
+pub(crate) const END_SLACK_MICROS: i64 = 50_000;
 
 /// A file whose name fits its path's template.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,8 +48,7 @@ pub(crate) struct FoundSegment {
 impl FoundSegment {
     /// Replaces the start with the time of the last write, for segments that are named by a publisher's clock.
     pub(crate) fn date_by_last_write(&mut self) -> io::Result<()> {
-        let written = fs::metadata(&self.file)?.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        self.start = WallClock::from_unix_micros(i64::try_from(written.as_micros()).unwrap_or(i64::MAX));
+        self.start = WallClock::from_unix_micros(unix_micros(fs::metadata(&self.file)?.modified()?));
         Ok(())
     }
 }

@@ -71,17 +71,15 @@ impl SegmentReader {
         self.length
     }
 
-    /// Describes a segment. One that was not completed is measured by its fragments.
+    /// Describes a segment. One that was not completed, or has been cut short, is measured by its fragments.
     pub(crate) fn summarize(FoundSegment { start, file, .. }: FoundSegment) -> io::Result<SegmentSummary> {
         let mut reader = Self::open(&file)?;
         if reader.is_transport_stream()? {
             return reader.summarize_transport(file, start.unix_micros());
         }
-        let mut movie = Movie::parse(&reader.header()?).map_err(io::Error::other)?;
-        let duration_micros = match movie.duration_micros {
-            0 => reader.measure(&mut movie, |_, _| {})?.1,
-            known => known,
-        };
+        let header = reader.header()?;
+        let movie = Movie::parse(&header).map_err(io::Error::other)?;
+        let duration_micros = reader.playable_micros(&header)?;
         // A name may lack the fraction of a second, and may have been shifted to avoid a collision.
         let is_near = |micros: &i64| micros.abs_diff(start.unix_micros()) <= NAME_ATTEMPTS as u64 * 1_000_000;
         let start_micros = movie.link.map(|link| link.wall_micros).filter(is_near).unwrap_or(start.unix_micros());

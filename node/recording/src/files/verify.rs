@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
 use weft_proto::mp4::{BoxHeader, Movie};
@@ -19,12 +19,27 @@ const OTHER_BOXES: [&[u8; 4]; 11] =
 const PACKET_BYTES: u64 = 188;
 const SYNC_BYTE: u8 = 0x47;
 
+/// No check of a whole file takes longer.
+const WHOLE_CHECK_TIMEOUT: Duration = Duration::from_secs(3600);
+
 /// Opens a segment with its current length.
 type Opener<'a> = &'a dyn Fn() -> io::Result<SegmentReader>;
 
 /// Checks `file` from `offset`, which is zero or the result of an earlier call, until its end or `deadline`.
-pub(crate) fn check(file: &str, format: RecordingFormat, offset: u64, deadline: Instant) -> VerifyProgress {
-    check_with(&|| SegmentReader::open(file), format, offset, deadline)
+pub(crate) fn check(file: &str, offset: u64, deadline: Instant) -> VerifyProgress {
+    check_with(&|| SegmentReader::open(file), RecordingFormat::of_name(file), offset, deadline)
+}
+
+/// Checks a whole file of any name.
+pub(crate) fn check_whole(file: &str, format: RecordingFormat) -> VerifyProgress {
+    check_with(&|| SegmentReader::open(file), format, 0, Instant::now() + WHOLE_CHECK_TIMEOUT)
+}
+
+/// Checks a whole segment on the blocking pool.
+pub(crate) async fn is_damaged(file: &str) -> io::Result<bool> {
+    let file = file.to_owned();
+    let health = tokio::task::spawn_blocking(move || check_whole(&file, RecordingFormat::of_name(&file))).await?;
+    Ok(matches!(health, VerifyProgress::Done(SegmentHealth::Damaged(_))))
 }
 
 /// Like [`check`], for a segment in any place.

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
-use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_proto::recording::SegmentSummary;
 use weft_proto::wire::recording::{
@@ -16,7 +15,7 @@ use weft_proto::wire::recording::{
 
 use super::index::SegmentSelection;
 use super::lists::PageBounds;
-use super::{LocalFiles, is_protected, template_of};
+use super::{LocalFiles, Places, is_protected};
 use crate::files::{FoundSegment, HeldFiles, SegmentReader, verify};
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PAGE_TIME, Paged, PathStarts};
 use crate::limits::{RECORDING_READ_BYTES_MAX, RECORDING_READS_MAX};
@@ -37,13 +36,13 @@ impl LocalHolder {
     /// Runs a job on the blocking pool.
     pub(crate) async fn on_disk<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&LocalFiles, &Config) -> io::Result<T> + Send + 'static,
+        job: impl FnOnce(&LocalFiles, &Places) -> io::Result<T> + Send + 'static,
     ) -> HolderResult<T> {
         let slot = self.readers.clone().acquire_owned().await;
         let files = self.files.clone();
         let job = tokio::task::spawn_blocking(move || {
             let _slot = slot;
-            job(&files, &files.config.load_full())
+            job(&files, &files.places(&files.config.load_full()))
         });
         Ok(job.await.map_err(io::Error::other)??)
     }
@@ -55,8 +54,8 @@ impl LocalHolder {
         read: impl FnOnce(SegmentReader) -> io::Result<T> + Send + 'static,
     ) -> HolderResult<T> {
         let held = self.held.clone();
-        self.on_disk(move |_, config| {
-            let named = template_of(config, &path).and_then(|template| template.parse(&name, Some(&path), |_| 0));
+        self.on_disk(move |_, places| {
+            let named = places.template_of_file(&path, &name);
             named.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "not a recording of this path"))?;
             read(SegmentReader::open_held(&held, &name)?)
         })
@@ -67,39 +66,37 @@ impl LocalHolder {
 #[async_trait]
 impl Holder for LocalHolder {
     async fn paths(&self) -> HolderResult<Vec<PathName>> {
-        self.on_disk(|files, config| Ok(files.paths(config).into_iter().collect())).await
+        self.on_disk(|files, places| Ok(files.paths(places).into_iter().collect())).await
     }
 
     async fn starts(&self, cursor: StartsCursor, last: PathName) -> HolderResult<Paged<PathStarts, StartsCursor>> {
-        self.on_disk(move |files, config| files.starts(config, &cursor, &last, PageBounds::of_starts())).await
+        self.on_disk(move |files, places| files.starts(places, &cursor, &last, PageBounds::of_starts())).await
     }
 
     async fn segments(&self, path: PathName, starts: Range<i64>, limit: u32) -> HolderResult<Paged<ListedSegment>> {
         let limit = limit as usize;
-        self.on_disk(move |files, config| files.segments(config, &path, starts, PageBounds::of_segments(limit))).await
+        self.on_disk(move |files, places| files.segments(places, &path, starts, PageBounds::of_segments(limit))).await
     }
 
     async fn summaries(&self, query: OverlapQuery) -> HolderResult<Paged<SegmentSummary>> {
-        self.on_disk(move |files, config| files.summaries(config, &query, PageBounds::of_segments(usize::MAX))).await
+        self.on_disk(move |files, places| files.summaries(places, &query, PageBounds::of_segments(usize::MAX))).await
     }
 
     async fn protect(&self, query: OverlapQuery, is_protected: bool) -> HolderResult<Paged<i64>> {
-        self.on_disk(move |files, config| {
-            files.protect(config, &query, is_protected, PageBounds::of_segments(usize::MAX))
+        self.on_disk(move |files, places| {
+            files.protect(places, &query, is_protected, PageBounds::of_segments(usize::MAX))
         })
         .await
     }
 
     async fn delete(&self, path: PathName, start_micros: i64) -> HolderResult<Deletion> {
-        self.on_disk(move |files, config| files.delete(config, &path, start_micros)).await
+        self.on_disk(move |files, places| files.delete(places, &path, start_micros)).await
     }
 
     async fn verify(&self, path: PathName, start_micros: i64, offset: u64) -> HolderResult<VerifyProgress> {
-        self.on_disk(move |files, config| {
-            let found = files.starting_at(config, &path, start_micros)?.zip(config.path(&path));
-            Ok(found.map_or(VerifyProgress::NotFound, |(segment, (_, path))| {
-                verify::check(&segment.file, path.record.options.format, offset, Instant::now() + PAGE_TIME)
-            }))
+        self.on_disk(move |files, places| {
+            let check = |found: FoundSegment| verify::check(&found.file, offset, Instant::now() + PAGE_TIME);
+            Ok(files.starting_at(places, &path, start_micros)?.map_or(VerifyProgress::NotFound, check))
         })
         .await
     }
@@ -129,14 +126,20 @@ impl Holder for LocalHolder {
 }
 
 impl LocalFiles {
-    fn starting_at(&self, config: &Config, path: &PathName, start_micros: i64) -> io::Result<Option<FoundSegment>> {
+    pub(crate) fn starting_at(
+        &self,
+        places: &Places,
+        path: &PathName,
+        start_micros: i64,
+    ) -> io::Result<Option<FoundSegment>> {
         let selection = SegmentSelection::all(start_micros..start_micros.saturating_add(1));
-        Ok(self.page(config, path, &selection)?.segments.into_iter().next())
+        Ok(self.page(places, path, &selection)?.segments.into_iter().next())
     }
 
-    fn delete(&self, config: &Config, path: &PathName, start_micros: i64) -> io::Result<Deletion> {
-        let found = self.starting_at(config, path, start_micros)?;
-        let Some((found, template)) = found.zip(template_of(config, path)) else { return Ok(Deletion::NotFound) };
+    fn delete(&self, places: &Places, path: &PathName, start_micros: i64) -> io::Result<Deletion> {
+        let found = self.starting_at(places, path, start_micros)?;
+        let template = found.as_ref().and_then(|found| places.template_of_file(path, &found.file));
+        let Some((found, template)) = found.zip(template) else { return Ok(Deletion::NotFound) };
         if is_protected(&found.file) {
             return Ok(Deletion::Protected);
         }

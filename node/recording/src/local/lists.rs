@@ -6,13 +6,12 @@ use std::ops::Range;
 use std::time::Instant;
 
 use tracing::debug;
-use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_proto::recording::{SegmentSummary, is_copy};
 use weft_proto::wire::recording::{ListedSegment, ListedStart, StartsCursor};
 
 use super::index::{SegmentPage, SegmentSelection};
-use super::{LocalFiles, protection, template_of};
+use super::{LocalFiles, Places, protection};
 use crate::files::{FoundSegment, NAME_ERROR_MICROS};
 use crate::holder::{OverlapQuery, PAGE_TIME, Paged, PathStarts, SEGMENT_MARGIN_MICROS};
 use crate::limits::{RECORDING_PAGE_SEGMENTS_MAX, RECORDING_PAGE_STARTS_MAX};
@@ -60,20 +59,20 @@ impl LocalFiles {
     /// Lists the starts of all paths from the cursor to `last` inclusive.
     pub(super) fn starts(
         &self,
-        config: &Config,
+        places: &Places,
         cursor: &StartsCursor,
         last: &PathName,
         mut bounds: PageBounds,
     ) -> io::Result<Paged<PathStarts, StartsCursor>> {
         let is_single = cursor.path == *last;
-        let paths = if is_single { [last.clone()].into() } else { self.paths(config) };
+        let paths = if is_single { [last.clone()].into() } else { self.paths(places) };
         let mut all = Vec::new();
         for path in paths.into_iter().filter(|path| (&cursor.path..=last).contains(&path)) {
             let from_micros = if path == cursor.path { cursor.from_micros } else { i64::MIN };
             if !all.is_empty() && (bounds.limit == 0 || bounds.is_over()) {
                 return Ok((all, Some(StartsCursor { path, from_micros })));
             }
-            let page = match self.page(config, &path, &bounds.select(from_micros..i64::MAX)) {
+            let page = match self.page(places, &path, &bounds.select(from_micros..i64::MAX)) {
                 // An unreadable folder does not affect the other paths.
                 Err(_) if !is_single => continue,
                 page => page?,
@@ -94,25 +93,25 @@ impl LocalFiles {
     /// Describes the segments that may overlap an interval. Files that cannot be read are left out, and become gaps.
     pub(super) fn summaries(
         &self,
-        config: &Config,
+        places: &Places,
         query: &OverlapQuery,
         bounds: PageBounds,
     ) -> io::Result<Paged<SegmentSummary>> {
         let path = &query.path;
-        let selection = overlapping(config, query, bounds);
+        let selection = overlapping(places, query, bounds);
         let summarize = |segment: FoundSegment| {
             let file = segment.file.clone();
             let summary =
                 self.index.summary(segment).inspect_err(|error| debug!(%path, file, "segment left out: {error}"));
             summary.ok().filter(|summary| summary.duration_micros > 0)
         };
-        Ok(bounds.map(self.page(config, path, &selection)?, selection.starts.start, summarize))
+        Ok(bounds.map(self.page(places, path, &selection)?, selection.starts.start, summarize))
     }
 
     /// Lists the segments that start in an interval, whether or not they can be played.
     pub(super) fn segments(
         &self,
-        config: &Config,
+        places: &Places,
         path: &PathName,
         starts: Range<i64>,
         bounds: PageBounds,
@@ -124,27 +123,27 @@ impl LocalFiles {
             Some(ListedSegment { start_micros, duration_micros, bytes, is_protected, is_copy })
         };
         let from = starts.start;
-        Ok(bounds.map(self.page(config, path, &bounds.select(starts))?, from, list))
+        Ok(bounds.map(self.page(places, path, &bounds.select(starts))?, from, list))
     }
 
     /// Protects the segments that overlap an interval, or ends their protection. Returns their starts.
     pub(super) fn protect(
         &self,
-        config: &Config,
+        places: &Places,
         query: &OverlapQuery,
         is_protected: bool,
         bounds: PageBounds,
     ) -> io::Result<Paged<i64>> {
         let OverlapQuery { path, interval, .. } = query;
-        let Some(template) = template_of(config, path) else { return Ok(Paged::default()) };
-        let selection = overlapping(config, query, bounds);
+        let selection = overlapping(places, query, bounds);
         let change = |segment: FoundSegment| {
             let start = segment.start.unix_micros();
             let overlaps =
                 start < interval.end && (start >= interval.start || self.end_of(segment.clone())? > interval.start);
+            let template = places.template_of_file(path, &segment.file)?;
             overlaps.then(|| self.set_protected(template, &segment.file, is_protected).map(|()| start))
         };
-        let (starts, next) = bounds.map(self.page(config, path, &selection)?, selection.starts.start, change);
+        let (starts, next) = bounds.map(self.page(places, path, &selection)?, selection.starts.start, change);
         Ok((starts.into_iter().collect::<io::Result<_>>()?, next))
     }
 
@@ -159,12 +158,12 @@ impl LocalFiles {
 
 /// Selects the segments that may overlap an interval, from the cursor on.
 fn overlapping(
-    config: &Config,
-    OverlapQuery { path, interval, cursor }: &OverlapQuery,
+    places: &Places,
+    OverlapQuery { path, interval, cursor, .. }: &OverlapQuery,
     bounds: PageBounds,
 ) -> SegmentSelection {
     // Segments overlap after a date jump, so the last one before the interval need not be the one that covers it.
-    let duration = config.path(path).map_or(0, |(_, path)| path.record.options.segment_duration.as_micros() as i64);
+    let duration = places.config.record(path).options.segment_duration.as_micros() as i64;
     let first = interval.start.saturating_sub(duration + SEGMENT_MARGIN_MICROS);
     let from = cursor.unwrap_or(first);
     // Earlier segments may have been recorded with a longer `recordSegmentDuration`.

@@ -2,10 +2,12 @@
 //!
 //! | File | Job |
 //! |---|---|
-//! | `index`, `search` | Find segments by their names, for one template and for the configuration |
+//! | `places` | The present and earlier values of `recordPath` |
+//! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `protection` | Marks that keep segments from being deleted |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
+//! | `memory` | What the data folder remembers about the places of recordings |
 //! | `segment` | Describes a file as the second storage would know it |
 //! | `holder` | Serves the archive and other nodes |
 
@@ -13,42 +15,76 @@ mod holder;
 mod index;
 mod ledger;
 mod lists;
+mod memory;
+mod places;
 mod protection;
 mod search;
 mod segment;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use weft_config::Config;
+use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
 pub(crate) use self::holder::LocalHolder;
 pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;
-pub(crate) use self::ledger::Safety;
-use self::ledger::UploadLedger;
+pub(crate) use self::ledger::{Safety, UploadLedger};
+use self::memory::NodeMemory;
+pub(crate) use self::places::{PlaceUsers, Places, Series, template_of};
 pub(crate) use self::protection::is_protected;
-pub(crate) use self::search::template_of;
+pub(crate) use self::search::Reach;
 pub(crate) use self::segment::LocalSegment;
+use crate::problems::Problems;
 
 /// What this node knows about its own files. Its methods block.
 pub(crate) struct LocalFiles {
     pub(crate) config: Arc<ArcSwap<Config>>,
     pub(crate) index: SegmentIndex,
     pub(crate) ledger: UploadLedger,
+    pub(crate) memory: NodeMemory,
+    pub(crate) problems: Arc<Problems>,
     /// The names of the files that are being written.
     pub(crate) open: Mutex<BTreeSet<String>>,
+    /// The paths in each place whose retention is remembered.
+    pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
+    /// Set when a path gets its first file in a place.
+    pub(crate) has_unnoted: AtomicBool,
+    /// The last places, and when they were made.
+    places: Mutex<Option<(Arc<Places>, Instant)>>,
 }
 
 impl LocalFiles {
-    pub(crate) fn new(config: Arc<ArcSwap<Config>>) -> Self {
-        Self { config, index: SegmentIndex::default(), ledger: UploadLedger::default(), open: Mutex::default() }
+    /// Reads what the data folder has about recordings.
+    pub(crate) fn load(config: Arc<ArcSwap<Config>>, data_dir: &Path, problems: Arc<Problems>) -> Self {
+        Self {
+            config,
+            index: SegmentIndex::default(),
+            ledger: UploadLedger::load(data_dir),
+            memory: NodeMemory::load(data_dir, problems.clone()),
+            problems,
+            open: Mutex::default(),
+            noted: Mutex::default(),
+            has_unnoted: AtomicBool::new(false),
+            places: Mutex::default(),
+        }
+    }
+
+    /// Reports a file that this node has begun to write.
+    pub(crate) fn add_open(&self, template: &FileTemplate, path: &PathName, file: &str) {
+        self.open.lock().insert(file.to_owned());
+        if self.noted.lock().get(&template.for_search()).is_none_or(|paths| !paths.contains(path)) {
+            self.has_unnoted.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn is_open(&self, file: &str) -> bool {

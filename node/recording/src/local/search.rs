@@ -1,69 +1,127 @@
-//! Finds the segments of the configured paths in the [index](super::index). Blocks.
+//! Finds segments in the [index](super::index), wherever an earlier configuration has left them. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tracing::debug;
+use weft_base::sys::file_names;
 use weft_config::Config;
 use weft_proto::id::PathName;
-use weft_proto::recording::FileTemplate;
+use weft_proto::recording::RecordingFormat;
 
 use super::LocalFiles;
-use super::index::{SegmentPage, SegmentSelection};
+use super::index::{SegmentPage, SegmentSelection, WalkScope};
+use super::places::{Place, PlaceUsers, Places, Series};
 use crate::files::FoundSegment;
 
-/// Returns the path's template, if the path is configured and the template is valid.
-pub(crate) fn template_of<'a>(config: &'a Config, path: &PathName) -> Option<&'a FileTemplate> {
-    config.path(path)?.1.record.template.as_ref().ok()
+/// Queries reuse the places for this long. A root may be created or linked meanwhile.
+const PLACES_LIFETIME: Duration = Duration::from_secs(60);
+
+/// How far a search of all files goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// The folders of configured paths, and of those whose retention is remembered.
+    Known,
+    /// Also the folders beside them, which may be anybody's.
+    Nearby,
 }
 
 impl LocalFiles {
-    /// Returns the first page of a path's selected segments.
-    pub(crate) fn page(
+    /// The places as they were a moment ago.
+    pub(crate) fn places(&self, config: &Arc<Config>) -> Arc<Places> {
+        let is_valid = |(places, made): &(Arc<Places>, Instant)| {
+            Arc::ptr_eq(&places.config, config) && made.elapsed() < PLACES_LIFETIME
+        };
+        let known = self.places.lock().clone().filter(is_valid);
+        known.map_or_else(|| self.current_places(config), |(places, _)| places)
+    }
+
+    pub(crate) fn current_places(&self, config: &Arc<Config>) -> Arc<Places> {
+        let earlier = self.memory.read(|known| known.record_paths.clone());
+        let earlier = earlier.iter().filter_map(|text| file_names::template(text, "mp4").ok());
+        let places = Arc::new(Places::new(config.clone(), earlier));
+        *self.places.lock() = Some((places.clone(), Instant::now()));
+        places
+    }
+
+    /// Returns the first page of a path's selected segments. Fails if its own `recordPath` cannot be read.
+    pub(super) fn page(
         &self,
-        config: &Config,
+        places: &Places,
         path: &PathName,
         selection: &SegmentSelection,
     ) -> io::Result<SegmentPage> {
-        template_of(config, path)
-            .map_or(Ok(SegmentPage::default()), |template| self.index.page(template, path, selection))
+        let mut all = SegmentPage::default();
+        for place in &places.all {
+            let page = match self.index.page(&place.template, path, selection) {
+                Err(_) if !places.is_assigned(place, path) => continue,
+                page => page?,
+            };
+            if (!page.segments.is_empty() || page.next.is_some()) && places.owns(place, path) {
+                all.segments.extend(page.segments);
+                all.next = all.next.into_iter().chain(page.next).min();
+            }
+        }
+        // The page ends where the first place's does, and is repeated if that has made no progress.
+        if let Some(next) = all.next {
+            all.segments.retain(|segment| segment.start.unix_micros() < next && next > selection.starts.start);
+        }
+        all.segments.sort();
+        Ok(all)
     }
 
-    /// Visits the segments of all configured paths, in any order. An unreadable root does not affect the others.
-    pub(crate) fn visit_all(&self, config: &Config, mut visit: impl FnMut(PathName, FoundSegment)) {
-        each_template(config, |template, only| {
-            self.index.visit(template, only, |path, segment| {
-                if template_of(config, &path) == Some(template) {
-                    visit(path, segment);
-                }
-            })
-        });
+    /// Visits all segments, in any order. An unreadable folder does not affect the others.
+    pub(crate) fn visit(&self, places: &Places, reach: Reach, mut visit: impl FnMut(&Series, FoundSegment)) {
+        for place in &places.all {
+            let mut series = BTreeMap::<(PathName, &str), Option<Series>>::new();
+            self.search(place, reach, |scope, is_wanted| {
+                self.index.visit(&place.template, scope, |path, segment| {
+                    let format = RecordingFormat::of_name(&segment.file);
+                    if is_wanted(&path)
+                        && let known = series.entry((path, format.extension()))
+                        && let Some(series) = known.or_insert_with_key(|(path, _)| places.series(place, path, format))
+                    {
+                        visit(series, segment);
+                    }
+                })
+            });
+        }
     }
 
     /// The paths that have segments.
-    pub(crate) fn paths(&self, config: &Config) -> BTreeSet<PathName> {
+    pub(super) fn paths(&self, places: &Places) -> BTreeSet<PathName> {
         let mut paths = BTreeSet::new();
-        each_template(config, |template, only| {
+        for place in &places.all {
             let mut found = BTreeSet::new();
-            let searched = self.index.find_paths(template, only, &mut found);
-            paths.extend(found.into_iter().filter(|path| template_of(config, path) == Some(template)));
-            searched
-        });
+            self.search(place, Reach::Nearby, |scope, _| self.index.find_paths(&place.template, scope, &mut found));
+            paths.extend(found.into_iter().filter(|path| places.owns(place, path)));
+        }
         paths
     }
-}
 
-/// One search finds all paths of a template. It is narrowed if only one named path uses the template.
-fn each_template(config: &Config, mut search: impl FnMut(&FileTemplate, Option<&PathName>) -> io::Result<()>) {
-    let mut searches: BTreeMap<&FileTemplate, Option<PathName>> = BTreeMap::new();
-    for (name, record) in config.paths.records() {
-        let Ok(template) = &record.template else { continue };
-        let only = PathName::new(name).ok().filter(|_| !matches!(name, "all" | "all_others"));
-        searches.entry(template).and_modify(|only| *only = None).or_insert(only);
-    }
-    for (template, only) in searches {
-        if let Err(error) = search(template, only.as_ref()) {
-            debug!("cannot search for recordings: {error}");
+    /// Runs the walks that cover a place. Each gets a filter for the paths that no other walk covers.
+    fn search(
+        &self,
+        place: &Place,
+        reach: Reach,
+        mut walk: impl FnMut(WalkScope<'_>, &dyn Fn(&PathName) -> bool) -> io::Result<()>,
+    ) {
+        let mut walk = |scope: WalkScope<'_>, is_wanted: &dyn Fn(&PathName) -> bool| {
+            if let Err(error) = walk(scope, is_wanted) {
+                debug!("cannot search for recordings: {error}");
+            }
+        };
+        let mut named = match &place.users {
+            PlaceUsers::Many => return walk(WalkScope::All, &|_| true),
+            PlaceUsers::One(path) => BTreeSet::from([path.clone()]),
+            PlaceUsers::None => BTreeSet::new(),
+        };
+        named.extend(self.noted.lock().get(&place.template).into_iter().flatten().cloned());
+        named.iter().for_each(|path| walk(WalkScope::Path(path), &|_| true));
+        if reach == Reach::Nearby {
+            walk(WalkScope::Cautious, &|path| !named.contains(path));
         }
     }
 }

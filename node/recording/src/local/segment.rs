@@ -5,15 +5,16 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, SystemTime};
 
 use weft_base::sys::time_zone;
-use weft_config::record::RecordConfig;
 use weft_proto::id::PathName;
 use weft_proto::recording::{SegmentSummary, StoredSegment};
 
-use super::{LocalFiles, is_protected};
+use super::{LocalFiles, Places, is_protected};
 use crate::files::{FoundSegment, zone};
 
 /// A local file as the storage would know it.
+#[derive(Clone)]
 pub(crate) struct LocalSegment {
+    pub(crate) path: PathName,
     pub(crate) summary: SegmentSummary,
     pub(crate) listed_micros: i64,
     pub(crate) key: String,
@@ -24,8 +25,8 @@ pub(crate) struct LocalSegment {
 
 impl LocalSegment {
     /// A file that cannot be played is stored all the same, with a duration of zero.
-    pub(crate) fn read(files: &LocalFiles, settings: &RecordConfig, path: &PathName, file: &str) -> io::Result<Self> {
-        let template = settings.template.as_ref().ok();
+    pub(crate) fn read(files: &LocalFiles, places: &Places, path: &PathName, file: &str) -> io::Result<Self> {
+        let template = places.template_of_file(path, file);
         let named = template.and_then(|template| template.parse(file, Some(path), time_zone::offset_seconds));
         let (template, named) = template.zip(named).ok_or(ErrorKind::NotFound)?;
         let (metadata, file) = (File::open(file).and(fs::metadata(file))?, file.to_owned());
@@ -40,7 +41,15 @@ impl LocalSegment {
             summary => summary.unwrap_or(unplayable),
         };
         let key = StoredSegment::key(path, listed_micros, &summary);
-        Ok(Self { summary, listed_micros, key, bytes: metadata.len(), modified: metadata.modified()?, is_protected })
+        Ok(Self {
+            path: path.clone(),
+            summary,
+            listed_micros,
+            key,
+            bytes: metadata.len(),
+            modified: metadata.modified()?,
+            is_protected,
+        })
     }
 
     pub(crate) fn age(&self) -> Duration {

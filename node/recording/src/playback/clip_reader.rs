@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use tracing::warn;
 use weft_proto::mp4::{Movie, Sample, TrackEntry};
 use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
 use weft_proto::wire::recording::StoredFragment;
@@ -31,8 +30,10 @@ struct SegmentCursor {
     segment: LocatedSegment,
     movie: Movie,
     fragments: VecDeque<StoredFragment>,
-    /// The offset of the next fragments, or `None` at the end.
-    offset: Option<u64>,
+    /// Where the fragments that have been returned end, in the file and in its time.
+    offset: u64,
+    end_micros: i64,
+    is_over: bool,
 }
 
 impl ClipReader {
@@ -98,22 +99,26 @@ impl ClipReader {
 impl SegmentCursor {
     async fn open(segment: &LocatedSegment) -> Result<Self, ArchiveError> {
         let (movie, fragments) = (read_movie(segment).await?, VecDeque::new());
-        Ok(Self { segment: segment.clone(), movie, fragments, offset: Some(0) })
+        Ok(Self { segment: segment.clone(), movie, fragments, offset: 0, end_micros: 0, is_over: false })
     }
 
-    /// The samples of the next fragment; `None` at the end. A damaged fragment ends the segment.
+    /// The samples of the next fragment; `None` at the end. Fails if the file is damaged and has no intact twin.
     async fn next(&mut self) -> Result<Option<Vec<Sample>>, ArchiveError> {
-        if let Some(offset) = self.offset.filter(|_| self.fragments.is_empty()) {
-            self.fragments = self.segment.fragments(offset).await?.into();
-            self.offset = self.fragments.back().map(|last| last.data.end);
+        while !self.is_over {
+            if self.fragments.is_empty() {
+                self.fragments = self.segment.fragments(self.offset).await?.into();
+            }
+            if let Some(StoredFragment { offset, moof, data }) = self.fragments.pop_front()
+                && let Ok(samples) = self.movie.samples(&moof, offset, &data)
+            {
+                self.offset = data.end;
+                self.end_micros = samples.iter().map(|it| self.movie.end_micros(it)).fold(self.end_micros, i64::max);
+                return Ok(Some(samples));
+            }
+            self.fragments.clear();
+            self.is_over = !self.segment.continues_after(self.offset, self.end_micros).await?;
         }
-        let Some(StoredFragment { offset, moof, data }) = self.fragments.pop_front() else { return Ok(None) };
-        let samples = self.movie.samples(&moof, offset, &data).inspect_err(|error| {
-            let file = &self.segment.summary.file;
-            warn!(file, offset, "a recording is damaged, and its rest is left out: {error}");
-            (self.fragments, self.offset) = (VecDeque::new(), None);
-        });
-        Ok(samples.ok())
+        Ok(None)
     }
 
     /// The first sample of each track that begins soon.

@@ -36,9 +36,14 @@ pub(super) async fn respond(
     }
     let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks, Some(reader.duration_micros)))];
     first.extend(fragment(1, &reader.tracks, &samples));
+    // Damage that is found before the headers are sent can still be reported as a gap.
+    let mut sequence = 1;
+    look_ahead(&mut reader, &mut sequence, &mut first).await?;
     let files = reader.files();
-    let content = stream::try_unfold((reader, 1, first), |(mut reader, mut sequence, mut pieces)| async move {
-        look_ahead(&mut reader, &mut sequence, &mut pieces).await?;
+    let content = stream::try_unfold((reader, sequence, first), |(mut reader, mut sequence, mut pieces)| async move {
+        if pieces.is_empty() {
+            look_ahead(&mut reader, &mut sequence, &mut pieces).await?;
+        }
         Ok::<_, ArchiveError>((!pieces.is_empty()).then(|| (pieces, (reader, sequence, Vec::new()))))
     });
     let body = slot.stream(permit, content.map_ok(move |pieces| files.clone().read(pieces)).try_flatten());

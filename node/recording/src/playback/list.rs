@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde::Serialize;
 use url::form_urlencoded;
 use weft_proto::id::PathName;
-use weft_proto::recording::Span;
+use weft_proto::recording::{GapPolicy, RecordingFormat, Span};
 
 use super::timeline::date;
 use crate::archive::LocatedSegment;
@@ -27,17 +27,21 @@ struct ListedInterval {
     duration: f64,
 }
 
-/// Builds the list. `base_url` is the URL up to `/get`, and `more` has further parameters for it.
+/// Builds the list. `base_url` is the URL up to `/get`.
 pub(super) fn entries(
     spans: &[Span<'_, LocatedSegment>],
     base_url: &str,
     path: &PathName,
-    more: &[(&str, &str)],
+    policy: GapPolicy,
 ) -> Vec<ListEntry> {
     let entry = |span: &Span<'_, LocatedSegment>| {
         let interval = ListedInterval::of(&span.interval());
         let duration = interval.duration.to_string();
         let pairs = [("duration", &*duration), ("path", path.as_str()), ("start", &interval.start)];
+        let more = match span.first().format() {
+            RecordingFormat::Mpegts => Some(("format", "hls")),
+            RecordingFormat::Fmp4 => (policy == GapPolicy::Skip).then_some(("gaps", "skip")),
+        };
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).extend_pairs(more).finish();
         let gaps = span.gaps().map(|gap| ListedInterval::of(&gap)).collect();
         ListEntry { url: format!("{base_url}/get?{query}"), interval, gaps }

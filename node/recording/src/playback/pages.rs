@@ -92,7 +92,7 @@ async fn answer(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<
 }
 
 async fn list(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
-    let mut response = match handler.route(request, "/list").await {
+    let mut response = match handler.list(request, true).await {
         Err(PlaybackError::NoSegments) => Json(json!([])).into_response(),
         Err(PlaybackError::Auth(error)) if error.http_status().0 == StatusCode::UNAUTHORIZED => {
             StatusCode::NO_CONTENT.into_response()

@@ -19,6 +19,7 @@ use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{interval_headers, name_missing, read_movie};
 use crate::archive::{Gathered, LocatedSegment};
+use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_PLAYLIST_BYTES_MAX;
 
 /// A file whose last frame is older than this and one part has been closed, or its node has died.
@@ -37,19 +38,24 @@ pub(super) enum PlaylistKind {
 /// Returns a playlist of the session's interval as it is recorded now.
 pub(super) async fn respond(
     state: &PlaybackState,
-    session: PlaylistSession<'_>,
+    session: &PlaylistSession<'_>,
     config: &RecordConfig,
     kind: PlaylistKind,
 ) -> Result<Response, PlaybackError> {
-    let (slot, format) = (DownloadSlot::take(state)?, config.options.format);
+    let slot = DownloadSlot::take(state)?;
     // Taken before the search, so that a slow one does not make a growing file look finished.
     let past = SystemTime::now() - FINISHED_AFTER - config.options.part_duration;
-    let Gathered { found, missing } = state.archive.segments(&session.permit.path, session.interval.clone()).await?;
+    let is_poll = kind == PlaylistKind::Media;
+    let query = OverlapQuery { is_poll, ..OverlapQuery::new(&session.permit.path, session.interval.clone()) };
+    let Gathered { found, missing } = state.archive.segments(&query).await?;
     let runs = runs(&found, &session.interval, |_, _| true);
     let first = &runs.first().ok_or_else(|| PlaybackError::not_found(&missing))?.segments[0];
     let newest_start = found.iter().map(|segment| segment.summary.start_micros).max();
     let (mut playlist, mut is_growing) = (RecordedPlaylist::new(session.interval.clone()), false);
-    for run in &runs {
+    // A playlist has one format, so it ends where `recordFormat` has changed.
+    let format = first.format();
+    let playable = runs.iter().take_while(|run| run.segments[0].format() == format).count();
+    for run in &runs[..playable] {
         playlist.begin_run();
         for segment in run.segments {
             let file = &segment.summary;
@@ -57,7 +63,7 @@ pub(super) async fn respond(
                 continue;
             }
             let is_finished = Some(file.start_micros) != newest_start || from_unix_micros(file.end_micros()) < past;
-            let index = scan::chunks(&state.scans, segment, format, session.interval.end, is_finished).await?;
+            let index = scan::chunks(&state.scans, segment, session.interval.end, is_finished).await?;
             playlist.add(file, &index, is_finished);
             is_growing |= !is_finished;
             if playlist.chunk_count() * (ENTRY_BYTES + session.query.len()) > PLAYBACK_PLAYLIST_BYTES_MAX {
@@ -66,8 +72,9 @@ pub(super) async fn respond(
         }
     }
     let is_past = session.interval.end != i64::MAX && from_unix_micros(session.interval.end) < past;
+    let has_ended = playlist.is_complete() || playable < runs.len() || is_past && !is_growing;
     let text = match kind {
-        PlaylistKind::Media => media(&playlist, &session, format, playlist.is_complete() || (is_past && !is_growing)),
+        PlaylistKind::Media => media(&playlist, session, format, has_ended),
         PlaylistKind::Multivariant => {
             let codecs = if format == RecordingFormat::Fmp4 { codecs(first).await } else { None };
             let codecs = codecs.map(|codecs| format!(",CODECS=\"{codecs}\"")).unwrap_or_default();
@@ -78,7 +85,7 @@ pub(super) async fn respond(
     let headers = [(CONTENT_TYPE, "application/vnd.apple.mpegurl"), (CACHE_CONTROL, "no-store")];
     let dates = playlist.dates().map(|dates| interval_headers(&dates, playlist.gaps()));
     let length = [(CONTENT_LENGTH, text.len())];
-    let body = slot.stream(session.permit, stream::iter([Ok(Bytes::from(text))]));
+    let body = slot.stream(session.permit.clone(), stream::iter([Ok(Bytes::from(text))]));
     Ok(name_missing(&missing, (headers, length, dates, body).into_response()))
 }
 

@@ -15,12 +15,11 @@ use hyper::{Method, Request, StatusCode};
 use tracing::warn;
 use weft_config::Config;
 use weft_config::network::IpRange;
-use weft_config::record::RecordConfig;
 use weft_config::section::Declaration;
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::query_value;
-use weft_proto::recording::{GapPolicy, RecordingFormat};
+use weft_proto::recording::{RecordingFormat, Span};
 use weft_serve::auth::{Action, Credentials};
 use weft_serve::http::{self, HttpHandler};
 use weft_serve::io::telemetry::refusals::RefusedClient;
@@ -35,9 +34,13 @@ use super::playlist::{self, PlaylistKind};
 use super::query::DownloadFormat;
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
-use super::timeline::{EXPOSED_HEADERS, PathTimeline, interval_headers, name_missing};
+use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
 use super::{fragmented, list, plain, query};
-use crate::archive::Archive;
+use crate::archive::{Archive, ArchiveError, LocatedSegment};
+use crate::holder::OverlapQuery;
+
+/// The most damaged files that one request works around before it fails. A repeated request continues from there.
+const DAMAGED_FILES_MAX: usize = 8;
 
 /// Answers the requests of all connections.
 #[derive(Clone)]
@@ -102,7 +105,7 @@ impl PlaybackHandler {
                 Ok((StatusCode::NO_CONTENT, allowed).into_response())
             }
             (&Method::GET | &Method::HEAD, route) => match route {
-                "/list" => self.list(request).await,
+                "/list" => self.list(request, false).await,
                 "/get" => self.get(request, self.permit(request).await?).await,
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
                 "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
@@ -115,20 +118,18 @@ impl PlaybackHandler {
         }
     }
 
-    async fn list(&self, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    /// With `is_poll`, the client is a page that repeats the request.
+    pub(super) async fn list(&self, request: &PlaybackRequest, is_poll: bool) -> Result<Response, PlaybackError> {
         let Permit { path, .. } = self.permit(request).await?;
         let (interval, policy) = (query::list_interval(request.query())?, query::gap_policy(request.query())?);
-        let format = request.record_config(&path)?.options.format;
-        let timeline = PathTimeline::load(&self.state.archive, &path, interval).await?;
+        self.check_known(&path).await?;
+        let query = OverlapQuery { is_poll, ..OverlapQuery::new(&path, interval) };
+        let timeline = PathTimeline::load(&self.state.archive, query).await?;
         let spans = timeline.spans(policy);
         if spans.is_empty() {
             return Err(PlaybackError::not_found(&timeline.missing));
         }
-        let more = match format {
-            RecordingFormat::Mpegts => Some(("format", "hls")),
-            RecordingFormat::Fmp4 => (policy == GapPolicy::Skip).then_some(("gaps", "skip")),
-        };
-        let entries = list::entries(&spans, &request.base_url(), &path, more.as_slice());
+        let entries = list::entries(&spans, &request.base_url(), &path, policy);
         Ok(name_missing(&timeline.missing, Json(entries).into_response()))
     }
 
@@ -136,24 +137,29 @@ impl PlaybackHandler {
         let (format, policy) = (query::download_format(request.query())?, query::gap_policy(request.query())?);
         if format == DownloadFormat::Playlist {
             let interval = query::playlist_interval(request.query())?;
+            self.check_known(&permit.path).await?;
             let session = PlaylistSession::open(&self.services, permit, interval, request.client().ip()).await;
             return self.playlist(request, session, PlaylistKind::Multivariant).await;
         }
         let interval = query::download_interval(request.query())?;
-        if request.record_config(&permit.path)?.options.format == RecordingFormat::Mpegts {
-            let message = "MPEG-TS recordings are not served as MP4: use `format=hls`, or set `recordFormat: fmp4`";
-            return Err(PlaybackError::BadRequest(message.into()));
-        }
-        let timeline = PathTimeline::load(&self.state.archive, &permit.path, interval).await?;
-        let spans = timeline.spans(policy);
-        let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
-        let mut response = if format == DownloadFormat::Mp4 {
-            plain::respond(&self.state, span, request, permit).await?
-        } else {
-            fragmented::respond(&self.state, span, request, permit).await?
-        };
-        response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
-        Ok(name_missing(&timeline.missing, response))
+        self.check_known(&permit.path).await?;
+        around_damage(async || {
+            let query = OverlapQuery::new(&permit.path, interval.clone());
+            let timeline = PathTimeline::load(&self.state.archive, query).await?;
+            let spans = timeline.spans(policy);
+            let span = spans.first().ok_or_else(|| PlaybackError::not_found(&timeline.missing))?;
+            if span.first().format() == RecordingFormat::Mpegts {
+                return Err(not_mp4(&spans));
+            }
+            let mut response = if format == DownloadFormat::Mp4 {
+                plain::respond(&self.state, span, request, permit.clone()).await?
+            } else {
+                fragmented::respond(&self.state, span, request, permit.clone()).await?
+            };
+            response.headers_mut().extend(interval_headers(&span.interval(), span.gaps()));
+            Ok(name_missing(&timeline.missing, response))
+        })
+        .await
     }
 
     async fn playlist(
@@ -162,8 +168,13 @@ impl PlaybackHandler {
         session: PlaylistSession<'_>,
         kind: PlaylistKind,
     ) -> Result<Response, PlaybackError> {
-        let config = request.record_config(&session.permit.path)?;
-        playlist::respond(&self.state, session, &config, kind).await
+        let config = request.config.record(&session.permit.path);
+        around_damage(async || playlist::respond(&self.state, &session, config, kind).await).await
+    }
+
+    async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
+        let is_known = self.state.archive.is_known(path).await;
+        is_known.then_some(()).ok_or_else(|| PlaybackError::BadRequest(format!("path '{path}' is not configured")))
     }
 
     async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
@@ -230,11 +241,6 @@ impl PlaybackRequest {
         self.head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
-    fn record_config(&self, path: &PathName) -> Result<Arc<RecordConfig>, PlaybackError> {
-        let config = self.config.path(path).map(|(_, config)| config.record.clone());
-        config.ok_or_else(|| PlaybackError::BadRequest(format!("path '{path}' is not configured")))
-    }
-
     pub(super) fn client(&self) -> SocketAddr {
         let trust =
             http::ProxyTrust { proxies: &self.trusted_proxies, header: self.config.client_address_header.as_ref() };
@@ -253,4 +259,24 @@ impl PlaybackRequest {
         let host = self.head.uri.authority().map_or_else(|| self.header(header::HOST), Authority::as_str);
         format!("{scheme}://{host}{}", http::prefix(&self.head.headers))
     }
+}
+
+/// Repeats an attempt that has found a damaged file, because the next one plays a copy or reports a gap.
+async fn around_damage(attempt: impl AsyncFn() -> Result<Response, PlaybackError>) -> Result<Response, PlaybackError> {
+    for _ in 0..DAMAGED_FILES_MAX {
+        match attempt().await {
+            Err(PlaybackError::Archive(ArchiveError::Damaged(_))) => {}
+            outcome => return outcome,
+        }
+    }
+    attempt().await
+}
+
+/// The error for a download that begins in MPEG-TS files.
+fn not_mp4(spans: &[Span<'_, LocatedSegment>]) -> PlaybackError {
+    let advice = match spans.iter().find(|span| span.first().format() == RecordingFormat::Fmp4) {
+        Some(span) => format!("start at {}, where MP4 recordings begin", date(span.interval().start)),
+        None => "set `recordFormat: fmp4`".to_owned(),
+    };
+    PlaybackError::BadRequest(format!("MPEG-TS recordings are not served as MP4: use `format=hls`, or {advice}"))
 }

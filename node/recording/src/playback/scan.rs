@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tracing::warn;
 use weft_proto::mp4::Movie;
 use weft_proto::recording::{ChunkIndex, RecordingFormat};
 use weft_proto::ts::PesStart;
@@ -20,6 +19,8 @@ type ScanKey = (String, i64, u32);
 #[derive(Clone, Default)]
 struct Scan {
     index: Arc<ChunkIndex>,
+    /// The end of the samples that have been scanned, in an MP4 file.
+    end_micros: i64,
     /// The duration that the file had when it was finished and scanned to its end.
     final_micros: Option<i64>,
 }
@@ -36,7 +37,6 @@ pub(super) struct ScanCache {
 pub(super) async fn chunks(
     scans: &Mutex<ScanCache>,
     segment: &LocatedSegment,
-    format: RecordingFormat,
     until_micros: i64,
     is_finished: bool,
 ) -> Result<Arc<ChunkIndex>, ArchiveError> {
@@ -52,10 +52,14 @@ pub(super) async fn chunks(
         && scan.index.complete_micros() < until_micros.saturating_sub(summary.start_micros)
     {
         let fragments = segment.fragments(scan.index.end_offset).await?;
-        if format == RecordingFormat::Fmp4 && movie.is_none() && !fragments.is_empty() {
+        let is_mp4 = segment.format() == RecordingFormat::Fmp4;
+        if is_mp4 && movie.is_none() && !fragments.is_empty() {
             movie = Some(read_movie(segment).await?);
         }
-        if fragments.is_empty() || !add(Arc::make_mut(&mut scan.index), movie.as_mut(), &fragments, &summary.file) {
+        if !fragments.is_empty() && scan.add(movie.as_mut(), &fragments) {
+            continue;
+        }
+        if !is_mp4 || !segment.continues_after(scan.index.end_offset, scan.end_micros).await? {
             scan.final_micros = is_finished.then_some(summary.duration_micros);
             break;
         }
@@ -64,25 +68,24 @@ pub(super) async fn chunks(
     Ok(scan.index)
 }
 
-/// Returns whether all fragments are intact. Without `movie`, they are the seek points of a transport stream.
-fn add(index: &mut ChunkIndex, mut movie: Option<&mut Movie>, fragments: &[StoredFragment], file: &str) -> bool {
-    for StoredFragment { offset, moof, data } in fragments {
-        let Some(movie) = &mut movie else {
-            if let Some(start) = moof.first_chunk().and_then(PesStart::parse) {
-                index.add_seek_point(*offset, start);
-            }
-            index.end_offset = data.end;
-            continue;
-        };
-        match movie.samples(moof, *offset, data) {
-            Ok(samples) => index.add_fragment(*offset..data.end, &samples, &movie.tracks),
-            Err(error) => {
-                warn!(file, offset, "a recording is damaged, and its rest is left out: {error}");
-                return false;
-            }
+impl Scan {
+    /// Returns whether all fragments are intact. Without `movie`, they are the seek points of a transport stream.
+    fn add(&mut self, mut movie: Option<&mut Movie>, fragments: &[StoredFragment]) -> bool {
+        let index = Arc::make_mut(&mut self.index);
+        for StoredFragment { offset, moof, data } in fragments {
+            let Some(movie) = &mut movie else {
+                if let Some(start) = moof.first_chunk().and_then(PesStart::parse) {
+                    index.add_seek_point(*offset, start);
+                }
+                index.end_offset = data.end;
+                continue;
+            };
+            let Ok(samples) = movie.samples(moof, *offset, data) else { return false };
+            self.end_micros = samples.iter().map(|sample| movie.end_micros(sample)).fold(self.end_micros, i64::max);
+            index.add_fragment(*offset..data.end, &samples, &movie.tracks);
         }
+        true
     }
-    true
 }
 
 impl ScanCache {

@@ -7,11 +7,11 @@ use axum::response::Response;
 use futures_util::{StreamExt as _, stream};
 use hyper::header::{HeaderMap, HeaderValue};
 use weft_base::clock::{from_unix_micros, rfc3339};
-use weft_proto::id::PathName;
 use weft_proto::mp4::{Movie, TrackEntry};
 use weft_proto::recording::{GapPolicy, SegmentSummary, Span, spans};
 
 use crate::archive::{Archive, ArchiveError, Gathered, LocatedSegment};
+use crate::holder::OverlapQuery;
 use crate::limits::PLAYBACK_HEADER_GAPS_MAX;
 
 /// The response headers that scripts on other origins may read.
@@ -31,8 +31,8 @@ pub(super) struct PathTimeline {
 }
 
 impl PathTimeline {
-    pub(super) async fn load(archive: &Archive, path: &PathName, interval: Range<i64>) -> Result<Self, ArchiveError> {
-        let Gathered { found: segments, missing } = archive.segments(path, interval.clone()).await?;
+    pub(super) async fn load(archive: &Archive, query: OverlapQuery) -> Result<Self, ArchiveError> {
+        let Gathered { found: segments, missing } = archive.segments(&query).await?;
         let examples: BTreeMap<u32, &LocatedSegment> =
             segments.iter().map(|segment| (segment.summary.tracks_checksum, segment)).collect();
         let mut tracks = BTreeMap::new();
@@ -43,7 +43,7 @@ impl PathTimeline {
                 tracks.extend(movie.ok().map(|movie| (movie.tracks_checksum(), movie.tracks)));
             }
         }
-        Ok(Self { interval, segments, missing, tracks })
+        Ok(Self { interval: query.interval, segments, missing, tracks })
     }
 
     /// The spans in the interval, oldest first.

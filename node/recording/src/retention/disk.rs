@@ -1,132 +1,225 @@
-//! Deletes the segments on this node that began more than `recordDeleteAfter` ago. With a second storage, a segment
-//! stays until it is safe there.
+//! Deletes segments from this node's disks: those that have expired, and those that must make way for new ones.
+//!
+//! Before a file goes, its second storage is asked whether it still has it, because somebody may have emptied that.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
-use tracing::{debug, warn};
-use weft_base::clock::from_unix_micros;
-use weft_base::sys::fs::is_in_use;
+use futures_util::{StreamExt as _, stream};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tracing::{debug, info};
+use weft_base::sys;
+use weft_config::Config;
 
-use super::Retention;
-use crate::files::FoundSegment;
-use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
-use crate::local::is_protected;
+use super::clock::ClockView;
+use super::findings::{DISKS, Deletions};
+use super::memory::{RetentionSetting, Tier};
+use super::rules::{EvictionRank, choose_evictions, may_replace};
+use super::survey::{Candidate, SurveyGoal};
+use super::{Release, Retention};
+use crate::amount::{Amount, PathAmounts};
+use crate::bucket::Lookup;
+use crate::files::verify::is_damaged;
+use crate::local::{LocalSegment, Safety, UploadLedger};
+use crate::write::{SpaceRequest, SpaceRequests};
 
-/// Rounds are half the shortest `recordDeleteAfter` apart, within these bounds.
-const ROUND_MIN: Duration = Duration::from_secs(1);
-const ROUND_MAX: Duration = Duration::from_secs(30 * 60);
+const CHECKS_AT_ONCE: usize = 8;
 
-/// The first round waits, so that a returning node first learns whether the cluster's retention has been raised.
-const FIRST_ROUND_WITHIN: Duration = Duration::from_secs(10);
+/// How long the storage is asked before space is freed. After that, the earlier confirmations count.
+const EVICTION_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How much earlier than the node's start a segment can be dated, by a rounded name or an initial burst.
-const BACKDATING_MAX: Duration = Duration::from_secs(10);
-
-/// The keys that allow a deletion which earlier releases did not make.
-const WHEN_OFF: &str = "recordDeleteWhenOff";
-const THROUGH_LINKS: &str = "recordDeleteThroughLinks";
-
-/// The expired segments that one round kept, by the key that would delete them. Each has a count and an example.
-pub(crate) type KeptSegments = BTreeMap<&'static str, (u64, String)>;
+/// How often a request for space chooses again after the storage has lost chosen files.
+const EVICTION_ATTEMPTS: usize = 4;
 
 impl Retention {
-    /// Runs until the node stops. `reconfigured` reschedules the next round.
-    pub(crate) async fn clean_disks(self: Arc<Self>, mut reconfigured: watch::Receiver<()>) {
-        let started = Instant::now();
-        let (mut last, mut longest, mut reported) = (started, FIRST_ROUND_WITHIN, KeptSegments::new());
+    /// Surveys the disks, and with `deletes`, deletes what has expired. Returns `false` if a change of the configuration
+    /// has just made footage expire, in which case nothing is deleted yet.
+    pub(super) async fn clean_disks(
+        self: &Arc<Self>,
+        clock: ClockView,
+        deletes: bool,
+        release: Option<Release>,
+    ) -> io::Result<bool> {
+        let retention = self.clone();
+        let is_released = release.is_some();
+        let survey = move || retention.survey(&clock, SurveyGoal::Expired(release.as_ref()));
+        let (expired, findings, config) = spawn_blocking(survey).await?;
+        let is_settled = findings.announced.is_empty() || is_released;
+        if !deletes || !is_settled {
+            return Ok(is_settled);
+        }
+        // Files without a storage go first, so that one that hangs does not delay them.
+        let (unchecked, confirmed): (Vec<_>, Vec<_>) =
+            expired.into_iter().partition(|file| file.confirmed_by.is_none());
+        let mut deletions = self.delete_files(unchecked, config.clone(), Deletions::default()).await?;
+        let check = |file: Candidate| async move { self.is_still_stored(&file).await.unwrap_or(false).then_some(file) };
+        let checked =
+            stream::iter(confirmed).map(check).buffer_unordered(CHECKS_AT_ONCE).filter_map(std::future::ready);
+        let mut batches = checked.ready_chunks(CHECKS_AT_ONCE);
+        while let Some(batch) = batches.next().await {
+            deletions = self.delete_files(batch, config.clone(), deletions).await?;
+        }
+        self.report_deletions(DISKS, Tier::Disk, &deletions, is_released);
+        Ok(true)
+    }
+
+    /// Serves the writers' requests for space until the node stops.
+    pub(crate) async fn free_space(self: Arc<Self>, requests: Arc<SpaceRequests>) {
         loop {
-            let shortest = self.files.config.load().paths.records().filter_map(|(_, record)| record.delete_after).min();
-            let pause = shortest.map_or(longest, |shortest| (shortest / 2).clamp(ROUND_MIN, longest));
-            if timeout_at(last + pause, reconfigured.changed()).await.is_ok() && Instant::now() < last + pause {
-                // Looking at all paths after each of many changes would cost more than the changes do.
-                tokio::time::sleep(ROUND_MIN).await;
-                continue;
+            for request in requests.take().await {
+                let retention = self.clone();
+                tokio::spawn(async move { request.conclude(retention.evict(&request).await.unwrap_or(false)) });
             }
-            let cleaner = self.clone();
-            let round = tokio::task::spawn_blocking(move || cleaner.clean(SystemTime::now(), started.elapsed()));
-            // A panic has been logged.
-            let kept = round.await.unwrap_or_default();
-            for (key, (segments, example)) in kept.iter().filter(|(key, _)| !reported.contains_key(*key)) {
-                let cause = if *key == WHEN_OFF { "their path has `record: no`" } else { "their folder is a link" };
-                warn!(
-                    segments,
-                    example,
-                    "recordings older than `recordDeleteAfter` are kept because {cause}: set `{key}: yes` to delete \
-                     them, or `recordDeleteAfter: 0s` to keep them"
-                );
-            }
-            (last, longest, reported) = (Instant::now(), ROUND_MAX, kept);
         }
     }
 
-    /// Runs one round, `uptime` after the node started. Blocks.
-    pub(crate) fn clean(&self, now: SystemTime, uptime: Duration) -> KeptSegments {
-        let (config, mut first_failure, mut kept) = (self.files.config.load_full(), None, KeptSegments::new());
-        let begun = std::time::Instant::now();
-        self.files.visit_all(&config, |path, mut segment| {
-            let Some(settings) = config.path(&path).map(|(_, path)| &path.record) else { return };
-            let Some(after) = settings.delete_after.or(settings.ignored_delete_after) else { return };
-            let Ok(template) = &settings.template else { return };
-            if settings.uses_capture_time && segment.date_by_last_write().is_err() {
-                return;
+    /// Returns whether enough space is free. If all that may be deleted is too little, nothing is.
+    async fn evict(self: &Arc<Self>, request: &Arc<SpaceRequest>) -> io::Result<bool> {
+        for _ in 0..EVICTION_ATTEMPTS {
+            let retention = self.clone();
+            let own_request = request.clone();
+            let (chosen, missing, config) = spawn_blocking(move || retention.choose(&own_request)).await??;
+            if chosen.is_empty() {
+                return Ok(false);
             }
-            // No time zone can make a much younger segment expire.
-            if self.age(&segment, now, uptime) + Duration::from_micros(ZONE_ERROR_MICROS_MAX as u64) < after {
-                return;
+            request.promise();
+            let checks = stream::iter(&chosen).for_each_concurrent(CHECKS_AT_ONCE, |file| async {
+                // A file that the storage has lost is no longer confirmed afterwards.
+                let _ = self.is_still_stored(file).await;
+            });
+            tokio::select! {
+                biased;
+                () = request.is_urgent.notified() => {}
+                _ = timeout(EVICTION_CHECK_TIMEOUT, checks) => {}
             }
-            if !settings.uses_capture_time {
-                zone::correct(template, &mut segment);
+            let count = chosen.len();
+            let is_safe = |file: &Candidate| {
+                file.confirmed_by.as_ref().is_none_or(|storage| self.files.ledger.is_confirmed(storage, &file.file))
+            };
+            let safe: Vec<_> = chosen.into_iter().filter(is_safe).collect();
+            let has_lost = safe.len() < count;
+            let freed = self.delete_by_rank(safe, &config).await?;
+            if freed >= missing || !has_lost {
+                return Ok(freed >= missing);
             }
-            if self.age(&segment, now, uptime) < after || self.files.is_open(&segment.file) {
-                return;
-            }
-            let FoundSegment { file, is_linked, .. } = segment;
-            if is_protected(&file) {
-                return;
-            }
-            let is_protected_link = is_linked && !settings.deletes_through_links;
-            let missing_key = settings.ignored_delete_after.map(|_| WHEN_OFF);
-            if let Some(key) = missing_key.or(is_protected_link.then_some(THROUGH_LINKS)) {
-                kept.entry(key).or_insert((0, file)).0 += 1;
-                return;
-            }
-            if !self.confirm_safe(settings, &path, &file).unwrap_or(false) {
-                return;
-            }
-            match self.files.remove(template, &file) {
-                Ok(()) => {
-                    self.metrics.expired.inc();
-                    debug!(%path, file, "expired segment deleted");
-                }
-                // Another node that shares the folder was faster.
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                // A player has it open. The next round tries again.
-                Err(error) if is_in_use(&error) => debug!(%path, file, "expired segment is in use"),
-                Err(error) => {
-                    self.metrics.errors.inc();
-                    first_failure.get_or_insert((file, error));
-                }
-            }
-        });
-        self.files.index.forget_unvisited(begun);
-        if let Some((file, error)) = first_failure {
-            warn!("cannot delete expired recordings: {file}: {error}: let this node's user write its folder");
         }
-        kept
+        Ok(false)
     }
 
-    /// A segment that this process recorded before its clock was set forward looks old, but cannot be older than the
-    /// process.
-    fn age(&self, segment: &FoundSegment, now: SystemTime, uptime: Duration) -> Duration {
-        let start = from_unix_micros(segment.start.unix_micros());
-        let age = now.duration_since(start).unwrap_or_default();
-        let since_boot = (start + BACKDATING_MAX).duration_since(self.started);
-        let is_own = since_boot.is_ok_and(|since| since <= uptime + BACKDATING_MAX);
-        if is_own { age.min(uptime + BACKDATING_MAX) } else { age }
+    /// Returns the segments to give up, and the bytes that are missing. Blocks.
+    fn choose(&self, request: &SpaceRequest) -> io::Result<(Vec<Candidate>, u64, Arc<Config>)> {
+        let need = &request.need;
+        let highest = if need.deletes_oldest { EvictionRank::NotUploaded } else { EvictionRank::Held };
+        let (candidates, _, config) = self.survey(&self.timekeeper.read(), SurveyGoal::Space(request.device, highest));
+        let free = sys::resources::volume(&need.folder)?.free_bytes;
+        let [missing, wanted] = [need.needed, need.wanted].map(|bytes| bytes.saturating_sub(free));
+        Ok((choose_evictions(candidates, |it| (it.rank, it.date, it.bytes), missing, wanted), missing, config))
+    }
+
+    /// Returns the bytes that have been freed.
+    async fn delete_by_rank(self: &Arc<Self>, files: Vec<Candidate>, config: &Arc<Config>) -> io::Result<u64> {
+        let mut by_rank = BTreeMap::<_, Vec<_>>::new();
+        files.into_iter().for_each(|file| by_rank.entry(file.rank).or_default().push(file));
+        let mut freed = 0;
+        for (rank, files) in by_rank {
+            let Deletions { done, failed, first_error } =
+                self.delete_files(files, config.clone(), Deletions::default()).await?;
+            if let Some(error) = first_error {
+                self.metrics.errors.inc_by(failed.total().segments);
+                debug!("cannot delete {failed}: {error}");
+            }
+            self.report_eviction(rank, &done);
+            freed += done.total().bytes;
+        }
+        Ok(freed)
+    }
+
+    fn report_eviction(&self, rank: EvictionRank, done: &PathAmounts) {
+        let Amount { segments, bytes } = done.total();
+        let kind = match rank {
+            EvictionRank::Expired => "which had expired",
+            EvictionRank::Held => "which were held",
+            EvictionRank::Oldest => "by `deleteOldest`",
+            EvictionRank::NotUploaded => "which were never uploaded, by `recordDeleteBeforeUpload`",
+        };
+        if segments > 0 {
+            self.metrics.evicted.inc_by(segments);
+            info!(segments, bytes, "the oldest recordings were deleted to keep `recordMinFree` free: {done}, {kind}");
+        }
+    }
+
+    /// Asks the storage about a confirmed file, and has a missing one uploaded again. Fails if it does not respond.
+    async fn is_still_stored(&self, file: &Candidate) -> io::Result<bool> {
+        let Some(storage) = file.confirmed_by.clone() else { return Ok(true) };
+        let config = self.files.config.load_full();
+        let bucket = self.buckets.configured(&config).into_iter().find(|bucket| bucket.target.identity() == storage);
+        // The storage of a deleted path may be out of reach, and a copy has no object.
+        let confirmation = self.files.ledger.confirmation(UploadLedger::id(&storage, &file.file));
+        let Some(bucket) = bucket.filter(|_| confirmation.is_none_or(|known| known.safety != Safety::Redundant)) else {
+            return Ok(true);
+        };
+        bucket.check_up()?;
+        let files = self.files.clone();
+        let path = file.series.path.clone();
+        let name = file.file.clone();
+        let local = spawn_blocking(move || LocalSegment::read(&files, &files.places(&config), &path, &name)).await??;
+        let stored = bucket.stored_bytes(&local, Lookup::Unknown).await?;
+        let is_stored = match stored {
+            Some(bytes) => !may_replace(bytes, local.bytes) || is_damaged(&file.file).await?,
+            None => false,
+        };
+        if !is_stored {
+            let files = self.files.clone();
+            spawn_blocking(move || files.ledger.add_finished(&storage, &local.path, &local.summary.file)).await?;
+        }
+        Ok(is_stored)
+    }
+
+    /// Deletes the files that are still as they were judged under `judged_by`.
+    async fn delete_files(
+        self: &Arc<Self>,
+        files: Vec<Candidate>,
+        judged_by: Arc<Config>,
+        mut deletions: Deletions,
+    ) -> io::Result<Deletions> {
+        if files.is_empty() {
+            return Ok(deletions);
+        }
+        let retention = self.clone();
+        let delete = move || {
+            files.iter().for_each(|file| retention.delete_file(file, &judged_by, &mut deletions));
+            deletions
+        };
+        Ok(spawn_blocking(delete).await?)
+    }
+
+    /// Blocks.
+    fn delete_file(
+        &self,
+        Candidate { series, file, bytes, .. }: &Candidate,
+        judged_by: &Config,
+        deletions: &mut Deletions,
+    ) {
+        let path = &series.path;
+        let setting = |config: &Config| RetentionSetting::of(&config.paths, path, Tier::Disk);
+        if setting(&self.files.config.load()) != setting(judged_by) || self.is_pinned(file) {
+            return;
+        }
+        match self.files.remove(&series.place.template, file) {
+            Ok(()) => {
+                deletions.done.add(path, Amount::of(*bytes));
+                debug!(%path, file, "segment deleted");
+            }
+            // Another node that shares the folder was faster.
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            // A player has it open. The next round tries again.
+            Err(error) if sys::fs::is_in_use(&error) => debug!(%path, file, "expired segment is in use"),
+            Err(error) => {
+                deletions.fail(path, *bytes, format!("{file}: {error}: let this node's user write its folder"));
+            }
+        }
     }
 }

@@ -1,57 +1,173 @@
-//! Decides which segments are deleted, and deletes them.
+//! The only code that decides to delete footage.
+//!
+//! Start with `rules`. It and the two files that it uses are pure, and `model` tests them against random histories.
 //!
 //! | File | Job |
 //! |---|---|
-//! | `disk` | `recordDeleteAfter` |
-//! | `eviction` | `recordWhenFull` |
-//! | `storage` | `recordUploadDeleteAfter` |
+//! | `rules` | The fate of a segment, by its settings, the clock and its confirmation |
+//! | `memory`, `clock` | The retention that footage had; its age under a doubtful clock |
+//! | `notes`, `timekeeper` | Store those two |
+//! | `survey`, `disk` | Judge the files of this node; delete them |
+//! | `storage` | Does both in a second storage |
+//! | `schedule` | Decides when |
+//! | `findings`, `forecast` | Report what a round found; what a change of the configuration will do |
 
+mod clock;
 mod disk;
-mod eviction;
-mod storage;
-
-use std::io;
-use std::sync::Arc;
-use std::time::SystemTime;
-
-use weft_config::record::RecordConfig;
-use weft_proto::id::PathName;
-use weft_proto::recording::is_copy;
-
+mod findings;
+mod forecast;
+mod memory;
 #[cfg(test)]
-pub(crate) use self::disk::KeptSegments;
-pub(crate) use self::storage::is_past_storage;
+mod model;
+mod notes;
+mod rules;
+mod schedule;
+mod storage;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod timekeeper;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tracing::info;
+use weft_base::clock::unix_micros;
+use weft_proto::id::PathName;
+
+use self::findings::Leftovers;
+use self::memory::Tier;
+use self::notes::RetentionNotes;
+use self::rules::SeriesRules;
+pub(crate) use self::rules::may_replace;
+use self::survey::SurveyState;
+use self::timekeeper::Timekeeper;
 use crate::bucket::Buckets;
-use crate::local::{LocalFiles, LocalSegment, Safety};
+use crate::local::{LocalFiles, LocalSegment, Series};
 use crate::metrics::RecordMetrics;
 
 /// Deletes by the rules of the configuration.
 pub(crate) struct Retention {
     pub(crate) files: Arc<LocalFiles>,
     pub(crate) buckets: Arc<Buckets>,
-    pub(crate) metrics: Arc<RecordMetrics>,
-    /// The wall clock when the node started, which may have been wrong.
-    pub(crate) started: SystemTime,
+    metrics: Arc<RecordMetrics>,
+    timekeeper: Timekeeper,
+    /// The revision of the configuration.
+    revision: AtomicU64,
+    /// Held during a survey of the disks.
+    surveys: Mutex<SurveyState>,
+    has_surveyed: watch::Sender<bool>,
+    /// The notes of each root after the last survey.
+    notes: ArcSwap<BTreeMap<PathBuf, RetentionNotes>>,
+    /// For the disks, and for each storage that this node cleans.
+    leftovers: Mutex<BTreeMap<String, Leftovers>>,
+    /// The releases that the disks and the storages have yet to carry out.
+    releases: Mutex<[Option<Release>; 2]>,
+}
+
+/// The footage that a user has released from being held.
+#[derive(Clone, Debug)]
+enum Release {
+    Paths(BTreeSet<PathName>),
+    All,
 }
 
 impl Retention {
-    /// Whether a local file may be deleted. The storage is asked again, because somebody may have emptied it, and a
-    /// missing file is uploaded again. Fails if the upload was confirmed earlier, but the storage does not respond now.
-    /// Blocks.
-    fn confirm_safe(&self, settings: &RecordConfig, path: &PathName, file: &str) -> io::Result<bool> {
-        let Some(target) = settings.upload() else { return Ok(true) };
-        let ledger = &self.files.ledger;
-        let Some(safety) = ledger.safety(target, file) else { return Ok(false) };
-        let Ok(local) = LocalSegment::read(&self.files, settings, path, file) else { return Ok(false) };
-        if safety == Safety::Unneeded && is_copy(file) || is_past_storage(settings, &local) {
-            return Ok(true);
+    /// Reads the log of the clock. Blocks.
+    pub(crate) fn load(
+        files: Arc<LocalFiles>,
+        buckets: Arc<Buckets>,
+        metrics: Arc<RecordMetrics>,
+        data_dir: &Path,
+    ) -> Self {
+        Self {
+            timekeeper: Timekeeper::load(data_dir, files.problems.clone()),
+            revision: AtomicU64::new(0),
+            surveys: Mutex::new(SurveyState::new(files.config.load_full())),
+            has_surveyed: watch::Sender::new(false),
+            notes: ArcSwap::default(),
+            leftovers: Mutex::default(),
+            releases: Mutex::default(),
+            files,
+            buckets,
+            metrics,
         }
-        let bucket = self.buckets.of(target);
-        let is_stored = bucket.block_on(bucket.has(&local.key, local.bytes))?;
-        if !is_stored {
-            ledger.set_safety(target, file, None);
-            ledger.add_finished(path, file);
+    }
+
+    /// Reports the revision of the configuration.
+    pub(crate) fn set_revision(&self, revision: u64) {
+        self.revision.store(revision, Ordering::Relaxed);
+    }
+
+    /// Has the held footage of one path deleted, or that of all. The latter also makes this node believe its clock.
+    pub(crate) fn release(&self, path: Option<&PathName>) {
+        info!(path = path.map(PathName::as_str), "held recordings were released");
+        for pending in self.releases.lock().iter_mut() {
+            match (pending.get_or_insert(Release::Paths(BTreeSet::new())), path) {
+                (Release::Paths(paths), Some(path)) => drop(paths.insert(path.clone())),
+                (release, _) => *release = Release::All,
+            }
         }
-        Ok(is_stored)
+        if path.is_none() {
+            self.timekeeper.release();
+        }
+    }
+
+    /// Waits until the notes on the disks have been read.
+    pub(crate) async fn first_survey(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.has_surveyed.subscribe().wait_for(|has_surveyed| *has_surveyed).await;
+    }
+
+    /// Whether a file is too old to be uploaded.
+    pub(crate) fn is_past_storage(&self, local: &LocalSegment) -> bool {
+        let clock = self.timekeeper.read();
+        let is_past = |rules: &SeriesRules| {
+            let date = if rules.options.uses_capture_time { unix_micros(local.modified) } else { local.listed_micros };
+            rules.is_past_storage(date, &clock)
+        };
+        let present = SeriesRules::fresh(&self.files.config.load(), &local.path);
+        !local.is_protected && present.iter().all(is_past) && self.remembered(&local.path).iter().all(is_past)
+    }
+
+    /// Whether a file's date may be too early, because this node's clock was behind.
+    pub(crate) fn is_misdated(&self, local: &LocalSegment) -> bool {
+        self.timekeeper.read().is_misdated(local.listed_micros)
+    }
+
+    /// The storage that a series remembers, if the configuration no longer records into it.
+    pub(crate) fn earlier_storage(&self, series: &Series) -> Option<String> {
+        let storage = |rules: &SeriesRules| Some(rules.upload.as_ref()?.storage.clone());
+        if series.is_current { None } else { self.rules_of(series, storage)? }
+    }
+
+    /// Identifies the root of a series among all nodes, which may share it.
+    pub(crate) fn folder_id(&self, series: &Series) -> String {
+        self.notes.load().get(&series.place.root).map(|notes| notes.id.clone()).unwrap_or_default()
+    }
+
+    fn take_release(&self, tier: Tier) -> Option<Release> {
+        self.releases.lock()[tier as usize].take()
+    }
+}
+
+impl Release {
+    fn covers(&self, path: &PathName) -> bool {
+        match self {
+            Self::Paths(paths) => paths.contains(path),
+            Self::All => true,
+        }
+    }
+
+    fn apply(&self, notes: &mut RetentionNotes) {
+        match self {
+            Self::Paths(paths) => paths.iter().for_each(|path| notes.release(Some(path))),
+            Self::All => notes.release(None),
+        }
     }
 }

@@ -1,94 +1,178 @@
-//! Deletes the segments in the second storage that began more than `recordUploadDeleteAfter` ago.
+//! Deletes the expired segments in one second storage. One node does so for all.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
-use tracing::{debug, warn};
-use weft_base::clock::from_unix_micros;
-use weft_cluster::membership::Cluster;
-use weft_config::record::RecordConfig;
+use weft_config::Config;
+use weft_proto::id::PathName;
 
-use super::Retention;
+use super::clock::ClockView;
+use super::findings::{Deletions, Findings};
+use super::memory::{FOREVER, RetentionSetting, Tier};
+use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
+use super::rules::{SegmentFacts, Verdict};
+use super::{Release, Retention};
+use crate::amount::Amount;
+use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
+use crate::files::json;
 use crate::limits::RECORDING_PAGE_SEGMENTS_MAX;
-use crate::local::LocalSegment;
+use crate::problems::ProblemKind;
 
-/// Rounds are half the shortest `recordUploadDeleteAfter` apart, within these bounds.
-const ROUND_MIN: Duration = Duration::from_secs(1);
-const ROUND_MAX: Duration = Duration::from_secs(600);
+/// A storage has one layout, so each path has one series there.
+const PATTERN: &str = "";
 
-/// Whether a local file is too old to be uploaded.
-pub(crate) fn is_past_storage(settings: &RecordConfig, local: &LocalSegment) -> bool {
-    !local.is_protected && is_expired(settings, local.listed_micros, local.modified)
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// One round in one storage.
+pub(super) struct StorageRound<'a> {
+    pub(super) retention: &'a Retention,
+    pub(super) bucket: &'a Arc<Bucket>,
+    pub(super) history: ConfigHistory<'a>,
+    pub(super) clock: &'a ClockView,
+    pub(super) release: Option<&'a Release>,
+    /// Otherwise the round only updates the notes and the findings.
+    pub(super) deletes: bool,
 }
 
-/// Whether a segment is too old to be stored. One that is dated by its publisher's clock goes by when it was `written`.
-fn is_expired(settings: &RecordConfig, start_micros: i64, written: SystemTime) -> bool {
-    let since = if settings.uses_capture_time { written } else { from_unix_micros(start_micros) };
-    settings.upload_delete_after.is_some_and(|after| since.elapsed().is_ok_and(|age| age >= after))
-}
+/// The notes of a storage while its own file lacks them.
+#[derive(Default)]
+pub(super) struct UnsavedNotes(Option<RetentionNotes>);
 
-impl Retention {
-    /// Runs until the node stops.
-    pub(crate) async fn clean_storages(self: Arc<Self>, cluster: Cluster, mut reconfigured: watch::Receiver<()>) {
-        let mut cleaned_at = Instant::now();
-        loop {
-            let config = self.files.config.load_full();
-            let shortest =
-                config.paths.records().filter_map(|(_, record)| record.upload().and(record.upload_delete_after)).min();
-            let pause = shortest.map_or(ROUND_MAX, |shortest| (shortest / 2).clamp(ROUND_MIN, ROUND_MAX));
-            // Waiting first lets a returning node learn whether the cluster's retention has been raised.
-            sleep(ROUND_MIN).await;
-            let _ = timeout_at(cleaned_at + pause, reconfigured.changed()).await;
-            if cleaned_at.elapsed() < pause {
-                continue;
-            }
-            cleaned_at = Instant::now();
-            if shortest.is_some()
-                && is_first_node(&cluster)
-                && let Err(error) = self.delete_expired().await
-            {
-                self.metrics.errors.inc();
-                warn!("cannot delete expired recordings from the second storage: {error}");
+impl StorageRound<'_> {
+    /// Returns `false` if a change of the configuration has just made footage expire, which is not deleted yet. A path or
+    /// an object that fails does not affect the others.
+    pub(super) async fn run(&self, unsaved: &mut UnsavedNotes) -> io::Result<bool> {
+        let place = self.bucket.target.identity();
+        let mut findings = Findings::default();
+        let mut deletions = Deletions::default();
+        if self.bucket.current_claim().await? != Claim::Foreign {
+            for (path, applied) in self.update_notes(unsaved).await? {
+                if self.clean_path(&path, &applied, &mut findings, &mut deletions).await.is_err()
+                    && self.bucket.check_up().is_err()
+                {
+                    break;
+                }
             }
         }
+        if self.deletes {
+            self.retention.report_deletions(&place, Tier::Storage, &deletions, self.release.is_some());
+        }
+        self.bucket.check_up()?;
+        self.retention.report_findings(&place, Tier::Storage, &findings);
+        Ok(findings.announced.is_empty())
     }
 
-    /// Runs one round.
-    async fn delete_expired(&self) -> io::Result<()> {
-        let config = self.files.config.load_full();
-        let now_micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as i64;
-        for bucket in self.buckets.configured(&config) {
-            for path in bucket.paths().await? {
-                let Some(settings) = config.path(&path).map(|(_, path)| &path.record) else { continue };
-                let Some(after) = settings.upload_delete_after.filter(|_| settings.upload() == Some(&bucket.target))
-                else {
-                    continue;
+    /// Returns the paths that have rules.
+    async fn update_notes(&self, unsaved: &mut UnsavedNotes) -> io::Result<Vec<(PathName, AppliedRules)>> {
+        let paths = self.bucket.paths().await?;
+        let stored = match found(self.bucket.get_small(NOTES_FILE).await)?.map(|bytes| json::parse(&bytes)).transpose()
+        {
+            Err(error) if error.kind() == ErrorKind::InvalidData => Err(()),
+            stored => Ok(stored?),
+        };
+        let mut notes =
+            unsaved.0.clone().unwrap_or_else(|| RetentionNotes::of(stored.clone().ok().flatten(), stored.is_err()));
+        let mut all = Vec::new();
+        for path in paths {
+            self.retention.timekeeper.mark_used();
+            let is_assigned = |config: &Config| {
+                config.paths.record(&path).and_then(|(_, it)| it.upload()) == Some(&self.bucket.target)
+            };
+            let Some(applied) = notes.apply((&path, PATTERN), Tier::Storage, self.history, is_assigned) else {
+                continue;
+            };
+            if applied.rules.retention.has_promises()
+                && let Ok(Some((oldest, newest))) = self.dates(&path).await
+            {
+                let oldest = if applied.rules.options.uses_capture_time { i64::MIN } else { oldest };
+                notes.settle((&path, PATTERN), oldest, self.clock.now().max(newest.saturating_add(1)));
+            }
+            all.push((path, applied));
+        }
+        if self.retention.files.problems.count(ProblemKind::Unreadable) == 0 {
+            notes.forget(|noted, _| all.binary_search_by(|(path, _)| path.as_str().cmp(noted)).is_err());
+        }
+        self.release.inspect(|release| release.apply(&mut notes));
+        // Without a retention nothing is at stake, and the storage may be read-only.
+        let has_retention =
+            || self.history.config.paths.records().any(|(_, record)| record.upload_delete_after.is_some());
+        let is_saved = match &stored {
+            Ok(Some(stored)) if *stored == notes => true,
+            Ok(None) if notes.paths.is_empty() || !has_retention() => false,
+            _ => self.save(&notes).await,
+        };
+        unsaved.0 = (!is_saved && !notes.paths.is_empty()).then_some(notes);
+        Ok(all)
+    }
+
+    async fn save(&self, notes: &RetentionNotes) -> bool {
+        let saved = async { self.bucket.put_small(NOTES_FILE, serde_json::to_vec(notes)?).await }.await;
+        let describe = |error| {
+            format!("cannot write {NOTES_FILE}: {error}: stored recordings forget their retention at a restart")
+        };
+        self.retention.files.problems.update(
+            ProblemKind::Bookkeeping,
+            &self.bucket.target.identity(),
+            saved.as_ref().err().map(describe),
+        );
+        saved.is_ok()
+    }
+
+    /// The start of a path's first day, and that of its last segment.
+    async fn dates(&self, path: &PathName) -> io::Result<Option<(i64, i64)>> {
+        let days = self.bucket.days(path, Freshness::RECENT).await?;
+        let Some(((first, _), (last, _))) = days.first().zip(days.last()) else { return Ok(None) };
+        let (entries, _) = self.bucket.page(path, *last..last + DAY_MICROS, usize::MAX, Freshness::RECENT).await?;
+        Ok(Some((*first, entries.last().map_or(*last, |entry| entry.segment.listed_micros))))
+    }
+
+    async fn clean_path(
+        &self,
+        path: &PathName,
+        AppliedRules { rules, is_changed }: &AppliedRules,
+        findings: &mut Findings,
+        deletions: &mut Deletions,
+    ) -> io::Result<()> {
+        let after = rules.retention.setting.after_micros;
+        let is_released = self.release.is_some_and(|release| release.covers(path));
+        let is_postponed = *is_changed && !is_released;
+        let end = if rules.options.uses_capture_time { i64::MAX } else { self.clock.now().saturating_sub(after) };
+        let mut cursor = Some(i64::MIN).filter(|_| after != FOREVER);
+        while let Some(from) = cursor {
+            let entries;
+            (entries, cursor) =
+                self.bucket.page(path, from..end, RECORDING_PAGE_SEGMENTS_MAX, Freshness::RECENT).await?;
+            for entry in entries {
+                let date = rules.stored_date(entry.segment.listed_micros, entry.uploaded_micros, entry.is_misdated);
+                let verdict = match rules
+                    .judge(&SegmentFacts { date, is_pinned: entry.is_protected, ..SegmentFacts::default() }, self.clock)
+                {
+                    Verdict::Held(_) if is_released => Verdict::Delete,
+                    verdict => verdict,
                 };
-                let end = if settings.uses_capture_time { i64::MAX } else { now_micros - after.as_micros() as i64 };
-                let mut cursor = Some(i64::MIN);
-                while let Some(from) = cursor {
-                    let entries;
-                    (entries, cursor) = bucket.page(&path, from..end, RECORDING_PAGE_SEGMENTS_MAX).await?;
-                    for entry in entries.iter().filter(|entry| !entry.is_protected) {
-                        if is_expired(settings, entry.segment.listed_micros, from_unix_micros(entry.uploaded_micros)) {
-                            bucket.delete_segment(entry.key()).await?;
-                            self.metrics.expired.inc();
-                            debug!(%path, key = entry.key(), "expired segment deleted from the second storage");
-                        }
-                    }
+                findings.add(path, entry.bytes, verdict, is_postponed);
+                if verdict == Verdict::Delete && self.deletes && !is_postponed {
+                    self.delete(path, &entry, deletions).await?;
                 }
             }
         }
         Ok(())
     }
-}
 
-/// One node applies the retention for all. If two do for a moment, they delete the same objects.
-fn is_first_node(cluster: &Cluster) -> bool {
-    let state = cluster.state().read();
-    let first = state.members().iter().find(|(node, member)| member.is_serving() && !state.is_edge(*node));
-    first.is_some_and(|(node, _)| node == cluster.id())
+    /// Fails if the storage is down, or the path's retention has changed since the round began.
+    async fn delete(&self, path: &PathName, entry: &CatalogEntry, deletions: &mut Deletions) -> io::Result<()> {
+        let setting = |config: &Config| RetentionSetting::of(&config.paths, path, Tier::Storage);
+        if setting(&self.retention.files.config.load()) != setting(self.history.config) {
+            return Err(ErrorKind::Interrupted.into());
+        }
+        match self.bucket.delete_unprotected(entry).await {
+            Ok(true) => deletions.done.add(path, Amount::of(entry.bytes)),
+            Ok(false) => {}
+            Err(error) => {
+                self.bucket.current_claim().await?;
+                deletions.fail(path, entry.bytes, error.to_string());
+            }
+        }
+        Ok(())
+    }
 }

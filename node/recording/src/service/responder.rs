@@ -47,10 +47,10 @@ async fn respond(recording: &Recording, request: Request) -> HolderResult<Respon
         Request::PagedStarts((cursor, last)) => Response::PagedStarts(local.starts(cursor, last).await?),
         Request::Segments((path, starts, limit)) => Response::Segments(local.segments(path, starts, limit).await?),
         Request::PagedSummaries((path, interval, cursor)) => {
-            Response::PagedSummaries(local.summaries(OverlapQuery { path, interval, cursor }).await?)
+            Response::PagedSummaries(local.summaries(OverlapQuery::new(&path, interval).at(cursor)).await?)
         }
         Request::Protect((path, interval, cursor, is_protected)) => {
-            Response::Protect(local.protect(OverlapQuery { path, interval, cursor }, is_protected).await?)
+            Response::Protect(local.protect(OverlapQuery::new(&path, interval).at(cursor), is_protected).await?)
         }
         Request::Delete((path, start_micros)) => match local.delete(path, start_micros).await? {
             Deletion::Protected => Response::Undeletable(()),
@@ -65,6 +65,17 @@ async fn respond(recording: &Recording, request: Request) -> HolderResult<Respon
         Request::Copies(leases) => {
             let refused = leases.into_iter().filter(|lease| !archive.recorders.lease_copy(lease));
             Response::Copies(refused.map(|lease| lease.path).collect())
+        }
+        Request::Repair((path, start, target)) => Response::Confirmed(archive.repair_here(&path, start, target).await?),
+        Request::HasUploaded(storage) => {
+            Response::Confirmed(archive.local.files.memory.read(|known| known.uploaded_to.contains(&storage)))
+        }
+        Request::Status(()) => {
+            Response::Status(serde_json::to_string(&recording.status.local().await).unwrap_or_default())
+        }
+        Request::Release(path) => {
+            recording.retention.release(path.as_ref());
+            Response::Confirmed(true)
         }
         // Older nodes ask in these two forms, and would take copies for further footage.
         Request::Starts((first, last)) => Response::Starts(original_starts(&local.all_starts(&first, &last).await?)),

@@ -2,18 +2,17 @@
 
 use std::time::Instant;
 
-use weft_proto::recording::RecordingFormat;
 use weft_proto::wire::recording::{SegmentHealth, VerifyProgress};
 
 use super::*;
 use crate::files::verify;
 
 /// Verifies in the smallest steps, and also returns their number.
-fn health(file: &str, content: &[u8], format: RecordingFormat) -> (SegmentHealth, usize) {
+fn health(file: &str, content: &[u8]) -> (SegmentHealth, usize) {
     fs::write(file, content).unwrap();
     let (mut offset, mut steps) = (0, 1);
     loop {
-        match verify::check(file, format, offset, Instant::now()) {
+        match verify::check(file, offset, Instant::now()) {
             VerifyProgress::ContinueAt(next) => (offset, steps) = (next, steps + 1),
             VerifyProgress::Done(health) => return (health, steps),
             VerifyProgress::NotFound => panic!("{file} is missing"),
@@ -30,7 +29,7 @@ async fn mp4_damage_differs_from_interruption() {
     let open = fs::read(&file).unwrap();
     disk.write(&mut writer, &events[4..]).unwrap();
     let closed = fs::read(&file).unwrap();
-    let health = |content: &[u8]| health(&file, content, RecordingFormat::Fmp4);
+    let health = |content: &[u8]| health(&file, content);
     let last_part = |file: &[u8]| file.windows(4).rposition(|kind| kind == b"moof").unwrap() - 4;
 
     assert!(matches!(health(&closed), (SegmentHealth::Intact, 3..)));
@@ -50,7 +49,7 @@ async fn mp4_damage_differs_from_interruption() {
 fn mpegts_needs_its_sync_bytes() {
     let folder = TempDir::new().unwrap();
     let file = folder.path().join("1.ts").display().to_string();
-    let health = |content: &[u8]| health(&file, content, RecordingFormat::Mpegts);
+    let health = |content: &[u8]| health(&file, content);
     let mut packets = vec![0x47; 188 * 6000];
     assert_eq!(health(&packets), (SegmentHealth::Intact, 2));
     assert_eq!(health(&packets[..1000]).0, SegmentHealth::Unfinished);

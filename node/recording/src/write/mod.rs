@@ -7,6 +7,7 @@
 //! | `events`, `protected` | Clips on request, with their pre-roll; the segments that they protect |
 //! | `writer` | Creates, appends to and closes the files |
 //! | `space`, `space_requests` | Keep `recordMinFree` free; ask for files to be deleted |
+//! | `stop` | Reports a publisher that is not being recorded |
 //! | `recovery` | Completes the files that a killed node left open |
 
 mod events;
@@ -17,6 +18,7 @@ mod recorders;
 mod recovery;
 mod space;
 mod space_requests;
+mod stop;
 mod writer;
 
 use std::sync::Arc;
@@ -29,6 +31,7 @@ use weft_serve::hooks::Hooks;
 
 pub(crate) use self::recorders::Recorders;
 use self::space::SpaceReadings;
+pub(crate) use self::space::volume_of;
 pub(crate) use self::space_requests::{SpaceNeed, SpaceRequest, SpaceRequests};
 #[cfg(test)]
 pub(crate) use self::writer::{SegmentWriter, WriteError};
@@ -51,7 +54,9 @@ impl WriteContext {
 
     /// Passes a finished segment to the uploader, and to the hooks unless it is a copy.
     fn announce_completed(&self, path: &PathName, file: &str, duration_micros: i64) {
-        self.files.ledger.add_finished(path, file);
+        if let Some(target) = self.files.config.load().paths.record(path).and_then(|(_, record)| record.upload()) {
+            self.files.ledger.add_finished(&target.identity(), path, file);
+        }
         if !is_copy(file) {
             let duration = Duration::from_micros(duration_micros.max(0).cast_unsigned());
             self.hooks.segment_completed(path, &file_names::native(file), duration);

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, error, info, warn};
 use uuid::Uuid;
 use weft_cluster::stream::{Entry, Start, WorkerWaker};
@@ -27,10 +27,14 @@ use super::WriteContext;
 use super::events::{EventWindow, HeldUnit, PreRoll, SharedEvent};
 use super::protected::ProtectedSegments;
 use super::publisher::RecordedPublisher;
+use super::stop::StopReport;
 use super::writer::{SegmentWriter, WriteError};
 
 /// The pause after a failure, as in MediaMTX.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// A write that takes longer counts as a stop.
+const STALL_AFTER: Duration = Duration::from_secs(30);
 
 /// A shorter silence is just the interval between two frames, and does not end a part.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
@@ -63,6 +67,8 @@ pub(super) struct Recorder {
     left_out: Option<(Tracks, Vec<&'static str>)>,
     /// Set from a failure until a part is written again. Units are dropped up to this time.
     retry_at: Option<Instant>,
+    /// `None` for a copy, whose owner reports that it is missing.
+    stop: Option<StopReport>,
     warned_slow_at: Option<Instant>,
     warned_late_at: Option<Instant>,
     /// Whether the publisher has been asked for the keyframe that the segmenter waits for.
@@ -95,6 +101,7 @@ impl Recorder {
         let config = updates.borrow_and_update().clone();
         Self {
             context: writer.context.clone(),
+            stop: (!publisher.is_copy()).then(|| StopReport::new(writer.context.clone(), path.clone())),
             path,
             is_superseded: false,
             awaits_group: publisher.is_copy(),
@@ -324,7 +331,7 @@ impl Recorder {
         let events = std::mem::take(&mut self.events);
         let Some(mut writer) = self.writer.take_if(|_| !events.is_empty()) else { return };
         let (config, path, protected) = (self.config.clone(), self.path.clone(), self.protected.due(&events));
-        let job = tokio::task::spawn_blocking(move || {
+        let mut job = tokio::task::spawn_blocking(move || {
             let Ok(template) = &config.template else { return (writer, Ok(())) };
             let written = writer.write(template, events);
             let protect = |start| writer.context.files.protect_new(template, writer.names(template, start)).err();
@@ -334,8 +341,17 @@ impl Recorder {
             }
             (writer, written)
         });
+        let done = if let Ok(done) = timeout(STALL_AFTER, &mut job).await {
+            done
+        } else {
+            self.report_stop("the disk does not respond");
+            job.await
+        };
         // A panic has been logged, and has closed the file.
-        let Ok((writer, written)) = job.await else { return };
+        let Ok((writer, written)) = done else { return };
+        if written.is_ok() {
+            self.stop.iter_mut().for_each(StopReport::resume);
+        }
         if writer.is_oversized() {
             self.segmenter.request_cut();
         }
@@ -355,11 +371,16 @@ impl Recorder {
         info!(path = %self.path, "{} {state}", if self.publisher.is_copy() { "copy" } else { "recording" });
     }
 
+    fn report_stop(&mut self, reason: &str) {
+        self.stop.iter_mut().for_each(|report| report.stop(reason));
+    }
+
     fn report_failure(&mut self, error: &WriteError) {
         if let WriteError::Deleted { .. } = error {
             return info!(path = %self.path, "{error}");
         }
         self.context.metrics.errors.inc();
+        self.report_stop(&error.to_string());
         if self.retry_at.replace(Instant::now() + RETRY_AFTER).is_none() {
             error!(path = %self.path, "cannot record: {error}; the stream goes on, and recording is retried");
         }
@@ -391,6 +412,9 @@ impl Recorder {
         let names: Vec<_> = codecs.filter(|codec| !format.carries(codec)).map(|codec| codec.label()).collect();
         if !names.is_empty() && self.left_out.as_ref().is_none_or(|(_, told)| *told != names) {
             warn!(path = %self.path, codecs = names.join(", "), "not recorded: this `recordFormat` cannot carry them");
+        }
+        if !tracks.iter().any(|(_, track)| format.carries(&track.codec)) {
+            self.report_stop(&format!("this `recordFormat` cannot carry {}", names.join(", ")));
         }
         self.left_out = Some((tracks.clone(), names));
     }

@@ -29,6 +29,7 @@ use super::WriteContext;
 use super::events::{EventWindow, KEYFRAME_WAIT, PreRoll, SharedEvent};
 use super::publisher::{RecordedPublisher, RecorderFeed};
 use super::recorder::Recorder;
+use super::stop::StopReport;
 use super::writer::SegmentWriter;
 use crate::limits::{RECORDING_COPIES_PER_PATH_MAX, RECORDING_EVENTS_MAX};
 
@@ -64,6 +65,8 @@ struct Publisher {
     /// Sends new settings to the recorder. Dropping it stops the recorder.
     recorder: Option<watch::Sender<Arc<RecordConfig>>>,
     event: SharedEvent,
+    /// Set while the path should be recorded, but has no usable `recordPath`.
+    unusable: Option<StopReport>,
 }
 
 impl Recorders {
@@ -133,6 +136,22 @@ impl Recorders {
         Ok(Some(event.status(now, clock.wall(), is_recording)))
     }
 
+    /// The paths whose publisher is on this node.
+    pub(crate) fn published(&self) -> Vec<PathName> {
+        let publishers = self.publishers.lock();
+        publishers
+            .iter()
+            .filter(|(_, all)| all.iter().any(|it| !it.recorded.is_copy()))
+            .map(|(path, _)| path.clone())
+            .collect()
+    }
+
+    /// If a path's publisher is on this node, returns whether it has an event.
+    pub(crate) fn has_event(&self, path: &PathName) -> Option<bool> {
+        let publishers = self.publishers.lock();
+        publishers.get(path)?.iter().find(|it| !it.recorded.is_copy()).map(|publisher| publisher.event.lock().is_some())
+    }
+
     /// The publishers of this node that need a copy, with their generation and id.
     pub(crate) fn wanted_copies(&self) -> Vec<(PathName, u32, PublisherId)> {
         let (config, mut wanted) = (self.config.load(), Vec::new());
@@ -182,7 +201,7 @@ impl Recorders {
 
     fn new_publisher(&self, path: &PathName, recorded: RecordedPublisher) -> Publisher {
         let event = self.events.lock().get(path).copied().filter(|event| self.fabric.clock().now() < event.until);
-        Publisher { recorded, leased_until: None, recorder: None, event: Arc::new(Mutex::new(event)) }
+        Publisher { recorded, leased_until: None, recorder: None, unusable: None, event: Arc::new(Mutex::new(event)) }
     }
 
     /// Removes a path's event once its clip has had time to end. The end may move either way, so it is polled.
@@ -205,6 +224,19 @@ impl Recorders {
     fn apply(&self, path: &PathName, publisher: &mut Publisher, from: Start) {
         let (config, has_event) = (self.config.load(), publisher.event.lock().is_some());
         let wanted = config.path(path).map(|(_, path)| &path.record).filter(|it| it.needs_recorder(has_event));
+        match config
+            .paths
+            .record(path)
+            .filter(|(_, it)| it.enabled && !publisher.recorded.is_copy())
+            .map(|(_, it)| &it.template)
+        {
+            Some(Err(error)) => {
+                let report =
+                    publisher.unusable.get_or_insert_with(|| StopReport::new(self.context.clone(), path.clone()));
+                report.stop(&format!("`recordPath` cannot be used: {error}"));
+            }
+            _ => publisher.unusable = None,
+        }
         match (wanted, &publisher.recorder) {
             (None, _) => publisher.recorder = None,
             (Some(wanted), Some(recorder)) => {

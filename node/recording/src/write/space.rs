@@ -69,7 +69,7 @@ impl SpaceGuard {
     /// may be created. A disk that reports no size, as some FUSE mounts do, is not limited.
     pub(super) fn admit(&mut self, file: &str, bytes: u64) -> Result<(), WriteError> {
         let config = self.context.files.config.load_full();
-        let Some(settings) = config.path(&self.path).map(|(_, path)| &path.record) else { return Ok(()) };
+        let Some(settings) = config.paths.record(&self.path).map(|(_, record)| record) else { return Ok(()) };
         let Some((folder, volume)) = volume_of(file).filter(|(_, volume)| volume.total_bytes > 0) else {
             return Ok(());
         };
@@ -78,7 +78,12 @@ impl SpaceGuard {
         let headroom = (usable / HEADROOM_SHARE).min(HEADROOM_BYTES_MAX);
         // A stopped recorder needs the headroom before it creates a file, so that the file gets more than one part.
         let needed = needed.saturating_add(if self.is_stopped && bytes == 0 { headroom } else { 0 });
-        let need = || SpaceNeed { folder: folder.to_owned(), needed, wanted: needed.saturating_add(headroom) };
+        let need = || SpaceNeed {
+            folder: folder.to_owned(),
+            needed,
+            wanted: needed.saturating_add(headroom),
+            deletes_oldest: settings.deletes_oldest,
+        };
         let requests = &self.context.space_requests;
         let fits = if volume.free_bytes >= needed {
             // Asking early leaves time to check with the second storage before files are deleted.
@@ -88,7 +93,7 @@ impl SpaceGuard {
             true
         } else {
             let may_borrow = !self.is_stopped && volume.free_bytes >= bytes.saturating_add(reserve / 2);
-            settings.deletes_oldest && requests.demand(&need(), may_borrow)
+            requests.demand(&need(), may_borrow)
         };
         self.is_stopped = !fits || self.is_stopped && bytes == 0;
         self.context
@@ -113,7 +118,7 @@ impl Drop for SpaceGuard {
 }
 
 /// Returns the nearest existing folder above `file`, and its disk.
-fn volume_of(file: &str) -> Option<(&Path, Volume)> {
+pub(crate) fn volume_of(file: &str) -> Option<(&Path, Volume)> {
     let mut folders = Path::new(file).ancestors().skip(1);
     let folder = folders.find(|folder| folder.is_dir()).unwrap_or(Path::new("."));
     Some((folder, sys::resources::volume(folder).ok()?))

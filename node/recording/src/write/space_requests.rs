@@ -1,7 +1,7 @@
 //! Passes the writers' need for disk space to the code that deletes.
 //!
-//! Before a file is deleted, the second storage is asked whether it still has it. A writer borrows from `recordMinFree`
-//! meanwhile, if it can.
+//! Before a file is deleted, the second storage is asked whether it still has it. A writer never waits for that: it
+//! borrows from `recordMinFree` meanwhile, or else it cuts the check short and waits only for the disk.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -27,12 +27,15 @@ pub(crate) struct SpaceNeed {
     pub(crate) needed: u64,
     /// With this much, the next request is a while away.
     pub(crate) wanted: u64,
+    /// The writer's path has `deleteOldest`. Otherwise only expired and held footage may go.
+    pub(crate) deletes_oldest: bool,
 }
 
-/// The open requests of all writers, one for each disk.
+/// The open requests of all writers.
 #[derive(Default)]
 pub(crate) struct SpaceRequests {
-    disks: Mutex<BTreeMap<u64, Arc<SpaceRequest>>>,
+    /// By device and [`SpaceNeed::deletes_oldest`].
+    disks: Mutex<BTreeMap<(u64, bool), Arc<SpaceRequest>>>,
     queue: Mutex<Vec<Arc<SpaceRequest>>>,
     has_queued: Notify,
 }
@@ -41,6 +44,8 @@ pub(crate) struct SpaceRequests {
 pub(crate) struct SpaceRequest {
     pub(crate) device: u64,
     pub(crate) need: SpaceNeed,
+    /// Notified when a writer waits for the deletion.
+    pub(crate) is_urgent: Notify,
     made: Instant,
     progress: Mutex<SpaceProgress>,
     has_progressed: Condvar,
@@ -69,6 +74,9 @@ impl SpaceRequests {
         // The running request may be that of a writer that needs less.
         for _ in 0..2 {
             let Some(request) = self.request(need.clone()) else { return false };
+            if !may_borrow {
+                request.is_urgent.notify_one();
+            }
             match request.wait(may_borrow, deadline) {
                 SpaceProgress::Promised => return may_borrow,
                 // A file system may take a moment to report the space of deleted files.
@@ -86,21 +94,23 @@ impl SpaceRequests {
         std::mem::take(&mut self.queue.lock())
     }
 
-    /// Returns the disk's open request, or makes one.
+    /// Returns the open request of this kind for the disk, or makes one.
     fn request(&self, need: SpaceNeed) -> Option<Arc<SpaceRequest>> {
         let device = sys::fs::device(&need.folder)?;
+        let key = (device, need.deletes_oldest);
         let mut disks = self.disks.lock();
-        if let Some(open) = disks.get(&device).filter(|request| request.is_open()) {
+        if let Some(open) = disks.get(&key).filter(|request| request.is_open()) {
             return Some(open.clone());
         }
         let request = Arc::new(SpaceRequest {
             device,
             need,
+            is_urgent: Notify::new(),
             made: Instant::now(),
             progress: Mutex::new(SpaceProgress::Searching),
             has_progressed: Condvar::new(),
         });
-        disks.insert(device, request.clone());
+        disks.insert(key, request.clone());
         self.queue.lock().push(request.clone());
         self.has_queued.notify_one();
         Some(request)

@@ -23,7 +23,7 @@ use crate::local::FileChange;
 const FREE_SPACE: &str = "free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`";
 const NOTHING_TO_DELETE: &str = "free some space, because the recordings that may be deleted are not enough (those \
                                  in a linked folder need `recordDeleteThroughLinks`, and those with a \
-                                 `recordUploadPath` must be uploaded first)";
+                                 `recordUploadPath` must be uploaded first, or need `recordDeleteBeforeUpload`)";
 
 /// The reason why a segment ended early.
 #[derive(Debug, thiserror::Error)]
@@ -122,7 +122,7 @@ impl SegmentWriter {
                 Err(error) => return Err(WriteError::Io { file: name, error }),
             }
         };
-        self.context.files.open.lock().insert(name.clone());
+        self.context.files.add_open(template, &self.path, &name);
         self.context.metrics.open_segments.inc();
         let open = OpenSegment {
             name,

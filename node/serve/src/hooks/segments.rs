@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde_json::json;
 use weft_config::hooks::HookKind;
+use weft_config::webhooks::{RECORD_RESUME, RECORD_STOP};
 use weft_proto::id::PathName;
 
 use super::subject::{HookSegment, HookSubject};
@@ -20,6 +22,16 @@ impl Hooks {
     /// Reports that a file has been closed.
     pub fn segment_completed(&self, path: &PathName, file: &str, duration: Duration) {
         self.report_segment(path, HookSegment { file: file.to_owned(), duration: Some(duration) });
+    }
+
+    /// Reports that a path's publisher cannot be recorded.
+    pub fn recording_stopped(&self, path: &PathName, reason: &str) {
+        self.webhooks.send_data(RECORD_STOP, 0, || json!({"path": path.as_str(), "reason": reason}));
+    }
+
+    /// Reports that a stopped recording is written again.
+    pub fn recording_resumed(&self, path: &PathName) {
+        self.webhooks.send_data(RECORD_RESUME, 0, || json!({"path": path.as_str()}));
     }
 
     fn report_segment(&self, path: &PathName, segment: HookSegment) {

@@ -111,10 +111,14 @@ impl Webhooks {
 
     /// Queues an event for the endpoints that want it.
     pub(super) fn send(&self, name: &str, subject: &HookSubject) {
+        self.send_data(name, if subject.kind.is_per_client() { RESERVED_FOR_PATHS } else { 0 }, || subject.to_json());
+    }
+
+    /// Queues an event wherever more than `reserve` places are free.
+    pub(super) fn send_data(&self, name: &str, reserve: usize, data: impl Fn() -> Value) {
         let mut event = None;
         for queue in self.queues.read().iter().filter(|queue| queue.endpoint.target.load().0.wants(name)) {
-            let reserve = if subject.kind.is_per_client() { RESERVED_FOR_PATHS } else { 0 };
-            queue.push(event.get_or_insert_with(|| self.event(name, subject)).clone(), reserve);
+            queue.push(event.get_or_insert_with(|| self.event(name, &data())).clone(), reserve);
         }
     }
 
@@ -133,10 +137,9 @@ impl Webhooks {
         self.queues.read().iter().map(status).collect()
     }
 
-    fn event(&self, name: &str, subject: &HookSubject) -> WebhookEvent {
+    fn event(&self, name: &str, data: &Value) -> WebhookEvent {
         let (id, timestamp) = (Uuid::new_v4(), rfc3339_millis(SystemTime::now()));
-        let body =
-            json!({"id": id, "type": name, "timestamp": timestamp, "node": self.node, "data": subject.to_json()});
+        let body = json!({"id": id, "type": name, "timestamp": timestamp, "node": self.node, "data": data});
         WebhookEvent { id, body: body.to_string().into() }
     }
 }

@@ -77,6 +77,14 @@ impl Node {
             changed = write.changed[..write.changed.len().min(LOGGED_MAX)].join(", "),
             "applying configuration revision"
         );
+        let known = &self.effective.config.auth.ignored_paths;
+        effective
+            .config
+            .auth
+            .ignored_paths
+            .iter()
+            .filter(|it| !known.contains(it))
+            .for_each(|(_, warning)| warn!("{warning}"));
         if self.effective.config.protocol_keys != effective.config.protocol_keys {
             match self.prepare(&effective.config) {
                 Ok(prepared) => self.commit(&effective.config, prepared),

@@ -21,7 +21,7 @@ use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
 use weft_admin::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
-use weft_config::{Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, RevisionInfo, RevisionNote};
+use weft_config::{Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, Paths, RevisionInfo, RevisionNote};
 
 use weft_cluster::Clock;
 
@@ -29,6 +29,7 @@ use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::{Entry, EntryResponse, State};
 use weft_cluster::raft::Observer;
 use weft_cluster::trace::Trace;
+use weft_recording::Recording;
 
 use self::guesses::GuessThrottle;
 use self::plan::RequestedChange;
@@ -54,6 +55,7 @@ pub(super) struct ConfigManager {
     /// Sends changes to the writer.
     changes: mpsc::Sender<QueuedChange>,
     guesses: parking_lot::Mutex<GuessThrottle>,
+    recording: Arc<Recording>,
 }
 
 /// A request to change node-local keys.
@@ -76,12 +78,14 @@ impl ConfigManager {
         node: String,
         in_force: EffectiveConfig,
         revision: watch::Sender<u64>,
+        recording: Arc<Recording>,
     ) -> (Arc<Self>, mpsc::Receiver<LocalEditRequest>) {
         let (edit_requests, edit_rx) = mpsc::channel(EDIT_REQUESTS_MAX);
         revision.send_replace(in_force.revision);
         let in_force = ArcSwap::from_pointee(in_force);
         let ((changes, queue), guesses) = (mpsc::channel(writer::QUEUE_MAX), Default::default());
-        let manager = Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, changes, guesses });
+        let manager =
+            Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, changes, guesses, recording });
         actix_rt::spawn(writer::run(manager.clone(), queue));
         (manager, edit_rx)
     }
@@ -111,6 +115,12 @@ impl ConfigManager {
     /// Whether the file is in effect, with the revisions as edits on top of it. Revision 0 is then the file alone.
     fn has_revision_zero(&self) -> bool {
         !self.is_whole() && self.in_force.load().document.whole.is_none()
+    }
+
+    /// Describes the footage that an edit makes expire. A node waits for a moment before it deletes that.
+    async fn expiry(&self, edit: &Edit, before: &Paths, after: &Paths) -> Vec<String> {
+        let entries = edit.paths().filter(|_| !matches!(edit, Edit::Defaults(_)));
+        self.recording.forecast(before, after, entries.as_deref()).await
     }
 
     fn revision_zero(&self) -> Document {
@@ -145,13 +155,15 @@ impl ConfigSource for ConfigManager {
             let (change, (reply, answer)) =
                 (Arc::new(RequestedChange { edit, request: write_request }), oneshot::channel());
             let begun = Instant::now();
-            self.changes.send(QueuedChange { change, reply }).await.map_err(|_| stopping())?;
-            let WrittenChange { response, is_first } = answer.await.map_err(|_| stopping())??;
+            let before = self.in_force.load().config.paths.clone();
+            self.changes.send(QueuedChange { change: change.clone(), reply }).await.map_err(|_| stopping())?;
+            let WrittenChange { mut response, is_first } = answer.await.map_err(|_| stopping())??;
             if is_first {
                 // Only a span of the request's own task links to its caller.
                 let span = Trace::Configuration(response.revision).root("change configuration");
                 span.set_number("weft.revision", response.revision).took(begun.elapsed());
             }
+            response.expiry = self.expiry(&change.edit, &before, &self.in_force.load_full().config.paths).await;
             Ok(response)
         }
         .boxed()
@@ -171,18 +183,21 @@ impl ConfigSource for ConfigManager {
             // Without a quorum the local state may be stale, but it is the best available.
             let _ = self.cluster.catch_up(CATCH_UP_TIMEOUT).await;
             let now = self.newest().await?;
+            let before = now.config.paths.clone();
             let tried = blocking(move || {
                 let (revision, mut draft) = (now.revision, Draft::new(now));
-                let warnings = draft.accept(draft.prepare(&edit)?)?.into_iter().map(|warning| warning.message);
-                Ok(DryRunResponse { revision, warnings: warnings.collect(), differences: draft.differences() })
+                let warnings =
+                    draft.accept(draft.prepare(&edit)?)?.into_iter().map(|warning| warning.message).collect();
+                let response =
+                    DryRunResponse { revision, warnings, expiry: Vec::new(), differences: draft.differences() };
+                Ok::<_, ConfigError>((response, edit, draft))
             });
-            let tried = tried.await?;
-            if let (Ok(tried), false) = (&tried, is_privileged) {
-                self.guesses
-                    .lock()
-                    .admit(tried.differences.iter().any(Difference::changes_secret), self.clock.now())?;
+            let (response, edit, draft) = tried.await??;
+            if !is_privileged {
+                let is_guess = response.differences.iter().any(Difference::changes_secret);
+                self.guesses.lock().admit(is_guess, self.clock.now())?;
             }
-            tried
+            Ok(DryRunResponse { expiry: self.expiry(&edit, &before, draft.paths()).await, ..response })
         }
         .boxed()
     }

@@ -18,7 +18,8 @@ pub(super) fn check(api: Option<&ApiClient>) -> Vec<Diagnosis> {
 
 fn judge(status: &Value) -> Vec<Diagnosis> {
     let list = |field: &str| status[field].as_array().into_iter().flatten();
-    let mut found: Vec<Diagnosis> = list("troubles").map(|trouble| (CheckStatus::Warning, text(trouble))).collect();
+    let mut found: Vec<Diagnosis> =
+        list("troubles").chain(list("warnings")).map(|trouble| (CheckStatus::Warning, text(trouble))).collect();
     let is_edge = list("nodes").any(|node| node["name"] == status["node"] && node["role"] == "edge");
     if status["quorum"] != true && is_edge {
         found.push((CheckStatus::Error, "this edge has no contact with a leader: check its uplink".into()));

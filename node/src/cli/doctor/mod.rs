@@ -7,6 +7,7 @@ mod cluster;
 mod data_folder;
 mod firewall;
 mod machine;
+mod recordings;
 
 use std::path::PathBuf;
 
@@ -67,7 +68,13 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let ports = if is_other_node { vec![(CheckStatus::Note, OTHER_NODE.into())] } else { machine::ports(config, node) };
 
     let errors = app::missing(&loaded).into_iter().map(|problem| (CheckStatus::Error, problem.to_string()));
-    let warnings = loaded.warnings.iter().map(|problem| (CheckStatus::Note, problem.to_string()));
+    let is_grave = |message: &str| config.auth.ignored_paths.iter().any(|(_, warning)| warning == message);
+    let warnings = loaded.warnings.iter().map(|problem| {
+        (if is_grave(&problem.message) { CheckStatus::Warning } else { CheckStatus::Note }, problem.to_string())
+    });
+    let mut cluster = cluster::check(asks_node.then_some(&api));
+    // The running node repeats what its file has.
+    cluster.retain(|(_, message)| !is_grave(message));
     let file =
         loaded.file.as_ref().map_or_else(|| "no file: defaults".into(), |file| format!("{} is valid", file.display()));
     let kernel_limits = |found: Vec<Diagnosis>| if HAS_KERNEL_LIMITS { found } else { Vec::new() };
@@ -82,7 +89,8 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
         ("data folder", data_folder::check(&folder)),
         ("browsers", addresses::for_browsers(config)),
         ("other nodes", addresses::for_nodes(config)),
-        ("cluster", cluster::check(asks_node.then_some(&api))),
+        ("cluster", cluster),
+        ("recordings", if asks_node { recordings::check(&api) } else { Vec::new() }),
     ];
     let results = subjects.into_iter().flat_map(|(subject, found)| {
         found.into_iter().map(move |(status, message)| CheckResult { subject, status, message })

@@ -1,17 +1,16 @@
 //! `weft recordings delete`.
 
-use std::io::{IsTerminal as _, stderr, stdin};
-
 use axum::http::Method;
 use clap::Args;
 use serde_json::json;
+use weft_base::text::count;
 use weft_proto::id::PathName;
 
 use super::{IntervalArgs, SegmentRow, SegmentRows, path_name, require_all, size};
 use crate::cli::client::{ApiClient, ApiClientError};
-use crate::cli::config::count;
 use crate::cli::progress::ProgressBar;
-use crate::cli::{complain, say};
+use crate::cli::prompt::{confirm, is_terminal};
+use crate::cli::say;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct DeleteArgs {
@@ -37,8 +36,9 @@ pub(super) fn run(args: &DeleteArgs, api: &ApiClient) -> Result<(), ApiClientErr
         within(&rows.items, args.interval.end_micros()).partition(|it| it.protected);
     let bytes = doomed.iter().map(|segment| segment.bytes).sum();
     let amount = format!("{} of {} ({})", count(doomed.len(), "segment"), args.path, size(bytes));
+    let mut incomplete = None;
     if !args.dry_run && !doomed.is_empty() {
-        if !args.yes && stdin().is_terminal() && stderr().is_terminal() && !confirm(&amount) {
+        if !args.yes && is_terminal() && !confirm(&format!("This deletes {amount}.")) {
             return Err(ApiClientError::Refused("Nothing was deleted.".into()));
         }
         let mut bar = ProgressBar::new("Deleting", doomed.len() as u64, |number| number.to_string());
@@ -46,7 +46,9 @@ pub(super) fn run(args: &DeleteArgs, api: &ApiClient) -> Result<(), ApiClientErr
             let route = format!("/v3/recordings/deletesegment?path={}&start={start}", args.path);
             match api.ask(Method::DELETE, &route, None) {
                 // The cleaner was faster.
-                Err(ApiClientError::Wrong(why)) if why.contains("no such segment") => {}
+                Err(ApiClientError::Wrong(why))
+                    if why.contains("no such segment") || why.ends_with("is not configured") => {}
+                Err(ApiClientError::Refused(why)) if why.starts_with("segment deleted") => incomplete = Some(why),
                 Err(error) => {
                     let done = count(deleted, "segment");
                     return Err(ApiClientError::Refused(format!("stopped at {start}, after deleting {done}: {error}")));
@@ -67,7 +69,8 @@ pub(super) fn run(args: &DeleteArgs, api: &ApiClient) -> Result<(), ApiClientErr
             kept.unwrap_or_default()
         ));
     }
-    require_all(&rows.missing_nodes)
+    require_all(&rows.missing_nodes)?;
+    incomplete.map_or(Ok(()), |why| Err(ApiClientError::Refused(why)))
 }
 
 /// Leaves out the segments that reach beyond `end`. One of unknown duration is taken to last until the next.
@@ -77,10 +80,4 @@ fn within(segments: &[SegmentRow], end: Option<i64>) -> impl Iterator<Item = &Se
         end.is_none_or(|end| own_end.map_or(index + 1 < segments.len(), |own_end| own_end <= end))
     };
     segments.iter().enumerate().filter(ends_in_time).map(|(_, segment)| segment)
-}
-
-fn confirm(amount: &str) -> bool {
-    complain(&format!("This deletes {amount}. Continue? [y/N]"));
-    let mut reply = String::new();
-    stdin().read_line(&mut reply).is_ok() && matches!(reply.trim().to_lowercase().as_str(), "y" | "yes")
 }

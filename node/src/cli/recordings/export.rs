@@ -10,12 +10,11 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use url::Url;
-use weft_base::text::sanitize;
+use weft_base::text::{count, sanitize};
 use weft_proto::id::PathName;
 
 use super::{IntervalArgs, path_name, size};
 use crate::cli::client::{ApiClient, ApiClientError};
-use crate::cli::config::count;
 use crate::cli::progress::ProgressBar;
 use crate::cli::{complain, local_node, say};
 

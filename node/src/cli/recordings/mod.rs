@@ -1,8 +1,10 @@
-//! `weft recordings`: lists, exports, deletes and verifies the recordings of all nodes.
+//! `weft recordings`: lists, exports, deletes and verifies the recordings of all nodes, and shows their state.
 
+mod decisions;
 mod delete;
 mod export;
 mod list;
+pub(super) mod status;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -13,13 +15,14 @@ use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_base::exit::Exit;
+use weft_base::text::size;
 use weft_config::LoadSource;
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 
 use super::args::{ApiArgs, duration};
 use super::client::{ApiClient, ApiClientError};
-use super::{finish, table};
+use super::finish;
 
 /// The timeout of a request that makes nodes search or read their disks.
 const DISK_TIMEOUT: Duration = Duration::from_secs(330);
@@ -52,6 +55,28 @@ pub(super) enum RecordingsCommand {
     Verify {
         #[command(flatten)]
         selection: RecordingSelection,
+        /// Replace damaged files by intact ones from the second storage or another node
+        #[arg(long)]
+        repair: bool,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Show whether each path is being recorded, its footage, the disks and any problems
+    Status {
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Delete the footage that only an earlier retention or a doubtful clock keeps
+    Release {
+        #[command(flatten)]
+        args: decisions::ReleaseArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Take over a second storage from another installation, or accept one that was emptied
+    Adopt {
+        #[command(flatten)]
+        args: decisions::AdoptArgs,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -106,7 +131,10 @@ pub(super) fn run(command: RecordingsCommand, source: &LoadSource) -> Exit {
         RecordingsCommand::List { selection, ask } => list::run(&selection, &api(ask)),
         RecordingsCommand::Export { args, ask } => export::run(&args, &api(ask)),
         RecordingsCommand::Delete { args, ask } => delete::run(&args, &api(ask)),
-        RecordingsCommand::Verify { selection, ask } => verify::run(&selection, &api(ask)),
+        RecordingsCommand::Verify { selection, repair, ask } => verify::run(&selection, repair, &api(ask)),
+        RecordingsCommand::Status { ask } => status::run(&api(ask)),
+        RecordingsCommand::Release { args, ask } => decisions::release(&args, &api(ask)),
+        RecordingsCommand::Adopt { args, ask } => decisions::adopt(&args, &api(ask)),
     })
 }
 
@@ -153,10 +181,6 @@ fn require_all(missing: &BTreeSet<String>) -> Result<(), ApiClientError> {
     }
     let nodes = Vec::from_iter(missing.iter().cloned()).join(", ");
     Err(ApiClientError::Refused(format!("the segments of nodes that do not answer were left out: {nodes}")))
-}
-
-fn size(bytes: u64) -> String {
-    table::bytes(&bytes.into())
 }
 
 fn micros(duration: Duration) -> i64 {

@@ -1,13 +1,14 @@
-//! `weft recordings verify`. The nodes read their own files, so no media crosses the network.
+//! `weft recordings verify`. The nodes read their own files, so only a repair sends media over the network.
 
 use std::collections::BTreeSet;
 
+use axum::http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use weft_base::text::count;
 
 use super::{DISK_TIMEOUT, RecordingSelection, SegmentRows, list, path_name, require_all, size};
 use crate::cli::client::{ApiClient, ApiClientError};
-use crate::cli::config::count;
 use crate::cli::progress::ProgressBar;
 use crate::cli::say;
 use crate::cli::table::{table, text};
@@ -20,7 +21,7 @@ struct SegmentVerdicts {
     missing_nodes: BTreeSet<String>,
 }
 
-pub(super) fn run(selection: &RecordingSelection, api: &ApiClient) -> Result<(), ApiClientError> {
+pub(super) fn run(selection: &RecordingSelection, repairs: bool, api: &ApiClient) -> Result<(), ApiClientError> {
     let (paths, mut missing) = match &selection.path {
         Some(path) => (vec![path.clone()], BTreeSet::new()),
         None => {
@@ -37,9 +38,11 @@ pub(super) fn run(selection: &RecordingSelection, api: &ApiClient) -> Result<(),
     }
     let mut bar = ProgressBar::new("Verifying", segments.iter().map(|(_, segment)| segment.bytes).sum(), size);
     let (mut intact, mut unfinished, mut damaged) = (0, 0, Vec::new());
+    let mut repaired = 0;
+    let (method, action) = if repairs { (Method::POST, "repair") } else { (Method::GET, "verify") };
     for (path, segment) in &segments {
-        let route = format!("/v3/recordings/verify/{path}?start={}", segment.start);
-        let SegmentVerdicts { items, missing_nodes } = api.get_within(&route, DISK_TIMEOUT)?;
+        let route = format!("/v3/recordings/{action}/{path}?start={}", segment.start);
+        let SegmentVerdicts { items, missing_nodes } = api.send_within(method.clone(), &route, DISK_TIMEOUT)?;
         missing.extend(missing_nodes);
         let has = |state: &str| items.iter().any(|item| item["state"] == state);
         match items.iter().find(|item| item["state"] == "damaged") {
@@ -48,6 +51,7 @@ pub(super) fn run(selection: &RecordingSelection, api: &ApiClient) -> Result<(),
                     json!({"path": path.as_str(), "start": segment.start, "node": it["node"], "error": it["error"]}),
                 );
             }
+            None if has("repaired") => repaired += 1,
             None if has("unfinished") => unfinished += 1,
             // A segment that no node has was deleted meanwhile.
             None => intact += usize::from(has("intact")),
@@ -56,18 +60,27 @@ pub(super) fn run(selection: &RecordingSelection, api: &ApiClient) -> Result<(),
     }
     drop(bar);
     if api.json {
-        say(&json!({"intact": intact, "unfinished": unfinished, "damaged": damaged}).to_string());
+        let mut summary = json!({"intact": intact, "unfinished": unfinished, "damaged": damaged});
+        if repairs {
+            summary["repaired"] = repaired.into();
+        }
+        say(&summary.to_string());
     } else {
         if !damaged.is_empty() {
             let row = |it: &Value| ["path", "start", "node", "error"].map(|field| text(&it[field])).to_vec();
             say(&table(&["PATH", "START", "NODE", "DAMAGE"], damaged.iter().map(row)));
         }
-        let total = count(intact + unfinished + damaged.len(), "segment");
-        say(&format!("Verified {total}: {intact} intact, {unfinished} unfinished, {} damaged.", damaged.len()));
+        let total = count(intact + unfinished + repaired + damaged.len(), "segment");
+        let repaired = if repairs { format!(" {repaired} repaired,") } else { String::new() };
+        say(&format!(
+            "Verified {total}: {intact} intact, {unfinished} unfinished,{repaired} {} damaged.",
+            damaged.len()
+        ));
     }
     require_all(&missing)?;
     if damaged.is_empty() {
         return Ok(());
     }
-    Err(ApiClientError::Refused("Damaged segments play only up to the damage: restore or delete them.".into()))
+    let advice = if repairs { "restore or delete them" } else { "try --repair, or restore or delete them" };
+    Err(ApiClientError::Refused(format!("Damaged segments play only up to the damage: {advice}.")))
 }

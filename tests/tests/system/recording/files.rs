@@ -89,15 +89,15 @@ fn keys_apply_without_reconnecting() {
 
     let count = files(&folder).len();
     let listed = server.api("/v3/recordings/list").json();
-    assert_eq!(listed["items"][0]["segments"].as_array().unwrap().len(), count, "{listed}");
-    let start = listed["items"][0]["segments"][0]["start"].as_str().unwrap();
+    assert_eq!(listed["items"][0]["segments"].as_array().unwrap().len(), count + 1, "with the first file: {listed}");
+    let start = listed["items"][0]["segments"][1]["start"].as_str().unwrap();
     let target = format!("/v3/recordings/deletesegment?path=cam&start={start}");
     let delete = || http::fetch(server.api_address(), "DELETE", &target, "", 20).unwrap().status;
     assert_eq!((delete(), delete(), files(&folder).len()), (200, 400, count - 1));
 
     change(&format!("{other}, recordSegmentDuration: 1s, recordDeleteAfter: 1s"));
     wait::until("the cleaner", 30, || (!folder.exists()).then_some(()));
-    assert_eq!(files(&server.folder().join("recordings/cam")).len(), 1, "no longer this path's `recordPath`");
+    assert_eq!(files(&server.folder().join("recordings/cam")).len(), 1, "it keeps the retention that it had");
 }
 
 #[test]

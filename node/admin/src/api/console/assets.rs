@@ -19,7 +19,7 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files!(
     "index.html" "icon.svg" "base.css" "views.css" "actions.js" "api.js" "charts.js" "configuration.js" "details.js"
-    "dom.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "recordings.js" "route.js" "thumbnails.js"
+    "dom.js" "footage.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "recordings.js" "route.js" "thumbnails.js"
     "topology.js" "wall.js"
 );
 

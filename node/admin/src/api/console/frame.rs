@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_config::EffectiveConfig;
+use weft_recording::problems::{ProblemSeverity, RecordingProblem};
 
 use super::LiveState;
 use super::assets::PlayerPort;
@@ -58,6 +59,10 @@ pub(super) struct LiveFrame<'a> {
     event_count: usize,
     /// The number of paths in the cluster whose source is failing.
     failing: usize,
+    /// The number of paths whose publisher is not being recorded although it should be.
+    unrecorded: usize,
+    /// The other problems with recordings that somebody should act on, up to 20 of each node.
+    recording_problems: Vec<&'a RecordingProblem>,
     /// Paths and sessions that did not fit into their node's report.
     omitted: usize,
 }
@@ -92,6 +97,12 @@ impl<'a> LiveFrame<'a> {
             events,
             event_count,
             failing: inventory.paths.iter().filter(|path| path.state == "failing").count(),
+            unrecorded: inventory.paths.iter().filter(|path| path.record == "stopped").count(),
+            recording_problems: inventory
+                .problems
+                .iter()
+                .filter(|it| it.severity == ProblemSeverity::Warning)
+                .collect(),
             omitted: inventory.omitted,
         })
     }

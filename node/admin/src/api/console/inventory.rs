@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weft_recording::problems::RecordingProblem;
+
 use super::PathOwners;
 use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
@@ -25,6 +27,8 @@ pub(super) struct Inventory {
     pub(super) paths: Vec<PathSummary>,
     /// Oldest first, so that a new session does not move the row under the pointer.
     pub(super) sessions: Vec<Arc<SessionSummary>>,
+    /// The problems with recordings.
+    pub(super) problems: Vec<RecordingProblem>,
     /// Whether sessions were requested.
     pub(super) has_sessions: bool,
     pub(super) omitted: usize,
@@ -89,6 +93,7 @@ impl ReportCache {
             all.loads.insert(node.clone(), report.load);
             all.links.extend(report.links.iter().filter(is_shown).cloned());
             all.sessions.extend(report.sessions.iter().cloned());
+            all.problems.extend(report.problems.iter().cloned());
             all.omitted = all.omitted.saturating_add(report.omitted);
             for part in &report.paths {
                 paths

@@ -6,7 +6,9 @@ use std::time::SystemTime;
 
 use serde::Serialize;
 use utoipa::ToSchema;
+use weft_base::clock::from_unix_micros;
 use weft_config::EffectiveConfig;
+use weft_recording::problems::{ProblemChange, ProblemSeverity};
 
 use self::EventLevel::{Error, Info, Notice, Warning};
 use super::{ConsoleSource, PathOwners};
@@ -49,6 +51,8 @@ pub(super) struct Journal {
     revision: Option<u64>,
     /// The last known leader; kept during an election.
     leader: Option<String>,
+    /// The time of each node's last known change of a problem with recordings.
+    problems_seen: BTreeMap<String, u64>,
 }
 
 /// How many `info` events are kept, and separately how many others, so that publisher churn cannot evict a failure.
@@ -105,6 +109,28 @@ impl Journal {
             let user = write.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
             let detail = format!("Revision {}{user} on node {}: {}.", config.revision, write.node, write.what);
             self.add(now, Notice, "The configuration changed".into(), detail);
+        }
+    }
+
+    /// Adds the changes of a node's problems that are new. Those of other nodes arrive only while there are viewers.
+    pub(super) fn observe_recordings(&mut self, node: &str, changes: &[ProblemChange]) {
+        let seen = self.problems_seen.get(node).copied().unwrap_or(0);
+        for ProblemChange { at_micros, is_end, problem } in changes.iter().filter(|change| change.at_micros > seen) {
+            self.problems_seen.insert(node.to_owned(), *at_micros);
+            let is_of_path = matches!(problem.kind.as_str(), "stopped" | "copyMissing");
+            let (level, text) = match (problem.severity, is_end) {
+                (ProblemSeverity::Note, _) => continue,
+                (ProblemSeverity::Error, false) => (Error, format!("Recording of {} stopped", problem.subject)),
+                (ProblemSeverity::Error, true) => {
+                    (Notice, format!("Recording of {} is no longer stopped", problem.subject))
+                }
+                (_, false) => (Warning, format!("Node {node} has a problem with recordings")),
+                (_, true) => (Notice, format!("A problem with recordings on node {node} has ended")),
+            };
+            let detail = format!("{}{}.", if *is_end { "Before, " } else { "" }, problem.message);
+            let event = self.add(from_unix_micros(at_micros.cast_signed()), level, text, detail);
+            event.nodes.push(node.to_owned());
+            event.paths = is_of_path.then(|| problem.subject.clone()).into_iter().collect();
         }
     }
 

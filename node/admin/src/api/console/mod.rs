@@ -25,6 +25,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout_at};
 use weft_proto::id::PathName;
+use weft_recording::Recording;
 
 pub(super) use self::assets::router as assets;
 use self::frame::LiveQuery;
@@ -72,6 +73,8 @@ pub struct ConsoleBackends {
     pub config: Arc<dyn ConfigSource>,
     /// The other nodes.
     pub others: Arc<dyn PeerNodes>,
+    /// This node's recordings.
+    pub recording: Arc<Recording>,
     /// Traffic and owners.
     pub paths: Arc<dyn ConsoleSource>,
 }
@@ -165,6 +168,7 @@ impl Console {
         let (mut journal, config, now) = (self.journal.lock(), self.backends.config.in_force(), SystemTime::now());
         journal.observe_cluster(&status, &*self.backends.paths, now);
         journal.observe_configuration(&config, now);
+        journal.observe_recordings(&status.node, &self.backends.recording.problem_changes());
         self.live.send_if_modified(|live| {
             live.status = Some(status);
             let has_news = live.events.last() != journal.events().last();
@@ -229,10 +233,14 @@ impl Console {
             let Some(status) = console.live.borrow().status.clone() else { return };
             let others = others.parts.into_iter();
             let others = others.filter_map(|part| Some((part.name, serde_json::from_slice(&part.answer).ok()?)));
-            let owners = console.journal.lock().owners();
+            let others: Vec<(String, NodeReport)> = others.collect();
+            let mut journal = console.journal.lock();
+            others.iter().for_each(|(node, report)| journal.observe_recordings(node, &report.problem_changes));
+            let owners = journal.owners();
+            drop(journal);
             let mut reports = console.reports.lock();
             reports.update(
-                others.chain(own.map(|own| (status.node.clone(), own))),
+                others.into_iter().chain(own.map(|own| (status.node.clone(), own))),
                 &status,
                 console.backends.node.info().uptime,
             );

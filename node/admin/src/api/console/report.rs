@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_cluster::relay::RELAY_KIND;
 use weft_proto::id::PathName;
+use weft_recording::problems::{ProblemChange, RecordingProblem};
 
 use super::Console;
 use super::frame::{LiveQuery, matches};
@@ -48,6 +49,9 @@ pub(super) struct NodeReport {
     pub(super) links: Vec<LinkSummary>,
     pub(super) paths: Vec<PathSummary>,
     pub(super) sessions: Vec<Arc<SessionSummary>>,
+    /// The most urgent problems with its recordings, and their latest changes.
+    pub(super) problems: Vec<RecordingProblem>,
+    pub(super) problem_changes: Vec<ProblemChange>,
     /// Paths and sessions that did not fit.
     pub(super) omitted: usize,
 }
@@ -82,6 +86,8 @@ pub(super) struct PathSummary {
     pub(super) since: Option<String>,
     /// The source's current error.
     pub(super) error: Option<String>,
+    /// `recording` or `stopped`, if it has a publisher that should be recorded; otherwise empty.
+    pub(super) record: String,
     pub(super) tracks: Vec<String>,
     pub(super) load: MediaLoad,
     /// Reader counts by node.
@@ -115,6 +121,9 @@ pub(super) struct SessionSummary {
 
 /// Length limit for a session's query and user. Without it, a few clients could crowd all others out of a report.
 const TEXT_BYTES_MAX: usize = 256;
+
+/// The most problems in one report.
+const PROBLEMS_MAX: usize = 20;
 
 impl ReportRequest {
     /// Returns `None` if there are no viewers.
@@ -165,7 +174,19 @@ impl NodeReport {
         let ReportRequest::ConsoleReport { paths: path_searches, sessions: session_searches } = request;
         let omitted = fit(&mut paths, path_searches, PathSummary::matches)
             + fit(&mut sessions, session_searches, |session, search| session.matches(search));
-        Self { load, history: console.meter.lock().history(), links, paths, sessions, omitted }
+        let recording = &console.backends.recording;
+        let problems = recording.problems().into_iter().take(PROBLEMS_MAX).collect();
+        let problem_changes = recording.problem_changes();
+        Self {
+            load,
+            history: console.meter.lock().history(),
+            links,
+            paths,
+            sessions,
+            problems,
+            problem_changes,
+            omitted,
+        }
     }
 }
 
@@ -204,6 +225,7 @@ impl PathSummary {
             pulled: false,
             since: path.online.map(|since| since.to_string()),
             error: path.trouble.map(|(reason, _)| reason),
+            record: path.record_state.map(|it| it.state).filter(|state| state != "waiting").unwrap_or_default(),
             tracks: path.tracks.iter().map(track_label).collect(),
             load: MediaLoad { readers: readers as u64, ..load },
             readers: (readers > 0).then(|| (here.to_owned(), readers)).into_iter().collect(),
@@ -214,7 +236,10 @@ impl PathSummary {
     }
 
     pub(super) fn matches(&self, search: &str) -> bool {
-        matches(search, &[&self.name, &self.node, &self.state, &self.source].into_iter().chain(&self.tracks))
+        matches(
+            search,
+            &[&self.name, &self.node, &self.state, &self.source, &self.record].into_iter().chain(&self.tracks),
+        )
     }
 
     /// Whether the node owns the path or receives it through a relay.

@@ -63,6 +63,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
         nodes,
         detours: Vec::new(),
         troubles: Vec::new(),
+        warnings: Vec::new(),
     })
 }
 

@@ -29,6 +29,7 @@ use weft_proto::recording::{FileTemplate, SegmentSummary};
 
 use self::folder::IndexedFolder;
 use self::summaries::SummaryCache;
+pub(crate) use self::walk::WalkScope;
 use crate::files::FoundSegment;
 use crate::limits::RECORDING_INDEX_FOLDERS_MAX;
 
@@ -48,6 +49,8 @@ type VisitedFolders = HashMap<String, (SharedFolder, Instant)>;
 pub(crate) struct SegmentIndex {
     folders: Mutex<BTreeMap<FileTemplate, VisitedFolders>>,
     summaries: Mutex<SummaryCache>,
+    /// The folders that walks could not read, with the cause.
+    unreadable: Mutex<BTreeMap<String, String>>,
 }
 
 /// Selects segments of one path by their start.
@@ -101,7 +104,7 @@ impl SegmentIndex {
             times.is_some_and(|times| times.start < until.get() && times.end > from.saturating_sub(SEGMENT_MICROS_MAX))
         };
         // The end of the page is estimated by names first, so that only the files near it need to be dated.
-        self.walk(template, Some(path), is_wanted, |folder, is_linked| {
+        self.walk(template, WalkScope::Path(path), is_wanted, |folder, is_linked| {
             if limit < usize::MAX {
                 starts.extend(folder.lock().starts(path, &(from..until.get())).take(limit + 1));
                 until.set(page_end(&mut starts, limit).unwrap_or(end).min(until.get()));
@@ -130,10 +133,11 @@ impl SegmentIndex {
     pub(crate) fn visit(
         &self,
         template: &FileTemplate,
-        only: Option<&PathName>,
+        scope: WalkScope<'_>,
         mut visit: impl FnMut(PathName, FoundSegment),
     ) -> io::Result<()> {
-        self.walk(template, only, every_folder, |folder, is_linked| {
+        let only = scope.only();
+        self.walk(template, scope, every_folder, |folder, is_linked| {
             let found = folder.lock().named_segments(only, is_linked);
             found.into_iter().for_each(|(path, segment)| visit(path, segment));
         })
@@ -143,10 +147,11 @@ impl SegmentIndex {
     pub(crate) fn find_paths(
         &self,
         template: &FileTemplate,
-        only: Option<&PathName>,
+        scope: WalkScope<'_>,
         paths: &mut BTreeSet<PathName>,
     ) -> io::Result<()> {
-        self.walk(template, only, every_folder, |folder, _| {
+        let only = scope.only();
+        self.walk(template, scope, every_folder, |folder, _| {
             paths.extend(folder.lock().paths().filter(|path| only.is_none_or(|only| only == *path)).cloned());
         })
     }
@@ -165,7 +170,8 @@ impl SegmentIndex {
         change: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<T> {
         let (folder, name) = file.split_at(file.rfind('/').map_or(0, |slash| slash + 1));
-        let known = self.folders.lock().get(template).and_then(|folders| Some(folders.get(folder)?.0.clone()));
+        let known =
+            self.folders.lock().get(&template.for_search()).and_then(|folders| Some(folders.get(folder)?.0.clone()));
         match known.as_ref().and_then(|folder| folder.try_lock_for(CHANGE_WAIT)) {
             Some(mut folder) => folder.change(name, kind, change),
             None => change(),
@@ -178,6 +184,11 @@ impl SegmentIndex {
         let folders: Vec<SharedFolder> =
             self.folders.lock().values().flat_map(HashMap::values).map(|(folder, _)| folder.clone()).collect();
         folders.iter().for_each(|folder| folder::audit(folder));
+    }
+
+    /// Returns the folders that could not be read since the last call, with the cause.
+    pub(crate) fn take_unreadable(&self) -> BTreeMap<String, String> {
+        std::mem::take(&mut self.unreadable.lock())
     }
 
     /// Forgets the folders that have not been visited since `since`, because they are gone or no longer configured.

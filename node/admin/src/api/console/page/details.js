@@ -30,6 +30,7 @@ export const pathView = {
     return [
       h('div.title', {}, h('h1', {}, name), badge(path.state), canMove && h('button.end', { onclick: () => move(path, nodes) }, 'Move…')),
       path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
+      path.record === 'stopped' && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'This path is not being recorded. '), h('a', { href: href('recordings', { search: name }) }, 'See why')),
       h('div.columns', {}, panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
       h('div.columns', {}, player(frame, path), events(frame)),
       charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),

@@ -39,7 +39,8 @@ export function pathTable({ paths }, isSortable) {
   if (!paths.length) return nothing('No paths. They appear when a client publishes or a source is configured.');
   /** @type {(key: 'inbound' | 'outbound') => (path: Path) => string} */
   const rate = (key) => ({ load }) => (load[key] ? bitrate(load[key]) : '–');
-  const note = (/** @type {Path} */ { error, tracks }) => (error ? h('small.problem', {}, error) : h('small', {}, tracks.join(' · ')));
+  const note = (/** @type {Path} */ { error, record, tracks }) => (
+    error || record === 'stopped' ? h('small.problem', {}, error || 'Not being recorded') : h('small', {}, tracks.join(' · ')));
   return table(paths, ({ name }) => name, [
     { title: 'Path', kind: 'wide', cell: (path) => [pathLink(path.name), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },

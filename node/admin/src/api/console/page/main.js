@@ -7,7 +7,8 @@ import { ApiError, explain, frames, hasCredentials, setCredentials, stored } fro
 import { configurationView } from './configuration.js';
 import { nodeView, pathView } from './details.js';
 import { byId, empty, h, patch } from './dom.js';
-import { time } from './format.js';
+import { footageView } from './footage.js';
+import { sentence, time } from './format.js';
 import { eventsView, pathsView, sessionsView } from './lists.js';
 import { overviewView, problems } from './overview.js';
 import { mountRecordings } from './recordings.js';
@@ -15,7 +16,7 @@ import { href, route, toQuery } from './route.js';
 import { updateThumbnails } from './thumbnails.js';
 import { measureTopology } from './topology.js';
 
-const MENU = { overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView };
+const MENU = { overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView, recordings: footageView };
 const VIEWS = new Map(Object.entries({ ...MENU, path: pathView, node: nodeView }));
 
 /** Milliseconds between attempts to connect. */
@@ -111,14 +112,17 @@ function header() {
   ];
 }
 
-/** Alerts that the rest of the page may be out of date. */
+/** Alerts that the rest of the page may be out of date, or that a permission is wider than it looks. */
 function alerts() {
   /** @type {(title: string, text: string) => HTMLElement} */
   const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text);
   if (!frame) return failure && alert('No connection.', `${failure} Trying again…`);
-  const { node, quorum } = frame.status;
+  const { node, quorum, warnings = [] } = frame.status;
   if (failure) return alert(`No connection to node ${node}.`, `${failure} This is the state at ${time(frame.time)}. Trying again…`);
-  return !quorum && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.');
+  return [
+    !quorum && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.'),
+    ['Overview', 'Config'].includes(view.section) && warnings.map((text) => h('p.alert', { 'data-state': 'warning' }, sentence(text))),
+  ];
 }
 
 /** Toggles the theme. Toggling back returns to the system setting. */

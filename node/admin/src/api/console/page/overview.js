@@ -9,6 +9,12 @@ import { eventList, pathTable, table } from './lists.js';
 import { href, nodeLink } from './route.js';
 import { legend, topology } from './topology.js';
 
+const RECORDING_PROBLEMS = new Map([
+  ['copyMissing', 'A recording has no copy'], ['storageDown', 'Second storage down'], ['uploadFails', 'Uploads failing'],
+  ['foreignStorage', 'Second storage is foreign'], ['unreadable', 'A folder cannot be read'], ['undeletable', 'Recordings cannot be deleted'],
+  ['held', 'Footage is held'], ['clock', 'A clock is wrong'],
+]);
+
 /** @type {View} */
 export const overviewView = {
   section: 'Overview',
@@ -26,7 +32,7 @@ export const overviewView = {
 };
 
 /** Lists the problems that need attention, each with a link to its details. */
-export function problems(/** @type {Frame} */ { status, loads, failing }) {
+export function problems(/** @type {Frame} */ { status, loads, failing, unrecorded, recordingProblems }) {
   const found = status.nodes.filter(({ name, state }) => state !== 'up' || !loads[name]).map(({ name, state }) => {
     const words = { up: 'reports no statistics', suspect: 'is suspected', joined: 'has not come up yet' }[state] || `is ${state}`;
     return { text: `Node ${name} ${words}`, state: state === 'down' ? 'error' : 'warning', link: href('node', { node: name }) };
@@ -35,6 +41,10 @@ export function problems(/** @type {Frame} */ { status, loads, failing }) {
     found.push({ text: `Node ${name} lags`, state: 'warning', link: href('node', { node: name }) });
   }
   if (failing) found.push({ text: `${count(failing, 'source')} failing`, state: 'error', link: href('paths', { search: 'failing' }) });
+  if (unrecorded) found.push({ text: `${count(unrecorded, 'path')} not being recorded`, state: 'error', link: href('recordings', { search: 'stopped' }) });
+  for (const kind of new Set(recordingProblems.map((problem) => problem.kind))) {
+    found.push({ text: RECORDING_PROBLEMS.get(kind) || 'A problem with recordings', state: 'warning', link: href('recordings') });
+  }
   return [...found, ...status.troubles.map((text) => ({ text: sentence(text), state: 'error', link: href('node', { node: status.node }) }))];
 }
 

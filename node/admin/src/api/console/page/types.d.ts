@@ -15,7 +15,7 @@ export interface Link { from: string; to: string; roundTripMs: number | null; lo
 export interface Path {
   name: string; node: string; state: string; source: string; pulled: boolean; since: string | null; error: string | null;
   tracks: string[]; load: Load; readers: Record<string, number>; relays: [string, string][]; standbys: string[];
-  converted: Record<string, number>;
+  converted: Record<string, number>; record: string;
 }
 
 export interface Session {
@@ -25,9 +25,25 @@ export interface Session {
 
 export interface ClusterEvent { id: number; time: string; level: string; text: string; detail: string }
 
+export interface RecordingProblem { kind: string; severity: string; subject: string; message: string; node: string }
+
+export interface Amount { segments: number; bytes: number }
+
+export interface PathFootage {
+  name: string; state: string; reason: string | null; oldest: string | null; missingCopies: number;
+  local: Amount; stored: Amount | null; uploadBacklog: Amount; held: Amount;
+}
+
+export interface RecordingStatus {
+  paths: PathFootage[]; problems: RecordingProblem[]; missingNodes: string[];
+  disks: { node: string; folder: string; freeBytes: number; minFreeBytes: number; recordedBytes: number; bytesPerDay: number; days: number | null }[];
+  storages: { location: string; state: string; stored: Amount | null }[];
+}
+
 export interface Frame {
   time: string; user: string | null; revision: number; failing: number; omitted: number;
-  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; troubles: string[]; detours?: Detour[] };
+  unrecorded: number; recordingProblems: RecordingProblem[];
+  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; troubles: string[]; warnings?: string[]; detours?: Detour[] };
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
   paths: Path[]; pathCount: number; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;

@@ -31,14 +31,15 @@ export function layoutControls() {
 }
 
 function tile(/** @type {Path} */ path) {
-  const { name, state, node, tracks, error, load } = path;
-  const figures = [node && `Node ${node}`, (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
+  const { name, state, node, tracks, error, load, record } = path;
+  const figures = [node && `Node ${node}`, record === 'recording' && 'Recording', (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
   return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
     preview(path),
     h('div.about', {},
       h('strong', { title: name }, name),
       badge(state),
       error ? h('small.problem', { title: error }, error) : h('small', {}, tracks.join(' · ')),
+      record === 'stopped' && h('small.problem', {}, 'Not being recorded'),
       h('small.figures', {}, figures.map((figure) => figure && h('span', {}, figure)))));
 }
 

@@ -1,0 +1,87 @@
+//! `/v3/recordings/status`, `release` and `adopt`: the state of recordings, and the two decisions that it may call for.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse as _, Response};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use weft_recording::archive::ArchiveScope;
+use weft_recording::status::RecordingStatus;
+use weft_recording::{AdoptError, Amount, Recording};
+
+use super::openapi::{Routes, Schema, get, post};
+use super::recordings::{known, scope};
+use super::source::{ApiError, ApiSource};
+use super::v3::{ScopeQuery, with_missing_nodes};
+
+type RecordingState = State<Arc<Recording>>;
+
+pub(super) fn routes(recording: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
+    let reports = get("/v3/recordings/status", "The state of each recorded path, disk and second storage")
+        .query("local", "boolean", "Query only this node")
+        .returns(Schema::of::<RecordingStatus>());
+    let releases = post("/v3/recordings/release", "Delete the footage that is held")
+        .query("path", "string", "Only that of this path")
+        .returns(Schema::of::<Amount>());
+    let adopts = post("/v3/recordings/adopt", "Make a second storage this installation's")
+        .query("storage", "string", "Its location; needed if several are foreign or down")
+        .returns(Schema::of::<AdoptionView>());
+    Routes::default().route(reports, status).route(releases, release).route(adopts, adopt).with_state(recording)
+}
+
+/// A misspelled parameter must not release the footage of all paths.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ReleaseQuery {
+    path: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct AdoptionQuery {
+    storage: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct AdoptionView {
+    /// The storage's location.
+    storage: String,
+}
+
+async fn status(State(recording): RecordingState, Query(query): Query<ScopeQuery>) -> Result<Response, ApiError> {
+    let status = recording.status(scope(query.is_local())).await?;
+    Ok(with_missing_nodes(&status.missing_nodes.iter().cloned().collect(), Json(status).into_response()))
+}
+
+/// Answers with the amount that was held.
+async fn release(
+    State(recording): RecordingState,
+    Query(query): Query<ReleaseQuery>,
+) -> Result<Json<Amount>, ApiError> {
+    let path = match &query.path {
+        Some(name) => Some(known(recording.archive(), name).await?),
+        None => None,
+    };
+    let paths = recording.status(ArchiveScope::Cluster).await?.paths;
+    let held =
+        paths.iter().filter(|it| query.path.as_ref().is_none_or(|name| *name == it.name)).map(|it| it.held).sum();
+    match Vec::from_iter(recording.release(path.as_ref()).await?) {
+        missing if missing.is_empty() => Ok(Json(held)),
+        missing => Err(ApiError::Unavailable(format!(
+            "not released on nodes that do not answer; repeat the request later: {}",
+            missing.join(", ")
+        ))),
+    }
+}
+
+async fn adopt(
+    State(recording): RecordingState,
+    Query(query): Query<AdoptionQuery>,
+) -> Result<Json<AdoptionView>, ApiError> {
+    match recording.adopt(query.storage.as_deref()).await {
+        Ok(storage) => Ok(Json(AdoptionView { storage })),
+        Err(error @ AdoptError::Refused(_)) => Err(ApiError::BadRequest(error.to_string())),
+        Err(error @ AdoptError::Failed(_)) => Err(ApiError::Unavailable(error.to_string())),
+    }
+}

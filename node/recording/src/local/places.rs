@@ -1,0 +1,135 @@
+//! The places in which segments may lie: each `recordPath` of the configuration, and those that this node used earlier.
+//! Blocks.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use weft_base::sys::file_names;
+use weft_config::Config;
+use weft_proto::id::PathName;
+use weft_proto::recording::{FileTemplate, RecordingFormat};
+use weft_proto::time::WallClock;
+
+/// Any date, with which names are compared.
+const EXAMPLE_DATE: WallClock = WallClock::from_unix_micros(1_800_000_000_000_000);
+
+/// One `recordPath`, with its files of both formats.
+#[derive(Debug)]
+pub(crate) struct Place {
+    pub(crate) template: FileTemplate,
+    /// The folder with which the template begins, without links and dots.
+    pub(crate) root: PathBuf,
+    /// The rest of the template.
+    pub(crate) pattern: String,
+    /// The template with that root, by which two spellings of one place are recognized.
+    real: FileTemplate,
+    pub(crate) users: PlaceUsers,
+}
+
+/// The entries of `paths` that have a `recordPath`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PlaceUsers {
+    /// It is that of `pathDefaults`, or an earlier one.
+    None,
+    /// One named path. Its `%path` then counts as fixed.
+    One(PathName),
+    Many,
+}
+
+/// The places under one configuration.
+pub(crate) struct Places {
+    pub(crate) config: Arc<Config>,
+    /// Those with users come first.
+    pub(crate) all: Vec<Arc<Place>>,
+}
+
+/// The files of one path in one place and format.
+#[derive(Clone, Debug)]
+pub(crate) struct Series {
+    pub(crate) path: PathName,
+    pub(crate) place: Arc<Place>,
+    pub(crate) format: RecordingFormat,
+    /// Whether the path would be recorded there, and so, today.
+    pub(crate) is_current: bool,
+}
+
+impl Places {
+    pub(super) fn new(config: Arc<Config>, earlier: impl Iterator<Item = FileTemplate>) -> Self {
+        let mut used = BTreeMap::<FileTemplate, PlaceUsers>::new();
+        for (entry, record) in config.paths.records() {
+            let Ok(template) = &record.template else { continue };
+            let named = PathName::new(entry).ok().filter(|name| config.paths.has_name(name));
+            let first = || named.map_or(PlaceUsers::Many, PlaceUsers::One);
+            used.entry(template.for_search()).and_modify(|users| *users = PlaceUsers::Many).or_insert_with(first);
+        }
+        let mut all: Vec<_> = used.into_iter().map(|(template, users)| Arc::new(Place::new(template, users))).collect();
+        for template in config.default_record.template.iter().map(FileTemplate::for_search).chain(earlier) {
+            let place = Place::new(template, PlaceUsers::None);
+            if all.iter().all(|known| known.real != place.real) {
+                all.push(Arc::new(place));
+            }
+        }
+        Self { config, all }
+    }
+
+    /// Whether a path's `recordPath` is this place.
+    pub(crate) fn is_assigned(&self, place: &Place, path: &PathName) -> bool {
+        template_of(&self.config, path).is_some_and(|template| template.for_search() == place.template)
+    }
+
+    /// Whether the files that look like a path's in a place are really its own. They may be those of another place,
+    /// which lies in the same folder.
+    pub(super) fn owns(&self, place: &Place, path: &PathName) -> bool {
+        if self.is_assigned(place, path) {
+            return true;
+        }
+        let example = place.real.format(path, EXAMPLE_DATE, 0);
+        let is_taken = |other: &Arc<Place>| {
+            other.real.parse(&example, None, |_| 0).is_some_and(|named| self.is_assigned(other, &named.path))
+        };
+        let first_spelling = self.all.iter().find(|other| other.real == place.real);
+        first_spelling.is_some_and(|first| first.template == place.template) && !self.all.iter().any(is_taken)
+    }
+
+    /// Returns the template by which a file is a segment of a path, if it is one.
+    pub(crate) fn template_of_file(&self, path: &PathName, file: &str) -> Option<&FileTemplate> {
+        let has_file = |place: &&Arc<Place>| place.template.parse(file, Some(path), |_| 0).is_some();
+        self.all.iter().filter(has_file).find(|place| self.owns(place, path)).map(|place| &place.template)
+    }
+
+    pub(super) fn series(&self, place: &Arc<Place>, path: &PathName, format: RecordingFormat) -> Option<Series> {
+        let is_current = self.is_assigned(place, path) && self.config.record(path).options.format == format;
+        self.owns(place, path).then(|| Series { path: path.clone(), place: place.clone(), format, is_current })
+    }
+}
+
+impl Place {
+    fn new(template: FileTemplate, users: PlaceUsers) -> Self {
+        let folder = template.root(None).folder;
+        let pattern = template.to_string()[folder.len()..].to_owned();
+        let folder = Path::new(if folder.is_empty() { "." } else { &folder });
+        let root = fs::canonicalize(folder).or_else(|_| std::path::absolute(folder)).unwrap_or_else(|_| folder.into());
+        let real = file_names::template(&format!("{}/{pattern}", root.display()), "mp4");
+        Self { real: real.unwrap_or_else(|_| template.clone()), template, root, pattern, users }
+    }
+}
+
+impl Series {
+    /// Whether a configuration records the path into this series.
+    pub(crate) fn is_current_in(&self, config: &Config) -> bool {
+        template_of(config, &self.path).is_some_and(|template| template.for_search() == self.place.template)
+            && config.record(&self.path).options.format == self.format
+    }
+
+    /// Names the series among those of its path below one root.
+    pub(crate) fn pattern(&self) -> String {
+        format!("{}.{}", self.place.pattern, self.format.extension())
+    }
+}
+
+/// Returns the path's template, if the path is configured and the template is valid.
+pub(crate) fn template_of<'a>(config: &'a Config, path: &PathName) -> Option<&'a FileTemplate> {
+    config.paths.record(path)?.1.template.as_ref().ok()
+}

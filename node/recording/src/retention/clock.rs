@@ -1,0 +1,249 @@
+//! The age of footage when the wall clock cannot be trusted. Sans-IO; times are microseconds.
+//!
+//! **Running time** passes while the node runs, and during short pauses. The log divides it into stretches in which the
+//! wall clock kept step with it. Footage is as old as the running time since its stretch, so neither a jump of the clock
+//! nor a long pause, which looks the same, makes it older. Once others confirm the clock, the dates count again, except
+//! those of stretches in which the clock was probably wrong.
+
+use serde::{Deserialize, Serialize};
+
+const SECOND: i64 = 1_000_000;
+
+/// A smaller step of the running clock is ignored.
+const STEP_MIN: i64 = 5 * SECOND;
+
+/// A shorter pause counts as running time, and a smaller step casts no doubt on dates.
+const JUMP_MIN: i64 = 3600 * SECOND;
+
+/// Clocks that differ by less agree. S3 services refuse requests beyond it.
+const AGREEMENT: i64 = 900 * SECOND;
+
+/// A segment can be dated this much outside its stretch, by a rounded name or an initial burst.
+const BACKDATING_MAX: i64 = 10 * SECOND;
+
+/// Three years of a machine that is off each night. Beyond it, the oldest pause counts as running time.
+const STRETCHES_MAX: usize = 1024;
+
+/// The history of a node's wall clock.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct ClockLog {
+    /// In the order in which they happened.
+    earlier: Vec<Stretch>,
+    present: Stretch,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Stretch {
+    /// The wall clock at its ends.
+    start: i64,
+    end: i64,
+    /// The wall clock less the running time.
+    skew: i64,
+    trust: Trust,
+    /// All earlier dates count as its own.
+    covers_past: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Trust {
+    Confirmed,
+    Unknown,
+    Doubtful,
+}
+
+/// What other clocks say about this node's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Opinion {
+    #[default]
+    None,
+    Confirms,
+    /// They are ahead by this much.
+    Differs(i64),
+}
+
+/// The clocks at one moment.
+#[derive(Clone, Debug)]
+pub(super) struct ClockView {
+    pub(super) log: ClockLog,
+    pub(super) opinion: Opinion,
+}
+
+impl ClockLog {
+    /// For a node without a history, which can only believe its clock.
+    pub(super) const fn new(wall: i64) -> Self {
+        Self {
+            earlier: Vec::new(),
+            present: Stretch { start: wall, end: wall, skew: 0, trust: Trust::Unknown, covers_past: true },
+        }
+    }
+
+    /// Continues the log in a new process. Returns the jump, if the clock has made one.
+    pub(super) fn resume(&mut self, wall: i64) -> Option<i64> {
+        let pause = wall.saturating_sub(self.present.end);
+        let jump = Some(pause).filter(|pause| !(-STEP_MIN..=JUMP_MIN).contains(pause));
+        // The new stretch is separate even without a jump, because the clock of a machine without a battery is set later.
+        self.begin_stretch(wall, jump.unwrap_or(0));
+        jump
+    }
+
+    /// Reads the clock after `elapsed` of running time. Returns the step, if it has made one.
+    pub(super) fn advance(&mut self, wall: i64, elapsed: i64) -> Option<i64> {
+        let expected = self.present.end.saturating_add(elapsed);
+        let step = Some(wall.saturating_sub(expected)).filter(|step| step.saturating_abs() > STEP_MIN);
+        self.present.end = if step.is_some() { expected } else { wall };
+        if step? > JUMP_MIN && self.present.trust == Trust::Unknown {
+            self.present.trust = Trust::Doubtful;
+        }
+        self.begin_stretch(wall, step?);
+        step
+    }
+
+    /// Takes in what other clocks say now.
+    pub(super) fn hear(&mut self, opinion: Opinion) {
+        match opinion {
+            Opinion::None => {}
+            Opinion::Differs(_) => self.present.trust = Trust::Doubtful,
+            Opinion::Confirms => {
+                self.earlier.retain(|stretch| stretch.trust == Trust::Doubtful);
+                self.earlier.iter_mut().for_each(|stretch| stretch.covers_past = false);
+                self.present = Stretch { trust: Trust::Confirmed, covers_past: true, ..self.present };
+            }
+        }
+    }
+
+    fn begin_stretch(&mut self, wall: i64, jump: i64) {
+        let last = self.present;
+        let is_doubtful = |stretch: &Stretch| stretch.trust == Trust::Doubtful;
+        match self.earlier.last_mut() {
+            Some(before) if before.skew == last.skew && is_doubtful(before) == is_doubtful(&last) => {
+                before.end = last.end;
+                before.covers_past |= last.covers_past;
+            }
+            _ => self.earlier.push(last),
+        }
+        if self.earlier.len() > STRETCHES_MAX {
+            self.earlier[0].covers_past |= self.earlier.remove(0).covers_past;
+        }
+        let trust = if is_doubtful(&last) || jump < -JUMP_MIN { Trust::Doubtful } else { Trust::Unknown };
+        self.present =
+            Stretch { start: wall, end: wall, skew: last.skew.saturating_add(jump), trust, covers_past: false };
+    }
+
+    /// The least running time that may have passed since a date.
+    fn running_age(&self, date: i64) -> Option<i64> {
+        let stretches = || self.earlier.iter().chain([&self.present]);
+        let since = |date: i64, stretch: &Stretch| {
+            self.present.end.saturating_sub(date).saturating_sub(self.present.skew.saturating_sub(stretch.skew))
+        };
+        let inside = stretches().filter(|stretch| stretch.has(date)).map(|stretch| since(date, stretch)).min();
+        // The clock has jumped over the date, so the footage was there when it landed.
+        let next = || stretches().filter(|stretch| stretch.start > date).min_by_key(|stretch| stretch.start);
+        inside.or_else(|| next().map(|stretch| since(stretch.start, stretch)))
+    }
+}
+
+impl Stretch {
+    const fn has(&self, date: i64) -> bool {
+        (self.covers_past || self.start.saturating_sub(BACKDATING_MAX) <= date)
+            && date <= self.end.saturating_add(BACKDATING_MAX)
+    }
+}
+
+impl Opinion {
+    /// Judges by how far the clocks of the responding peers and of buckets are ahead. The cluster has `members` core nodes.
+    pub(super) fn of(peers: &[i64], members: usize, buckets: &[i64]) -> Self {
+        let differing =
+            |offsets: &[i64]| offsets.iter().copied().filter(|it| it.saturating_abs() > AGREEMENT).collect::<Vec<_>>();
+        let [differing_peers, differing_buckets] = [peers, buckets].map(differing);
+        let agreeing = 1 + peers.len() - differing_peers.len();
+        let is_confirmed = agreeing > 1 && 2 * agreeing > members || differing_buckets.len() < buckets.len();
+        let outvoting = differing_peers.iter().filter(|_| differing_peers.len() >= agreeing);
+        match (is_confirmed, outvoting.chain(&differing_buckets).min()) {
+            (true, None) => Self::Confirms,
+            (false, Some(offset)) => Self::Differs(*offset),
+            _ => Self::None,
+        }
+    }
+}
+
+impl ClockView {
+    /// The wall clock.
+    pub(super) const fn now(&self) -> i64 {
+        self.log.present.end
+    }
+
+    /// The age by the wall clock.
+    pub(super) const fn apparent_age(&self, date: i64) -> i64 {
+        self.now().saturating_sub(date)
+    }
+
+    /// The age that footage has for certain.
+    pub(super) fn age(&self, date: i64) -> i64 {
+        let apparent = self.apparent_age(date);
+        let by_others =
+            if let Opinion::Differs(offset) = self.opinion { apparent.saturating_add(offset) } else { apparent };
+        self.log.running_age(date).unwrap_or(apparent).min(apparent).min(by_others)
+    }
+
+    /// Whether a date may be from a time when this clock was behind, so that other nodes would take it for older.
+    pub(super) fn is_misdated(&self, date: i64) -> bool {
+        let was_behind = |stretch: &Stretch| {
+            let is_behind = self.log.present.skew.saturating_sub(stretch.skew) > JUMP_MIN;
+            stretch.trust == Trust::Doubtful && is_behind && Stretch { covers_past: false, ..*stretch }.has(date)
+        };
+        matches!(self.opinion, Opinion::Differs(1..)) || self.log.earlier.iter().any(was_behind)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: i64 = 86_400 * SECOND;
+
+    fn ages<const N: usize>(log: &ClockLog, days: [i64; N]) -> [i64; N] {
+        days.map(|day| ClockView { log: log.clone(), opinion: Opinion::None }.age(day * DAY) / DAY)
+    }
+
+    #[test]
+    fn jump_ahead_ages_nothing_until_it_is_confirmed() {
+        let mut log = ClockLog::new(100 * DAY);
+        assert_eq!(log.resume(140 * DAY), Some(40 * DAY));
+        assert_eq!(log.advance(142 * DAY, 2 * DAY), None);
+        assert_eq!(ages(&log, [95, 120, 141]), [7, 2, 1]);
+        log.hear(Opinion::Confirms);
+        assert_eq!(ages(&log, [95, 120, 141]), [47, 22, 1]);
+    }
+
+    #[test]
+    fn footage_of_a_slow_clock_stays_young() {
+        let mut log = ClockLog::new(100 * DAY);
+        log.resume(40 * DAY);
+        log.advance(42 * DAY, 2 * DAY);
+        log.advance(103 * DAY, DAY);
+        log.hear(Opinion::Confirms);
+        assert_eq!(ages(&log, [41, 95]), [2, 8]);
+        let view = ClockView { log, opinion: Opinion::Confirms };
+        assert_eq!([41, 95].map(|day| view.is_misdated(day * DAY)), [true, false]);
+    }
+
+    #[test]
+    fn restarts_do_not_grow_the_log() {
+        let mut log = ClockLog::new(0);
+        (1..2000).for_each(|minute| assert_eq!(log.resume(minute * 60 * SECOND), None));
+        assert_eq!((log.earlier.len(), ages(&log, [-1])), (1, [2]));
+    }
+
+    #[test]
+    fn most_clocks_decide() {
+        assert_eq!(Opinion::of(&[], 1, &[]), Opinion::None);
+        assert_eq!(Opinion::of(&[SECOND, 40 * DAY], 3, &[]), Opinion::Confirms);
+        assert_eq!(Opinion::of(&[SECOND], 5, &[]), Opinion::None);
+        assert_eq!(Opinion::of(&[-40 * DAY, -40 * DAY], 3, &[]), Opinion::Differs(-40 * DAY));
+        assert_eq!(Opinion::of(&[], 1, &[SECOND]), Opinion::Confirms);
+        assert_eq!(Opinion::of(&[], 1, &[-DAY]), Opinion::Differs(-DAY));
+        assert_eq!(Opinion::of(&[0, 0], 3, &[-DAY]), Opinion::None, "the nodes may share one machine's clock");
+    }
+}

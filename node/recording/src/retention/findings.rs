@@ -1,0 +1,143 @@
+//! Sums up what a round has found in one place, and reports it.
+
+use std::collections::BTreeMap;
+
+use tracing::{info, warn};
+use weft_proto::id::PathName;
+
+use super::Retention;
+use super::memory::Tier;
+use super::rules::{HoldCause, Verdict, WHEN_OFF};
+use crate::amount::{Amount, PathAmounts};
+use crate::problems::ProblemKind;
+
+/// The subject of problems with all of a node's disks. That of a storage is its identity.
+pub(super) const DISKS: &str = "disks";
+
+/// The segments that are older than their retention.
+#[derive(Default)]
+pub(super) struct Findings {
+    held: BTreeMap<HoldCause, PathAmounts>,
+    /// By the key that would delete them.
+    pub(super) kept: BTreeMap<&'static str, PathAmounts>,
+    /// Those that a change of the configuration has just made expire.
+    pub(super) announced: PathAmounts,
+}
+
+/// The outcome of deleting expired segments.
+#[derive(Default)]
+pub(super) struct Deletions {
+    pub(super) done: PathAmounts,
+    pub(super) failed: PathAmounts,
+    pub(super) first_error: Option<String>,
+}
+
+/// What the last round left in a place.
+#[derive(Clone, Default)]
+pub(super) struct Leftovers {
+    pub(super) held: PathAmounts,
+    undeletable: u64,
+}
+
+impl Findings {
+    pub(super) fn add(&mut self, path: &PathName, bytes: u64, verdict: Verdict, is_changed: bool) {
+        let amounts = match verdict {
+            Verdict::Held(cause) => self.held.entry(cause).or_default(),
+            Verdict::NeedsKey(key) => self.kept.entry(key).or_default(),
+            Verdict::Delete if is_changed => &mut self.announced,
+            Verdict::Delete | Verdict::Keep => return,
+        };
+        amounts.add(path, Amount::of(bytes));
+    }
+}
+
+impl Deletions {
+    pub(super) fn fail(&mut self, path: &PathName, bytes: u64, error: String) {
+        self.failed.add(path, Amount::of(bytes));
+        self.first_error.get_or_insert(error);
+    }
+}
+
+impl Retention {
+    pub(super) fn report_findings(&self, place: &str, tier: Tier, findings: &Findings) {
+        let problems = &self.files.problems;
+        let key = tier.key();
+        let location = location(place, tier);
+        if !findings.announced.is_empty() {
+            warn!("{} {location} are older than the new `{key}`, and will be deleted", findings.announced);
+        }
+        let describe = |(cause, amounts): (&HoldCause, &PathAmounts)| match cause {
+            HoldCause::Clock => format!("{amounts} look older than `{key}` only by a clock that is in doubt"),
+            HoldCause::EarlierRetention => format!("{amounts} keep the longer `{key}` that they had"),
+        };
+        let causes: Vec<_> = findings.held.iter().map(describe).collect();
+        let advice = "`weft recordings release` deletes them now";
+        let warning = (!causes.is_empty())
+            .then(|| format!("recordings {location} are held: {}; {advice}", causes.join(", and ")));
+        problems.update(ProblemKind::Held, place, warning);
+        let mut held = PathAmounts::default();
+        findings.held.values().flat_map(|amounts| &amounts.0).for_each(|(path, amount)| held.add(path, *amount));
+        self.update_leftovers(place, |leftovers| leftovers.held = held);
+        if tier == Tier::Disk {
+            problems.resolve_if(ProblemKind::Kept, |key| !findings.kept.contains_key(key));
+        }
+        for (key, amounts) in &findings.kept {
+            let cause = if *key == WHEN_OFF { "their path has `record: no`" } else { "their folder is a link" };
+            let message = format!(
+                "recordings older than `recordDeleteAfter` are kept because {cause}: set `{key}: yes` to delete them, or \
+                 `recordDeleteAfter: 0s` to keep them; they are {amounts}"
+            );
+            problems.warn(ProblemKind::Kept, key, &message);
+        }
+    }
+
+    pub(super) fn report_deletions(&self, place: &str, tier: Tier, deletions: &Deletions, is_released: bool) {
+        let Deletions { done, failed, first_error } = deletions;
+        let location = location(place, tier);
+        if !done.is_empty() {
+            let Amount { segments, bytes } = done.total();
+            self.metrics.expired.inc_by(segments);
+            let released = if is_released { ", or were held and have been released" } else { "" };
+            info!(segments, bytes, "deleted {done} {location}, which were older than `{}`{released}", tier.key());
+        }
+        self.metrics.errors.inc_by(failed.total().segments);
+        let warning =
+            first_error.as_ref().map(|error| format!("cannot delete expired recordings {location}, {failed}: {error}"));
+        self.files.problems.update(ProblemKind::Undeletable, place, warning);
+        self.update_leftovers(place, |leftovers| leftovers.undeletable = failed.total().segments);
+    }
+
+    /// Forgets the storages that this node no longer cleans.
+    pub(super) fn retain_storages(&self, is_cleaned: impl Fn(&str) -> bool) {
+        let is_over = |place: &str| place != DISKS && !is_cleaned(place);
+        self.leftovers.lock().retain(|place, _| !is_over(place));
+        self.update_leftovers(DISKS, |_| {});
+        for kind in [ProblemKind::Held, ProblemKind::Undeletable] {
+            self.files.problems.resolve_if(kind, is_over);
+        }
+    }
+
+    /// The held footage on this node's disks, and in the storages that it cleans.
+    pub(crate) fn held(&self) -> [PathAmounts; 2] {
+        let mut held = [PathAmounts::default(), PathAmounts::default()];
+        for (place, leftovers) in self.leftovers.lock().iter() {
+            leftovers.held.0.iter().for_each(|(path, amount)| held[usize::from(place != DISKS)].add(path, *amount));
+        }
+        held
+    }
+
+    fn update_leftovers(&self, place: &str, update: impl FnOnce(&mut Leftovers)) {
+        let mut all = self.leftovers.lock();
+        update(all.entry(place.to_owned()).or_default());
+        self.metrics.held_bytes.set(all.values().map(|it| it.held.total().bytes).sum::<u64>().cast_signed());
+        self.metrics.undeletable.set(all.values().map(|it| it.undeletable).sum::<u64>().cast_signed());
+    }
+}
+
+fn location(place: &str, tier: Tier) -> String {
+    if tier == Tier::Disk {
+        "on this node".to_owned()
+    } else {
+        format!("in {}", place.split('?').next().unwrap_or(place))
+    }
+}

@@ -1,0 +1,240 @@
+//! The retention that footage remembers. Sans-IO; times are microseconds.
+//!
+//! A value that somebody states applies to all footage. If a shorter one merely takes over, because a key was dropped
+//! or a path was deleted, the existing footage is promised what it had.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use weft_config::Paths;
+use weft_config::record::KeySource;
+use weft_proto::id::PathName;
+
+/// The retention that never ends.
+pub(super) const FOREVER: i64 = i64::MAX;
+
+/// Beyond this, a new promise is joined with the last one.
+const PROMISES_MAX: usize = 8;
+
+/// The two retentions of a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tier {
+    Disk,
+    Storage,
+}
+
+/// A path's retention under one configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RetentionSetting {
+    pub(super) after_micros: i64,
+    /// `false` while it waits for `recordDeleteWhenOff`.
+    pub(super) is_enforced: bool,
+    /// The entry of `paths` that the path uses.
+    pub(super) entry: String,
+    pub(super) source: KeySource,
+}
+
+/// What is known about a change of the configuration.
+#[derive(Clone, Copy)]
+pub(super) struct ChangeContext<'a> {
+    pub(super) path: &'a PathName,
+    /// The new paths and their revision.
+    pub(super) paths: &'a Paths,
+    pub(super) revision: u64,
+}
+
+/// The present setting of some footage, and what earlier ones have promised.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RetentionMemory {
+    #[serde(flatten)]
+    pub(super) setting: RetentionSetting,
+    /// The revision of the configuration in which the setting was first seen.
+    revision: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    promises: Vec<Promise>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Promise {
+    /// It covers the footage before this date.
+    before_micros: i64,
+    /// The setting that has lapsed.
+    setting: RetentionSetting,
+}
+
+impl Tier {
+    pub(super) const fn key(self) -> &'static str {
+        match self {
+            Self::Disk => "recordDeleteAfter",
+            Self::Storage => "recordUploadDeleteAfter",
+        }
+    }
+}
+
+impl RetentionSetting {
+    /// Returns `None` if the path is not configured, or has no second storage.
+    pub(super) fn of(paths: &Paths, path: &PathName, tier: Tier) -> Option<Self> {
+        let (entry, record) = paths.record(path)?;
+        let (after, ignored, source) = match tier {
+            Tier::Disk => (record.delete_after, record.ignored_delete_after, record.delete_after_source),
+            Tier::Storage => {
+                record.upload().map(|_| (record.upload_delete_after, None, record.upload_delete_after_source))?
+            }
+        };
+        let micros = |after: Duration| i64::try_from(after.as_micros()).unwrap_or(FOREVER);
+        let after_micros = after.or(ignored).map_or(FOREVER, micros);
+        Some(Self { after_micros, is_enforced: ignored.is_none(), entry: entry.to_owned(), source })
+    }
+
+    /// How long footage is really kept.
+    pub(super) const fn effective_micros(&self) -> i64 {
+        if self.is_enforced { self.after_micros } else { FOREVER }
+    }
+
+    /// Whether the path's own entry states it.
+    pub(super) fn is_own(&self, path: &PathName) -> bool {
+        self.source == KeySource::Entry && self.entry == path.as_str()
+    }
+
+    /// Whether somebody has asked for `new`, as opposed to it taking over.
+    pub(super) fn is_replaced_on_purpose(&self, new: &Self, change: ChangeContext<'_>) -> bool {
+        match new.source {
+            _ if new.entry == self.entry => new.source >= self.source,
+            KeySource::Entry => new.is_own(change.path) || change.paths.has_entry(&self.entry),
+            _ => new.source == self.source && self.is_enforced,
+        }
+    }
+
+    fn has_same_key(&self, other: &Self) -> bool {
+        self.source == other.source && (self.source != KeySource::Entry || self.entry == other.entry)
+    }
+}
+
+impl RetentionMemory {
+    pub(super) const fn new(setting: RetentionSetting, revision: u64) -> Self {
+        Self { setting, revision, promises: Vec::new() }
+    }
+
+    /// For footage whose memory is lost. It is held until somebody releases it or states a retention.
+    pub(super) fn lost(setting: RetentionSetting, revision: u64) -> Self {
+        let unknown = RetentionSetting { after_micros: FOREVER, ..setting.clone() };
+        Self { setting, revision, promises: vec![Promise { before_micros: FOREVER, setting: unknown }] }
+    }
+
+    /// Applies a setting. A new promise covers all dates until it is [settled](Self::settle).
+    pub(super) fn update(&mut self, new: RetentionSetting, change: ChangeContext<'_>) {
+        // The data folder has been lost or restored, or this node lags behind another that shares the files.
+        let has_gone_back = change.revision < self.revision;
+        if new == self.setting {
+            self.revision = self.revision.min(change.revision);
+            return;
+        }
+        let old = std::mem::replace(&mut self.setting, new);
+        let new = &self.setting;
+        self.revision = change.revision;
+        if has_gone_back || !old.is_replaced_on_purpose(new, change) {
+            self.promise(old);
+        } else if new.is_own(change.path) && (new.after_micros != old.after_micros || !new.has_same_key(&old)) {
+            self.promises.clear();
+        } else if new.source != KeySource::BuiltIn && !new.has_same_key(&old) {
+            self.promises.retain(|promise| !promise.setting.has_same_key(new));
+        }
+    }
+
+    /// Ends the promises that cover no footage, and limits new ones to the footage before `horizon`.
+    pub(super) fn settle(&mut self, oldest: i64, horizon: i64) {
+        self.promises.retain(|promise| oldest < promise.before_micros);
+        for promise in self.promises.iter_mut().filter(|promise| promise.before_micros == FOREVER) {
+            promise.before_micros = horizon;
+        }
+    }
+
+    pub(super) fn release(&mut self) {
+        self.promises.clear();
+    }
+
+    pub(super) const fn has_promises(&self) -> bool {
+        !self.promises.is_empty()
+    }
+
+    /// The longest retention that footage of this date has been promised.
+    pub(super) fn promised_micros(&self, date: i64) -> i64 {
+        let covering = self.promises.iter().filter(|promise| date < promise.before_micros);
+        covering.map(|promise| promise.setting.effective_micros()).max().unwrap_or(0)
+    }
+
+    fn promise(&mut self, mut lapsed: RetentionSetting) {
+        if lapsed.effective_micros() <= self.setting.after_micros {
+            return;
+        }
+        let is_full = self.promises.len() >= PROMISES_MAX;
+        if let Some(last) = self.promises.pop_if(|_| is_full) {
+            lapsed = std::cmp::max_by_key(lapsed, last.setting, RetentionSetting::effective_micros);
+        }
+        self.promises.push(Promise { before_micros: FOREVER, setting: lapsed });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_config::testing::config;
+    use weft_media::testing::cam;
+
+    use super::*;
+
+    const DAY: i64 = 86_400_000_000;
+
+    /// The days for which old footage of `cam` is kept after these configurations, which have these revisions.
+    fn kept_days(history: &[(&str, u64)]) -> i64 {
+        let mut memory = None;
+        for (yaml, revision) in history {
+            let paths = &config(yaml).paths;
+            let Some(setting) = RetentionSetting::of(paths, &cam(), Tier::Disk) else { continue };
+            let memory = memory.get_or_insert_with(|| RetentionMemory::new(setting.clone(), *revision));
+            memory.update(setting, ChangeContext { path: &cam(), paths, revision: *revision });
+            memory.settle(0, 1);
+        }
+        let memory = memory.unwrap();
+        memory.setting.effective_micros().max(memory.promised_micros(0)) / DAY
+    }
+
+    fn kept_after(history: &[&str]) -> i64 {
+        kept_days(&history.iter().map(|yaml| (*yaml, 0)).collect::<Vec<_>>())
+    }
+
+    const OWN: &str = "paths: {cam: {record: yes, recordDeleteAfter: 30d}}";
+    const BARE: &str = "paths: {cam: {record: yes}}";
+    const DEFAULTS: &str = "pathDefaults: {recordDeleteAfter: 7d}\npaths: {cam: {record: yes}}";
+    const OTHERS: &str = "paths: {all_others: {record: yes, recordDeleteAfter: 3d}}";
+
+    #[test]
+    fn value_that_takes_over_shortens_nothing() {
+        for history in [&[OWN, BARE][..], &[OWN, OTHERS], &[OWN, BARE, DEFAULTS], &[OWN, "paths: {cam: }", BARE]] {
+            assert_eq!(kept_after(history), 30, "{history:?}");
+        }
+        assert_eq!(kept_after(&[DEFAULTS, BARE]), 7);
+        assert_eq!(kept_after(&[DEFAULTS, &format!("pathDefaults: {{recordDeleteAfter: 7d}}\n{OTHERS}")]), 7);
+        assert_eq!(kept_after(&["paths: {cam: }", "paths: {all_others: {record: yes}}"]), FOREVER / DAY);
+    }
+
+    #[test]
+    fn stated_value_applies() {
+        let shorter = |yaml: &str| yaml.replace("30d", "2d").replace("7d", "2d").replace("3d", "2d");
+        for yaml in [OWN, DEFAULTS, OTHERS] {
+            assert_eq!(kept_after(&[yaml, &shorter(yaml)]), 2, "{yaml}");
+            assert_eq!(kept_after(&[yaml, &shorter(OWN)]), 2, "{yaml}");
+        }
+        assert_eq!(kept_after(&[OWN, BARE, &shorter(OWN)]), 2);
+        assert_eq!(kept_after(&[DEFAULTS, BARE, &shorter(DEFAULTS)]), 2);
+        assert_eq!(kept_after(&["paths: {cam: }", BARE]), 1);
+    }
+
+    #[test]
+    fn older_revision_shortens_nothing() {
+        let file = OWN.replace("30d", "2d");
+        assert_eq!(kept_days(&[(OWN, 4), (&file, 0)]), 30);
+        assert_eq!(kept_days(&[(OWN, 4), (OWN, 0), (&file, 1)]), 2);
+    }
+}

@@ -1,0 +1,151 @@
+//! The file in which footage remembers its rules: one at the root of each `recordPath`, and one in each second storage.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+use weft_config::record::RecordConfig;
+use weft_config::{Config, Paths};
+use weft_proto::id::PathName;
+
+use super::memory::{ChangeContext, RetentionMemory, RetentionSetting, Tier};
+use super::rules::{DeletionOptions, SeriesRules, UploadRules};
+
+pub(super) const NOTES_FILE: &str = ".weft-retention.json";
+
+/// The content of the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct RetentionNotes {
+    /// Random. Nodes that report the same id share the folder.
+    pub(super) id: String,
+    /// The markers of this installation's storages, by which it knows them after its data folder is lost.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) markers: BTreeMap<String, String>,
+    /// By path, and then by the pattern of the names below the root.
+    pub(super) paths: BTreeMap<String, BTreeMap<String, SeriesRules>>,
+    /// The file was there but could not be read, so footage may have had any retention.
+    #[serde(skip)]
+    pub(super) is_lost: bool,
+}
+
+/// A configuration, and the one of the previous survey.
+#[derive(Clone, Copy)]
+pub(super) struct ConfigHistory<'a> {
+    pub(super) previous: &'a Config,
+    pub(super) config: &'a Config,
+    pub(super) revision: u64,
+}
+
+/// The rules for some footage in one survey.
+pub(super) struct AppliedRules {
+    pub(super) rules: SeriesRules,
+    /// Whether its retention has changed since the previous survey.
+    pub(super) is_changed: bool,
+}
+
+impl RetentionNotes {
+    /// `stored` is `None` if there is no file yet.
+    pub(super) fn of(stored: Option<Self>, is_lost: bool) -> Self {
+        stored.unwrap_or_else(|| Self { id: Uuid::new_v4().simple().to_string(), is_lost, ..Self::default() })
+    }
+
+    /// Updates the rules for some footage, and returns them. `is_assigned` tells whether a configuration puts the
+    /// path's footage there. Footage that none has done so for has no rules, and stays.
+    pub(super) fn apply(
+        &mut self,
+        (path, pattern): (&PathName, &str),
+        tier: Tier,
+        ConfigHistory { previous, config, revision }: ConfigHistory<'_>,
+        is_assigned: impl Fn(&Config) -> bool,
+    ) -> Option<AppliedRules> {
+        let change = |paths| ChangeContext { path, paths, revision };
+        let noted = self.paths.get(path.as_str()).and_then(|series| series.get(pattern)).cloned();
+        let before =
+            noted.or_else(|| is_assigned(previous).then(|| self.follow(None, tier, change(&previous.paths)))?);
+        let old_setting = before.as_ref().map(|rules| rules.retention.setting.clone());
+        let is_current = is_assigned(config);
+        let mut rules = if is_current { self.follow(before, tier, change(&config.paths)) } else { before }?;
+        self.paths.entry(path.to_string()).or_default().insert(pattern.to_owned(), rules.clone());
+        let is_changed = old_setting.as_ref() != Some(&rules.retention.setting);
+        if !is_current {
+            extend_to_present(&mut rules, tier, &config.paths, path);
+        }
+        Some(AppliedRules { rules, is_changed })
+    }
+
+    /// Reports the date of the oldest footage of a series, and a date after its newest.
+    pub(super) fn settle(&mut self, (path, pattern): (&PathName, &str), oldest: i64, horizon: i64) {
+        if let Some(rules) = self.paths.get_mut(path.as_str()).and_then(|series| series.get_mut(pattern)) {
+            rules.memories().for_each(|memory| memory.settle(oldest, horizon));
+        }
+    }
+
+    /// Forgets the rules of series that have no footage, unless they hold a promise: their disk may be unmounted.
+    pub(super) fn forget(&mut self, is_empty: impl Fn(&str, &str) -> bool) {
+        self.paths.retain(|path, series| {
+            series.retain(|pattern, rules| rules.retention.has_promises() || !is_empty(path, pattern));
+            !series.is_empty()
+        });
+    }
+
+    /// Ends the promises of one path, or of all.
+    pub(super) fn release(&mut self, only: Option<&PathName>) {
+        let released = self.paths.iter_mut().filter(|(path, _)| only.is_none_or(|only| only.as_str() == *path));
+        released
+            .flat_map(|(_, series)| series.values_mut())
+            .flat_map(SeriesRules::memories)
+            .for_each(RetentionMemory::release);
+    }
+
+    /// Applies the configuration of a path to its earlier rules.
+    fn follow(&self, before: Option<SeriesRules>, tier: Tier, change: ChangeContext<'_>) -> Option<SeriesRules> {
+        let (_, record) = change.paths.record(change.path)?;
+        let follow = |before: Option<RetentionMemory>, tier| {
+            let setting = RetentionSetting::of(change.paths, change.path, tier)?;
+            let begin = if self.is_lost { RetentionMemory::lost } else { RetentionMemory::new };
+            let mut memory = before.unwrap_or_else(|| begin(setting.clone(), change.revision));
+            memory.update(setting, change);
+            Some(memory)
+        };
+        let (retention, upload) = before.map(|rules| (rules.retention, rules.upload)).unzip();
+        let storage = record.upload().filter(|_| tier == Tier::Disk).map(|target| target.identity());
+        let upload = storage.zip(follow(upload.flatten().map(|upload| upload.retention), Tier::Storage));
+        Some(SeriesRules {
+            retention: follow(retention, tier)?,
+            upload: upload.map(|(storage, retention)| UploadRules { storage, retention }),
+            options: options_of(record),
+        })
+    }
+}
+
+impl SeriesRules {
+    /// The rules that a path's new footage gets.
+    pub(super) fn fresh(config: &Config, path: &PathName) -> Option<Self> {
+        RetentionNotes::default().follow(None, Tier::Disk, ChangeContext { path, paths: &config.paths, revision: 0 })
+    }
+
+    fn memories(&mut self) -> impl Iterator<Item = &mut RetentionMemory> {
+        [&mut self.retention].into_iter().chain(self.upload.as_mut().map(|upload| &mut upload.retention))
+    }
+}
+
+/// Footage in an earlier place stays at least as long as the path's new footage, and is uploaded like it.
+fn extend_to_present(rules: &mut SeriesRules, tier: Tier, paths: &Paths, path: &PathName) {
+    let Some(present) = RetentionSetting::of(paths, path, tier) else { return };
+    let setting = &mut rules.retention.setting;
+    setting.after_micros = setting.after_micros.max(present.after_micros);
+    let target = paths.record(path).and_then(|(_, record)| record.upload()).filter(|_| tier == Tier::Disk);
+    if let Some((target, setting)) = target.zip(RetentionSetting::of(paths, path, Tier::Storage)) {
+        rules.upload = Some(UploadRules { storage: target.identity(), retention: RetentionMemory::new(setting, 0) });
+    }
+}
+
+const fn options_of(record: &RecordConfig) -> DeletionOptions {
+    DeletionOptions {
+        deletes_oldest: record.deletes_oldest,
+        deletes_before_upload: record.deletes_before_upload,
+        deletes_through_links: record.deletes_through_links,
+        uses_capture_time: record.uses_capture_time,
+    }
+}

@@ -1,0 +1,164 @@
+//! Decides every deletion by a rule, on a disk and in a second storage. Pure functions; times are microseconds.
+
+use serde::{Deserialize, Serialize};
+
+use super::clock::ClockView;
+use super::memory::RetentionMemory;
+
+/// The keys that allow a deletion which earlier releases did not make.
+pub(super) const WHEN_OFF: &str = "recordDeleteWhenOff";
+pub(super) const THROUGH_LINKS: &str = "recordDeleteThroughLinks";
+
+/// The settings for the segments of one path in one place. They are stored beside the segments.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SeriesRules {
+    pub(super) retention: RetentionMemory,
+    /// The second storage that must have a file before it is deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) upload: Option<UploadRules>,
+    #[serde(flatten)]
+    pub(super) options: DeletionOptions,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct UploadRules {
+    /// The storage's identity.
+    pub(super) storage: String,
+    pub(super) retention: RetentionMemory,
+}
+
+/// The keys of the same names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct DeletionOptions {
+    pub(super) deletes_oldest: bool,
+    pub(super) deletes_before_upload: bool,
+    pub(super) deletes_through_links: bool,
+    /// Segments are dated by when they were written, because their names follow the publisher's clock.
+    pub(super) uses_capture_time: bool,
+}
+
+/// The properties of a segment that decide its fate.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SegmentFacts {
+    pub(super) date: i64,
+    /// It is protected, or being written.
+    pub(super) is_pinned: bool,
+    pub(super) is_linked: bool,
+    /// The second storage has confirmed it.
+    pub(super) is_uploaded: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Keep,
+    /// It has expired, but stays until this key is set.
+    NeedsKey(&'static str),
+    Held(HoldCause),
+    Delete,
+}
+
+/// The reason why footage stays that the present setting and the wall clock would delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum HoldCause {
+    Clock,
+    EarlierRetention,
+}
+
+/// The order in which segments are given up at `recordMinFree`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum EvictionRank {
+    Expired,
+    Held,
+    /// By `deleteOldest`.
+    Oldest,
+    /// By `recordDeleteBeforeUpload`.
+    NotUploaded,
+}
+
+impl SeriesRules {
+    /// Whether a segment of this date is young enough to stay, whatever else is known about it.
+    pub(super) const fn is_young(&self, date: i64, clock: &ClockView) -> bool {
+        clock.apparent_age(date) < self.retention.setting.after_micros
+    }
+
+    pub(super) fn judge(&self, segment: &SegmentFacts, clock: &ClockView) -> Verdict {
+        match by_age(&self.retention, segment.date, clock) {
+            _ if segment.is_pinned => Verdict::Keep,
+            Verdict::Keep => Verdict::Keep,
+            _ if !self.retention.setting.is_enforced => Verdict::NeedsKey(WHEN_OFF),
+            _ if segment.is_linked && !self.options.deletes_through_links => Verdict::NeedsKey(THROUGH_LINKS),
+            _ if self.awaits_upload(segment, clock) => Verdict::Keep,
+            verdict => verdict,
+        }
+    }
+
+    /// Returns `None` for a segment that stays even if recording stops for it.
+    pub(super) fn eviction_rank(&self, segment: &SegmentFacts, clock: &ClockView) -> Option<EvictionRank> {
+        let DeletionOptions { deletes_oldest, deletes_before_upload, deletes_through_links, .. } = self.options;
+        match self.judge(segment, clock) {
+            Verdict::Delete => Some(EvictionRank::Expired),
+            Verdict::Held(_) => Some(EvictionRank::Held),
+            _ if segment.is_pinned || !deletes_oldest || segment.is_linked && !deletes_through_links => None,
+            _ if self.awaits_upload(segment, clock) => deletes_before_upload.then_some(EvictionRank::NotUploaded),
+            _ => Some(EvictionRank::Oldest),
+        }
+    }
+
+    /// The date by which an object in the second storage ages.
+    pub(super) fn stored_date(&self, start: i64, uploaded: i64, is_misdated: bool) -> i64 {
+        match (self.options.uses_capture_time, is_misdated) {
+            (true, _) => uploaded,
+            (false, true) => uploaded.max(start),
+            (false, false) => start,
+        }
+    }
+
+    /// Whether a segment is too old for the second storage, so that it is not uploaded.
+    pub(super) fn is_past_storage(&self, date: i64, clock: &ClockView) -> bool {
+        self.upload.as_ref().is_none_or(|upload| by_age(&upload.retention, date, clock) == Verdict::Delete)
+    }
+
+    pub(super) fn awaits_upload(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {
+        !segment.is_uploaded && !self.is_past_storage(segment.date, clock)
+    }
+}
+
+/// Whether a file may replace another of the same segment. Whichever is shorter has been cut.
+pub(crate) const fn may_replace(existing_bytes: u64, new_bytes: u64) -> bool {
+    new_bytes > existing_bytes
+}
+
+/// Chooses the segments to give up: at least `missing` bytes, and `wanted` if that takes no segment that awaits its
+/// upload. Chooses none if all are too few. Each candidate has its rank, date and size.
+pub(super) fn choose_evictions<T>(
+    mut candidates: Vec<T>,
+    describe: impl Fn(&T) -> (EvictionRank, i64, u64),
+    missing: u64,
+    wanted: u64,
+) -> Vec<T> {
+    candidates.sort_by_key(&describe);
+    let mut freed = 0;
+    let is_needed = |candidate: &T| {
+        let (rank, _, bytes) = describe(candidate);
+        let is_needed = freed < missing || freed < wanted && rank < EvictionRank::NotUploaded;
+        freed += if is_needed { bytes } else { 0 };
+        is_needed
+    };
+    let chosen = candidates.into_iter().take_while(is_needed).collect();
+    if freed >= missing { chosen } else { Vec::new() }
+}
+
+fn by_age(retention: &RetentionMemory, date: i64, clock: &ClockView) -> Verdict {
+    let after = retention.setting.after_micros;
+    if clock.apparent_age(date) < after {
+        return Verdict::Keep;
+    }
+    let promised = retention.promised_micros(date);
+    match clock.age(date) {
+        age if age >= after.max(promised) => Verdict::Delete,
+        _ if clock.apparent_age(date) < promised => Verdict::Held(HoldCause::EarlierRetention),
+        _ => Verdict::Held(HoldCause::Clock),
+    }
+}

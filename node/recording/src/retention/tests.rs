@@ -1,0 +1,321 @@
+//! Rounds on files in a temporary folder.
+
+use std::fs;
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use weft_base::sys::fs::symlink;
+use weft_config::upload::UploadTarget;
+use weft_media::testing::cam;
+
+use super::clock::{ClockLog, ClockView, Opinion};
+use super::notes::NOTES_FILE;
+use super::rules::EvictionRank;
+use super::survey::SurveyGoal;
+use super::*;
+use crate::bucket::{Installation, StorageMarker};
+use crate::holder::{Deletion, OverlapQuery};
+use crate::problems::ProblemKind;
+use crate::tests::{Disk, START};
+use crate::write::WriteError;
+
+const LOCAL_TIME: &str = "%Y-%m-%d_%H-%M-%S-%f";
+const HOUR: i64 = 3_600_000_000;
+const DAY_SECONDS: u64 = 86_400;
+
+struct Alone;
+
+#[async_trait]
+impl Installation for Alone {
+    fn marker(&self) -> StorageMarker {
+        StorageMarker::default()
+    }
+
+    async fn owns(&self, _: &UploadTarget, _: &StorageMarker) -> bool {
+        true
+    }
+
+    async fn has_uploaded(&self, _: &UploadTarget) -> bool {
+        false
+    }
+}
+
+/// A clock without a history, `seconds` after [`START`].
+const fn clock(seconds: u64) -> ClockView {
+    ClockView { log: ClockLog::new(START + seconds.cast_signed() * 1_000_000), opinion: Opinion::None }
+}
+
+impl Disk {
+    /// The retention of a process that has just started.
+    fn retention(&self) -> Arc<Retention> {
+        let files = self.context.files.clone();
+        let buckets = Arc::new(Buckets::new(Arc::new(Alone), files.problems.clone()));
+        Arc::new(Retention::load(files, buckets, self.context.metrics.clone(), self.folder.path()))
+    }
+
+    /// Runs a round `seconds` after [`START`], in a process that has just started.
+    async fn clean(&self, seconds: u64) {
+        self.retention().clean(clock(seconds)).await;
+    }
+
+    fn problem(&self, kind: ProblemKind, subject: &str) -> Option<String> {
+        self.context.files.problems.get(kind, subject).map(|problem| problem.message)
+    }
+
+    /// The files that would be given up for space, in that order.
+    fn evictable(&self, seconds: u64) -> Vec<(String, EvictionRank)> {
+        let device = weft_base::sys::fs::device(self.folder.path()).unwrap();
+        let (mut candidates, ..) =
+            self.retention().survey(&clock(seconds), SurveyGoal::Space(device, EvictionRank::NotUploaded));
+        candidates.sort_by_key(|file| (file.rank, file.date));
+        let prefix = format!("{}/", self.folder.path().display());
+        candidates.into_iter().map(|file| (file.file.replace(&prefix, ""), file.rank)).collect()
+    }
+}
+
+impl Retention {
+    /// The first round after a change only announces what will be deleted.
+    async fn clean(self: &Arc<Self>, clock: ClockView) {
+        while !self.clean_disks(clock.clone(), true, self.take_release(Tier::Disk)).await.unwrap() {}
+    }
+}
+
+#[actix::test]
+async fn header_overrides_local_name() {
+    for zone_micros in [HOUR, -HOUR, 23 * HOUR / 4, -26 * HOUR] {
+        let disk = Disk::named(LOCAL_TIME, "");
+        let file = disk.record_in_zone(zone_micros);
+        // These lie between the named time and the true one, and would hide the segment from a search by name.
+        let decoys = [3, 4, 5, 6].map(|tenths| disk.name_at(START + zone_micros * tenths / 10));
+        decoys.iter().for_each(|decoy| fs::write(decoy, "x").unwrap());
+        let found = disk.holder.all_summaries(&OverlapQuery::new(&cam(), START + 1..START + 2)).await.unwrap();
+        assert_eq!(found[0].start_micros, START);
+        assert!(disk.starts().await.contains(&START));
+        assert_eq!(disk.holder.delete(cam(), START).await.unwrap(), Deletion::Deleted);
+        assert!(!Path::new(&file).exists());
+    }
+}
+
+#[actix::test]
+async fn renamed_segment_follows_its_name() {
+    for (name, shift) in [(LOCAL_TIME, 48 * HOUR), (LOCAL_TIME, HOUR / 10), ("%s", HOUR)] {
+        let disk = Disk::named(name, "");
+        disk.record_in_zone(shift);
+        assert_eq!((disk.starts().await, disk.summaries().await[0].start_micros), (vec![START + shift], START + shift));
+    }
+}
+
+#[actix::test]
+async fn cleaner_uses_the_true_start() {
+    for zone_micros in [-9 * HOUR, 9 * HOUR] {
+        let disk = Disk::named(LOCAL_TIME, "paths: {cam: {recordDeleteAfter: 2h}}");
+        let file = disk.record_in_zone(zone_micros);
+        disk.clean(7_000).await;
+        assert!(Path::new(&file).exists(), "{zone_micros}");
+        disk.clean(7_400).await;
+        assert!(!Path::new(&file).exists(), "{zone_micros}");
+    }
+}
+
+#[actix::test]
+async fn creation_time_dates_mpegts() {
+    let disk = Disk::named(LOCAL_TIME, "paths: {cam: {recordFormat: mpegts}}");
+    let now = SystemTime::now();
+    let start = now.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_micros() as i64;
+    disk.touch("r/cam/other");
+    let file = fs::File::create(disk.name_at(start - HOUR)).unwrap();
+    assert_eq!(disk.starts().await, [start - HOUR], "a file that was written at once is a copy");
+    file.set_modified(now + Duration::from_secs(30)).unwrap();
+    let has_creation_time = file.metadata().unwrap().created().is_ok();
+    assert_eq!(disk.starts().await, [if has_creation_time { start } else { start - HOUR }]);
+}
+
+#[actix::test]
+async fn clock_step_expires_no_fresh_segment() {
+    let disk = Disk::new("paths: {cam: {record: yes}}");
+    let (fresh, old) = ("r/cam/1800000005.mp4", "r/cam/1799990000.mp4");
+    [fresh, old].into_iter().for_each(|name| disk.touch(name));
+    let day = 24 * HOUR;
+    let mut clock = clock(0);
+    clock.log.advance(START + 2 * day, 60_000_000);
+    for opinion in [Opinion::None, Opinion::Confirms] {
+        clock.log.hear(opinion);
+        disk.retention().clean(clock.clone()).await;
+        assert_eq!([fresh, old].map(|name| disk.has(name)), [true, opinion == Opinion::None]);
+    }
+    clock.log.advance(START + 3 * day, day);
+    disk.retention().clean(clock).await;
+    assert!(!disk.has(fresh));
+}
+
+#[actix::test]
+async fn default_retention_needs_opt_in() {
+    let disk = Disk::new("paths: {cam: {recordDeleteAfter: 24h}, yard: {recordDeleteWhenOff: yes}}");
+    let names = ["r/cam/1700000000.mp4", "r/yard/1700000000.mp4", "r/yard/1800000000.mp4"];
+    names.into_iter().for_each(|name| disk.touch(name));
+    disk.clean(60).await;
+    assert_eq!(names.map(|name| disk.has(name)), [true, false, true]);
+    assert!(disk.problem(ProblemKind::Kept, "recordDeleteWhenOff").unwrap().ends_with("1 segment (1 B) of cam"));
+}
+
+#[actix::test]
+async fn linked_folder_is_listed_and_cleaned_on_request() {
+    for opt_in in [false, true] {
+        let disk = Disk::new(&format!("paths: {{all_others: {{record: yes, recordDeleteThroughLinks: {opt_in}}}}}"));
+        ["second/1700000000.mp4", "r/notes"].into_iter().for_each(|name| disk.touch(name));
+        for (link, target) in [("r/cam", "second"), ("r/loop", "r"), ("second/back", "r"), ("r/broken", "gone")] {
+            symlink(disk.folder.path().join(target), disk.folder.path().join(link)).unwrap();
+        }
+        assert_eq!(disk.holder.paths().await.unwrap(), [cam()]);
+        disk.clean(0).await;
+        let is_reported = disk.problem(ProblemKind::Kept, "recordDeleteThroughLinks").is_some();
+        assert_eq!((disk.has("second/1700000000.mp4"), is_reported, disk.has("r/cam")), (!opt_in, !opt_in, true));
+    }
+}
+
+#[actix::test]
+async fn unreachable_reserve_deletes_nothing() {
+    let disk = Disk::new("paths: {cam: {recordMinFree: 100%, recordWhenFull: deleteOldest}}");
+    disk.touch("r/cam/1700000000.mp4");
+    actix_rt::Arbiter::new().spawn(disk.retention().free_space(disk.context.space_requests.clone()));
+    assert!(matches!(disk.write(&mut disk.writer(), &disk.events()), Err(WriteError::Full { .. })));
+    assert_eq!(disk.starts().await, [1_700_000_000_000_000]);
+}
+
+#[actix::test]
+async fn protected_segment_is_not_evicted() {
+    let disk = Disk::new("paths: {cam: {recordWhenFull: deleteOldest}}");
+    let names = ["r/cam/1700000000.mp4", "r/cam/1700000000.mp4.protected", "r/cam/1700000001.mp4"];
+    names.into_iter().for_each(|name| disk.touch(name));
+    assert_eq!(disk.evictable(0), [(names[2].to_owned(), EvictionRank::Oldest)]);
+}
+
+#[actix::test]
+async fn publisher_dates_do_not_decide_retention() {
+    let disk = Disk::named(LOCAL_TIME, "paths: {cam: {recordDeleteAfter: 2h, useAbsoluteTimestamp: yes}}");
+    disk.record_in_zone(0);
+    let now = SystemTime::now();
+    let files = [48 * HOUR, 900_000 * HOUR].map(|micros| disk.name_at(micros));
+    files.iter().for_each(|file| fs::write(file, "x").unwrap());
+    for (hours, is_kept) in [(1, true), (3, false)] {
+        let log = ClockLog::new(unix_micros(now) + hours * HOUR);
+        disk.retention().clean(ClockView { log, opinion: Opinion::None }).await;
+        assert_eq!(files.each_ref().map(|file| Path::new(file).exists()), [is_kept; 2], "{hours}");
+    }
+}
+
+#[actix::test]
+async fn cleaner_deletes_only_closed_expired_segments() {
+    let disk = Disk::new(
+        "paths: {cam: {record: yes}, kept: {record: yes, recordDeleteAfter: 0s}, unasked: {recordDeleteAfter: 1d}, \
+         '~^yard/': {recordDeleteAfter: 2d}}",
+    );
+    let expired = ["r/cam/1700000000.mp4", "r/yard/a/1700000000.mp4"];
+    let others = [
+        "r/cam/1800090000.mp4",
+        "r/cam/1700000000.mp4.bak",
+        "r/kept/1700000000.mp4",
+        "r/unasked/1700000000.mp4",
+        "r/unknown/1700000000.mp4",
+        "elsewhere/1700000000.mp4",
+    ];
+    expired.iter().chain(&others).for_each(|name| disk.touch(name));
+    symlink(disk.folder.path().join("elsewhere"), disk.folder.path().join("r/yard/link")).unwrap();
+    let mut writer = disk.writer();
+    disk.write(&mut writer, &disk.events()[..2]).unwrap();
+
+    disk.clean(100_000).await;
+    assert!(expired.iter().all(|name| !disk.has(name)) && !disk.has("r/yard/a"));
+    assert!(others.iter().all(|name| disk.has(name)) && disk.has("r/cam/1800000000.mp4"));
+}
+
+/// Files of `cam` that are 20 days and 10 days old at [`START`], and one that begins a minute after it.
+const AGES: [&str; 3] = ["r/cam/1798272000.mp4", "r/cam/1799136000.mp4", "r/cam/1800000060.mp4"];
+
+/// A node that has kept the first two of [`AGES`] for 30 days.
+async fn with_month() -> Disk {
+    let disk = Disk::new("paths: {cam: {record: yes, recordDeleteAfter: 30d}}");
+    AGES[..2].iter().for_each(|name| disk.touch(name));
+    disk.clean(0).await;
+    disk
+}
+
+const DEFAULTS: &str = "pathDefaults: {record: yes, recordPath: 'FOLDER/r/%path/%s'}\n";
+
+#[actix::test]
+async fn footage_keeps_its_retention_across_a_restart() {
+    for paths in ["paths: {cam: }", "paths: {all_others: }"] {
+        let disk = with_month().await;
+        disk.configure(&format!("{DEFAULTS}{paths}"));
+        disk.clean(0).await;
+        disk.touch(AGES[2]);
+        assert!(disk.problem(ProblemKind::Held, "disks").unwrap().contains("2 segments (2 B) of cam"));
+        assert_eq!(disk.evictable(60), [0, 1].map(|index| (AGES[index].to_owned(), EvictionRank::Held)));
+        for (days, kept) in [(2, [true, true, false]), (11, [false, true, false]), (21, [false; 3])] {
+            disk.clean(days * DAY_SECONDS).await;
+            assert_eq!(AGES.map(|name| disk.has(name)), kept, "{paths} after {days} days");
+        }
+        assert_eq!(disk.problem(ProblemKind::Held, "disks"), None);
+    }
+}
+
+#[actix::test]
+async fn change_before_the_first_round_is_noticed() {
+    let disk = Disk::new("paths: {cam: {record: yes, recordDeleteAfter: 30d}}");
+    let retention = disk.retention();
+    disk.touch(AGES[0]);
+    disk.configure(&format!("{DEFAULTS}paths: {{cam: }}"));
+    retention.clean(clock(0)).await;
+    assert!(disk.has(AGES[0]));
+    retention.release(Some(&cam()));
+    retention.clean(clock(0)).await;
+    assert!(!disk.has(AGES[0]));
+}
+
+#[actix::test]
+async fn stated_value_is_announced_first() {
+    let disk = with_month().await;
+    disk.configure(&format!("{DEFAULTS}paths: {{cam: {{recordDeleteAfter: 15d}}}}"));
+    let retention = disk.retention();
+    for (is_settled, kept) in [(false, [true, true]), (true, [false, true])] {
+        assert_eq!(retention.clean_disks(clock(0), true, None).await.unwrap(), is_settled);
+        assert_eq!([0, 1].map(|index| disk.has(AGES[index])), kept);
+    }
+}
+
+#[actix::test]
+async fn earlier_places_expire_only_by_what_they_remember() {
+    let other_place = "paths: {cam: {record: yes, recordPath: 'FOLDER/new/%path/%s'}}".to_owned();
+    let other_format = format!("{DEFAULTS}paths: {{cam: {{recordFormat: mpegts}}}}");
+    for yaml in [format!("{DEFAULTS}paths: {{door: }}"), other_format, other_place] {
+        let disk = with_month().await;
+        disk.touch("r/yard/1700000000.mp4");
+        disk.configure(&yaml);
+        disk.clean(11 * DAY_SECONDS).await;
+        assert_eq!(disk.starts().await, [1_799_136_000_000_000], "{yaml}");
+        assert!(disk.has("r/yard/1700000000.mp4"), "{yaml}");
+    }
+}
+
+#[actix::test]
+async fn damaged_notes_hold_all_footage() {
+    let disk = with_month().await;
+    fs::write(disk.folder.path().join("r").join(NOTES_FILE), "").unwrap();
+    disk.configure(&format!("{DEFAULTS}paths: {{cam: }}"));
+    for _ in 0..2 {
+        disk.clean(100 * DAY_SECONDS).await;
+        assert!(disk.has(AGES[0]) && disk.problem(ProblemKind::Held, "disks").is_some());
+    }
+}
+
+#[actix::test]
+async fn file_that_awaits_its_upload_needs_a_key() {
+    for (keys, ranks) in [("", &[][..]), (", recordDeleteBeforeUpload: yes", &[EvictionRank::NotUploaded])] {
+        let disk = Disk::new(&format!(
+            "paths: {{cam: {{record: yes, recordUploadPath: /nas, recordWhenFull: deleteOldest{keys}}}}}"
+        ));
+        disk.touch(AGES[0]);
+        disk.clean(0).await;
+        assert!(disk.has(AGES[0]) && disk.evictable(0).iter().map(|(_, rank)| rank).eq(ranks));
+    }
+}

@@ -1,0 +1,109 @@
+//! The state of recordings, as users see it: for each path, each disk and each second storage.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `inventory` | Counts the files on this node's disks, and the objects in a storage |
+//! | `cached` | Counts again only as often as that is cheap |
+//! | `report` | Builds this node's report, and merges those of all |
+
+mod cached;
+mod inventory;
+mod report;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub(crate) use self::report::StatusReporter;
+use crate::amount::Amount;
+use crate::problems::RecordingProblem;
+
+/// The state of all recordings.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RecordingStatus {
+    /// The paths that are recorded or have footage.
+    pub paths: Vec<PathFootage>,
+    /// The disks that have recordings or are to get some.
+    pub disks: Vec<DiskStatus>,
+    /// The second storages.
+    pub storages: Vec<StorageStatus>,
+    /// The most urgent come first.
+    pub problems: Vec<RecordingProblem>,
+    /// The nodes that did not answer, or are still counting their files.
+    pub missing_nodes: Vec<String>,
+}
+
+/// Whether a path is being recorded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct RecorderStatus {
+    /// `recording`; `stopped` although it has a publisher; `waiting` for a publisher; `off`; or `unconfigured`.
+    pub state: String,
+    /// Why it is not being recorded.
+    pub reason: Option<String>,
+    /// When it stopped.
+    #[schema(format = DateTime)]
+    pub since: Option<String>,
+}
+
+/// The recordings of one path.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PathFootage {
+    /// The path.
+    pub name: String,
+    /// Its recorder.
+    #[serde(flatten)]
+    pub recorder: RecorderStatus,
+    /// The node that has its publisher.
+    pub node: Option<String>,
+    /// The start of its oldest segment in any place.
+    #[schema(format = DateTime)]
+    pub oldest: Option<String>,
+    /// On the disks of all nodes.
+    pub local: Amount,
+    /// In second storages; null while they have not been counted.
+    pub stored: Option<Amount>,
+    /// The files that await their upload.
+    pub upload_backlog: Amount,
+    /// The copies that should be recorded now, but are not.
+    pub missing_copies: u32,
+    /// What only an earlier retention or a doubtful clock keeps from being deleted.
+    pub held: Amount,
+}
+
+/// A disk of one node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct DiskStatus {
+    /// The node.
+    pub node: String,
+    /// A folder of recordings on it.
+    pub folder: String,
+    /// Its size.
+    pub total_bytes: u64,
+    /// The free space, including `recordMinFree`.
+    pub free_bytes: u64,
+    /// `recordMinFree`.
+    pub min_free_bytes: u64,
+    /// The size of its recordings.
+    pub recorded_bytes: u64,
+    /// The rate of the last 24 hours.
+    pub bytes_per_day: u64,
+    /// The days of footage that fit at that rate, including those that it has; null if nothing was recorded.
+    pub days: Option<f64>,
+}
+
+/// A second storage, as the node that answers sees it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct StorageStatus {
+    /// Its `recordUploadPath`, without the parameters for access.
+    pub location: String,
+    /// `ok`, `down`, or `foreign` if it belongs to another installation.
+    pub state: String,
+    /// Why it is down.
+    pub error: Option<String>,
+    /// Its segments; null while they have not been counted.
+    pub stored: Option<Amount>,
+}
