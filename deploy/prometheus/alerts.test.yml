@@ -211,13 +211,14 @@ tests:
     interval: 1m
     input_series:
       - {series: 'weft_record_errors_total{job="weft", instance="bad"}', values: '0+30x20'}
+      - {series: 'weft_record_problems{job="weft", instance="hanging", kind="stopped"}', values: '1x20'}
       - {series: 'weft_record_errors_total{job="weft-2", instance="good"}', values: '0x17 1x2'}
       - {series: 'weft_record_errors_total{job="weft-3", instance="full"}', values: '0+30x20'}
       - {series: 'weft_record_stopped_paths{job="weft-3", instance="full"}', values: '1x20'}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingFails", alertstate="firing"})
         eval_time: 20m
-        exp_samples: [{labels: '{alertname="WeftRecordingFails", job="weft"}', value: 1}]
+        exp_samples: [{labels: '{alertname="WeftRecordingFails", job="weft"}', value: 2}]
   - name: WeftRecordingStopped
     interval: 1m
     input_series:
@@ -240,11 +241,30 @@ tests:
     interval: 1m
     input_series:
       - {series: 'weft_record_upload_errors_total{job="weft", instance="bad"}', values: '0+4x20'}
+      - {series: 'weft_record_problems{job="weft", instance="idle", kind="storageDown"}', values: '1x20'}
       - {series: 'weft_record_upload_errors_total{job="weft-2", instance="good"}', values: '0x17 3x2'}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftUploadsFail", alertstate="firing"})
         eval_time: 20m
-        exp_samples: [{labels: '{alertname="WeftUploadsFail", job="weft"}', value: 1}]
+        exp_samples: [{labels: '{alertname="WeftUploadsFail", job="weft"}', value: 2}]
+  - name: WeftFootageHeld
+    interval: 1m
+    input_series:
+      - {series: 'weft_record_held_bytes{job="weft", instance="bad"}', values: '5000x20'}
+      - {series: 'weft_record_held_bytes{job="weft-2", instance="good"}', values: '0x10 5000x9'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftFootageHeld", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftFootageHeld", job="weft"}', value: 1}]
+  - name: WeftRecordingProblem
+    interval: 1m
+    input_series:
+      - {series: 'weft_record_problems{job="weft", instance="bad", kind="undeletable"}', values: '1x20'}
+      - {series: 'weft_record_problems{job="weft-2", instance="good", kind="versioned"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftRecordingProblem", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftRecordingProblem", job="weft"}', value: 1}]
   - name: WeftDataDiskFull
     interval: 1m
     input_series:

@@ -174,7 +174,9 @@ groups:
           description: "/v3/webhooks/list names the endpoint and the cause."
 
       - alert: WeftRecordingFails
-        expr: rate(weft_record_errors_total[2m]) > 0 unless weft_record_stopped_paths > 0
+        expr: >-
+          (rate(weft_record_errors_total[2m]) > 0 or sum without (kind) (weft_record_problems{kind="stopped"}) > 0)
+          unless weft_record_stopped_paths > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -198,12 +200,28 @@ groups:
           description: "Another core node must be up, not draining, and able to write its recordings."
 
       - alert: WeftUploadsFail
-        expr: increase(weft_record_upload_errors_total[2m]) > 0
+        expr: increase(weft_record_upload_errors_total[2m]) > 0 or sum without (kind) (weft_record_problems{kind="storageDown"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot upload recordings"
           description: "The node's log names the cause. The files stay on its disk, and are uploaded when the storage is back."
+
+      - alert: WeftFootageHeld
+        expr: weft_record_held_bytes > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps footage that is older than its present retention"
+          description: "A shorter retention has taken over, or the clock has jumped. Correct that, or run `weft recordings release`."
+
+      - alert: WeftRecordingProblem
+        expr: weft_record_problems{kind=~"foreignStorage|unreadable|undeletable|clock|bookkeeping"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem with recordings: {{ $labels.kind }}"
+          description: "`weft recordings status` names the place and the remedy."
 
       - alert: WeftDataDiskFull
         expr: weft_data_free_bytes < 8000000
