@@ -16,7 +16,7 @@ pub fn link_folder(target: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Resu
 }
 
 /// Builds an `unshare` command whose program runs as root. The caller adds the namespaces and the program.
-pub(crate) fn unshare() -> Command {
+pub fn unshare() -> Command {
     let mut command = Command::new("unshare");
     // An ordinary user needs a user namespace for that. Root needs none, and inside a changed root folder gets none.
     // SAFETY: takes nothing and cannot fail.
@@ -27,7 +27,7 @@ pub(crate) fn unshare() -> Command {
 }
 
 /// How to reach an absolute path in the mount namespace of a process from outside.
-pub(crate) fn path_in_mounts_of(pid: u32, path: &Path) -> PathBuf {
+pub fn path_in_mounts_of(pid: u32, path: &Path) -> PathBuf {
     Path::new(&format!("/proc/{pid}/root")).join(path.strip_prefix("/").expect("an absolute path"))
 }
 

@@ -88,6 +88,11 @@ pub fn minio() -> PathBuf {
     named("WEFT_MINIO", "minio", "install micromamba and use tests/run, or conda-forge's minio-server")
 }
 
+/// MinIO's client.
+pub fn minio_client() -> PathBuf {
+    named("WEFT_MINIO_CLIENT", "mc", "install micromamba and use tests/run, or conda-forge's minio-client")
+}
+
 /// libsrt's relay between SRT, UDP and files.
 pub fn srt_live_transmit() -> PathBuf {
     named("WEFT_SRT_LIVE_TRANSMIT", "srt-live-transmit", "apt-get install srt-tools")

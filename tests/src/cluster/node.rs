@@ -288,6 +288,11 @@ impl Node {
         self.is_upgraded = false;
     }
 
+    /// Sets an environment variable from the next start.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.variables.push((name.to_owned(), value.to_owned()));
+    }
+
     /// Starts the node without waiting. It is killed when the calling thread exits.
     pub fn start(&mut self) {
         self.start_with(&[]);

@@ -80,7 +80,7 @@ fn console_works_in_browser() {
 const ADMIN: &str = "Authorization: Bearer admin:secret\r\n";
 
 /// Returns the lines of an event stream, or `None` if the request is refused.
-fn open_stream(api: SocketAddr, query: &str) -> Option<impl Iterator<Item = String> + use<>> {
+pub(crate) fn open_stream(api: SocketAddr, query: &str) -> Option<impl Iterator<Item = String> + use<>> {
     let mut stream = TcpStream::connect(api).unwrap();
     write!(stream, "GET /cluster/live?{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{ADMIN}\r\n")
         .unwrap();

@@ -1,6 +1,6 @@
 //! The `/v3` API and its OpenAPI description.
 
-mod console;
+pub(crate) mod console;
 mod guarded_keys;
 mod kick;
 mod last_node;

@@ -7,4 +7,4 @@ mod fillers;
 mod path_state;
 mod redirects;
 pub(crate) mod scripts;
-mod webhooks;
+pub(crate) mod webhooks;

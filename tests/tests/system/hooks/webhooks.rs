@@ -15,7 +15,7 @@ use weft_tests::server::Server;
 use weft_tests::{ffmpeg, wait};
 
 /// Starts an endpoint that records events signed with `hunter2`. `status` maps a request's index to its response.
-fn endpoint(status: fn(usize) -> u16) -> (MockServer, Arc<Mutex<Vec<Value>>>) {
+pub(crate) fn endpoint(status: fn(usize) -> u16) -> (MockServer, Arc<Mutex<Vec<Value>>>) {
     let events = Arc::<Mutex<Vec<Value>>>::default();
     let kept = events.clone();
     let server = MockServer::start(move |stream, _| {

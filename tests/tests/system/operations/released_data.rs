@@ -2,7 +2,7 @@
 //! named after the commit that wrote it.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use weft_tests::{http, rust_files, tools, wait};
 use crate::recording::{decode, download, files, playback_address};
 
 /// Each released commit, and whether its archive also has a user and recordings.
-const RELEASES: [(&str, bool); 2] = [("266df0e", false), ("4a50ae0", true)];
+const RELEASES: [(&str, bool); 3] = [("266df0e", false), ("4a50ae0", true), ("c9943f0", true)];
 
 fn unpack(commit: &str) -> TempDir {
     let folder = TempDir::new().expect("create a temporary folder");
@@ -81,6 +81,36 @@ fn assert_recordings(api: SocketAddr, playback: SocketAddr, folder: &Path) {
     }
 }
 
+/// The files of all recordings and of the second storage below `folder`, with their content.
+fn footage_files(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let found = tools::run(Command::new("find").arg(folder).args(["-type", "f", "-path", "*/rec/*"]));
+    found.lines().map(|file| (file.into(), std::fs::read(file).expect("read a segment"))).collect()
+}
+
+/// Checks the protected footage that has a copy, and the footage that only the second storage has.
+fn assert_copies_and_storage(api: SocketAddr, playback: SocketAddr, trio: &Path) {
+    let clip = trio.join("clip.mp4");
+    for (path, nodes, is_protected) in [("copied", json!(["n2", "n3"]), true), ("stored", json!(["storage"]), false)] {
+        wait::until(format_args!("the holders of {path}"), 30, || {
+            let listed = get(api, &format!("/v3/recordings/segments/rec/{path}"));
+            let last = listed["items"].as_array()?.last()?;
+            (last["nodes"] == nodes && last["protected"] == is_protected).then_some(())
+        });
+        let spans = get(playback, &format!("/list?path=rec/{path}"));
+        for format in ["fmp4", "mp4"] {
+            download(&format!("{}&format={format}", spans[0]["url"].as_str().expect("a URL")), &clip);
+            assert_eq!(decode(&clip), 60, "{path} as {format}: {spans}");
+        }
+    }
+    // The nodes have surveyed their files, and the storage has been taken over without a question.
+    let status = wait::until("a complete status", 30, || {
+        let status = get(api, "/v3/recordings/status");
+        let is_complete = status["missingNodes"] == json!([]) && trio.join("storage/weft-storage.json").exists();
+        (is_complete && trio.join("n2/recordings/.weft-retention.json").exists()).then_some(status)
+    });
+    assert!(status["storages"][0]["state"] == "ok" && status["problems"] == json!([]), "{status}");
+}
+
 #[test]
 fn standalone_data_opens() {
     let _limit = Deadline::seconds(120);
@@ -106,21 +136,28 @@ fn standalone_data_opens() {
 #[test]
 fn cluster_data_opens() {
     let _limit = Deadline::seconds(120);
-    // The members' addresses are stored too, so no other test may use 127.0.0.31 to 33, and the releases take turns.
+    // The members' addresses are stored too, so no other test may use 127.0.0.31 to 34, and the releases take turns.
     let address = |node: u8, port: u16| SocketAddr::from(([127, 0, 0, 30 + node], port));
     for (commit, has_recordings) in RELEASES {
         let stored = unpack(commit);
-        let _nodes = ["n1", "n2", "n3"].map(|name| start(&stored.path().join("trio").join(name), "UTC"));
+        let trio = stored.path().join("trio");
+        let footage = footage_files(&trio);
+        let folders = ["n1", "n2", "n3", "n4"].map(|name| trio.join(name));
+        let nodes: Vec<_> = folders.iter().filter(|it| it.exists()).map(|folder| start(folder, "UTC")).collect();
         for api in [1, 2, 3].map(|node| address(node, 9997)) {
             let status = wait::until("a quorum", 30, || {
                 Some(get(api, "/cluster/status")).filter(|status| status["quorum"] == json!(true))
             });
-            assert_eq!(status["nodes"].as_array().map(Vec::len), Some(3), "{status}");
+            assert_eq!(status["nodes"].as_array().map(Vec::len), Some(nodes.len()), "{status}");
             assert_configuration(api, has_recordings);
         }
         if has_recordings {
             // The files are on the second node.
-            assert_recordings(address(1, 9997), address(1, 9996), &stored.path().join("trio/n2"));
+            assert_recordings(address(1, 9997), address(1, 9996), &trio.join("n2"));
         }
+        if trio.join("storage").exists() {
+            assert_copies_and_storage(address(1, 9997), address(1, 9996), &trio);
+        }
+        assert!(footage.iter().all(|(file, content)| std::fs::read(file).is_ok_and(|now| now == *content)));
     }
 }

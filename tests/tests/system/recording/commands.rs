@@ -1,14 +1,13 @@
 //! `weft recordings list`, `export`, `delete` and `verify`.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
+use weft_tests::http;
 use weft_tests::server::Server;
-use weft_tests::{http, tools};
 
+use super::support::{assert_says, run_weft};
 use super::{decode, files, playback_address, write_plain_segment};
 
 /// Starts a node whose path `a/cam` has segments of one second at 0, 1, 2, 60 and 61 s after 2026-01-01T00:00:00Z.
@@ -22,27 +21,14 @@ fn recorded(more: &str) -> (Server, Vec<PathBuf>) {
     (server, all.into())
 }
 
-/// Runs `weft recordings` in the node's folder, and returns the exit code and all output. With a reply, it runs on a
-/// terminal.
+/// Runs `weft recordings` in the node's folder. With a reply, it runs on a terminal.
 fn run(server: &Server, arguments: &str, reply: Option<&str>) -> (i32, String) {
-    let line = format!("'{}' recordings {arguments}", tools::weft().display());
-    let mut shell = Command::new(if reply.is_some() { "script" } else { "sh" });
-    shell.args(if reply.is_some() { vec!["-qec", &line, "/dev/null"] } else { vec!["-c", &line] });
-    shell.env("WEFT_API", format!("http://{}", server.api_address())).current_dir(server.folder());
-    let mut child = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut input = child.stdin.take().unwrap();
-    input.write_all(reply.unwrap_or_default().as_bytes()).unwrap();
-    let output = child.wait_with_output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    run_weft(server.api_address(), server.folder(), &format!("recordings {arguments}"), reply)
 }
 
 fn as_json(server: &Server, arguments: &str) -> Value {
     let (_, text) = run(server, &format!("{arguments} --json"), None);
     serde_json::from_str(text.lines().next().unwrap()).unwrap_or_else(|_| panic!("{arguments}: {text}"))
-}
-
-fn assert_says((code, text): (i32, String), expected: i32, words: &[&str]) {
-    assert!(code == expected && words.iter().all(|word| text.contains(word)), "{code}: {text}");
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! Recording, its hooks and its API, and playback.
 
+mod buckets;
+mod clocks;
 mod commands;
 mod copies;
+mod damage;
 mod dates;
 mod disk_reserves;
 mod events;
@@ -10,6 +13,9 @@ pub(crate) mod footage;
 mod full_disk;
 mod index;
 mod killed;
+mod minio;
+mod outages;
+mod owners;
 mod ownership;
 mod pages;
 mod playback;
@@ -17,7 +23,10 @@ pub(crate) mod playlists;
 mod recovery;
 mod retention;
 mod seeking;
+mod status;
 mod storage;
+mod strays;
+mod support;
 mod timeline;
 
 use std::net::SocketAddr;

@@ -1,8 +1,19 @@
-//! Expired recordings that earlier releases kept are still kept, with a warning that names the key to delete them.
+//! Footage keeps its retention until somebody states another one. What earlier releases kept is still kept.
 
 use std::fs;
 
+use serde_json::{Value, json};
 use weft_tests::server::Server;
+use weft_tests::wait;
+
+use super::support::{
+    TICK, assert_says, change, count_existing, recordings, wait_footage, wait_no_problem, wait_problem, wait_round,
+    write_days,
+};
+
+fn start(paths: &str) -> Server {
+    Server::with_paths("pathDefaults: {record: yes, recordPath: 'r/%path/%s'}", &format!("  tick: {{{TICK}}}\n{paths}"))
+}
 
 #[test]
 fn kept_recordings_cause_a_warning() {
@@ -17,4 +28,53 @@ fn kept_recordings_cause_a_warning() {
     server.wait_log(&["WAR", "recordDeleteThroughLinks: yes"]);
     assert!(files.iter().all(|file| file.exists()));
     assert_eq!(server.api("/v3/recordings/list").json()["itemCount"], 2);
+}
+
+#[test]
+fn replaced_or_deleted_path_keeps_its_footage() {
+    let mut server = start("  door: {recordDeleteAfter: 30d}\n  yard: {recordDeleteAfter: 30d}\n");
+    let api = server.api_address();
+    let root = server.folder().join("r");
+    let [door, yard] = ["door", "yard"].map(|path| write_days(&root.join(path), 0..20));
+    for (method, route, keys) in
+        [("POST", "paths/replace/door", json!({"maxReaders": 3})), ("DELETE", "paths/delete/yard", Value::Null)]
+    {
+        let warnings = change(api, method, route, &keys);
+        assert!(warnings.contains("19 segments") && warnings.contains("keep the retention"), "{warnings}");
+    }
+    wait_round(&root.join("tick"));
+    server.kill_and_start();
+    wait_round(&root.join("tick"));
+    assert_eq!([&door, &yard].map(|files| count_existing(files)), [20, 20]);
+    wait_footage(api, "door", |door| door["held"]["segments"] == 19);
+    assert!(wait_problem(api, "held").contains("weft recordings release"));
+
+    assert_says(recordings(api, "release door --dry-run"), 0, &["Would delete 19 segments"]);
+    assert_says(recordings(api, "release door"), 0, &["19 segments"]);
+    server.wait_log(&["INF", "deleted 19 segments", "door", "released"]);
+    assert_eq!([&door, &yard].map(|files| count_existing(files)), [1, 20]);
+    assert_says(recordings(api, "release"), 0, &["19 segments"]);
+    wait_no_problem(api, "held");
+    assert_eq!(count_existing(&yard), 1);
+}
+
+#[test]
+fn stated_retention_applies_and_outlives_the_data_folder() {
+    let mut server = start("");
+    let api = server.api_address();
+    let root = server.folder().join("r");
+    assert_eq!(change(api, "POST", "paths/add/door", &json!({"recordDeleteAfter": "30d"})), "null");
+    let door = write_days(&root.join("door"), 0..20);
+    let warnings = change(api, "PATCH", "paths/patch/door", &json!({"recordDeleteAfter": "15d"}));
+    assert!(warnings.contains("5 segments") && warnings.contains("will be deleted"), "{warnings}");
+    server.wait_log(&["WAR", "5 segments", "will be deleted"]);
+    server.wait_log(&["INF", "deleted 5 segments", "door", "recordDeleteAfter"]);
+    wait::until("the deletion", 20, || (count_existing(&door) == 15).then_some(()));
+
+    server.terminate();
+    fs::remove_dir_all(server.folder().join("data")).unwrap();
+    server.start_again();
+    wait_round(&root.join("tick"));
+    assert_eq!(count_existing(&door), 15);
+    wait_footage(api, "door", |door| door["held"]["segments"] == 14);
 }

@@ -1,43 +1,28 @@
 //! Finished segments are uploaded to a bucket or a folder, deleted locally only afterwards, and played from there.
 //! `WEFT_OUTAGE_SECONDS` sets how long the bucket is gone.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde_json::json;
 use weft_proto::recording::RecordingFormat;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
-use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::sys::Signal;
 use weft_tests::{http, ports, tools, wait};
 
 use super::footage::{Footage, RECORD_PATH, date};
+use super::minio::{PASSWORD, USER, start_minio};
+use super::support::backdate;
 use super::{
     MEDIA, SHORT, decode, delete_segment, download, files, listed_segments, playback_address, stored_files, wait_files,
 };
-
-const USER: &str = "weft-test";
-const PASSWORD: &str = "weft-test-password";
-
-/// Starts MinIO with the bucket `video`.
-fn start_minio(folder: &Path, address: SocketAddr) -> Process {
-    fs::create_dir_all(folder.join("data/video")).unwrap();
-    let mut minio = Command::new(tools::minio());
-    minio.args(["server", "--quiet", "--address", &address.to_string(), "data"]).current_dir(folder);
-    minio.envs([("MINIO_ROOT_USER", USER), ("MINIO_ROOT_PASSWORD", PASSWORD)]).env("HOME", folder);
-    minio.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
-    let minio = Process::start("minio", minio);
-    wait::until("MinIO", 60, || http::get(address, "/minio/health/cluster").ok().filter(|it| it.status == 200));
-    minio
-}
 
 /// Forwards connections to `server`. The first one that has sent 4 MB stalls, and is reported.
 fn stalling_proxy(server: SocketAddr) -> (SocketAddr, mpsc::Receiver<()>) {
@@ -63,18 +48,6 @@ fn stalling_proxy(server: SocketAddr) -> (SocketAddr, mpsc::Receiver<()>) {
         }
     });
     (address, stalled)
-}
-
-/// Makes prepared files look as if an earlier process had written them.
-fn backdate(files: &[PathBuf]) {
-    for file in files {
-        File::options()
-            .write(true)
-            .open(file)
-            .unwrap()
-            .set_modified(SystemTime::now() - Duration::from_secs(3600))
-            .unwrap();
-    }
 }
 
 #[test]

@@ -1,0 +1,85 @@
+//! A node that starts with a wrong clock deletes nothing early, on its disk or in the second storage.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::{tools, wait};
+
+use super::stored_files;
+use super::support::{
+    TICK, assert_says, count_existing, recordings, wait_footage, wait_problem, wait_round, write_days,
+};
+
+/// A library that puts the wall clock 40 days ahead. libfaketime would leave files in `/dev/shm` when a node is killed.
+const CLOCK_AHEAD: &str = "#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <time.h>
+int clock_gettime(clockid_t clock, struct timespec *time) {
+  static int (*real)(clockid_t, struct timespec *);
+  if (!real) real = dlsym(RTLD_NEXT, \"clock_gettime\");
+  int result = real(clock, time);
+  if (clock == CLOCK_REALTIME) time->tv_sec += 40 * 86400;
+  return result;
+}";
+
+/// Starts nodes that keep 7 days on their disks and 30 in `home/storage`. The first has five days, all uploaded.
+fn with_five_days(home: &Path, names: &[&str]) -> (Cluster, Vec<PathBuf>) {
+    let storage = home.join("storage");
+    fs::create_dir(&storage).unwrap();
+    let upload = format!("recordUploadPath: '{}'", storage.display());
+    let setup = |name: &&str| {
+        Setup::new(name)
+            .with("pathDefaults: {record: yes, recordPath: 'r/%path/%s'}")
+            .with_path("cam", &format!("recordDeleteAfter: 7d, {upload}, recordUploadDeleteAfter: 30d"))
+            .with_path("tick", &format!("{TICK}, {upload}, recordUploadDeleteAfter: 2s"))
+    };
+    let mut cluster = Cluster::with(&names.iter().map(setup).collect::<Vec<_>>());
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    let files = write_days(&node.data().with_file_name("r/cam"), 0..5);
+    node.start();
+    wait::until("the uploads", 60, || (stored_files(&storage).len() == 5).then_some(()));
+    wait::until("the log of the clock", 20, || node.data().join("recording-clock.json").exists().then_some(()));
+    (cluster, files)
+}
+
+/// Restarts the first node 40 days ahead, and waits for a round on its disk.
+fn restart_ahead(cluster: &mut Cluster, home: &Path) {
+    let [source, library] = ["ahead.c", "ahead.so"].map(|name| home.join(name));
+    fs::write(&source, CLOCK_AHEAD).unwrap();
+    tools::run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl"));
+    let node = &mut cluster.nodes[0];
+    node.set_variable("LD_PRELOAD", library.to_str().unwrap());
+    node.start();
+    wait_round(&node.data().with_file_name("r/tick"));
+}
+
+#[test]
+fn lone_node_holds_footage_until_it_is_released() {
+    let home = tempfile::tempdir().unwrap();
+    let storage = home.path().join("storage");
+    let (mut cluster, files) = with_five_days(home.path(), &["a"]);
+    restart_ahead(&mut cluster, home.path());
+    let api = cluster.nodes[0].api_address();
+    wait_footage(api, "cam", |cam| cam["held"]["segments"] == 10);
+    assert!(wait_problem(api, "held").contains("a clock that is in doubt"));
+    assert!(cluster.nodes[0].log().contains("the clock has advanced by"));
+    assert_eq!([count_existing(&files), stored_files(&storage).len()], [5, 5]);
+
+    assert_says(recordings(api, "release"), 0, &["10 segments"]);
+    wait::until("the deletion", 40, || (count_existing(&files) + stored_files(&storage).len() == 0).then_some(()));
+}
+
+#[test]
+fn peers_outvote_a_wrong_clock() {
+    let home = tempfile::tempdir().unwrap();
+    let (mut cluster, files) = with_five_days(home.path(), &["a", "b", "c"]);
+    // Without its own history, the node has only its peers to go by.
+    cluster.nodes[0].kill();
+    fs::remove_file(cluster.nodes[0].data().join("recording-clock.json")).unwrap();
+    restart_ahead(&mut cluster, home.path());
+    assert!(wait_problem(cluster.nodes[1].api_address(), "clock").contains("ahead of"));
+    assert_eq!([count_existing(&files), stored_files(&home.path().join("storage")).len()], [5, 5]);
+}
