@@ -6,6 +6,7 @@
 mod invariants;
 mod node;
 mod optional_ports;
+mod shifted_clock;
 mod timers;
 
 use std::collections::BTreeMap;

@@ -288,9 +288,10 @@ impl Node {
         self.is_upgraded = false;
     }
 
-    /// Sets an environment variable from the next start.
-    pub fn set_variable(&mut self, name: &str, value: &str) {
-        self.variables.push((name.to_owned(), value.to_owned()));
+    /// Shifts the node's wall clock by this many days from its next start.
+    pub fn shift_clock(&mut self, days: i64) {
+        let library = super::shifted_clock::build(&self.folder, days);
+        self.variables.push(("LD_PRELOAD".to_owned(), library.display().to_string()));
     }
 
     /// Starts the node without waiting. It is killed when the calling thread exits.

@@ -219,6 +219,9 @@ async fn probe(bucket: Weak<Bucket>) {
 fn describe(error: &io::Error) -> String {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let (text, cause) = (error.to_string(), causes.last().map(ToString::to_string).unwrap_or_default());
+    if text.contains("NoSuchBucket") {
+        return "the bucket does not exist: create it, or correct `recordUploadPath`".to_owned();
+    }
     let text = if text.contains(&cause) { text } else { format!("{text}: {cause}") };
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

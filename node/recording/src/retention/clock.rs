@@ -53,6 +53,15 @@ enum Trust {
     Doubtful,
 }
 
+/// Dates that were given while the clock was behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SlowInterval {
+    start_micros: i64,
+    end_micros: i64,
+    behind_micros: i64,
+}
+
 /// What other clocks say about this node's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Opinion {
@@ -110,6 +119,27 @@ impl ClockLog {
                 self.earlier.iter_mut().for_each(|stretch| stretch.covers_past = false);
                 self.present = Stretch { trust: Trust::Confirmed, covers_past: true, ..self.present };
             }
+        }
+    }
+
+    /// The intervals whose footage is younger than its dates.
+    pub(super) fn slow_intervals(&self) -> impl Iterator<Item = SlowInterval> {
+        let doubtful = self.earlier.iter().filter(|stretch| stretch.trust == Trust::Doubtful);
+        let intervals = doubtful.map(|stretch| SlowInterval {
+            start_micros: stretch.start,
+            end_micros: stretch.end,
+            behind_micros: self.present.skew.saturating_sub(stretch.skew),
+        });
+        intervals.filter(|interval| interval.behind_micros > JUMP_MIN)
+    }
+
+    /// Takes in an interval from a log that has been lost.
+    pub(super) fn restore(&mut self, SlowInterval { start_micros, end_micros, behind_micros }: SlowInterval) {
+        let skew = self.present.skew.saturating_sub(behind_micros);
+        let stretch =
+            Stretch { start: start_micros, end: end_micros, skew, trust: Trust::Doubtful, covers_past: false };
+        if self.earlier.len() < STRETCHES_MAX {
+            self.earlier.insert(0, stretch);
         }
     }
 
@@ -189,11 +219,12 @@ impl ClockView {
 
     /// Whether a date may be from a time when this clock was behind, so that other nodes would take it for older.
     pub(super) fn is_misdated(&self, date: i64) -> bool {
-        let was_behind = |stretch: &Stretch| {
-            let is_behind = self.log.present.skew.saturating_sub(stretch.skew) > JUMP_MIN;
-            stretch.trust == Trust::Doubtful && is_behind && Stretch { covers_past: false, ..*stretch }.has(date)
+        let has_date = |interval: SlowInterval| {
+            let dates = interval.start_micros.saturating_sub(BACKDATING_MAX)
+                ..=interval.end_micros.saturating_add(BACKDATING_MAX);
+            dates.contains(&date)
         };
-        matches!(self.opinion, Opinion::Differs(1..)) || self.log.earlier.iter().any(was_behind)
+        matches!(self.opinion, Opinion::Differs(1..)) || self.log.slow_intervals().any(has_date)
     }
 }
 
@@ -225,6 +256,9 @@ mod tests {
         log.advance(103 * DAY, DAY);
         log.hear(Opinion::Confirms);
         assert_eq!(ages(&log, [41, 95]), [2, 8]);
+        let mut new_log = ClockLog::new(104 * DAY);
+        log.slow_intervals().for_each(|interval| new_log.restore(interval));
+        assert_eq!(ages(&new_log, [41, 95]), [3, 9], "after the loss of the data folder");
         let view = ClockView { log, opinion: Opinion::Confirms };
         assert_eq!([41, 95].map(|day| view.is_misdated(day * DAY)), [true, false]);
     }

@@ -67,7 +67,9 @@ impl Retention {
             warn!("{} {location} are older than the new `{key}`, and will be deleted", findings.announced);
         }
         let describe = |(cause, amounts): (&HoldCause, &PathAmounts)| match cause {
-            HoldCause::Clock => format!("{amounts} look older than `{key}` only by a clock that is in doubt"),
+            HoldCause::Clock => format!(
+                "{amounts} are older than `{key}` only by their dates, which come from a clock that is in doubt or was wrong"
+            ),
             HoldCause::EarlierRetention => format!("{amounts} keep the longer `{key}` that they had"),
         };
         let causes: Vec<_> = findings.held.iter().map(describe).collect();

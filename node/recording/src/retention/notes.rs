@@ -8,6 +8,7 @@ use weft_config::record::RecordConfig;
 use weft_config::{Config, Paths};
 use weft_proto::id::PathName;
 
+use super::clock::SlowInterval;
 use super::memory::{ChangeContext, RetentionMemory, RetentionSetting, Tier};
 use super::rules::{DeletionOptions, SeriesRules, UploadRules};
 
@@ -22,6 +23,9 @@ pub(super) struct RetentionNotes {
     /// The markers of this installation's storages, by which it knows them after its data folder is lost.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) markers: BTreeMap<String, String>,
+    /// A copy from the log of the clock, for a node that loses its data folder.
+    #[serde(rename = "slowIntervals", skip_serializing_if = "Vec::is_empty")]
+    pub(super) slow_intervals: Vec<SlowInterval>,
     /// By path, and then by the pattern of the names below the root.
     pub(super) paths: BTreeMap<String, BTreeMap<String, SeriesRules>>,
     /// The file was there but could not be read, so footage may have had any retention.
@@ -91,6 +95,7 @@ impl RetentionNotes {
 
     /// Ends the promises of one path, or of all.
     pub(super) fn release(&mut self, only: Option<&PathName>) {
+        self.slow_intervals.retain(|_| only.is_some());
         let released = self.paths.iter_mut().filter(|(path, _)| only.is_none_or(|only| only.as_str() == *path));
         released
             .flat_map(|(_, series)| series.values_mut())

@@ -10,9 +10,9 @@ use super::clock::ClockView;
 use super::findings::{Deletions, Findings};
 use super::memory::{FOREVER, RetentionSetting, Tier};
 use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
-use super::rules::{SegmentFacts, Verdict};
+use super::rules::{SegmentFacts, SeriesRules, Verdict};
 use super::{Release, Retention};
-use crate::amount::Amount;
+use crate::amount::{Amount, name_paths};
 use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
 use crate::files::json;
 use crate::limits::RECORDING_PAGE_SEGMENTS_MAX;
@@ -73,12 +73,19 @@ impl StorageRound<'_> {
         let mut notes =
             unsaved.0.clone().unwrap_or_else(|| RetentionNotes::of(stored.clone().ok().flatten(), stored.is_err()));
         let mut all = Vec::new();
+        let mut strays = Vec::new();
         for path in paths {
             self.retention.timekeeper.mark_used();
             let is_assigned = |config: &Config| {
                 config.paths.record(&path).and_then(|(_, it)| it.upload()) == Some(&self.bucket.target)
             };
+            if !notes.paths.contains_key(path.as_str())
+                && let Some(rules) = self.rules_from_disk(&path).filter(|_| !is_assigned(self.history.config))
+            {
+                notes.paths.insert(path.to_string(), [(PATTERN.to_owned(), rules)].into());
+            }
             let Some(applied) = notes.apply((&path, PATTERN), Tier::Storage, self.history, is_assigned) else {
+                strays.push(path);
                 continue;
             };
             if applied.rules.retention.has_promises()
@@ -89,6 +96,7 @@ impl StorageRound<'_> {
             }
             all.push((path, applied));
         }
+        self.report_strays(&strays);
         if self.retention.files.problems.count(ProblemKind::Unreadable) == 0 {
             notes.forget(|noted, _| all.binary_search_by(|(path, _)| path.as_str().cmp(noted)).is_err());
         }
@@ -103,6 +111,26 @@ impl StorageRound<'_> {
         };
         unsaved.0 = (!is_saved && !notes.paths.is_empty()).then_some(notes);
         Ok(all)
+    }
+
+    /// What this node's files of a path remember about the storage, which may not have noted the path in time.
+    fn rules_from_disk(&self, path: &PathName) -> Option<SeriesRules> {
+        self.retention.remembered(path).into_iter().find_map(|rules| {
+            let upload = rules.upload.filter(|upload| upload.storage == self.bucket.target.identity())?;
+            Some(SeriesRules { retention: upload.retention, upload: None, options: rules.options })
+        })
+    }
+
+    fn report_strays(&self, paths: &[PathName]) {
+        let warning = (!paths.is_empty()).then(|| {
+            format!(
+                "{} has recordings of {}, which no path uploads there and nothing deletes: `weft recordings` lists and \
+                 deletes them",
+                self.bucket.target,
+                name_paths(paths.iter())
+            )
+        });
+        self.retention.files.problems.update(ProblemKind::Unconfigured, &self.bucket.target.identity(), warning);
     }
 
     async fn save(&self, notes: &RetentionNotes) -> bool {

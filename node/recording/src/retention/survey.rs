@@ -80,6 +80,8 @@ impl Retention {
         let mut notes: BTreeMap<_, _> =
             state.roots.iter().map(|(root, (notes, _))| (root.clone(), notes.clone())).collect();
         self.publish_noted(&places, &notes, Some(&previous));
+        self.timekeeper.restore(notes.values().flat_map(|notes| &notes.slow_intervals));
+        let slow_intervals: Vec<_> = self.timekeeper.read().log.slow_intervals().collect();
 
         let mut all = BTreeMap::<(usize, PathName, &str), SurveyedSeries>::new();
         let mut candidates = Vec::new();
@@ -108,6 +110,10 @@ impl Retention {
             }
             if is_complete {
                 forget_empty(&mut notes, &root, &places, &found);
+            }
+            // A node without any must not remove those of another that shares the folder.
+            if !slow_intervals.is_empty() {
+                notes.slow_intervals.clone_from(&slow_intervals);
             }
             notes.markers = self.files.memory.read(|known| known.markers.clone());
             let is_saved =

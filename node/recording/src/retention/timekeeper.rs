@@ -10,7 +10,7 @@ use weft_base::clock::unix_micros;
 use weft_base::sys::ReadAccess;
 use weft_base::text::length;
 
-use super::clock::{ClockLog, ClockView, Opinion};
+use super::clock::{ClockLog, ClockView, Opinion, SlowInterval};
 use crate::files::json;
 use crate::problems::{ProblemKind, Problems};
 
@@ -39,6 +39,8 @@ struct TimekeeperState {
     saved_at: Option<Instant>,
     /// A node that has never had footage keeps no file.
     is_used: bool,
+    /// There was no file, and the notes beside the footage have not been looked at yet.
+    is_new: bool,
 }
 
 impl Timekeeper {
@@ -54,7 +56,14 @@ impl Timekeeper {
         }
         let is_used = log.is_some();
         let view = ClockView { log: log.unwrap_or(ClockLog::new(now)), opinion: Opinion::None };
-        let state = TimekeeperState { view, read_at: Instant::now(), stepped_at: None, saved_at: None, is_used };
+        let state = TimekeeperState {
+            view,
+            read_at: Instant::now(),
+            stepped_at: None,
+            saved_at: None,
+            is_used,
+            is_new: !is_used,
+        };
         Self { file, state: Mutex::new(state), problems }
     }
 
@@ -95,6 +104,14 @@ impl Timekeeper {
         state.advance();
         state.view.log = ClockLog::new(state.view.now());
         state.saved_at = None;
+    }
+
+    /// Takes in what the notes have kept of a lost log. Only the first call counts.
+    pub(super) fn restore<'a>(&self, intervals: impl Iterator<Item = &'a SlowInterval>) {
+        let mut state = self.state.lock();
+        if std::mem::take(&mut state.is_new) {
+            intervals.for_each(|interval| state.view.log.restore(*interval));
+        }
     }
 
     /// Reports that there is footage.

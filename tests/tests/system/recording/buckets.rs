@@ -66,7 +66,7 @@ fn faults_affect_only_their_own_folder_object_or_bucket() {
     let cluster = start(&service, setup, &service.location("video"));
     let api = cluster.nodes[0].api_address();
     assert!(wait_problem(api, "unreadable").contains("s3://video/private/"));
-    assert!(wait_problem(api, "storageDown").contains("s3://vidoe"));
+    assert!(wait_problem(api, "storageDown").contains("s3://vidoe/: the bucket does not exist"));
     service.wait_segments("video", 6);
 
     change(api, "PATCH", "pathdefaults/patch", &json!({"recordUploadDeleteAfter": "1d"}));

@@ -2,27 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use weft_tests::cluster::{Cluster, Setup};
-use weft_tests::{tools, wait};
+use weft_tests::wait;
 
-use super::stored_files;
 use super::support::{
     TICK, assert_says, count_existing, recordings, wait_footage, wait_problem, wait_round, write_days,
 };
-
-/// A library that puts the wall clock 40 days ahead. libfaketime would leave files in `/dev/shm` when a node is killed.
-const CLOCK_AHEAD: &str = "#define _GNU_SOURCE
-#include <dlfcn.h>
-#include <time.h>
-int clock_gettime(clockid_t clock, struct timespec *time) {
-  static int (*real)(clockid_t, struct timespec *);
-  if (!real) real = dlsym(RTLD_NEXT, \"clock_gettime\");
-  int result = real(clock, time);
-  if (clock == CLOCK_REALTIME) time->tv_sec += 40 * 86400;
-  return result;
-}";
+use super::{stored_files, wait_files};
 
 /// Starts nodes that keep 7 days on their disks and 30 in `home/storage`. The first has five days, all uploaded.
 fn with_five_days(home: &Path, names: &[&str]) -> (Cluster, Vec<PathBuf>) {
@@ -46,12 +33,9 @@ fn with_five_days(home: &Path, names: &[&str]) -> (Cluster, Vec<PathBuf>) {
 }
 
 /// Restarts the first node 40 days ahead, and waits for a round on its disk.
-fn restart_ahead(cluster: &mut Cluster, home: &Path) {
-    let [source, library] = ["ahead.c", "ahead.so"].map(|name| home.join(name));
-    fs::write(&source, CLOCK_AHEAD).unwrap();
-    tools::run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl"));
+fn restart_ahead(cluster: &mut Cluster) {
     let node = &mut cluster.nodes[0];
-    node.set_variable("LD_PRELOAD", library.to_str().unwrap());
+    node.shift_clock(40);
     node.start();
     wait_round(&node.data().with_file_name("r/tick"));
 }
@@ -61,7 +45,7 @@ fn lone_node_holds_footage_until_it_is_released() {
     let home = tempfile::tempdir().unwrap();
     let storage = home.path().join("storage");
     let (mut cluster, files) = with_five_days(home.path(), &["a"]);
-    restart_ahead(&mut cluster, home.path());
+    restart_ahead(&mut cluster);
     let api = cluster.nodes[0].api_address();
     wait_footage(api, "cam", |cam| cam["held"]["segments"] == 10);
     assert!(wait_problem(api, "held").contains("a clock that is in doubt"));
@@ -79,7 +63,31 @@ fn peers_outvote_a_wrong_clock() {
     // Without its own history, the node has only its peers to go by.
     cluster.nodes[0].kill();
     fs::remove_file(cluster.nodes[0].data().join("recording-clock.json")).unwrap();
-    restart_ahead(&mut cluster, home.path());
+    restart_ahead(&mut cluster);
     assert!(wait_problem(cluster.nodes[1].api_address(), "clock").contains("ahead of"));
     assert_eq!([count_existing(&files), stored_files(&home.path().join("storage")).len()], [5, 5]);
+}
+
+#[test]
+fn footage_of_a_slow_clock_outlives_the_data_folder() {
+    let setup = Setup::new("a").with("pathDefaults: {record: yes, recordPath: 'r/%path/%s'}").with_path("tick", TICK);
+    let mut cluster = Cluster::with(&[setup.with("mode: standalone")]);
+    let root = cluster.nodes[0].data().with_file_name("r");
+    let log = cluster.nodes[0].data().join("recording-clock.json");
+    wait_round(&root.join("tick"));
+    wait::until("the log of the clock", 20, || log.exists().then_some(()));
+    cluster.nodes[0].shift_clock(-100);
+    cluster.nodes[0].start();
+    cluster.wait("the node", |cluster| cluster.nodes[0].ready() == Some(200));
+    let _publisher = cluster.publish_numbered(0, "cam", 1);
+    let recorded = wait_files(&root.join("cam"), 1);
+    wait::until("the step to be saved", 20, || fs::read_to_string(&log).ok().filter(|text| text.contains("doubtful")));
+    cluster.nodes[0].shift_clock(0);
+    for _ in 0..2 {
+        cluster.nodes[0].start();
+        wait_round(&root.join("tick"));
+        cluster.nodes[0].kill();
+        cluster.nodes[0].wipe();
+    }
+    assert_eq!(count_existing(&recorded), 1);
 }

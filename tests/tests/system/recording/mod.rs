@@ -26,7 +26,7 @@ mod seeking;
 mod status;
 mod storage;
 mod strays;
-mod support;
+pub(crate) mod support;
 mod timeline;
 
 use std::net::SocketAddr;

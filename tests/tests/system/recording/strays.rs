@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 use weft_proto::recording::RecordingFormat;
 use weft_tests::cluster::{Cluster, Setup};
-use weft_tests::server::Server;
+use weft_tests::server::{Ports, Server};
 use weft_tests::{http, wait};
 
 use super::footage::{Footage, RECORD_PATH, date};
@@ -31,6 +31,33 @@ fn footage_of_an_unknown_path_is_found_and_kept() {
     assert_eq!(count_existing(&old), 3);
     assert_says(recordings(api, "delete renamed --all"), 0, &["Deleted 3 segments"]);
     assert_eq!(count_existing(&old), 0);
+}
+
+#[test]
+fn uploads_of_a_renamed_path_expire_by_what_its_files_remember() {
+    let storage = tempfile::tempdir().unwrap();
+    let configuration = |ports: &Ports, path: &str| {
+        let defaults =
+            format!("pathDefaults: {{recordPath: 'r/%path/%s', recordUploadPath: '{}'}}", storage.path().display());
+        let paths = format!("  {path}: {{record: yes, recordDeleteAfter: 9d, recordUploadDeleteAfter: 9d}}\n");
+        ports.configuration(&defaults).replace("  all_others:\n", &paths)
+    };
+    let mut server = Server::configured(|ports| configuration(ports, "cam"));
+    write_days(&server.folder().join("r/cam"), [1]);
+    server.kill_and_start();
+    let stored = wait::until("the upload", 60, || stored_files(storage.path()).pop());
+    server.terminate();
+    let _ = fs::remove_file(storage.path().join(".weft-retention.json"));
+    for path in ["cam", "unknown"] {
+        let day = storage.path().join(path).join("2020-01-01");
+        fs::create_dir_all(&day).unwrap();
+        fs::copy(&stored, day.join(stored.file_name().unwrap())).unwrap();
+    }
+    server.rewrite(&configuration(&server.ports(), "renamed"));
+    server.start_again();
+    assert!(wait_problem(server.api_address(), "unconfigured").contains("recordings of unknown,"));
+    server.wait_log(&["INF", "deleted 1 segment", "of cam", "recordUploadDeleteAfter"]);
+    assert!(stored_files(storage.path()) == [stored] && storage.path().join("unknown/2020-01-01").exists());
 }
 
 #[test]

@@ -91,7 +91,7 @@ pub(super) fn wait_footage(api: SocketAddr, path: &str, matches: impl Fn(&Value)
 }
 
 /// Runs `weft` in a folder, and returns the exit code and all output. With a reply, it runs on a terminal.
-pub(super) fn run_weft(api: SocketAddr, folder: &Path, arguments: &str, reply: Option<&str>) -> (i32, String) {
+pub(crate) fn run_weft(api: SocketAddr, folder: &Path, arguments: &str, reply: Option<&str>) -> (i32, String) {
     let line = format!("'{}' {arguments}", tools::weft().display());
     let mut shell = Command::new(if reply.is_some() { "script" } else { "sh" });
     shell.args(if reply.is_some() { vec!["-qec", &line, "/dev/null"] } else { vec!["-c", &line] });
