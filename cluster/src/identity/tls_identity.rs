@@ -18,6 +18,7 @@ pub struct TlsIdentity {
     resolver: Arc<CertResolver>,
     node: NodeId,
     trust: Arc<ArcSwap<TrustStore>>,
+    is_edge: bool,
 }
 
 #[derive(Debug)]
@@ -28,7 +29,17 @@ impl TlsIdentity {
     pub fn new(leaf: &Leaf, authority: CaCertificate) -> Result<Self, IdentityError> {
         let resolver = Arc::new(CertResolver(ArcSwap::from_pointee(leaf.certified_key(&authority)?)));
         let trust = Arc::new(ArcSwap::from_pointee(TrustStore::new(authority, &[])?));
-        Ok(Self { resolver, node: leaf.node(), trust })
+        Ok(Self { resolver, node: leaf.node(), trust, is_edge: false })
+    }
+
+    /// Sets whether the node is an edge, which trusts its CA at any date: its board may have no clock.
+    #[must_use]
+    pub(crate) fn for_edge(self, is_edge: bool) -> Self {
+        Self { is_edge, ..self }
+    }
+
+    pub(crate) const fn is_edge(&self) -> bool {
+        self.is_edge
     }
 
     /// Switches to another certificate for the same node. Existing connections are unaffected.

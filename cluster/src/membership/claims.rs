@@ -18,7 +18,8 @@ impl<T: Transport> Member<T> {
             let state = self.shared.consensus.state().read();
             self.shared.inner.lock().owned_paths.epoch(path, &state)
         };
-        match held {
+        let offline = || (kind == PublisherKind::Pushed).then(|| self.publish_offline(path)).flatten();
+        match held.or_else(offline) {
             Some(epoch) => Ok(epoch),
             None => self.claim_once(path, kind, take_over).await,
         }

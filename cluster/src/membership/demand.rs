@@ -18,7 +18,7 @@ impl<T: Transport> Member<T> {
     /// Claims an on-demand source. If another node pulls it instead, fails with [`ClaimError::Owned`] once that node
     /// owns the path.
     pub async fn demand(&self, path: &PathName) -> Result<Epoch, ClaimError> {
-        if self.start_offline(path) {
+        if self.start_offline(path, PublisherKind::Pulled) {
             return Ok(LOCAL_EPOCH);
         }
         if let Some(epoch) = self.held(path) {

@@ -1,15 +1,15 @@
-//! An edge's own duties: choosing its peers, and starting its sources while it is cut off.
+//! An edge's own duties: choosing its peers, and serving its own paths while it is cut off.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tracing::{info, warn};
-use weft_proto::id::PathName;
-use weft_proto::time::Now;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::time::{Now, WallClock};
 
 use super::member::Member;
 use crate::mesh::{PeerAddress, Transport};
-use crate::ownership::{LOCAL_EPOCH, NodeId, State};
+use crate::ownership::{LOCAL_EPOCH, NodeId, PublisherKind, State};
 use crate::raft::RaftStatus;
 
 /// How long an edge waits for its cluster before it starts sources from its last known configuration.
@@ -50,6 +50,13 @@ impl<T: Transport> Member<T> {
         self.consensus().state().read().is_edge(self.id())
     }
 
+    /// The time by which this node's certificate is judged. An edge goes by the leader's clock, because its own may be
+    /// wrong for good.
+    pub(super) fn cluster_wall(&self, leader: Option<NodeId>) -> Option<WallClock> {
+        let offset = if self.is_edge() { self.shared.inner.lock().heartbeats.link(leader?)?.offset_micros } else { 0 };
+        Some(WallClock::from_unix_micros(self.wall_micros().saturating_add(offset)))
+    }
+
     /// Follows the state of an edge's uplink. Called on every tick.
     pub(super) fn review_uplink(&self, has_quorum: bool, now: Now) {
         if !self.is_edge() {
@@ -70,26 +77,37 @@ impl<T: Transport> Member<T> {
         }
         if is_due {
             for path in self.shared.events.sources().iter() {
-                if self.start_offline(path) && !self.shared.events.assigned(path, LOCAL_EPOCH) {
+                if self.start_offline(path, PublisherKind::Pulled) && !self.shared.events.assigned(path, LOCAL_EPOCH) {
                     self.let_go(path);
                 }
             }
         }
     }
 
-    /// Takes a source without a claim, if this edge is cut off and no other node may pull it. It is claimed when the edge
+    /// Takes a path without a claim, if this edge is cut off and the path names it alone. It is claimed when the edge
     /// is up again.
-    pub(super) fn start_offline(&self, path: &PathName) -> bool {
+    pub(super) fn start_offline(&self, path: &PathName, kind: PublisherKind) -> bool {
         if !self.shared.inner.lock().uplink.is_offline || self.is_serving(path) {
             return false;
         }
         let rule = self.shared.rules.of(path);
-        if !rule.permits_offline(&self.consensus().state().read(), self.id()) {
+        let state = self.consensus().state().read();
+        // A client may publish the path to any node.
+        let owner = state.paths().get(path).and_then(|record| record.owner_node());
+        let is_elsewhere = kind == PublisherKind::Pushed && owner.is_some_and(|owner| owner != self.id());
+        if is_elsewhere || !rule.permits_offline(&state, self.id()) {
             return false;
         }
-        info!(%path, "starting the source without the cluster: it is local until this edge rejoins");
-        self.shared.inner.lock().owned_paths.start_local(path, self.id());
+        let what = if kind == PublisherKind::Pulled { "starting the source" } else { "accepting the publisher" };
+        info!(%path, "{what} without the cluster: it is local until this edge rejoins");
+        self.shared.inner.lock().owned_paths.start_local(path, self.id(), kind);
         true
+    }
+
+    /// Takes a path for a publisher while this edge is cut off, unless it has it already. Returns its epoch.
+    pub(super) fn publish_offline(&self, path: &PathName) -> Option<Epoch> {
+        self.start_offline(path, PublisherKind::Pushed);
+        self.held(path).filter(|epoch| *epoch == LOCAL_EPOCH)
     }
 
     /// Warns if an edge's configuration has another name or zone than it joined with.

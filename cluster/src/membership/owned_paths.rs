@@ -125,17 +125,17 @@ impl OwnedPaths {
     pub(super) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
-        let served = self.served.get(path).filter(|served| self.is_edge && served.kind == PublisherKind::Pulled);
+        let served = self.served.get(path).filter(|served| self.is_edge && served.outlasts_outage());
         let previous = served.and_then(|served| served.epoch.map(|epoch| (served.claim, epoch)).or(served.previous));
         self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: None, awaited: Vec::new(), previous });
         self.changed.insert(path.clone());
         claim
     }
 
-    /// Starts serving a source without a claim. It is claimed like the paths of an earlier incarnation.
-    pub(super) fn start_local(&mut self, path: &PathName, node: NodeId) {
+    /// Starts serving a path without a claim. It is claimed like the paths of an earlier incarnation.
+    pub(super) fn start_local(&mut self, path: &PathName, node: NodeId, kind: PublisherKind) {
         let claim = ClaimId { node, incarnation: 0, number: 0 };
-        self.take(path, Owner { claim, kind: PublisherKind::Pulled }, LOCAL_EPOCH);
+        self.take(path, Owner { claim, kind }, LOCAL_EPOCH);
     }
 
     /// Creates a standby claim on a path.
@@ -214,7 +214,7 @@ impl OwnedPaths {
         let epoch = owned_path.epoch.or(owned_path.previous.map(|(_, epoch)| epoch))?;
         let is_ours = match state.paths().get(path) {
             // Whether it is lost is decided when the edge is up again.
-            _ if self.is_edge && owned_path.kind == PublisherKind::Pulled => true,
+            _ if self.is_edge && owned_path.outlasts_outage() => true,
             Some(known) if known.epoch >= epoch => known.owner.is_some_and(|owner| owner.claim == owned_path.claim),
             _ => true,
         };
@@ -270,6 +270,11 @@ impl OwnedPaths {
 }
 
 impl OwnedPath {
+    /// Whether an edge keeps serving it while its claims fail: a source, or a publisher that it took while cut off.
+    fn outlasts_outage(&self) -> bool {
+        self.kind == PublisherKind::Pulled || self.epoch.or(self.previous.map(|(_, epoch)| epoch)) == Some(LOCAL_EPOCH)
+    }
+
     /// Records the path's standbys while this node owns it.
     fn remember(&mut self, path: &PathName, view: ReconcileView<'_>) {
         if let Some(ownership) = view.state.paths().get(path)
@@ -301,9 +306,9 @@ fn is_missing(
 ) -> Option<ReconcileAction> {
     let held = owned_path.epoch?;
     let is_of_older = owned_path.claim.incarnation != view.incarnation;
-    if owned_path.kind == PublisherKind::Pulled && view.state.is_edge(view.node) {
+    if view.state.is_edge(view.node) {
         let is_unowned = ownership.map_or(is_of_older, |record| record.owner.is_none() && record.epoch >= held);
-        // Until the edge is up, the state may be old, and its sources continue.
+        // Until the edge is up, the state may be old, and its paths continue.
         if (is_unowned || held == LOCAL_EPOCH) && !view.is_up() {
             return None;
         }

@@ -13,7 +13,7 @@ use quinn::{
     ServerConfig, TokioRuntime, TransportConfig, VarInt,
 };
 use rand::{Rng, RngExt as _};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello, HelloMessage};
 
@@ -218,7 +218,9 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
                 continue;
             }
         };
-        match dial(&shared, node, attempt, &address, backoff.patience()).await {
+        let dialed = dial(&shared, node, attempt, &address, backoff.patience()).await;
+        backoff.set_refused(shared.is_edge && dialed.as_ref().is_err_and(|refusal| refusal.is_definite()));
+        match dialed {
             Ok(Some(link)) => {
                 backoff.reset();
                 shared.runtime.spawn(run(shared.clone(), node, link));
@@ -238,7 +240,7 @@ pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
             }
         }
         shared.table.lock().gave_up(node, attempt);
-        sleep(backoff.next()).await;
+        let _ = timeout(backoff.next(), shared.redial.notified()).await;
     }
 }
 
@@ -371,22 +373,30 @@ impl Shared {
 }
 
 /// Delay between dial attempts. It doubles up to 250 ms, with jitter so that nodes do not retry in lockstep.
+/// An edge that is refused again and again waits up to a minute, because each handshake costs 10 KB of its data plan.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     attempts: u32,
     /// Offsets which attempts use the long timeout.
     phase: u32,
+    /// The consecutive attempts that the peer has refused.
+    refusals: u32,
 }
 
 impl Backoff {
     /// Staggers the long timeouts of the two ends, which lose a connection at the same moment. If their long attempts
     /// coincided, neither would notice for over a second that the network is back.
     fn between(own: NodeId, peer: NodeId) -> Self {
-        Self { attempts: 0, phase: if own < peer { LONG_TIMEOUT_EVERY / 2 } else { 0 } }
+        Self { phase: if own < peer { LONG_TIMEOUT_EVERY / 2 } else { 0 }, ..Self::default() }
     }
 
     pub(crate) fn reset(&mut self) {
         self.attempts = 0;
+    }
+
+    /// Records whether the last attempt ended with a refusal that the next one will probably get too.
+    fn set_refused(&mut self, is_refused: bool) {
+        self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
     }
 
     /// Returns how long the next attempt waits for the peer's first message. QUIC retransmits a lost first packet with
@@ -413,6 +423,8 @@ impl Backoff {
     /// Returns the next delay, with jitter from `random`.
     pub(crate) fn draw(&mut self, random: &mut impl Rng) -> Duration {
         let longest = RETRY_FIRST.saturating_mul(1 << self.attempts.min(8)).min(RETRY_LAST);
+        let doublings = self.refusals.saturating_sub(QUICK_REFUSALS).min(16);
+        let longest = longest.saturating_mul(1 << doublings).min(REFUSED_RETRY_LAST);
         self.attempts = self.attempts.saturating_add(1);
         longest.mul_f64(random.random_range(0.5..1.0))
     }
@@ -427,6 +439,10 @@ const INITIAL_RTT: Duration = Duration::from_millis(50);
 pub(crate) const HELLO_DEADLINE: Duration = Duration::from_secs(2);
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_LAST: Duration = Duration::from_millis(250);
+
+/// These refusals are retried at once. They last longer than the peer keeps the connection of a killed process.
+const QUICK_REFUSALS: u32 = 24;
+const REFUSED_RETRY_LAST: Duration = Duration::from_secs(60);
 
 /// Number of failed attempts that are not logged, covering at least two seconds.
 const QUIET_ATTEMPTS: u32 = 12;
@@ -457,6 +473,19 @@ mod tests {
         assert!(waits[10..].iter().all(|wait| *wait >= RETRY_LAST / 2 && *wait < RETRY_LAST), "{waits:?}");
         backoff.reset();
         assert!(backoff.next() < RETRY_FIRST);
+    }
+
+    #[test]
+    fn lasting_refusal_backs_off_to_a_minute() {
+        let mut backoff = Backoff::default();
+        let mut wait_after = |is_refused| {
+            backoff.set_refused(is_refused);
+            backoff.next()
+        };
+        assert!((0..QUICK_REFUSALS).map(|_| wait_after(true)).all(|wait| wait < RETRY_LAST));
+        let waits: Vec<Duration> = (0..100).map(|_| wait_after(true)).collect();
+        assert!(waits[8..].iter().all(|wait| (REFUSED_RETRY_LAST / 2..REFUSED_RETRY_LAST).contains(wait)), "{waits:?}");
+        assert!(wait_after(false) < RETRY_LAST);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quinn::{ClientConfig, Connection, Endpoint};
+use quinn::{ClientConfig, Connection, ConnectionError, Endpoint, TransportErrorCode};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -64,6 +64,9 @@ pub enum JoinError {
     /// The responder's CA does not match the token. It belongs to another cluster or is a man in the middle.
     #[error("the node that responded does not belong to the join token's cluster")]
     OtherCluster,
+    /// The responder's certificate is not valid by this node's clock.
+    #[error("the cluster's certificate is not valid at this machine's date: correct its clock")]
+    Clock,
     /// The response was malformed.
     #[error("malformed join response")]
     BadAnswer,
@@ -79,14 +82,24 @@ pub enum JoinError {
 /// retry with the same key gets it again.
 pub async fn join(token: &Token, node: NodeId, key: &LeafKey, facts: MemberInfo) -> Result<JoinedCluster, JoinError> {
     let request = JoinRequest { secret: token.secret.0, node, csr: key.request()?, facts };
-    let joined = ask(&token.addresses, token.authority, &JoinMessage::Join(request)).await?;
+    let joined = ask(&token.addresses, token.authority, token.is_edge, &JoinMessage::Join(request)).await?;
     validate_accepted(joined, token.authority, node, |certificate| key.certified(certificate))
 }
 
 /// Renews an expired certificate, trying the members at `addresses` in order.
 pub async fn renew(addresses: &[String], leaf: &Leaf, authority: &CaCertificate) -> Result<JoinedCluster, JoinError> {
+    renew_as(false, addresses, leaf, authority).await
+}
+
+/// Like [`renew`], for a node that may be an edge.
+pub(crate) async fn renew_as(
+    is_edge: bool,
+    addresses: &[String],
+    leaf: &Leaf,
+    authority: &CaCertificate,
+) -> Result<JoinedCluster, JoinError> {
     let renewal = RenewalRequest { certificate: leaf.certificate().to_vec(), csr: leaf.request()? };
-    let joined = ask(addresses, authority.hash(), &JoinMessage::Renew(renewal)).await?;
+    let joined = ask(addresses, authority.hash(), is_edge, &JoinMessage::Renew(renewal)).await?;
     validate_accepted(joined, authority.hash(), leaf.node(), |certificate| leaf.renewed(certificate))
 }
 
@@ -108,9 +121,14 @@ fn validate_accepted(
     Ok(JoinedCluster { leaf, authority, cluster: joined.cluster, members: joined.members })
 }
 
-async fn ask(addresses: &[String], authority: [u8; 32], ask: &JoinMessage) -> Result<JoinAccepted, JoinError> {
+async fn ask(
+    addresses: &[String],
+    authority: [u8; 32],
+    is_edge: bool,
+    ask: &JoinMessage,
+) -> Result<JoinAccepted, JoinError> {
     let ask = ask.encode();
-    let config = tls::newcomer(authority).and_then(tls::quic_client);
+    let config = tls::pinned(authority, is_edge).and_then(tls::quic_client);
     let mut config = ClientConfig::new(config.map_err(|error| JoinError::Socket(error.to_string()))?);
     config.transport_config(transport());
     let mut last = JoinError::Unreachable(ConnectionRefusal::Deadline);
@@ -137,6 +155,11 @@ async fn ask_one(config: &ClientConfig, address: SocketAddr, ask: &[u8]) -> Resu
     let connecting = connecting.map_err(|_| JoinError::Unreachable(ConnectionRefusal::Handshake))?;
     let connection = match timeout(CONNECT_DEADLINE, connecting).await {
         Ok(Ok(connection)) => connection,
+        Ok(Err(ConnectionError::TransportError(error)))
+            if error.code == TransportErrorCode::crypto(CERTIFICATE_EXPIRED) =>
+        {
+            return Err(JoinError::Clock);
+        }
         Ok(Err(error)) if ConnectionRefusal::of_handshake(&error) == ConnectionRefusal::Certificate => {
             return Err(JoinError::OtherCluster);
         }
@@ -257,6 +280,8 @@ impl TokenBucket {
     }
 }
 
+/// The TLS alert for a certificate outside its dates (RFC 8446 section 6.2).
+const CERTIFICATE_EXPIRED: u8 = 45;
 /// How long to wait for an unresponsive node before trying the next.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
 /// The cluster may take five seconds to read the request and five to decide.

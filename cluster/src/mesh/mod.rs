@@ -42,7 +42,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use quinn::Connection;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
@@ -65,6 +65,7 @@ pub(crate) use self::control::{Backoff, HELLO_DEADLINE, IDLE_MILLIS};
 #[cfg(test)]
 pub(crate) use self::forwarding::is_forwardable;
 pub(crate) use self::hello::{read_body, read_head};
+pub(crate) use self::join::renew_as;
 pub use self::queries::IncomingQuery;
 pub(crate) use self::sockets::bind_udp;
 #[cfg(test)]
@@ -140,6 +141,9 @@ pub struct Mesh(Arc<Shared>);
 struct Shared {
     /// This node's hello. Its cluster id and incarnation can change.
     me: RwLock<Hello>,
+    is_edge: bool,
+    /// Ends the pauses after refusals.
+    redial: Notify,
     address: SocketAddr,
     runtime: Handle,
     endpoint: quinn::Endpoint,
@@ -200,6 +204,8 @@ impl Mesh {
         let (notices, notices_out) = mpsc::channel(NOTICES_MAX);
         let (joins, joins_out) = mpsc::channel(JOINS_WAITING_MAX);
         let shared = Arc::new(Shared {
+            is_edge: config.identity.is_edge(),
+            redial: Notify::new(),
             address: sockets.address,
             runtime: Handle::current(),
             endpoint: control::endpoint(&config.identity, sockets.udp, config.faults.clone())?,
@@ -250,6 +256,11 @@ impl Mesh {
     pub fn dismiss_guests(&self) {
         let left = self.0.table.lock().dismiss_guests();
         self.0.end(left, CloseReason::Done);
+    }
+
+    /// Dials the missing peers now, because the cause of their refusals may be gone.
+    pub(crate) fn redial(&self) {
+        self.0.redial.notify_waiters();
     }
 
     /// Returns the known addresses of other nodes.

@@ -102,6 +102,19 @@ impl ConnectionRefusal {
         Self::Removed,
     ];
 
+    /// Whether it is a decision about the node, as opposed to a passing condition.
+    pub(super) const fn is_definite(self) -> bool {
+        matches!(
+            self,
+            Self::Certificate
+                | Self::Cluster
+                | Self::OlderIncarnation
+                | Self::SecondProcess
+                | Self::Level
+                | Self::Removed
+        )
+    }
+
     pub(super) fn close(self, connection: &Connection) {
         connection.close(VarInt::from_u32(self as u32), self.to_string().as_bytes());
     }

@@ -68,8 +68,13 @@ pub fn client(identity: &TlsIdentity, servers: ServerAuth, protocols: &[&str]) -
 
 /// Configures a client that has no certificate yet and authenticates the cluster by the hash of its CA certificate.
 pub fn newcomer(authority: [u8; 32]) -> Result<ClientConfig, Error> {
+    pinned(authority, false)
+}
+
+/// Like [`newcomer`]. An edge accepts the cluster's certificates at any date.
+pub(super) fn pinned(authority: [u8; 32], is_edge: bool) -> Result<ClientConfig, Error> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13])?;
-    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(authority)));
+    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCaVerifier { authority, is_edge }));
     Ok(finished(config.with_no_client_auth(), &[JOIN_PROTOCOL]))
 }
 
@@ -107,6 +112,17 @@ fn provider() -> Arc<CryptoProvider> {
 fn own_name(certificate: &CertificateDer<'_>) -> Result<ServerName<'static>, Error> {
     let node = node_of(certificate).ok_or(CertificateError::NotValidForName)?;
     ServerName::try_from(server_name(node)).map_err(|_| CertificateError::NotValidForName.into())
+}
+
+/// Verifies a certificate now, or with `ignores_dates`, at the nearest time at which it is valid.
+fn verify_at<T>(now: UnixTime, ignores_dates: bool, verify: impl Fn(UnixTime) -> Result<T, Error>) -> Result<T, Error> {
+    match verify(now) {
+        Err(Error::InvalidCertificate(
+            CertificateError::NotValidYetContext { not_before: nearest, .. }
+            | CertificateError::ExpiredContext { not_after: nearest, .. },
+        )) if ignores_dates => verify(nearest),
+        verified => verified,
+    }
 }
 
 /// Implements the handshake signature checks, which are the same for all verifiers.
@@ -161,7 +177,8 @@ impl ClientCertVerifier for MemberClientVerifier {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.identity.verifiers().clients.verify_client_cert(certificate, others, now)
+        let verifiers = self.identity.verifiers();
+        verify_at(now, self.identity.is_edge(), |at| verifiers.clients.verify_client_cert(certificate, others, at))
     }
 
     signatures!();
@@ -184,12 +201,12 @@ impl ServerCertVerifier for MemberServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let verifiers = self.identity.verifiers();
-        match self.servers {
-            ServerAuth::Dialed => verifiers.servers.verify_server_cert(certificate, others, dialed, ocsp, now),
-            ServerAuth::Any => {
-                verifiers.servers.verify_server_cert(certificate, others, &own_name(certificate)?, ocsp, now)
-            }
-        }
+        let name = match self.servers {
+            ServerAuth::Dialed => dialed.to_owned(),
+            ServerAuth::Any => own_name(certificate)?,
+        };
+        let verify = |at| verifiers.servers.verify_server_cert(certificate, others, &name, ocsp, at);
+        verify_at(now, self.identity.is_edge(), verify)
     }
 
     signatures!();
@@ -197,7 +214,10 @@ impl ServerCertVerifier for MemberServerVerifier {
 
 /// Accepts any node whose certificate chain includes, and is signed by, the CA with this hash.
 #[derive(Debug)]
-struct PinnedCaVerifier([u8; 32]);
+struct PinnedCaVerifier {
+    authority: [u8; 32],
+    is_edge: bool,
+}
 
 impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
@@ -208,12 +228,13 @@ impl ServerCertVerifier for PinnedCaVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let authority = others.iter().find(|other| is_pinned(other, &self.0));
+        let authority = others.iter().find(|other| is_pinned(other, &self.authority));
         let mut roots = RootCertStore::empty();
         roots.add(authority.ok_or(CertificateError::UnknownIssuer)?.clone().into_owned())?;
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
         let verifier = verifier.build().map_err(|error| Error::General(error.to_string()))?;
-        verifier.verify_server_cert(certificate, others, &own_name(certificate)?, ocsp, now)
+        let name = own_name(certificate)?;
+        verify_at(now, self.is_edge, |at| verifier.verify_server_cert(certificate, others, &name, ocsp, at))
     }
 
     signatures!();

@@ -89,7 +89,7 @@ impl IdentityFiles {
 
     /// Stores an identity issued by another node.
     pub(super) async fn of(leaf: Leaf, trusted: CaCertificate, storage: Storage) -> Result<Self, BootstrapError> {
-        let current = TlsIdentity::new(&leaf, trusted.clone())?;
+        let current = TlsIdentity::new(&leaf, trusted.clone())?.for_edge(is_edge_folder(storage.folder()));
         write(&storage, AUTHORITY, trusted.pem()).await?;
         keep(&storage, &leaf).await?;
         Ok(Self { current, leaf, authority: SharedAuthority::default(), storage })
@@ -121,7 +121,7 @@ impl IdentityFiles {
             (Ok(leaf), None) if is_edge_folder(folder) => leaf,
             (expired, None) => return Ok(StoredIdentity::Stale { trusted, expired: expired.ok() }),
         };
-        let current = TlsIdentity::new(&leaf, trusted.clone())?;
+        let current = TlsIdentity::new(&leaf, trusted.clone())?.for_edge(is_edge_folder(folder));
         current.trust(trusted, &also(folder)?)?;
         let identity_files = Self { current, leaf, authority: SharedAuthority::default(), storage };
         if let Some(authority) = authority {

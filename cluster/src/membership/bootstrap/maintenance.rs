@@ -80,7 +80,7 @@ impl IdentityFiles {
             self.take_authority(Authority::from_key_pem(pem.as_bytes())?).await?;
             info!("this node is a voter and can accept join requests");
         }
-        if self.leaf.is_due(member.wall()) {
+        if member.cluster_wall(leader).is_some_and(|now| self.leaf.is_due(now)) {
             let key = LeafKey::draw()?;
             let certificate = match (self.authority.get(), leader) {
                 (Some(authority), _) => {

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tracing::info;
+use tracing::{info, warn};
 use weft_proto::time::WallClock;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
@@ -177,6 +177,7 @@ impl BootstrapOptions {
         let formation_auth = FormationAuth::of(&self.mode);
         if let Some(cluster) = self.state.cluster {
             let identity_files = self.identity_files(storage, facts, clock.wall()).await?;
+            self.check_token(&identity_files.current)?;
             let joining = if self.state.founder { founding } else { JoinMode::Admitted };
             let (mesh, output) = self.start_mesh(&identity_files.current, cluster)?;
             let members = files::members(&self.folder);
@@ -195,6 +196,20 @@ impl BootstrapOptions {
                 self.form(*expect, peers, secret, facts, storage, clock.wall()).await
             }
         }
+    }
+
+    /// Refuses another cluster's token for an edge. Other tokens only cause a warning, because a member may be started
+    /// with its old one for ever, even after a key rotation.
+    fn check_token(&self, identity: &TlsIdentity) -> Result<(), BootstrapError> {
+        let BootstrapMode::Token(token) = &self.mode else { return Ok(()) };
+        let is_foreign = token.authority != identity.authority().hash() && !identity.is_edge();
+        if is_foreign && token.is_edge {
+            return Err(BootstrapError::HasData);
+        }
+        if is_foreign {
+            warn!("the join token is ignored: it is from another cluster, or from before a key rotation");
+        }
+        Ok(())
     }
 
     fn start_mesh(&self, current: &TlsIdentity, cluster: ClusterId) -> io::Result<(Mesh, crate::mesh::MeshOutput)> {
@@ -229,9 +244,9 @@ impl BootstrapOptions {
     async fn join(&self, token: &Token, facts: &MemberInfo, storage: Storage) -> Result<Bootstrap, BootstrapError> {
         let key = files::waiting_key(&self.folder, &storage).await?;
         let joined = self.join_until_decided(token, &key, facts).await?;
+        files::set_edge(&storage, token.is_edge).await?;
         let identity_files = IdentityFiles::of(joined.leaf, joined.authority, storage.clone()).await?;
         files::keep_members(&storage, &joined.members).await?;
-        files::set_edge(&storage, token.is_edge).await?;
         self.settle(&storage, joined.cluster, false).await?;
         files::forget_waiting_key(&self.folder);
         self.progress.finish("joined the cluster");

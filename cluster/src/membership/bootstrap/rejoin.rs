@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
+use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
@@ -16,10 +17,17 @@ use super::{BootstrapError, BootstrapMode, BootstrapOptions};
 use crate::identity::LeafKey;
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
-use crate::mesh::{JoinError, JoinedCluster, Mesh, Transport as _, join, renew};
+use crate::mesh::{JoinError, JoinedCluster, Mesh, Transport as _, join, renew_as};
 
 /// The pause between attempts. Control connections are retried much more often, and usually succeed first.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The pause doubles up to this while the cluster responds, but the edge stays out.
+const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+/// A further certificate is stored only after this time, which spares the card of an edge that is refused for another
+/// reason.
+const STORE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// How often an attempt checks whether the edge has connected anyway.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,6 +38,9 @@ pub(in crate::membership) struct EdgeRejoin {
     seeds: Vec<String>,
     token: Option<Token>,
     next: Instant,
+    pause: Duration,
+    /// When a certificate was last stored during this outage, and the members that came with it.
+    stored: Option<(Instant, Vec<(NodeId, String)>)>,
     /// The last failure that was logged.
     logged: Option<String>,
 }
@@ -38,7 +49,15 @@ impl BootstrapOptions {
     /// Returns `None` unless this node is an edge.
     pub(super) fn edge_rejoin(&self, cluster: ClusterId) -> Option<EdgeRejoin> {
         let token = if let BootstrapMode::Token(token) = &self.mode { Some(token.clone()) } else { None };
-        let rejoin = EdgeRejoin { cluster, seeds: self.seeds.clone(), token, next: Instant::now(), logged: None };
+        let rejoin = EdgeRejoin {
+            cluster,
+            seeds: self.seeds.clone(),
+            token,
+            next: Instant::now(),
+            pause: ATTEMPT_INTERVAL,
+            stored: None,
+            logged: None,
+        };
         files::is_edge_folder(&self.folder).then_some(rejoin)
     }
 }
@@ -55,6 +74,10 @@ impl EdgeRejoin {
         let is_stuck = member.shared.inner.lock().uplink.is_offline()
             || !member.knows(member.id())
             || files.leaf.is_over(member.wall());
+        if is_connected() {
+            self.pause = ATTEMPT_INTERVAL;
+            self.stored = None;
+        }
         if is_connected() || !is_stuck || Instant::now() < self.next {
             return Ok(());
         }
@@ -68,16 +91,29 @@ impl EdgeRejoin {
             attempt = self.attempt(files, member) => attempt,
             () = connected => return Ok(()),
         };
-        self.next = Instant::now() + ATTEMPT_INTERVAL;
+        let is_unanswered = matches!(
+            attempt,
+            Err(JoinError::Unreachable(_) | JoinError::Socket(_) | JoinError::Refused(JoinRefusal::NotNow))
+        );
+        let pause = if is_unanswered { ATTEMPT_INTERVAL } else { self.pause };
+        self.next = Instant::now() + pause;
+        self.pause = if is_unanswered { ATTEMPT_INTERVAL } else { (pause * 2).min(ATTEMPT_INTERVAL_MAX) };
+        let is_stored = |joined: &JoinedCluster| {
+            let is_recent = |(at, members): &(Instant, _)| at.elapsed() < STORE_INTERVAL && *members == joined.members;
+            self.stored.as_ref().is_some_and(is_recent) && joined.authority == files.current.authority()
+        };
         match attempt {
+            Ok(joined) if is_stored(&joined) => {}
             Ok(joined) if joined.cluster == self.cluster => {
                 files.rejoin(&joined).await?;
                 member.relearn(&joined.members);
+                mesh.redial();
+                self.stored = Some((Instant::now(), joined.members));
                 self.logged = None;
                 info!("received a new node certificate; rejoining the cluster");
             }
             Ok(_) => self.log(&JoinError::OtherCluster),
-            Err(JoinError::Unreachable(_) | JoinError::Socket(_) | JoinError::Refused(JoinRefusal::NotNow)) => {}
+            Err(_) if is_unanswered => {}
             Err(error) => self.log(&error),
         }
         Ok(())
@@ -93,7 +129,7 @@ impl EdgeRejoin {
         addresses.dedup();
         let (authority, mut last) = (files.current.authority(), JoinError::Refused(JoinRefusal::NotNow));
         for address in addresses {
-            match renew(&[address], &files.leaf, &authority).await {
+            match renew_as(true, &[address], &files.leaf, &authority).await {
                 Err(JoinError::Unreachable(_) | JoinError::Refused(JoinRefusal::NotNow)) => {}
                 Err(error) => last = error,
                 joined => return joined,

@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use weft_tests::auth_server::unix_seconds;
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
@@ -22,19 +23,19 @@ pub(super) fn edge_token(cluster: &Cluster) -> String {
 }
 
 /// Joins an edge whose zone is its name.
-fn join_edge(cluster: &mut Cluster, name: &str) -> usize {
+pub(super) fn join_edge(cluster: &mut Cluster, name: &str) -> usize {
     let (token, edge) = (edge_token(cluster), cluster.add(&Setup::new(name).in_zone(name)));
     cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
     wait_rejoined(cluster, edge);
     edge
 }
 
-fn wait_rejoined(cluster: &Cluster, edge: usize) {
+pub(super) fn wait_rejoined(cluster: &Cluster, edge: usize) {
     cluster
         .wait("the edge to be up", |cluster| cluster.nodes[edge].ready() == Some(200) && cluster.sees(0, edge, "up"));
 }
 
-fn add_path(cluster: &Cluster, name: &str, keys: &Value) {
+pub(super) fn add_path(cluster: &Cluster, name: &str, keys: &Value) {
     let answer = cluster.nodes[0].send("POST", &format!("/v3/config/paths/add/{name}"), keys);
     assert_eq!(answer.status, 200, "{}", answer.body);
 }
@@ -146,6 +147,73 @@ fn edge_restarts_without_uplink_and_rejoins() {
     play(&cluster.nodes[0], "door");
     receive(&mut local);
     assert_eq!(cameras.accesses_of("door").len(), connections, "rejoining interrupted the source");
+}
+
+#[test]
+fn cut_off_edge_takes_and_records_its_publishers() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::form_with_real_timers(&["a"]);
+    let edge = join_edge(&mut cluster, "shop");
+    for name in ["till", "taken"] {
+        add_path(&cluster, name, &json!({"sourceNodes": ["shop"], "record": true, "recordPartDuration": "200ms"}));
+    }
+    cluster.wait("the paths on the edge", |cluster| cluster.nodes[edge].get("/v3/config/paths/get/taken").is_some());
+    cluster.nodes[0].kill();
+    cluster.wait("the edge to notice", |cluster| cluster.nodes[edge].log().contains("this edge is cut off"));
+    let _first = cluster.publish_numbered(edge, "till", 1);
+    let _publishers = [cluster.publish_numbered(edge, "till", 2), cluster.publish_numbered(edge, "taken", 3)];
+    let mut local = play(&cluster.nodes[edge], "till");
+    cluster.wait("the recording", |cluster| cluster.nodes[edge].data().with_file_name("recordings/till").exists());
+    assert!(cluster.try_publish(edge, "unnamed").is_err());
+
+    // The centre returns first, and gets a publisher of its own.
+    cluster.nodes[edge].freeze();
+    cluster.nodes[0].start();
+    cluster.wait("the centre", |cluster| cluster.nodes[0].ready() == Some(200));
+    let _central = cluster.publish_numbered(0, "taken", 4);
+    cluster.nodes[edge].thaw();
+    wait_rejoined(&cluster, edge);
+    cluster.wait_owner("till", Some("shop"));
+    StrictReader::start(cluster.nodes[0].rtsp_address(), "till").read_from(2, 10).unwrap();
+    receive(&mut local);
+    cluster.wait("the edge to give way", |cluster| cluster.nodes[edge].log().contains("publisher left"));
+    assert_eq!(cluster.owner_of("taken"), Some(0));
+}
+
+#[test]
+fn edge_with_a_wrong_clock_joins_and_returns() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::form(&["a"]);
+    let days_since_1970 = (unix_seconds() / 86_400).cast_signed();
+    let (token, edge) = (edge_token(&cluster), cluster.add(&Setup::new("shop")));
+    for (days, who) in [(-days_since_1970, 1), (400, 2)] {
+        cluster.nodes[edge].shift_clock(days);
+        cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
+        wait_rejoined(&cluster, edge);
+        let path = format!("live{who}");
+        let _publisher = cluster.publish_numbered(edge, &path, who);
+        cluster.wait_owner(&path, Some("shop"));
+        StrictReader::start(cluster.nodes[0].rtsp_address(), &path).read_from(who, 10).unwrap();
+    }
+    assert!(!cluster.nodes[edge].log().contains("certificate renewed"));
+
+    let (token, core) = (cluster.nodes[0].token(60), cluster.add(&Setup::new("b")));
+    cluster.nodes[core].shift_clock(-30);
+    cluster.nodes[core].start_with(&["--join", &token]);
+    let said = wait::until("the core node to exit", 20, || cluster.nodes[core].ended());
+    assert!(said.contains("correct its clock"), "{said}");
+}
+
+#[test]
+fn box_that_founded_a_cluster_refuses_a_token() {
+    let _limit = Deadline::seconds(60);
+    let mut cluster = Cluster::form(&["a"]);
+    let (token, shop) = (edge_token(&cluster), cluster.add(&Setup::new("shop")));
+    cluster.nodes[shop].start_with(&["--mode", "cluster"]);
+    cluster.wait("a cluster of its own", |cluster| cluster.nodes[shop].ready() == Some(200));
+    cluster.nodes[shop].start_with(&["--join", &token]);
+    let said = wait::until("the node to exit", 20, || cluster.nodes[shop].ended());
+    assert!(said.contains("give it a new data folder"), "{said}");
 }
 
 #[test]
