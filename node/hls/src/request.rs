@@ -235,11 +235,13 @@ impl RequestHead {
             }
             server.services.check_capacity().map_err(refusal)?;
         }
+        let booking = returning.is_none().then(|| server.services.capacity.book());
         let mut viewer = match returning {
             Some(viewer) => viewer,
             None if self.is_cookie_check() => self.new_viewer(server, &path).await?,
             None => return self.check_cookies(server, &path).await,
         };
+        drop(booking);
         let offer = server.muxers.offer(&path, &self.query);
         let key = MuxerKey { path, is_converted: offer == AudioOffer::Converted };
         let muxer = match open(local_server, &key).await {

@@ -153,9 +153,11 @@ impl Session {
 
     /// Does not change the session's own permit, because a client may describe one path while playing another.
     fn describe(&mut self, pending: PendingRequest, uri: &str, request: AccessRequest) {
+        self.booking = None;
         if let Some(outcome) = self.turn_away(&request) {
             return self.reply(pending, outcome);
         }
+        self.booking = self.reader_slot.is_none().then(|| self.connection.services.capacity.book());
         let fallback = self.fallback(uri, &request);
         let (path, readable) = (request.path.clone(), self.readable_tracks(request));
         let conversions = self.connection.services.conversions.clone();
@@ -240,6 +242,7 @@ impl Session {
             let outcome = session.set_up(index, transport, false);
             if matches!(outcome, Outcome::SetUp { .. }) {
                 session.reader_slot = Some(reader_slot);
+                session.booking = None;
             }
             outcome
         });

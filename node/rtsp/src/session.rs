@@ -19,6 +19,7 @@ use weft_serve::io::worker::udp::{Datagram, UdpInbox};
 use weft_serve::pull::labels;
 use weft_serve::session::SessionEnd;
 use weft_serve::session::attending::Attending;
+use weft_serve::session::capacity::ViewerBooking;
 use weft_serve::session::permit::{Refusal, Role, standby_rank};
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::{Registration, SessionCounters, SessionRecord};
@@ -66,6 +67,8 @@ pub(super) struct Session {
     pub(super) group: Option<Arc<MulticastGroup>>,
     /// Counts towards `maxReaders` from the first SETUP, even while paused.
     pub(super) reader_slot: Option<Arc<ReaderHandle>>,
+    /// Holds a place from DESCRIBE until the first SETUP.
+    pub(super) booking: Option<ViewerBooking>,
     report_at: Now,
     /// The time of the last request or datagram, for the session timeout.
     pub(super) alive_at: Now,
@@ -110,6 +113,7 @@ impl Session {
             routes: Vec::new(),
             group: None,
             reader_slot: None,
+            booking: None,
             report_at: now.after(REPORT_INTERVAL),
             alive_at: now,
         }

@@ -254,6 +254,7 @@ impl RequestHead {
         if let Some(elsewhere) = self.redirect(server, &path, role)? {
             return Ok(located(StatusCode::TEMPORARY_REDIRECT, &elsewhere));
         }
+        let _booking = (role == Role::Reader).then(|| server.services.capacity.book());
         let permit = self.permit(server, &path, role).await?;
         if !fits(&server.sessions, self.peer.ip(), 1) {
             return Err(offer::full());

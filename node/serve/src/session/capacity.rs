@@ -3,8 +3,8 @@
 //! The decision needs no credentials and makes no request, so protocols take it before they authenticate a client.
 
 use std::borrow::Cow;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use tracing::debug;
 use weft_cluster::SubscribeError;
@@ -23,10 +23,19 @@ pub struct NodeCapacity {
     cluster: OnceLock<Cluster>,
     egress_bits_per_second: AtomicU64,
     cpu_permille: AtomicU32,
+    /// Each [`ViewerBooking`] holds a reference.
+    bookings: Arc<()>,
     /// The number of viewers redirected to other nodes.
     pub redirected: AtomicU64,
     /// The number of viewers refused.
     pub refused: AtomicU64,
+}
+
+/// A viewer that has not been turned away, and does not count yet. While it exists, others may be redirected for it, but
+/// none is refused, because it has not been authenticated.
+#[derive(Debug)]
+pub struct ViewerBooking {
+    _counted: Arc<()>,
 }
 
 /// The first request of a viewer whose protocol has redirects.
@@ -63,6 +72,11 @@ impl NodeCapacity {
         self.cluster.get_or_init(|| cluster.clone());
     }
 
+    /// Books a place for a viewer.
+    pub fn book(&self) -> ViewerBooking {
+        ViewerBooking { _counted: self.bookings.clone() }
+    }
+
     /// Records the latest measurements.
     pub fn set_measured(&self, egress_bits_per_second: u64, cpu_permille: u32) {
         self.egress_bits_per_second.store(egress_bits_per_second, Ordering::Relaxed);
@@ -85,7 +99,11 @@ impl NewViewer<'_> {
 impl Services {
     /// The used share of this node's tightest capacity in thousandths, if it has one.
     pub fn capacity_permille(&self) -> Option<u32> {
-        let readers = u32::try_from(self.fabric.viewers()).unwrap_or(u32::MAX);
+        self.permille_with(0)
+    }
+
+    fn permille_with(&self, booked: usize) -> Option<u32> {
+        let readers = u32::try_from(self.fabric.viewers() + booked).unwrap_or(u32::MAX);
         let egress = self.capacity.egress_bits_per_second.load(Ordering::Relaxed);
         self.config.load().balance.used_permille(readers, egress, self.capacity.cpu_permille.load(Ordering::Relaxed))
     }
@@ -93,16 +111,17 @@ impl Services {
     /// Refuses a new viewer if this node is full. Call it again after authentication, because many viewers can pass
     /// the first check together.
     pub fn check_capacity(&self) -> Result<(), SubscribeError> {
-        if !self.is_full() {
+        if !self.is_full_with(0) {
             return Ok(());
         }
         self.capacity.refused.fetch_add(1, Ordering::Relaxed);
         Err(SubscribeError::NodeFull)
     }
 
-    /// Returns another node for a new viewer, if this one is full and the viewer may be redirected.
+    /// Returns another node for a new viewer, if this one is full or booked up, and the viewer may be redirected.
     pub fn redirect_viewer(&self, viewer: NewViewer<'_>) -> Option<ViewerRedirect> {
-        if !self.is_full() || viewer.is_proxied || is_redirected(viewer.query) {
+        let booked = Arc::strong_count(&self.capacity.bookings) - 1;
+        if !self.is_full_with(booked) || viewer.is_proxied || is_redirected(viewer.query) {
             return None;
         }
         let cluster = self.capacity.cluster.get()?;
@@ -115,8 +134,8 @@ impl Services {
     }
 
     /// A draining node turns viewers away by its own rules.
-    fn is_full(&self) -> bool {
-        self.capacity_permille().is_some_and(|used| used >= 1000) && !self.fabric.is_draining()
+    fn is_full_with(&self, booked: usize) -> bool {
+        self.permille_with(booked).is_some_and(|used| used >= 1000) && !self.fabric.is_draining()
     }
 }
 

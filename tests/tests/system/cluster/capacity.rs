@@ -107,6 +107,23 @@ fn full_node_redirects_once() {
 }
 
 #[test]
+fn viewers_that_arrive_together_are_redirected() {
+    let _limit = Deadline::seconds(120);
+    let cluster = cluster();
+    let [a, b, ..] = &cluster.nodes[..] else { unreachable!() };
+    let _publisher = cluster.publish_numbered(1, "cam", 1);
+    cluster.wait_owner("cam", Some("b"));
+    // It has been told about the stream, and is about to set it up.
+    let mut first = TcpStream::connect(a.rtsp_address()).unwrap();
+    write!(first, "DESCRIBE rtsp://{}/cam RTSP/1.0\r\nCSeq: 1\r\n\r\n", a.rtsp_address()).unwrap();
+    assert!(BufReader::new(&first).lines().next().unwrap().unwrap().contains("200"));
+    cluster.wait("redirects", |_| first_requests(addresses(a), "cam", "a=1") == redirects_to(b, "cam"));
+    assert_eq!(first_requests(addresses(a), "cam", "weftRedirect=1")[0], "200", "a booking refuses nobody");
+    drop(first);
+    cluster.wait("the place to be free", |_| first_requests(addresses(a), "cam", "a=1")[0] == "200");
+}
+
+#[test]
 fn full_node_refuses_every_protocol() {
     let _limit = Deadline::seconds(120);
     let server = Server::with("capacityReaders: 1");
