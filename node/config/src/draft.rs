@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use weft_base::text::sanitize;
+
 use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit, EditError};
 use super::effective::EffectiveConfig;
@@ -67,12 +69,32 @@ impl Draft {
             let known: BTreeSet<String> = known.problems.into_iter().map(|problem| problem.message).collect();
             rebuilt.problems.retain(|problem| !known.contains(&problem.message));
             if !rebuilt.problems.is_empty() {
-                return Err(edit::invalid(&rebuilt.problems));
+                let error = edit::invalid(&rebuilt.problems);
+                return Err(match self.first_invalid_path(&edit, &known) {
+                    Some(name) => EditError::Invalid(format!("{error}; the first such path is `{}`", sanitize(name))),
+                    None => error,
+                });
             }
         }
         (self.shared, self.paths) = (edit.wanted, rebuilt.config.paths);
         self.touched.extend(edit.touched);
         Ok(rebuilt.warnings)
+    }
+
+    /// Bisects an edit of several paths for one that has a problem which is not `known`.
+    fn first_invalid_path<'a>(&self, edit: &'a DraftEdit, known: &BTreeSet<String>) -> Option<&'a str> {
+        let fails = |names: &[&str]| {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            let rebuilt = self.base.local.rebuild(&edit.wanted, (&self.paths, &names), &Origin::Request);
+            rebuilt.problems.iter().any(|problem| !known.contains(&problem.message))
+        };
+        let all: Vec<&str> = edit.touched.iter().map(String::as_str).collect();
+        let mut names = Some(all.as_slice()).filter(|all| all.len() > 1 && !fails(&[]))?;
+        while names.len() > 1 {
+            let (first, second) = names.split_at(names.len() / 2);
+            names = if fails(first) { first } else { second };
+        }
+        fails(names).then_some(names[0])
     }
 
     /// All paths, with the edits.

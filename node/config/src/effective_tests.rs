@@ -192,7 +192,8 @@ fn batch_is_all_or_nothing() {
     let before = effective("paths: {a: {}, b: {}}\n");
     let batch = |last| Edit::Batch(vec![add("c", json!({})), Edit::DeletePath("a".into()), last]);
     assert_eq!(refused(&before, &batch(add("b", json!({})))), "path `b`: path already exists");
-    assert!(refused(&before, &batch(add("d", json!({"source": "nonsense"})))).contains("`source` expects"));
+    let refusal = refused(&before, &batch(add("d", json!({"source": "nonsense"}))));
+    assert!(refusal.contains("`source` expects") && refusal.ends_with("the first such path is `d`"), "{refusal}");
     let after = edit(&before, &batch(Edit::PatchPath("b".into(), fields(json!({"maxReaders": 1})))), true).unwrap();
     assert_eq!(after.document.write.changed, ["paths.a", "paths.b.maxReaders", "paths.c"]);
 }

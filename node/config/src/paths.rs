@@ -3,10 +3,11 @@
 //! On a running node most entries hold only the path's stored keys. The typed settings are built when the path is first
 //! used, and stay for as long as the entry does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use regex::Regex;
+use weft_cluster::ownership::{SourceRule, State};
 use weft_proto::id::PathName;
 
 use super::build::PathDefaults;
@@ -35,6 +36,8 @@ pub struct Paths {
     defaults: Option<Arc<PathDefaults>>,
     always_placed: PathSet,
     unplaced_with_init: PathSet,
+    /// The entries that have `sourceZone` or `sourceNodes`.
+    node_rules: PathMap<SourceRule>,
 }
 
 #[derive(Debug)]
@@ -101,6 +104,8 @@ impl Paths {
     }
 
     fn index(&mut self, name: &str, config: Option<&PathConfig>) {
+        let rule = config.map(PathConfig::node_rule).filter(|rule| *rule != SourceRule::default());
+        stored_keys::set(&mut self.node_rules, name, rule);
         let Some(name) = plain_name(name) else { return };
         let is_placed = config.is_some_and(PathConfig::is_always_placed);
         let has_init = config.is_some_and(|path| !path.is_disabled && path.hooks.get(HookKind::Init).is_some());
@@ -124,6 +129,20 @@ impl Paths {
     /// Finds a path's recording settings and the name of its entry, without building its other settings.
     pub fn record(&self, name: &PathName) -> Option<(&str, &RecordConfig)> {
         self.entry(name).map(|(name, entry)| (name, entry.record()))
+    }
+
+    /// The entries whose `sourceZone` and `sourceNodes` match no member, among `only` if that is given.
+    pub(crate) fn unplaceable(&self, state: &State, only: Option<&[&str]>) -> Vec<&str> {
+        let rules: Vec<_> = match only {
+            Some(names) => names.iter().filter_map(|name| self.node_rules.get_key_value(*name)).collect(),
+            None => self.node_rules.iter().collect(),
+        };
+        let mut verdicts = HashMap::new();
+        let unplaceable = rules.into_iter().filter(|&(_, rule)| {
+            let judge = || !state.members().iter().any(|(node, _)| rule.permits(state, node));
+            *verdicts.entry((&rule.zone, &rule.nodes)).or_insert_with(judge)
+        });
+        unplaceable.map(|(name, _)| name.as_str()).collect()
     }
 
     /// Whether `paths` has an entry of this name or pattern.

@@ -1,11 +1,13 @@
 //! `/v3/config/paths/batch`: adds, changes and deletes many paths in one revision, either all or none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::http::HeaderMap;
-use serde::Deserialize;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 use weft_base::text::sanitize;
 use weft_config::{Edit, EditError, EditFields, keys, without_nulls};
@@ -24,16 +26,49 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
 #[serde(default, deny_unknown_fields)]
 struct BatchRequest {
     /// The keys of new paths, by name.
-    #[schema(value_type = BTreeMap<String, Object>)]
-    add: BTreeMap<String, EditFields>,
+    #[schema(value_type = std::collections::BTreeMap<String, Object>)]
+    add: NamedFields,
     /// The keys to change, by name.
-    #[schema(value_type = BTreeMap<String, Object>)]
-    patch: BTreeMap<String, EditFields>,
+    #[schema(value_type = std::collections::BTreeMap<String, Object>)]
+    patch: NamedFields,
     /// All keys of paths that are replaced or added, by name.
-    #[schema(value_type = BTreeMap<String, Object>)]
-    replace: BTreeMap<String, EditFields>,
+    #[schema(value_type = std::collections::BTreeMap<String, Object>)]
+    replace: NamedFields,
     /// The names of the paths to delete.
     delete: Vec<String>,
+}
+
+/// The members of an object, sorted by name. Unlike a map, it keeps a name that is given twice.
+#[derive(Debug, Default)]
+struct NamedFields(Vec<(String, EditFields)>);
+
+/// The schema has its default value.
+impl Serialize for NamedFields {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(name, fields)| (name, fields)))
+    }
+}
+
+impl<'de> Deserialize<'de> for NamedFields {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for NamedFields {
+    type Value = Self;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<Self, A::Error> {
+        while let Some(member) = members.next_entry()? {
+            self.0.push(member);
+        }
+        self.0.sort_by(|one, other| one.0.cmp(&other.0));
+        Ok(self)
+    }
 }
 
 async fn batch(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
@@ -51,14 +86,25 @@ fn parse(body: &[u8], ignores_null: bool) -> Result<Edit, EditError> {
     let BatchRequest { add, patch, replace, delete } =
         serde_json::from_slice(body).map_err(|error| EditError::Invalid(format!("{expected}: {error}")))?;
     let patched = |fields| if ignores_null { without_nulls(&keys::PATH, fields) } else { fields };
-    let edits: Vec<Edit> = (add.into_iter().map(|(name, fields)| Edit::AddPath(name, fields)))
-        .chain(patch.into_iter().map(|(name, fields)| Edit::PatchPath(name, patched(fields))))
-        .chain(replace.into_iter().map(|(name, fields)| Edit::ReplacePath(name, fields)))
+    let edits: Vec<Edit> = (add.0.into_iter().map(|(name, fields)| Edit::AddPath(name, fields)))
+        .chain(patch.0.into_iter().map(|(name, fields)| Edit::PatchPath(name, patched(fields))))
+        .chain(replace.0.into_iter().map(|(name, fields)| Edit::ReplacePath(name, fields)))
         .chain(delete.into_iter().map(Edit::DeletePath))
         .collect();
     let mut seen = BTreeSet::new();
     match edits.iter().filter_map(Edit::path).find(|name| !seen.insert(*name)) {
         Some(name) => Err(EditError::Invalid(format!("path `{}` appears twice", sanitize(name)))),
         None => Ok(Edit::Batch(edits)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_given_twice_is_refused() {
+        let refusal = parse(br#"{"add": {"b": {}, "a": {}, "b": {"maxReaders": 1}}}"#, false).unwrap_err();
+        assert_eq!(refusal.to_string(), "path `b` appears twice");
     }
 }
