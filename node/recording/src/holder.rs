@@ -99,6 +99,9 @@ pub enum ArchiveError {
     /// A file holds less than it claimed, and no holder has the same one intact. The next query takes that into account.
     #[error("{0} is damaged")]
     Damaged(String),
+    /// An edge was asked to give up footage that others have.
+    #[error("this node is an edge, and changes only its own files: send the request to the API of a core node")]
+    NotFromEdge,
 }
 
 impl OverlapQuery {

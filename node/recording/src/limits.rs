@@ -64,6 +64,9 @@ pub(crate) const RECORDING_DAMAGED_FILES_MAX: usize = 10_000;
 /// Size of a file about recordings, such as the retention that they remember: about 200,000 paths.
 pub(crate) const RECORDING_NOTES_BYTES_MAX: u64 = 64 << 20;
 
+/// Paths that a node remembers for each edge. With more, the edge may have footage of any path that clients publish.
+pub(crate) const RECORDING_EDGE_PATHS_MAX: usize = 10_000;
+
 /// Paths with a running event. Further events are refused.
 pub(crate) const RECORDING_EVENTS_MAX: usize = 100_000;
 

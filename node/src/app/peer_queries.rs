@@ -11,7 +11,7 @@ use weft_admin::acme::{AcmeQuery, AcmeState};
 use weft_admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::IncomingQuery;
-use weft_cluster::ownership::{NodeId, OwnershipClient as _};
+use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _};
 use weft_cluster::query::QueryResponses;
 use weft_media::snapshot::SnapshotQuery;
 use weft_proto::id::PathName;
@@ -83,6 +83,12 @@ impl PeerNodes for MeshPeers {
     fn owner(&self, path: &str) -> Option<String> {
         let path = PathName::new(path).ok()?;
         self.cluster.owner(&path).map(|(node, _)| node)
+    }
+
+    fn is_absent_edge(&self, label: &str) -> bool {
+        let state = self.cluster.state().read();
+        let mut named = state.members().iter().filter(|(_, member)| member.facts.name == label).peekable();
+        named.peek().is_some() && named.all(|(node, member)| state.is_edge(node) && member.state == MemberState::Down)
     }
 
     fn referral(&self) -> Option<String> {

@@ -29,6 +29,11 @@ pub trait PeerNodes: Send + Sync {
     /// Returns the label of a path's committed owner.
     fn owner(&self, path: &str) -> Option<String>;
 
+    /// Whether a node is an edge that is down. Its sessions are gone as far as the cluster is concerned.
+    fn is_absent_edge(&self, _label: &str) -> bool {
+        false
+    }
+
     /// If this node is an edge, returns a message that refers changes to the core nodes.
     fn referral(&self) -> Option<String> {
         None
@@ -158,8 +163,12 @@ impl Aggregator {
 
     /// Whether the item could be on a missing node. For a path, only its committed owner counts.
     pub(super) fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
-        let owner = || self.others.as_ref().and_then(|others| others.owner(name));
-        !missing.is_empty() && (kind != PATHS || owner().is_some_and(|owner| missing.contains(&owner)))
+        let Some(others) = self.others.as_ref().filter(|_| !missing.is_empty()) else { return false };
+        if kind == PATHS {
+            others.owner(name).is_some_and(|owner| missing.contains(&owner))
+        } else {
+            !missing.iter().all(|label| others.is_absent_edge(label))
+        }
     }
 
     /// Kicks a session on whichever node has it.
@@ -187,7 +196,11 @@ impl Aggregator {
         if was_anywhere {
             return Ok(());
         }
-        if missing.is_empty() { Err(ApiError::not_found(kind)) } else { Err(maybe_on_missing_node(kind, &missing)) }
+        Err(if self.may_be_missing(kind, name, &missing) {
+            maybe_on_missing_node(kind, &missing)
+        } else {
+            ApiError::not_found(kind)
+        })
     }
 }
 

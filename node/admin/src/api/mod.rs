@@ -319,6 +319,7 @@ impl IntoResponse for ApiError {
         match self {
             Self::BadRequest(error) => failure(StatusCode::BAD_REQUEST, &error),
             Self::NotFound(error) => failure(StatusCode::NOT_FOUND, &error),
+            Self::Conflict(error) => failure(StatusCode::CONFLICT, &error),
             Self::Unavailable(error) => failure(StatusCode::SERVICE_UNAVAILABLE, &error),
         }
     }

@@ -300,6 +300,9 @@ impl RecordingView {
 
 impl From<ArchiveError> for ApiError {
     fn from(error: ArchiveError) -> Self {
-        Self::Unavailable(error.to_string())
+        match error {
+            ArchiveError::NotFromEdge => Self::Conflict(error.to_string()),
+            _ => Self::Unavailable(error.to_string()),
+        }
     }
 }

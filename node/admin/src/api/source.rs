@@ -23,6 +23,9 @@ pub enum ApiError {
     /// The item does not exist (404).
     #[error("{0}")]
     NotFound(String),
+    /// Another node must be asked (409).
+    #[error("{0}")]
+    Conflict(String),
     /// A required node or resource is unavailable (503).
     #[error("{0}")]
     Unavailable(String),

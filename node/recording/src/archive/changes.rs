@@ -18,7 +18,7 @@ impl Archive {
         path: &PathName,
         command: EventCommand,
     ) -> Result<Gathered<Option<(EventStatus, String)>>, ArchiveError> {
-        let nodes = self.nodes(ArchiveScope::Cluster);
+        let nodes = self.nodes(ArchiveScope::Cluster, Some(path));
         let answers = nodes.ask(|holder| async move {
             match &holder.kind {
                 HolderKind::Node(node) => node.event(path.clone(), command).await,
@@ -62,7 +62,10 @@ impl Archive {
         interval: Range<i64>,
         is_protected: bool,
     ) -> Result<Gathered<BTreeSet<i64>>, ArchiveError> {
-        let holders = self.holders(ArchiveScope::Cluster);
+        if !is_protected && self.cluster.is_edge() {
+            return Err(ArchiveError::NotFromEdge);
+        }
+        let holders = self.holders(ArchiveScope::Cluster, Some(path));
         protect_on(&holders, &OverlapQuery::new(path, interval), is_protected).await
     }
 
@@ -78,10 +81,16 @@ impl Archive {
         if files.iter().any(|(_, file)| file.is_protected) {
             return Ok(Gathered { found: Deletion::Protected, missing });
         }
+        // An edge deletes only what nobody else has.
+        let scope = match self.cluster.is_edge() {
+            true if files.iter().any(|(holder, _)| !holder.is_here()) => return Err(ArchiveError::NotFromEdge),
+            true => ArchiveScope::Local,
+            false => scope,
+        };
         let starts: BTreeSet<i64> = files.iter().map(|(_, file)| file.start_micros).chain([start_micros]).collect();
         let mut all = Gathered { found: Deletion::NotFound, missing };
         // The storages come second, because a node may have been uploading the segment.
-        let audiences = [self.nodes(scope), self.storages(scope)];
+        let audiences = [self.nodes(scope, Some(path)), self.storages(scope)];
         for start in starts {
             for audience in &audiences {
                 let answers = audience.ask(|holder| async move { holder.delete(path.clone(), start).await }).await?;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
+use weft_proto::id::PathName;
 
 use super::{Archive, ArchiveScope, Gathered};
 use crate::bucket::StorageHolder;
@@ -42,8 +43,8 @@ pub(crate) struct Audience {
 pub(crate) type Answers<T> = Gathered<Vec<(Arc<LabelledHolder>, T)>>;
 
 impl Archive {
-    /// The media nodes, beginning with this one.
-    pub(crate) fn nodes(&self, scope: ArchiveScope) -> Audience {
+    /// The media nodes, beginning with this one. An edge that is down is missing only if it may have footage of `path`.
+    pub(crate) fn nodes(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
         let mut audience = Audience::default();
         audience.add(self.fabric.node(), HolderKind::Here(self.local.clone()));
         let state = self.cluster.state().read();
@@ -52,7 +53,8 @@ impl Archive {
         };
         for (node, member) in state.members().iter().filter(is_other) {
             if member.state == MemberState::Down {
-                audience.missing.insert(member.facts.name.clone());
+                let matters = !state.is_edge(node) || path.is_none_or(|path| self.edge_may_hold(&state, node, path));
+                audience.missing.extend(matters.then(|| member.facts.name.clone()));
             } else {
                 audience.add(&member.facts.name, HolderKind::Node(RemoteNode::new(&self.fabric, node)));
             }
@@ -73,8 +75,8 @@ impl Archive {
     }
 
     /// The nodes, and then the second storages.
-    pub(crate) fn holders(&self, scope: ArchiveScope) -> Audience {
-        let mut audience = self.nodes(scope);
+    pub(crate) fn holders(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
+        let mut audience = self.nodes(scope, path);
         audience.holders.extend(self.storages(scope).holders);
         audience
     }

@@ -31,7 +31,7 @@ pub(crate) struct CheckedFile {
 impl Archive {
     /// The paths that have segments.
     pub async fn paths(&self, scope: ArchiveScope) -> Result<Gathered<BTreeSet<PathName>>, ArchiveError> {
-        let answers = self.holders(scope).ask(|holder| async move { holder.paths().await }).await?;
+        let answers = self.holders(scope, None).ask(|holder| async move { holder.paths().await }).await?;
         Ok(answers.map(|all| all.into_iter().flat_map(|(_, paths)| paths).collect()))
     }
 
@@ -42,7 +42,7 @@ impl Archive {
         first: &PathName,
         last: &PathName,
     ) -> Result<Gathered<BTreeMap<PathName, BTreeSet<i64>>>, ArchiveError> {
-        let holders = self.holders(scope);
+        let holders = self.holders(scope, None);
         let answers = holders.ask(|holder| async move { holder.all_starts(first, last).await }).await?;
         Ok(answers.map(|answers| {
             let mut all = BTreeMap::<PathName, Vec<ListedStart>>::new();
@@ -127,7 +127,7 @@ impl Archive {
     ) -> Result<Answers<ListedSegment>, ArchiveError> {
         let rule = self.twin_rule(path);
         let near = &rule.starts_near(start_micros);
-        let holders = self.holders(scope);
+        let holders = self.holders(scope, Some(path));
         let answers = holders.ask(|holder| async move { holder.first_segments(path, near, u32::MAX).await }).await?;
         Ok(answers.map(|answers| {
             let mut files = Vec::new();
@@ -159,7 +159,7 @@ impl Archive {
         starts: &Range<i64>,
         limit: u32,
     ) -> Result<Gathered<(BTreeMap<i64, HeldSegment>, Option<i64>)>, ArchiveError> {
-        let holders = self.holders(scope);
+        let holders = self.holders(scope, Some(path));
         let answers = holders.ask(|holder| async move { holder.first_segments(path, starts, limit).await }).await?;
         Ok(answers.map(|answers| {
             let next = answers.iter().filter_map(|(_, (_, next))| *next).min();

@@ -85,7 +85,7 @@ impl Archive {
 
     /// Like [`Self::all_segments`], with one item for each holder of a segment.
     pub(crate) async fn segments_by_holder(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
-        let holders = self.holders(ArchiveScope::Cluster);
+        let holders = self.holders(ArchiveScope::Cluster, Some(&query.path));
         let answers = holders.ask(|holder| async move { holder.all_summaries(query).await }).await?;
         Ok(answers.map(|answers| {
             let mut all = Vec::new();

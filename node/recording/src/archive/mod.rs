@@ -8,11 +8,13 @@
 //! | `holders`, `paging` | Choose the holders of a request; fetch long answers in pages |
 //! | `lists`, `twins` | List and check segments; show an original and its copies as one |
 //! | `changes` | Events, protection and deletion on request |
+//! | `edges` | Knows which paths an absent edge may have |
 //! | `damage` | Remembers the files that hold less than they claim |
 //! | `locate`, `read_ahead` | Find and read the segments to play; pipeline downloads |
 
 mod changes;
 mod damage;
+mod edges;
 mod holders;
 mod lists;
 mod locate;
@@ -29,6 +31,7 @@ use weft_config::Config;
 use weft_proto::id::PathName;
 
 use self::damage::DamageLog;
+use self::edges::EdgePaths;
 pub(crate) use self::holders::{HolderKind, LabelledHolder};
 pub use self::lists::SegmentList;
 pub(crate) use self::locate::LocatedSegment;
@@ -46,6 +49,7 @@ pub struct Archive {
     pub(crate) fabric: Fabric,
     pub(crate) cluster: Cluster,
     pub(crate) damage: Arc<DamageLog>,
+    pub(crate) edge_paths: Arc<EdgePaths>,
 }
 
 /// The nodes to query.

@@ -118,7 +118,7 @@ async fn changed_paths(archive: &Archive, old: &Paths, new: &Paths, only: Option
 async fn count_footage(archive: &Archive, consequence: &Consequence, forecast: &Mutex<Forecast>) -> HolderResult<()> {
     let Consequence { path, tier, dates, is_held } = consequence;
     let holders = if *tier == Tier::Disk {
-        archive.nodes(ArchiveScope::Cluster)
+        archive.nodes(ArchiveScope::Cluster, Some(path))
     } else {
         archive.storages(ArchiveScope::Cluster)
     };

@@ -70,6 +70,7 @@ impl Recording {
             fabric: fabric.clone(),
             cluster: cluster.clone(),
             damage: Arc::default(),
+            edge_paths: Arc::default(),
         };
         let retention = Arc::new(Retention::load(files.clone(), buckets, metrics, &data_dir));
         retention.set_revision(revision);
@@ -83,6 +84,7 @@ impl Recording {
             actix_rt::spawn(retention.clone().keep_disks(cluster.clone()));
             actix_rt::spawn(retention.clone().keep_storages(cluster));
             actix_rt::spawn(retention.clone().free_space(context.space_requests.clone()));
+            actix_rt::spawn(archive.clone().observe_edges());
             actix_rt::spawn(CopyPlacer::new(archive.clone()).run());
             actix_rt::spawn(Uploader::new(archive, retention).run(changes));
             actix_rt::spawn(audit_index(files));
@@ -114,7 +116,7 @@ impl Recording {
 
     /// Makes all nodes delete the held footage of one path, or of all. Returns the labels of those that did not answer.
     pub async fn release(&self, path: Option<&PathName>) -> Result<BTreeSet<String>, ArchiveError> {
-        let nodes = self.archive.nodes(ArchiveScope::Cluster);
+        let nodes = self.archive.nodes(ArchiveScope::Cluster, path);
         let answers = nodes.ask(|holder| async move {
             if let HolderKind::Node(node) = &holder.kind {
                 return node.release(path.cloned()).await;

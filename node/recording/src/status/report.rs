@@ -111,7 +111,7 @@ impl StatusReporter {
 
     pub(crate) async fn gather(&self, scope: ArchiveScope) -> Result<RecordingStatus, ArchiveError> {
         let config = self.archive.config();
-        let nodes = self.archive.nodes(scope);
+        let nodes = self.archive.nodes(scope, None);
         let reports = nodes.ask(|holder| async move {
             match &holder.kind {
                 HolderKind::Node(node) => {

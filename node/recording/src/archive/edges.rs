@@ -1,0 +1,98 @@
+//! Knows which paths an edge may have footage of, so that one that is down fails no request about other paths.
+//!
+//! A node asks each edge once for its paths, and from then on notes those that the edge owns. It keeps that in memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+use weft_cluster::ownership::{NodeId, State};
+use weft_config::PathSource;
+use weft_proto::id::PathName;
+
+use super::Archive;
+use crate::holder::Holder as _;
+use crate::limits::RECORDING_EDGE_PATHS_MAX;
+use crate::remote::RemoteNode;
+
+/// Shorter than the first part of a recording usually is.
+const OBSERVE_EVERY: Duration = Duration::from_millis(500);
+
+/// The pause before an edge that did not answer is asked again.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub(crate) struct EdgePaths(Mutex<BTreeMap<NodeId, KnownPaths>>);
+
+#[derive(Debug, Default)]
+struct KnownPaths {
+    paths: BTreeSet<PathName>,
+    /// Whether the edge has listed its paths.
+    is_complete: bool,
+    asked_at: Option<Instant>,
+}
+
+impl Archive {
+    /// Runs until the node stops.
+    pub(crate) async fn observe_edges(self) {
+        loop {
+            sleep(OBSERVE_EVERY).await;
+            for edge in self.note_owned_paths() {
+                let archive = self.clone();
+                actix_rt::spawn(async move {
+                    if let Ok(paths) = RemoteNode::new(&archive.fabric, edge).paths().await
+                        && let Some(known) = archive.edge_paths.0.lock().get_mut(&edge)
+                    {
+                        known.add(paths.iter());
+                        known.is_complete = true;
+                    }
+                });
+            }
+        }
+    }
+
+    /// Returns the edges that should be asked for their paths now.
+    fn note_owned_paths(&self) -> Vec<NodeId> {
+        let state = self.cluster.state().read();
+        let mut all = self.edge_paths.0.lock();
+        all.retain(|edge, _| state.is_edge(*edge));
+        if state.edges().is_empty() || state.is_edge(self.cluster.id()) {
+            return Vec::new();
+        }
+        let records = self.config().paths.records().any(|(_, record)| record.enabled);
+        let is_due = |edge: &NodeId| {
+            let known = all.entry(*edge).or_default();
+            known.add(state.paths().owned_by(*edge).map(|(path, _)| path));
+            let may_ask = records && state.members().is_serving(*edge);
+            let is_due =
+                may_ask && !known.is_complete && known.asked_at.is_none_or(|at| at.elapsed() >= ASK_AGAIN_AFTER);
+            if is_due {
+                known.asked_at = Some(Instant::now());
+            }
+            is_due
+        };
+        state.edges().iter().copied().filter(is_due).collect()
+    }
+
+    /// Whether an edge may have footage of a path.
+    pub(super) fn edge_may_hold(&self, state: &State, edge: NodeId, path: &PathName) -> bool {
+        let rule = self.cluster.source_rule(path);
+        let all = self.edge_paths.0.lock();
+        let known = all.get(&edge).filter(|known| known.paths.len() < RECORDING_EDGE_PATHS_MAX);
+        let is_pulled = || self.config().path(path).is_some_and(|(_, it)| matches!(it.source, PathSource::Pulled(_)));
+        // Without its list, only a path that belongs elsewhere is ruled out.
+        let is_possible = || !known.is_some_and(|known| known.is_complete) && rule.nodes.is_empty() && !is_pulled();
+        rule.permits(state, edge) || known.is_some_and(|known| known.paths.contains(path)) || is_possible()
+    }
+}
+
+impl KnownPaths {
+    fn add<'a>(&mut self, paths: impl Iterator<Item = &'a PathName>) {
+        for path in paths {
+            if self.paths.len() < RECORDING_EDGE_PATHS_MAX && !self.paths.contains(path) {
+                self.paths.insert(path.clone());
+            }
+        }
+    }
+}
