@@ -55,6 +55,15 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftNodeDown", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftNodeDown", job="weft"}', value: 1}]
+  - name: WeftPathUnplaceable
+    interval: 1m
+    input_series:
+      - {series: 'weft_paths_unplaceable{job="weft", instance="bad"}', values: '1x20'}
+      - {series: 'weft_paths_unplaceable{job="weft-2", instance="good"}', values: '0x10 1x9'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftPathUnplaceable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftPathUnplaceable", job="weft"}', value: 1}]
   - name: WeftRestarting
     interval: 1m
     input_series:
@@ -298,6 +307,25 @@ tests:
         exp_samples:
           - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
           - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 1}
+  - name: two shops off, and faults in a third
+    interval: 1m
+    input_series:
+      - {series: 'up{job="weft", instance="a:9998"}', values: '1x20'}
+      - {series: 'weft_cluster_nodes{job="weft", instance="a:9998", state="down"}', values: '2x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="shop-1", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="shop-2", state="down"}', values: '1x20'}
+      - {series: 'weft_cluster_member{job="weft", instance="a:9998", node="shop-3", state="up"}', values: '1x20'}
+      - {series: 'weft_source_failing{job="weft", instance="a:9998", name="door", node="shop-3"}', values: '1x20'}
+      - {series: 'weft_record_stopped_paths{job="weft", instance="a:9998"}', values: '0x20'}
+      - {series: 'weft_record_stopped_paths{job="weft", instance="a:9998", node="shop-3"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="WeftNodeDown", node="shop-1"}', value: 1}
+          - {labels: '{alertname="WeftNodeDown", node="shop-2"}', value: 1}
+          - {labels: '{alertname="WeftRecordingStopped", node="shop-3"}', value: 1}
+          - {labels: '{alertname="WeftSourceFailing", node="shop-3"}', value: 1}
   - name: two nodes dead
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-# Alerts for Weft. One job is one cluster.
+# Alerts for Weft. One job is one cluster. The series of an edge come from a core node, with the label `node`.
 groups:
   - name: weft
     rules:
@@ -43,13 +43,16 @@ groups:
           summary: "{{ $labels.instance }} cannot write its data folder"
           description: "Free some space. The node then recovers by itself."
 
+      # The second part covers releases that only count their members.
       - alert: WeftNodeDown
-        expr: max by (job) (sum by (job, instance) (weft_cluster_nodes{state=~"down|suspect"})) > 0
+        expr: >-
+          max by (job, node) (weft_cluster_member{state=~"down|suspect"})
+          or (max by (job) (sum by (job, instance) (weft_cluster_nodes{state=~"down|suspect"})) > 0 unless on (job) weft_cluster_member)
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Nodes of {{ $labels.job }} are down"
-          description: "`weft cluster status` names them. Start or remove them."
+          summary: "{{ or $labels.node `A node` }} of {{ $labels.job }} is down"
+          description: "Start it, or remove it from the cluster. `weft cluster status` shows all nodes."
 
       - alert: WeftRestarting
         expr: changes(process_start_time_seconds{job=~"weft.*"}[30m]) > 2
@@ -62,17 +65,25 @@ groups:
         expr: increase(weft_panics_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A bug ended a session or a path on {{ $labels.instance }}"
+          summary: "A bug ended a session or a path on {{ or $labels.node $labels.instance }}"
           description: "The node continues. Its log has the details; please report them."
 
       # The window bridges the moments in which other nodes try the source.
       - alert: WeftSourceFailing
-        expr: max by (job, name) (max_over_time(weft_source_failing[1m])) > 0
+        expr: max by (job, name, node) (max_over_time(weft_source_failing[1m])) > 0
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "The source of {{ $labels.name }} cannot be pulled"
+          summary: "The source of {{ $labels.name }} cannot be pulled{{ with $labels.node }} by {{ . }}{{ end }}"
           description: "`weft paths --state failing` gives the reason."
+
+      - alert: WeftPathUnplaceable
+        expr: max by (job) (weft_paths_unplaceable) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Paths of {{ $labels.job }} name nodes that it does not have"
+          description: "`weft doctor` names the paths. Correct their `sourceNodes` or `sourceZone`, or join the node."
 
       - alert: WeftFrequentElections
         expr: max by (job) (changes(weft_raft_term[15m])) > 5
@@ -180,7 +191,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot write or delete recordings"
+          summary: "{{ or $labels.node $labels.instance }} cannot write or delete recordings"
           description: "The node's log names the file and the cause. Recording resumes by itself."
 
       - alert: WeftRecordingStopped
@@ -188,7 +199,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has stopped recording for lack of disk space"
+          summary: "{{ or $labels.node $labels.instance }} has stopped recording for lack of disk space"
           description: "Free some space, lower `recordDeleteAfter`, or set `recordWhenFull: deleteOldest`. Recording resumes by itself."
 
       - alert: WeftRecordingCopyMissing
@@ -196,7 +207,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} finds no node for the copy of a recording"
+          summary: "{{ or $labels.node $labels.instance }} finds no node for the copy of a recording"
           description: "Another core node must be up, not draining, and able to write its recordings."
 
       - alert: WeftUploadsFail
@@ -204,7 +215,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot upload recordings"
+          summary: "{{ or $labels.node $labels.instance }} cannot upload recordings"
           description: "The node's log names the cause. The files stay on its disk, and are uploaded when the storage is back."
 
       - alert: WeftFootageHeld
@@ -212,7 +223,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps footage that is older than its present retention"
+          summary: "{{ or $labels.node $labels.instance }} keeps footage that is older than its present retention"
           description: "A shorter retention has taken over, or the clock has jumped. Correct that, or run `weft recordings release`."
 
       - alert: WeftRecordingProblem
@@ -220,7 +231,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has a problem with recordings: {{ $labels.kind }}"
+          summary: "{{ or $labels.node $labels.instance }} has a problem with recordings: {{ $labels.kind }}"
           description: "`weft recordings status` names the place and the remedy."
 
       - alert: WeftDataDiskFull
@@ -228,5 +239,5 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of the data folder of {{ $labels.instance }} is full"
+          summary: "The disk of the data folder of {{ or $labels.node $labels.instance }} is full"
           description: "Raft continues on a small reserve. Free some space before that is used up."

@@ -83,6 +83,18 @@ pub struct NodeStatus {
     pub load: Option<Arc<LoadReport>>,
 }
 
+impl NodeStatus {
+    /// `voter`, `learner`, `witness` or `edge`.
+    pub const fn role(&self) -> &'static str {
+        match (self.edge, self.facts.witness, self.voter) {
+            (true, ..) => "edge",
+            (false, true, _) => "witness",
+            (false, false, true) => "voter",
+            (false, false, false) => "learner",
+        }
+    }
+}
+
 impl MemberStatus {
     /// Whether a new node is about to become a voter or replace a dead node. Until then, stopping another node may lose
     /// the quorum.

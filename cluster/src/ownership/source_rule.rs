@@ -11,7 +11,7 @@ pub struct SourceRule {
     pub nodes: Vec<String>,
     /// The source is only pulled while its node is part of a quorum.
     pub is_exclusive: bool,
-    /// Clients publish to the path, and only its command or filler is placed.
+    /// Clients publish to the path, and at most its command or filler is placed.
     pub is_hosted: bool,
 }
 

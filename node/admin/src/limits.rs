@@ -30,3 +30,9 @@ pub(crate) const CONSOLE_LIST_BYTES_MAX: usize = 1900 << 10;
 
 /// Time limit for receiving a request's body.
 pub(crate) const HTTP_BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Series of one family that a core node exports for an edge, such as its failing sources. Further ones are left out.
+pub(crate) const EDGE_SERIES_MAX: usize = 1000;
+
+/// Size of a label that an edge reports. A series with a longer one is left out.
+pub(crate) const EDGE_LABEL_BYTES_MAX: usize = 1024;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use weft_cluster::ownership::SourceRule;
+use weft_cluster::ownership::{SourceRule, State};
 use weft_cluster::path::{OnDemand, PathSettings};
 use weft_cluster::stream::{History, LogLimits, StartLimits, StreamSettings};
 use weft_cluster::{PathPolicy, Policy, PulledSource};
@@ -128,14 +128,27 @@ impl Policy for ConfigPolicy {
         let (_, found) = config.path(path)?;
         let (is_exclusive, is_hosted) = match &found.source {
             PathSource::Pulled(source) => (source.exclusive, false),
-            _ => (false, hosted(found).map(|_| true)?),
+            _ => (hosted(found).is_some() || !found.source_nodes.is_empty()).then_some((false, true))?,
         };
-        Some(SourceRule { zone: found.source_zone.clone(), nodes: found.source_nodes.clone(), is_exclusive, is_hosted })
+        Some(SourceRule { is_exclusive, is_hosted, ..found.node_rule() })
     }
 
     fn sources(&self) -> Arc<[PathName]> {
         self.always.load_full().as_ref().clone()
     }
+}
+
+impl PathConfig {
+    /// The nodes that the path names.
+    pub(crate) fn node_rule(&self) -> SourceRule {
+        SourceRule { zone: self.source_zone.clone(), nodes: self.source_nodes.clone(), ..SourceRule::default() }
+    }
+}
+
+/// Returns the entries of `paths` whose `sourceZone` and `sourceNodes` match no member, among `only` if that is given. A
+/// standalone node ignores those keys.
+pub fn unplaceable<'a>(config: &'a Config, state: &State, only: Option<&[&str]>) -> Vec<&'a str> {
+    if config.mode == Mode::Standalone { Vec::new() } else { config.paths.unplaceable(state, only) }
 }
 
 #[cfg(test)]

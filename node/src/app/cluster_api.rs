@@ -16,6 +16,7 @@ use weft_cluster::ownership::{
 use weft_cluster::raft::ProposeError;
 use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
 use weft_config::Config;
+use weft_config::policy::unplaceable;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
@@ -75,6 +76,13 @@ impl ClusterApi {
             format!("paths of {node} cannot be read here directly: relay address {address} (UDP) does not answer")
         };
         unreachable.into_iter().map(sentence).chain(sites::unreadable(&state, status)).collect()
+    }
+
+    /// Describes settings that do not do what they seem to.
+    fn warnings(&self) -> Vec<String> {
+        let config = self.config.load();
+        let placement = sites::describe_unplaceable(&unplaceable(&config, &self.cluster.state().read(), None));
+        config.auth.ignored_paths.iter().map(|(_, warning)| warning.clone()).chain(placement).collect()
     }
 
     async fn member_status(&self) -> Result<MemberStatus, ClusterError> {
@@ -192,12 +200,6 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         MemberState::Draining => "draining",
         MemberState::Down => "down",
     };
-    let role = match (node.facts.witness, node.voter) {
-        _ if node.edge => "edge",
-        (true, _) => "witness",
-        (false, true) => "voter",
-        (false, false) => "learner",
-    };
     // The last measurement says nothing about a node that is silent.
     let link = node.link.filter(|_| !node.suspect && node.state != MemberState::Down);
     NodeView {
@@ -206,7 +208,7 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         zone: node.facts.zone.clone(),
         state,
         has_stopped: node.has_stopped,
-        role,
+        role: node.role(),
         version: node.facts.version.clone(),
         address: node.facts.address.clone(),
         incarnation: node.incarnation,
@@ -243,7 +245,7 @@ impl ClusterSource for ClusterApi {
                 log: [status.raft_status.last, status.raft_status.applied],
                 nodes,
                 troubles: self.troubles(&status),
-                warnings: self.config.load().auth.ignored_paths.iter().map(|(_, warning)| warning.clone()).collect(),
+                warnings: self.warnings(),
                 detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
             })
         }

@@ -1,10 +1,13 @@
 //! The API's messages about edges, links and source placement.
 
+use weft_base::text::sanitize;
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::{NodeId, SourceRule, State};
 use weft_proto::id::PathName;
 
 use super::cluster_api::label;
+
+const ENTRIES_NAMED_MAX: usize = 5;
 
 /// If this node is an edge, returns the message that refers changes to the core nodes.
 pub(super) fn referral(cluster: &Cluster) -> Option<String> {
@@ -28,6 +31,15 @@ pub(super) fn unreadable(state: &State, status: &MemberStatus) -> Option<String>
         "streams cannot pass between this node and {nodes}, directly or through another node: check that UDP to the \
          cluster port and the one after it is allowed"
     ))
+}
+
+/// Warns of entries of `paths` whose rule matches no member.
+pub(super) fn describe_unplaceable(entries: &[&str]) -> Option<String> {
+    let (named, more) = entries.split_at(entries.len().min(ENTRIES_NAMED_MAX));
+    let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
+    let advice = "correct the name, or join that node";
+    let names = sanitize(&named.join(", "));
+    (!named.is_empty()).then(|| format!("`sourceZone` and `sourceNodes` of {names}{more} match no member: {advice}"))
 }
 
 /// Explains where a path's source may run.

@@ -112,8 +112,9 @@ impl Node {
             registry.clone(),
             recording.clone(),
         );
-        let metrics =
-            MetricsServer::start(config, ScrapeHandler::new(measured.with(forwards.by_id())), metrics_sockets);
+        let scrapes = ScrapeHandler::new(measured.with(forwards.by_id()));
+        let responders = servers.iter().map(RunningServer::peer_responder).chain([scrapes.peer_responder()]).collect();
+        let metrics = MetricsServer::start(config, scrapes, metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).chain([forwards.by_path()]).collect();
@@ -161,7 +162,7 @@ impl Node {
         };
         services.snapshots.clone().start(&cluster);
         let console = super::console::start(&answers, &fabric);
-        let (hooks, responders) = (services.hooks.clone(), servers.iter().map(RunningServer::peer_responder).collect());
+        let hooks = services.hooks.clone();
         peer_queries::answer(&answers, console.clone(), acme.state(), hooks, offers, responders, &cluster);
         let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();

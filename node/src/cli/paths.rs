@@ -65,10 +65,10 @@ pub(super) fn state(path: &Value) -> String {
         ("disabled", &Value::Null)
     } else if is_online(path) {
         ("online", &path["onlineTime"])
-    } else if path["available"] == true || path["tracks"].as_array().is_some_and(|tracks| !tracks.is_empty()) {
-        ("held", &Value::Null)
     } else if path["sourceError"].is_string() {
         ("failing", &path["sourceErrorTime"])
+    } else if path["available"] == true || path["tracks"].as_array().is_some_and(|tracks| !tracks.is_empty()) {
+        ("held", &Value::Null)
     } else {
         ("waiting", &Value::Null)
     };
@@ -121,6 +121,11 @@ mod tests {
     #[test]
     fn path_of_silent_owner_is_held() {
         assert_eq!(state(&json!({"online": true, "source": {"type": RELAY_KIND}, "tracks": ["H264"]})), "held");
+    }
+
+    #[test]
+    fn camera_that_has_died_is_failing() {
+        assert_eq!(state(&json!({"online": false, "tracks": ["H264"], "sourceError": "refused"})), "failing");
     }
 
     #[test]

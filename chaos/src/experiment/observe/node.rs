@@ -109,15 +109,21 @@ pub(in crate::experiment) fn slope(values: &[(u64, f64)]) -> Option<f64> {
     Some((to - from) / (to_hours - from_hours))
 }
 
-/// Sums all samples that match `series`, given as `name` or `name{label="value",…}`.
+/// The series whose label `node` does not mean that they come from an edge.
+const ABOUT_NODES: [&str; 3] = ["weft_node_info", "weft_cluster_member", "weft_edge_scraped"];
+
+/// Sums all samples that match `series`, given as `name` or `name{label="value",…}`. Those that a core node exports for
+/// its edges count only if `series` has the label `node`.
 fn sum(page: &str, series: &str) -> Option<f64> {
     let (name, labels) = series.split_once('{').unwrap_or((series, ""));
     let wanted: Vec<&str> =
         labels.trim_end_matches('}').split(',').map(str::trim).filter(|label| !label.is_empty()).collect();
+    let names_node = |labels: &str| labels.split(['{', ',']).any(|label| label.trim().starts_with("node="));
     let value = |line: &str| {
         let (labels, value) = line.strip_prefix(name).filter(|rest| rest.starts_with([' ', '{']))?.rsplit_once(' ')?;
         let has = |label: &&str| labels.split(['{', ',', '}']).any(|own| own == *label);
-        wanted.iter().all(has).then(|| value.parse::<f64>().ok())?
+        let is_of_an_edge = !ABOUT_NODES.contains(&name) && names_node(labels) && !names_node(series);
+        (wanted.iter().all(has) && !is_of_an_edge).then(|| value.parse::<f64>().ok())?
     };
     page.lines().filter_map(value).reduce(|sum, value| sum + value)
 }
@@ -133,6 +139,13 @@ mod tests {
             ["a", "a{k=\"2\"}", "ab", "b"].map(|series| sum(page, series)),
             [Some(3.0), Some(2.0), Some(4.0), None]
         );
+    }
+
+    #[test]
+    fn series_of_edges_count_only_when_asked_for() {
+        let page = "a 1\na{node=\"shop\"} 2\nweft_node_info{node=\"b\"} 1\n";
+        let sums = ["a", "a{node=\"shop\"}", "weft_node_info"].map(|series| sum(page, series));
+        assert_eq!(sums, [Some(1.0), Some(2.0), Some(1.0)]);
     }
 
     #[test]

@@ -99,7 +99,7 @@ pub struct StatusView {
     pub nodes: Vec<NodeView>,
     /// Descriptions of problems that the members' states do not show.
     pub troubles: Vec<String>,
-    /// Descriptions of permissions that allow more than they seem to.
+    /// Descriptions of settings that do not do what they seem to.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The pairs of running nodes that should have a link for media and do not.

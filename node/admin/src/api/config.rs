@@ -89,8 +89,8 @@ pub struct WriteResponse {
     pub revision: u64,
     /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// Descriptions of the footage that is older than the new retention.
-    pub expiry: Vec<String>,
+    /// Descriptions of the footage that is older than the new retention, and of paths that no node may serve.
+    pub consequences: Vec<String>,
 }
 
 /// The result of a dry run.
@@ -110,7 +110,7 @@ pub struct DryRunResponse {
 #[derive(Serialize, ToSchema)]
 pub(super) struct ChangedBody {
     status: &'static str,
-    /// The footage that is older than the new retention, and what becomes of it.
+    /// The footage that is older than the new retention and what becomes of it, and paths that no node may serve.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -327,7 +327,7 @@ pub(super) async fn change(
     headers: &HeaderMap,
 ) -> ConfigResult {
     let written = source.write(edit, write_request(headers, caller)?).await?;
-    Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.expiry }))
+    Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.consequences }))
 }
 
 /// Patches a path, or else `pathDefaults`.

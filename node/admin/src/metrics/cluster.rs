@@ -22,7 +22,7 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources) {
     let Some(status) = status else { return };
     write_raft(page, &status);
     write_members(page, &status, cluster.id());
-    write_mesh(page, &status.nodes, &cluster.mesh_peers());
+    write_mesh(page, &linked_nodes(&status.nodes, cluster.id()), &cluster.mesh_peers());
     write_relays(page, &status.nodes, &relays.as_ref().map(Relays::links).unwrap_or_default());
 }
 
@@ -54,6 +54,12 @@ fn write_members(page: &mut MetricsPage, status: &MemberStatus, own_id: NodeId) 
     let count = |state| status.nodes.iter().filter(|node| state_of(node) == state).count();
     let states = ["joined", "up", "suspect", "draining", "down"].map(|state| (state, count(state)));
     page.gauge("weft_cluster_nodes", "Members of the cluster.").by("state", states);
+    let mut members = page.gauge("weft_cluster_member", "1 for each member of the cluster.");
+    for node in &status.nodes {
+        let id = node.id.to_string();
+        let labels = [("node", &*node.facts.name), ("node_id", &id), ("role", node.role()), ("state", state_of(node))];
+        members.series(&LabelSet::new(labels), 1);
+    }
     page.counter("weft_cluster_pauses_total", "Times that this node was too late to judge the others.")
         .value(status.interruptions);
     if let Some(NodeStatus { facts, owned, .. }) = status.nodes.iter().find(|node| node.id == own_id) {
@@ -61,6 +67,13 @@ fn write_members(page: &mut MetricsPage, status: &MemberStatus, own_id: NodeId) 
         page.gauge("weft_node_info", "Which node this is.").series(&labels, 1);
         page.gauge("weft_owned_paths", "Paths that this node owns.").value(*owned);
     }
+}
+
+/// The nodes with which this one is meant to have a link. An edge has links only with the voters.
+fn linked_nodes(nodes: &[NodeStatus], own_id: NodeId) -> Vec<NodeStatus> {
+    let own = nodes.iter().find(|node| node.id == own_id);
+    let is_meant = |node: &&NodeStatus| own.is_none_or(|own| own.voter || node.voter || !own.edge && !node.edge);
+    nodes.iter().filter(is_meant).cloned().collect()
 }
 
 fn write_mesh(page: &mut MetricsPage, nodes: &[NodeStatus], peers: &[PeerStatus]) {

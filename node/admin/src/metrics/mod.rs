@@ -4,10 +4,11 @@
 //! metrics: a scrape reads their counters, so they cost nothing between scrapes and their series end with them.
 //!
 //! `request` and `access` handle HTTP. `paths`, `sessions` (with the names in `groups`), `cluster`, `load` and `process`
-//! each write their part of the `page`, as selected by the `filter`.
+//! each write their part of the `page`, as selected by the `filter`. `edges` adds the series of other nodes.
 
 mod access;
 mod cluster;
+mod edges;
 mod filter;
 mod groups;
 mod load;
@@ -83,6 +84,9 @@ impl MetricSources {
 
     async fn write(&self, page: &mut MetricsPage, filter: &ScrapeFilter) {
         let per_session = self.services.config.load().metrics_per_session;
+        if filter.wants_own() {
+            edges::gather(page, &self.cluster).await;
+        }
         paths::write(page, self, filter).await;
         sessions::write(page, &self.collections, filter, per_session).await;
         if filter.wants_own() {

@@ -6,6 +6,7 @@
 //! An item's labels are escaped once and shared by all its series; `prometheus::TextEncoder` needs a copy of them for
 //! each series.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::future::ready;
 use std::time::{Duration, Instant};
@@ -30,6 +31,8 @@ pub(super) struct MetricsPage {
     scraper: mpsc::Sender<Bytes>,
     /// The start time, advanced by all time spent waiting for the scraper.
     begun: Instant,
+    /// The series of other nodes, which are written with their family.
+    added: BTreeMap<&'static str, Vec<(LabelSet, f64)>>,
 }
 
 /// Writes the series of one name.
@@ -77,7 +80,13 @@ impl MetricsPage {
         F: Future<Output = Self>,
     {
         let (scraper, mut sent) = mpsc::channel(1);
-        let written = write(Self { pieces: Vec::new(), text: String::new(), scraper, begun: Instant::now() });
+        let written = write(Self {
+            pieces: Vec::new(),
+            text: String::new(),
+            scraper,
+            begun: Instant::now(),
+            added: BTreeMap::new(),
+        });
         let writing = stream::once(async { written.await.finish().await }).filter_map(|()| ready(None));
         stream::select(stream::poll_fn(move |cx| sent.poll_recv(cx)), writing)
     }
@@ -97,13 +106,35 @@ impl MetricsPage {
 
     fn family<'a>(&'a mut self, name: &'a str, kind: &str, help: &str) -> FamilyWriter<'a> {
         self.text.extend(["# HELP ", name, " ", help, "\n# TYPE ", name, " ", kind, "\n"]);
+        self.write_added(name);
         FamilyWriter { page: self, name }
     }
 
     /// Appends metrics that the `prometheus` crate collected.
     pub(super) fn encode(&mut self, families: &[MetricFamily]) {
-        // It fails only for a family without a name or without series.
-        let _ = TextEncoder::new().encode_utf8(families, &mut self.text);
+        for family in families {
+            // It fails only for a family without a name or without series.
+            let _ = TextEncoder::new().encode_utf8(std::slice::from_ref(family), &mut self.text);
+            self.write_added(family.name());
+        }
+    }
+
+    /// Adds a series to a family that has not been written yet.
+    pub(super) fn add_to_family(&mut self, name: &'static str, labels: LabelSet, value: f64) {
+        self.added.entry(name).or_default().push((labels, value));
+    }
+
+    /// Waits for something that does not count as writing.
+    pub(super) async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> T {
+        let waiting = Instant::now();
+        let output = future.await;
+        self.begun += waiting.elapsed();
+        output
+    }
+
+    fn write_added(&mut self, name: &str) {
+        let added = self.added.remove(name).unwrap_or_default();
+        FamilyWriter { page: self, name }.each(&added, |value| *value);
     }
 
     async fn send_pieces(&mut self) {

@@ -2,6 +2,7 @@
 
 use weft_cluster::PathSample;
 use weft_cluster::ownership::{OwnedBy, OwnershipClient as _};
+use weft_config::policy::unplaceable;
 use weft_media::convert::{ConversionStatus, Conversions};
 use weft_proto::id::PathName;
 
@@ -32,6 +33,10 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources, filte
         let failing = sources.pulled.failing();
         page.gauge("weft_source_failing", "1 for each source that this node tries to pull and cannot.")
             .by("name", failing.iter().map(|name| (name.as_str(), 1)));
+        let config = sources.services.config.load();
+        let entries = unplaceable(&config, &sources.cluster.state().read(), None).len();
+        page.gauge("weft_paths_unplaceable", "Entries of paths whose sourceZone and sourceNodes match no member.")
+            .value(entries);
     }
 }
 

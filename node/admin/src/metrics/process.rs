@@ -30,20 +30,22 @@ pub(super) fn write(page: &mut MetricsPage, sources: &MetricSources) {
     write_auth(page, &sources.auth);
     write_hooks(page, &sources.services.hooks);
     page.encode(&sources.recording.metrics());
-    write_disks(page, sources);
+    disk_figures(sources).into_iter().for_each(|(name, help, value)| page.gauge(name, help).value(value));
 }
 
-fn write_disks(page: &mut MetricsPage, sources: &MetricSources) {
+/// The name, the help text and the value of each gauge about disks.
+pub(super) fn disk_figures(sources: &MetricSources) -> Vec<(&'static str, &'static str, u64)> {
     let free_bytes = |folder: &Path| resources::volume(folder).ok().map(|volume| volume.free_bytes);
-    if let Some(bytes) = free_bytes(&sources.services.config.load().data_dir) {
-        page.gauge("weft_data_free_bytes", "Free space on the disk of the data folder.").value(bytes);
-    }
     // Recorders measure their own disks, so that a hung network mount cannot block a scrape.
     let (least_free, stopped) = sources.recording.disk_status();
-    if let Some(bytes) = least_free.or_else(|| free_bytes(Path::new("."))) {
-        page.gauge("weft_record_free_bytes", "Free space on the fullest disk that is being recorded to.").value(bytes);
-    }
-    page.gauge("weft_record_stopped_paths", "Paths whose recording has stopped at recordMinFree.").value(stopped);
+    let data_free = free_bytes(&sources.services.config.load().data_dir);
+    let record_free = least_free.or_else(|| free_bytes(Path::new(".")));
+    let all = [
+        ("weft_data_free_bytes", "Free space on the disk of the data folder.", data_free),
+        ("weft_record_free_bytes", "Free space on the fullest disk that is being recorded to.", record_free),
+        ("weft_record_stopped_paths", "Paths whose recording has stopped at recordMinFree.", Some(stopped as u64)),
+    ];
+    all.into_iter().filter_map(|(name, help, value)| Some((name, help, value?))).collect()
 }
 
 fn write_usage(page: &mut MetricsPage, usage: &ProcessUsage) {

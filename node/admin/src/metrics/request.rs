@@ -17,7 +17,7 @@ use weft_config::Config;
 use weft_config::section::Declaration;
 use weft_serve::http::HttpHandler;
 use weft_serve::io::worker::admission::Admission;
-use weft_serve::server::ThreadedHandler;
+use weft_serve::server::{PeerResponder, ThreadedHandler};
 
 use super::MetricSources;
 use super::access::{ScrapeRefusal, ScrapeRules};
@@ -84,6 +84,11 @@ impl ScrapeHandler {
     /// Creates a handler that reads from `sources`.
     pub fn new(sources: MetricSources) -> Self {
         Self { sources: Arc::new(sources), admission: Arc::default() }
+    }
+
+    /// Gives an edge's figures to the core node that exports them.
+    pub fn peer_responder(&self) -> PeerResponder {
+        super::edges::responder(self.sources.clone())
     }
 
     async fn page(&self, request: &Parts) -> Response<Body> {

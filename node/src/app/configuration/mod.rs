@@ -21,7 +21,10 @@ use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
 use weft_admin::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
-use weft_config::{Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, Paths, RevisionInfo, RevisionNote};
+use weft_config::policy::unplaceable;
+use weft_config::{
+    Config, Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, Paths, RevisionInfo, RevisionNote,
+};
 
 use weft_cluster::Clock;
 
@@ -35,6 +38,7 @@ use self::guesses::GuessThrottle;
 use self::plan::RequestedChange;
 use self::stored::StoredRevision;
 use self::writer::{QueuedChange, WrittenChange};
+use super::sites;
 
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
@@ -123,6 +127,13 @@ impl ConfigManager {
         self.recording.forecast(before, after, entries.as_deref()).await
     }
 
+    /// Warns if an edit names nodes that the cluster does not have.
+    fn placement_warning(&self, edit: &Edit, config: &Config) -> Option<String> {
+        let named = edit.paths().filter(|_| !matches!(edit, Edit::Defaults(_)));
+        let entries = unplaceable(config, &self.cluster.state().read(), named.as_deref());
+        sites::describe_unplaceable(&entries).inspect(|warning| warn!("{warning}"))
+    }
+
     fn revision_zero(&self) -> Document {
         let write = RevisionInfo { node: self.node.clone(), what: "the file alone".into(), ..RevisionInfo::default() };
         Document { write, ..Document::default() }
@@ -149,7 +160,7 @@ impl ConfigSource for ConfigManager {
 
     fn write(&self, edit: Edit, write_request: WriteRequest) -> ConfigFuture<'_, WriteResponse> {
         async move {
-            if let Some(referral) = super::sites::referral(&self.cluster) {
+            if let Some(referral) = sites::referral(&self.cluster) {
                 return Err(ConfigError::OnEdge(referral));
             }
             let (change, (reply, answer)) =
@@ -163,7 +174,9 @@ impl ConfigSource for ConfigManager {
                 let span = Trace::Configuration(response.revision).root("change configuration");
                 span.set_number("weft.revision", response.revision).took(begun.elapsed());
             }
-            response.expiry = self.expiry(&change.edit, &before, &self.in_force.load_full().config.paths).await;
+            let after = self.in_force.load_full();
+            response.consequences = self.expiry(&change.edit, &before, &after.config.paths).await;
+            response.consequences.extend(self.placement_warning(&change.edit, &after.config));
             Ok(response)
         }
         .boxed()

@@ -255,7 +255,7 @@ impl ConfigManager {
             warn!(revision, "a configuration revision is committed, but not yet applied on this node");
         }
         let mut written = |warnings| WrittenChange {
-            response: WriteResponse { revision, warnings, expiry: Vec::new() },
+            response: WriteResponse { revision, warnings, consequences: Vec::new() },
             is_first: std::mem::take(&mut is_new),
         };
         outcomes.into_iter().map(|outcome| outcome.map(&mut written)).collect()

@@ -3,6 +3,7 @@
 mod capacity;
 mod disk_and_node_loss;
 mod edges;
+mod fleet;
 mod formation;
 mod high_latency;
 mod load_balancers;

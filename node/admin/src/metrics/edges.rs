@@ -1,0 +1,155 @@
+//! The series of edges. A site has no inbound port, so one core node asks the edges during each scrape, and exports their
+//! figures under the usual names with the label `node`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use prometheus::proto::{MetricFamily, MetricType};
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{MemberState, NodeId};
+use weft_serve::io::telemetry::panics;
+use weft_serve::server::PeerResponder;
+
+use super::MetricSources;
+use super::page::{LabelSet, MetricsPage};
+use super::process::disk_figures;
+use crate::limits::{EDGE_LABEL_BYTES_MAX, EDGE_SERIES_MAX};
+
+/// How long edges have to respond, besides a few round trips.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The families that are taken from an edge, which may have been stolen, each with its label if it has one.
+const FAMILIES: [(&str, Option<&str>); 16] = [
+    ("weft_source_failing", Some("name")),
+    ("weft_panics_total", None),
+    ("weft_data_free_bytes", None),
+    ("weft_record_free_bytes", None),
+    ("weft_record_stopped_paths", None),
+    ("weft_record_problems", Some("kind")),
+    ("weft_record_open_segments", None),
+    ("weft_record_bytes_total", None),
+    ("weft_record_errors_total", None),
+    ("weft_record_frames_skipped_total", None),
+    ("weft_record_held_bytes", None),
+    ("weft_record_copies_missing", None),
+    ("weft_record_uploads_pending", None),
+    ("weft_record_uploads_total", None),
+    ("weft_record_upload_errors_total", None),
+    ("weft_record_undeletable_segments", None),
+];
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum EdgeMetricsQuery {
+    EdgeMetrics,
+}
+
+/// An edge's values by family, and then by the value of the label, which is empty if there is none.
+#[derive(Default, Serialize, Deserialize)]
+struct EdgeFigures(BTreeMap<String, BTreeMap<String, f64>>);
+
+/// Responds to the core node that exports this node's figures.
+pub(super) fn responder(sources: Arc<MetricSources>) -> PeerResponder {
+    Box::new(move |from, question| {
+        let EdgeMetricsQuery::EdgeMetrics = serde_json::from_slice(question).ok()?;
+        let sources = sources.cluster.state().read().is_core(from).then(|| sources.clone())?;
+        let encoded = spawn_blocking(move || serde_json::to_vec(&EdgeFigures::of(&sources)).unwrap_or_default());
+        Some(encoded.map(Result::unwrap_or_default).boxed_local())
+    })
+}
+
+/// Has the page add the series of all edges to its families, if this node exports them.
+pub(super) async fn gather(page: &mut MetricsPage, cluster: &Cluster) {
+    let question = serde_json::to_vec(&EdgeMetricsQuery::EdgeMetrics).unwrap_or_default();
+    let questions = exported_edges(cluster).into_iter().map(|edge| (edge, question.clone())).collect();
+    let responses = page.wait_for(cluster.query_client().query_slowly(questions, RESPONSE_TIMEOUT)).await;
+    let mut scraped: BTreeMap<String, u8> = responses.missing.into_iter().map(|name| (name, 0)).collect();
+    for response in responses.parts {
+        let figures = serde_json::from_slice::<EdgeFigures>(&response.answer);
+        figures.iter().for_each(|figures| figures.add_to(page, &response.name));
+        scraped.insert(response.name, figures.is_ok().into());
+    }
+    page.gauge("weft_edge_scraped", "1 for each running edge whose series this page has, 0 if it did not respond.")
+        .by("node", scraped.iter().map(|(name, value)| (name.as_str(), *value)));
+}
+
+/// The running edges, if this is the first core node that is up.
+fn exported_edges(cluster: &Cluster) -> Vec<NodeId> {
+    let state = cluster.state().read();
+    let first = state.members().iter().find(|(node, member)| member.is_serving() && !state.is_edge(*node));
+    let is_running = |edge: &NodeId| {
+        state.members().get(*edge).is_some_and(|member| matches!(member.state, MemberState::Up | MemberState::Draining))
+    };
+    let exports = first.is_some_and(|(node, _)| node == cluster.id());
+    state.edges().iter().copied().filter(|edge| exports && is_running(edge)).collect()
+}
+
+impl EdgeFigures {
+    /// Blocks.
+    fn of(sources: &MetricSources) -> Self {
+        let mut figures = Self::default();
+        for path in sources.pulled.failing().iter().take(EDGE_SERIES_MAX) {
+            figures.set("weft_source_failing", path.as_str(), 1.0);
+        }
+        figures.set("weft_panics_total", "", panics::count() as f64);
+        disk_figures(sources).into_iter().for_each(|(name, _, value)| figures.set(name, "", value as f64));
+        sources.recording.metrics().iter().for_each(|family| figures.set_all(family));
+        figures
+    }
+
+    /// A labelled zero is left out, because the line may be metered.
+    fn set(&mut self, family: &str, label: &str, value: f64) {
+        if FAMILIES.iter().any(|(name, _)| *name == family) && (label.is_empty() || value != 0.0) {
+            self.0.entry(family.to_owned()).or_default().insert(label.to_owned(), value);
+        }
+    }
+
+    fn set_all(&mut self, family: &MetricFamily) {
+        for series in family.get_metric() {
+            let is_counter = family.get_field_type() == MetricType::COUNTER;
+            let value = if is_counter { series.get_counter().get_value() } else { series.get_gauge().get_value() };
+            self.set(family.name(), series.get_label().first().map_or("", |label| label.value()), value);
+        }
+    }
+
+    fn add_to(&self, page: &mut MetricsPage, node: &str) {
+        for (family, label) in FAMILIES {
+            let is_valid = |text: &str| text.is_empty() == label.is_none() && text.len() <= EDGE_LABEL_BYTES_MAX;
+            let series = self.0.get(family).into_iter().flatten().filter(|(text, _)| is_valid(text));
+            for (text, value) in series.take(EDGE_SERIES_MAX) {
+                let labels = label.map(|label| (label, text.as_str())).into_iter().chain([("node", node)]);
+                page.add_to_family(family, LabelSet::new(labels), *value);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::StreamExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn edge_adds_only_known_series() {
+        let sent =
+            r#"{"weft_source_failing": {"a\"} 1": 1, "": 1}, "weft_panics_total": {"": 2, "x": 3}, "up": {"": 0}}"#;
+        let pieces = MetricsPage::stream(|mut page| async {
+            serde_json::from_str::<EdgeFigures>(sent).unwrap().add_to(&mut page, "shop");
+            for family in ["weft_source_failing", "weft_panics_total", "up"] {
+                page.gauge(family, "Help.");
+            }
+            page
+        });
+        let text = String::from_utf8(pieces.collect::<Vec<_>>().await.concat()).unwrap();
+        let series: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(
+            series,
+            [r#"weft_source_failing{name="a\"} 1",node="shop"} 1"#, r#"weft_panics_total{node="shop"} 2"#]
+        );
+    }
+}
