@@ -107,7 +107,9 @@ mod tests {
         std::fs::write(&file, yaml()).unwrap();
         let loaded = Config::load(&LoadSource::file(&file)).unwrap_or_else(|errors| panic!("{errors}"));
         let defaults = Config::load(&LoadSource::default()).unwrap();
-        assert_eq!(loaded.config, defaults.config);
+        // A retention also knows whether it is stated.
+        std::fs::write(&file, "pathDefaults: {recordDeleteAfter: 1d, recordUploadDeleteAfter: 0s}").unwrap();
+        assert_eq!(loaded.config, Config::load(&LoadSource::file(&file)).unwrap().config);
         assert_eq!(loaded.settings.changed(&defaults.settings), []);
         for key in
             keys::GLOBAL.keys().filter(|key| !matches!(key.kind, Kind::Section(_) | Kind::PathKeys | Kind::Paths))

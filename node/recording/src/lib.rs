@@ -37,6 +37,8 @@ mod retention;
 mod service;
 pub mod status;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
 mod write;
 

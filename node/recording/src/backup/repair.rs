@@ -34,7 +34,7 @@ pub struct RepairOutcome {
 }
 
 /// A download beside the damaged file. It is removed when dropped, unless it has been renamed.
-struct Replacement {
+struct RepairDownload {
     name: String,
     file: Arc<File>,
 }
@@ -167,7 +167,7 @@ impl Archive {
         Ok(sources)
     }
 
-    async fn download(&self, source: &LocatedSegment, local: &LocalSegment) -> HolderResult<Replacement> {
+    async fn download(&self, source: &LocatedSegment, local: &LocalSegment) -> HolderResult<RepairDownload> {
         let (holder, stored) = source.first_source();
         let name = format!("{}.{}", local.summary.file, Uuid::new_v4().simple());
         let access = self.config().record(&local.path).access;
@@ -175,7 +175,7 @@ impl Archive {
             sys::fs::file_for(access)
                 .create_new(true)
                 .open(&name)
-                .map(|file| Replacement { name, file: Arc::new(file) })
+                .map(|file| RepairDownload { name, file: Arc::new(file) })
         };
         let replacement = spawn_blocking(create).await.map_err(io::Error::other)??;
         let mut offset = 0;
@@ -210,7 +210,7 @@ impl Archive {
     }
 }
 
-impl Replacement {
+impl RepairDownload {
     /// Checks the download, and gives it the damaged file's name and time. Blocks.
     fn install(self, local: &LocalSegment, is_damaged: bool) -> io::Result<bool> {
         let format = RecordingFormat::of_name(&local.summary.file);
@@ -229,7 +229,7 @@ impl Replacement {
     }
 }
 
-impl Drop for Replacement {
+impl Drop for RepairDownload {
     fn drop(&mut self) {
         // It does not exist if it has been installed.
         let _ = fs::remove_file(&self.name);

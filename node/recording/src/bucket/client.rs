@@ -188,11 +188,11 @@ impl Bucket {
 }
 
 impl Drop for Bucket {
-    /// The storage is no longer configured.
+    /// The storage is no longer configured, or has other options. Its successor finds any lasting fault again.
     fn drop(&mut self) {
         let identity = self.target.identity();
         let root = self.describe_folder("");
-        for kind in ProblemKind::ALL {
+        for kind in ProblemKind::ALL.into_iter().filter(|kind| *kind != ProblemKind::Versioned) {
             let is_below = |subject: &str| kind == ProblemKind::Unreadable && subject.starts_with(&root);
             self.shared.problems.resolve_if(kind, |subject| subject == identity || is_below(subject));
         }

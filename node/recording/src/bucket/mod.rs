@@ -39,7 +39,7 @@ pub(crate) use self::holder::StorageHolder;
 pub(crate) use self::marker::{Claim, Installation, StorageMarker};
 pub(crate) use self::objects::{Lookup, found};
 use self::outline::OutlineCache;
-use crate::problems::Problems;
+use crate::problems::{ProblemKind, Problems};
 
 /// The second storages that are in use.
 pub(crate) struct Buckets {
@@ -85,6 +85,8 @@ impl Buckets {
             let records = config.paths.records().map(|(_, record)| record).chain([&*config.default_record]);
             let targets: BTreeSet<_> = records.filter_map(|record| record.upload()).collect();
             open.by_target.retain(|target, _| targets.contains(target));
+            let is_gone = |identity: &str| targets.iter().all(|target| target.identity() != identity);
+            self.shared.problems.resolve_if(ProblemKind::Versioned, is_gone);
             open.configured = targets.into_iter().map(|target| open.get(target, &self.shared)).collect();
             open.config = Arc::downgrade(config);
         }

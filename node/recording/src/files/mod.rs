@@ -15,6 +15,8 @@ mod reader;
 mod tail;
 mod transport;
 pub(crate) mod verify;
+#[cfg(test)]
+mod verify_test;
 pub(crate) mod zone;
 
 use std::fs;

@@ -17,6 +17,8 @@ mod ledger;
 mod lists;
 mod memory;
 mod places;
+#[cfg(test)]
+mod places_test;
 mod protection;
 mod search;
 mod segment;
@@ -82,8 +84,14 @@ impl LocalFiles {
     /// Reports a file that this node has begun to write.
     pub(crate) fn add_open(&self, template: &FileTemplate, path: &PathName, file: &str) {
         self.open.lock().insert(file.to_owned());
-        if self.noted.lock().get(&template.for_search()).is_none_or(|paths| !paths.contains(path)) {
+        let place = template.for_search();
+        if self.noted.lock().get(&place).is_none_or(|paths| !paths.contains(path)) {
             self.has_unnoted.store(true, Ordering::Relaxed);
+        }
+        // The configuration may change again before the next survey.
+        if !self.memory.read(|known| known.record_paths.contains(&place.to_string())) {
+            self.memory.change(|known| known.record_paths.insert(place.to_string()));
+            *self.places.lock() = None;
         }
     }
 

@@ -80,17 +80,21 @@ impl Places {
     }
 
     /// Whether the files that look like a path's in a place are really its own. They may be those of another place,
-    /// which lies in the same folder.
+    /// which lies in the same folder. A path with an entry of its own goes before one that matches a pattern.
     pub(super) fn owns(&self, place: &Place, path: &PathName) -> bool {
-        if self.is_assigned(place, path) {
+        let is_assigned = self.is_assigned(place, path);
+        let is_named = |path: &PathName| self.config.paths.has_name(path);
+        if is_assigned && is_named(path) {
             return true;
         }
         let example = place.real.format(path, EXAMPLE_DATE, 0);
         let is_taken = |other: &Arc<Place>| {
-            other.real.parse(&example, None, |_| 0).is_some_and(|named| self.is_assigned(other, &named.path))
+            let rival = other.real.parse(&example, None, |_| 0).map(|named| named.path);
+            rival.is_some_and(|rival| self.is_assigned(other, &rival) && (!is_assigned || is_named(&rival)))
         };
-        let first_spelling = self.all.iter().find(|other| other.real == place.real);
-        first_spelling.is_some_and(|first| first.template == place.template) && !self.all.iter().any(is_taken)
+        let first_spelling = || self.all.iter().find(|other| other.real == place.real);
+        (is_assigned || first_spelling().is_some_and(|first| first.template == place.template))
+            && !self.all.iter().any(is_taken)
     }
 
     /// Returns the template by which a file is a segment of a path, if it is one.

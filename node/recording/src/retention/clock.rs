@@ -40,14 +40,14 @@ struct Stretch {
     end: i64,
     /// The wall clock less the running time.
     skew: i64,
-    trust: Trust,
+    trust: ClockTrust,
     /// All earlier dates count as its own.
     covers_past: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Trust {
+enum ClockTrust {
     Confirmed,
     Unknown,
     Doubtful,
@@ -84,7 +84,7 @@ impl ClockLog {
     pub(super) const fn new(wall: i64) -> Self {
         Self {
             earlier: Vec::new(),
-            present: Stretch { start: wall, end: wall, skew: 0, trust: Trust::Unknown, covers_past: true },
+            present: Stretch { start: wall, end: wall, skew: 0, trust: ClockTrust::Unknown, covers_past: true },
         }
     }
 
@@ -102,8 +102,8 @@ impl ClockLog {
         let expected = self.present.end.saturating_add(elapsed);
         let step = Some(wall.saturating_sub(expected)).filter(|step| step.saturating_abs() > STEP_MIN);
         self.present.end = if step.is_some() { expected } else { wall };
-        if step? > JUMP_MIN && self.present.trust == Trust::Unknown {
-            self.present.trust = Trust::Doubtful;
+        if step? > JUMP_MIN && self.present.trust == ClockTrust::Unknown {
+            self.present.trust = ClockTrust::Doubtful;
         }
         self.begin_stretch(wall, step?);
         step
@@ -113,18 +113,18 @@ impl ClockLog {
     pub(super) fn hear(&mut self, opinion: Opinion) {
         match opinion {
             Opinion::None => {}
-            Opinion::Differs(_) => self.present.trust = Trust::Doubtful,
+            Opinion::Differs(_) => self.present.trust = ClockTrust::Doubtful,
             Opinion::Confirms => {
-                self.earlier.retain(|stretch| stretch.trust == Trust::Doubtful);
+                self.earlier.retain(|stretch| stretch.trust == ClockTrust::Doubtful);
                 self.earlier.iter_mut().for_each(|stretch| stretch.covers_past = false);
-                self.present = Stretch { trust: Trust::Confirmed, covers_past: true, ..self.present };
+                self.present = Stretch { trust: ClockTrust::Confirmed, covers_past: true, ..self.present };
             }
         }
     }
 
     /// The intervals whose footage is younger than its dates.
     pub(super) fn slow_intervals(&self) -> impl Iterator<Item = SlowInterval> {
-        let doubtful = self.earlier.iter().filter(|stretch| stretch.trust == Trust::Doubtful);
+        let doubtful = self.earlier.iter().filter(|stretch| stretch.trust == ClockTrust::Doubtful);
         let intervals = doubtful.map(|stretch| SlowInterval {
             start_micros: stretch.start,
             end_micros: stretch.end,
@@ -137,7 +137,7 @@ impl ClockLog {
     pub(super) fn restore(&mut self, SlowInterval { start_micros, end_micros, behind_micros }: SlowInterval) {
         let skew = self.present.skew.saturating_sub(behind_micros);
         let stretch =
-            Stretch { start: start_micros, end: end_micros, skew, trust: Trust::Doubtful, covers_past: false };
+            Stretch { start: start_micros, end: end_micros, skew, trust: ClockTrust::Doubtful, covers_past: false };
         if self.earlier.len() < STRETCHES_MAX {
             self.earlier.insert(0, stretch);
         }
@@ -145,7 +145,7 @@ impl ClockLog {
 
     fn begin_stretch(&mut self, wall: i64, jump: i64) {
         let last = self.present;
-        let is_doubtful = |stretch: &Stretch| stretch.trust == Trust::Doubtful;
+        let is_doubtful = |stretch: &Stretch| stretch.trust == ClockTrust::Doubtful;
         match self.earlier.last_mut() {
             Some(before) if before.skew == last.skew && is_doubtful(before) == is_doubtful(&last) => {
                 before.end = last.end;
@@ -156,7 +156,7 @@ impl ClockLog {
         if self.earlier.len() > STRETCHES_MAX {
             self.earlier[0].covers_past |= self.earlier.remove(0).covers_past;
         }
-        let trust = if is_doubtful(&last) || jump < -JUMP_MIN { Trust::Doubtful } else { Trust::Unknown };
+        let trust = if is_doubtful(&last) || jump < -JUMP_MIN { ClockTrust::Doubtful } else { ClockTrust::Unknown };
         self.present =
             Stretch { start: wall, end: wall, skew: last.skew.saturating_add(jump), trust, covers_past: false };
     }

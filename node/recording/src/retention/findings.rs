@@ -7,7 +7,7 @@ use weft_proto::id::PathName;
 
 use super::Retention;
 use super::memory::Tier;
-use super::rules::{HoldCause, Verdict, WHEN_OFF};
+use super::rules::{HoldCause, SegmentFate, WHEN_OFF};
 use crate::amount::{Amount, PathAmounts};
 use crate::problems::ProblemKind;
 
@@ -16,7 +16,7 @@ pub(super) const DISKS: &str = "disks";
 
 /// The segments that are older than their retention.
 #[derive(Default)]
-pub(super) struct Findings {
+pub(super) struct RoundFindings {
     held: BTreeMap<HoldCause, PathAmounts>,
     /// By the key that would delete them.
     pub(super) kept: BTreeMap<&'static str, PathAmounts>,
@@ -39,13 +39,13 @@ pub(super) struct Leftovers {
     undeletable: u64,
 }
 
-impl Findings {
-    pub(super) fn add(&mut self, path: &PathName, bytes: u64, verdict: Verdict, is_changed: bool) {
+impl RoundFindings {
+    pub(super) fn add(&mut self, path: &PathName, bytes: u64, verdict: SegmentFate, is_changed: bool) {
         let amounts = match verdict {
-            Verdict::Held(cause) => self.held.entry(cause).or_default(),
-            Verdict::NeedsKey(key) => self.kept.entry(key).or_default(),
-            Verdict::Delete if is_changed => &mut self.announced,
-            Verdict::Delete | Verdict::Keep => return,
+            SegmentFate::Held(cause) => self.held.entry(cause).or_default(),
+            SegmentFate::NeedsKey(key) => self.kept.entry(key).or_default(),
+            SegmentFate::Delete if is_changed => &mut self.announced,
+            SegmentFate::Delete | SegmentFate::Keep => return,
         };
         amounts.add(path, Amount::of(bytes));
     }
@@ -59,7 +59,7 @@ impl Deletions {
 }
 
 impl Retention {
-    pub(super) fn report_findings(&self, place: &str, tier: Tier, findings: &Findings) {
+    pub(super) fn report_findings(&self, place: &str, tier: Tier, findings: &RoundFindings) {
         let problems = &self.files.problems;
         let key = tier.key();
         let location = location(place, tier);

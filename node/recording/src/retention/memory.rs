@@ -1,6 +1,6 @@
 //! The retention that footage remembers. Sans-IO; times are microseconds.
 //!
-//! A value that somebody states applies to all footage. If a shorter one merely takes over, because a key was dropped
+//! A value that somebody states applies to all footage. If another merely takes over, because a key was dropped
 //! or a path was deleted, the existing footage is promised what it had.
 
 use std::time::Duration;
@@ -165,10 +165,8 @@ impl RetentionMemory {
         covering.map(|promise| promise.setting.effective_micros()).max().unwrap_or(0)
     }
 
+    /// It is also made if the new retention is as long, because that may be shortened later.
     fn promise(&mut self, mut lapsed: RetentionSetting) {
-        if lapsed.effective_micros() <= self.setting.after_micros {
-            return;
-        }
         let is_full = self.promises.len() >= PROMISES_MAX;
         if let Some(last) = self.promises.pop_if(|_| is_full) {
             lapsed = std::cmp::max_by_key(lapsed, last.setting, RetentionSetting::effective_micros);
@@ -215,6 +213,7 @@ mod tests {
             assert_eq!(kept_after(history), 30, "{history:?}");
         }
         assert_eq!(kept_after(&[DEFAULTS, BARE]), 7);
+        assert_eq!(kept_after(&[OWN, &DEFAULTS.replace("7d", "30d"), DEFAULTS]), 30);
         assert_eq!(kept_after(&[DEFAULTS, &format!("pathDefaults: {{recordDeleteAfter: 7d}}\n{OTHERS}")]), 7);
         assert_eq!(kept_after(&["paths: {cam: }", "paths: {all_others: {record: yes}}"]), FOREVER / DAY);
     }

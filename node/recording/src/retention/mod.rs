@@ -1,6 +1,6 @@
 //! The only code that decides to delete footage.
 //!
-//! Start with `rules`. It and the two files that it uses are pure, and `model` tests them against random histories.
+//! Start with `rules`. It and the two files that it uses are pure, and `model_test` tests them against random histories.
 //!
 //! | File | Job |
 //! |---|---|
@@ -18,7 +18,7 @@ mod findings;
 mod forecast;
 mod memory;
 #[cfg(test)]
-mod model;
+mod model_test;
 mod notes;
 mod rules;
 mod schedule;

@@ -43,6 +43,8 @@ pub(super) struct DeletionOptions {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SegmentFacts {
     pub(super) date: i64,
+    /// The date that a slow clock gave it, if it ages by another. Promises for either date cover it.
+    pub(super) misdated_as: Option<i64>,
     /// It is protected, or being written.
     pub(super) is_pinned: bool,
     pub(super) is_linked: bool,
@@ -51,7 +53,7 @@ pub(super) struct SegmentFacts {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum SegmentFate {
     Keep,
     /// It has expired, but stays until this key is set.
     NeedsKey(&'static str),
@@ -83,13 +85,13 @@ impl SeriesRules {
         clock.apparent_age(date) < self.retention.setting.after_micros
     }
 
-    pub(super) fn judge(&self, segment: &SegmentFacts, clock: &ClockView) -> Verdict {
-        match by_age(&self.retention, segment.date, clock) {
-            _ if segment.is_pinned => Verdict::Keep,
-            Verdict::Keep => Verdict::Keep,
-            _ if !self.retention.setting.is_enforced => Verdict::NeedsKey(WHEN_OFF),
-            _ if segment.is_linked && !self.options.deletes_through_links => Verdict::NeedsKey(THROUGH_LINKS),
-            _ if self.awaits_upload(segment, clock) => Verdict::Keep,
+    pub(super) fn judge(&self, segment: &SegmentFacts, clock: &ClockView) -> SegmentFate {
+        match by_age(&self.retention, segment, clock) {
+            _ if segment.is_pinned => SegmentFate::Keep,
+            SegmentFate::Keep => SegmentFate::Keep,
+            _ if !self.retention.setting.is_enforced => SegmentFate::NeedsKey(WHEN_OFF),
+            _ if segment.is_linked && !self.options.deletes_through_links => SegmentFate::NeedsKey(THROUGH_LINKS),
+            _ if self.awaits_upload(segment, clock) => SegmentFate::Keep,
             verdict => verdict,
         }
     }
@@ -98,26 +100,29 @@ impl SeriesRules {
     pub(super) fn eviction_rank(&self, segment: &SegmentFacts, clock: &ClockView) -> Option<EvictionRank> {
         let DeletionOptions { deletes_oldest, deletes_before_upload, deletes_through_links, .. } = self.options;
         match self.judge(segment, clock) {
-            Verdict::Delete => Some(EvictionRank::Expired),
-            Verdict::Held(_) => Some(EvictionRank::Held),
+            SegmentFate::Delete => Some(EvictionRank::Expired),
+            SegmentFate::Held(_) => Some(EvictionRank::Held),
             _ if segment.is_pinned || !deletes_oldest || segment.is_linked && !deletes_through_links => None,
             _ if self.awaits_upload(segment, clock) => deletes_before_upload.then_some(EvictionRank::NotUploaded),
             _ => Some(EvictionRank::Oldest),
         }
     }
 
-    /// The date by which an object in the second storage ages.
-    pub(super) fn stored_date(&self, start: i64, uploaded: i64, is_misdated: bool) -> i64 {
-        match (self.options.uses_capture_time, is_misdated) {
-            (true, _) => uploaded,
-            (false, true) => uploaded.max(start),
-            (false, false) => start,
-        }
+    /// The dates of an object in the second storage.
+    pub(super) fn stored_facts(&self, start: i64, uploaded: i64, is_misdated: bool, clock: &ClockView) -> SegmentFacts {
+        let (date, misdated_as) = match (self.options.uses_capture_time, is_misdated) {
+            (true, _) => (uploaded, None),
+            // After jumps of the clock, the later date can be the older one.
+            (false, true) => (std::cmp::min_by_key(uploaded.max(start), start, |date| clock.age(*date)), Some(start)),
+            (false, false) => (start, None),
+        };
+        SegmentFacts { date, misdated_as, ..SegmentFacts::default() }
     }
 
     /// Whether a segment is too old for the second storage, so that it is not uploaded.
     pub(super) fn is_past_storage(&self, date: i64, clock: &ClockView) -> bool {
-        self.upload.as_ref().is_none_or(|upload| by_age(&upload.retention, date, clock) == Verdict::Delete)
+        let segment = SegmentFacts { date, ..SegmentFacts::default() };
+        self.upload.as_ref().is_none_or(|upload| by_age(&upload.retention, &segment, clock) == SegmentFate::Delete)
     }
 
     pub(super) fn awaits_upload(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {
@@ -150,15 +155,15 @@ pub(super) fn choose_evictions<T>(
     if freed >= missing { chosen } else { Vec::new() }
 }
 
-fn by_age(retention: &RetentionMemory, date: i64, clock: &ClockView) -> Verdict {
-    let after = retention.setting.after_micros;
+fn by_age(retention: &RetentionMemory, segment: &SegmentFacts, clock: &ClockView) -> SegmentFate {
+    let (date, after) = (segment.date, retention.setting.after_micros);
     if clock.apparent_age(date) < after {
-        return Verdict::Keep;
+        return SegmentFate::Keep;
     }
-    let promised = retention.promised_micros(date);
+    let promised = retention.promised_micros(date.min(segment.misdated_as.unwrap_or(date)));
     match clock.age(date) {
-        age if age >= after.max(promised) => Verdict::Delete,
-        _ if clock.apparent_age(date) < promised => Verdict::Held(HoldCause::EarlierRetention),
-        _ => Verdict::Held(HoldCause::Clock),
+        age if age >= after.max(promised) => SegmentFate::Delete,
+        _ if clock.apparent_age(date) < promised => SegmentFate::Held(HoldCause::EarlierRetention),
+        _ => SegmentFate::Held(HoldCause::Clock),
     }
 }

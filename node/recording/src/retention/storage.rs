@@ -7,10 +7,10 @@ use weft_config::Config;
 use weft_proto::id::PathName;
 
 use super::clock::ClockView;
-use super::findings::{Deletions, Findings};
+use super::findings::{Deletions, RoundFindings};
 use super::memory::{FOREVER, RetentionSetting, Tier};
 use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
-use super::rules::{SegmentFacts, SeriesRules, Verdict};
+use super::rules::{SegmentFacts, SegmentFate, SeriesRules};
 use super::{Release, Retention};
 use crate::amount::{Amount, name_paths};
 use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
@@ -43,7 +43,7 @@ impl StorageRound<'_> {
     /// an object that fails does not affect the others.
     pub(super) async fn run(&self, unsaved: &mut UnsavedNotes) -> io::Result<bool> {
         let place = self.bucket.target.identity();
-        let mut findings = Findings::default();
+        let mut findings = RoundFindings::default();
         let mut deletions = Deletions::default();
         if self.bucket.current_claim().await? != Claim::Foreign {
             for (path, applied) in self.update_notes(unsaved).await? {
@@ -158,7 +158,7 @@ impl StorageRound<'_> {
         &self,
         path: &PathName,
         AppliedRules { rules, is_changed }: &AppliedRules,
-        findings: &mut Findings,
+        findings: &mut RoundFindings,
         deletions: &mut Deletions,
     ) -> io::Result<()> {
         let after = rules.retention.setting.after_micros;
@@ -171,15 +171,18 @@ impl StorageRound<'_> {
             (entries, cursor) =
                 self.bucket.page(path, from..end, RECORDING_PAGE_SEGMENTS_MAX, Freshness::RECENT).await?;
             for entry in entries {
-                let date = rules.stored_date(entry.segment.listed_micros, entry.uploaded_micros, entry.is_misdated);
-                let verdict = match rules
-                    .judge(&SegmentFacts { date, is_pinned: entry.is_protected, ..SegmentFacts::default() }, self.clock)
-                {
-                    Verdict::Held(_) if is_released => Verdict::Delete,
+                let facts = rules.stored_facts(
+                    entry.segment.listed_micros,
+                    entry.uploaded_micros,
+                    entry.is_misdated,
+                    self.clock,
+                );
+                let verdict = match rules.judge(&SegmentFacts { is_pinned: entry.is_protected, ..facts }, self.clock) {
+                    SegmentFate::Held(_) if is_released => SegmentFate::Delete,
                     verdict => verdict,
                 };
                 findings.add(path, entry.bytes, verdict, is_postponed);
-                if verdict == Verdict::Delete && self.deletes && !is_postponed {
+                if verdict == SegmentFate::Delete && self.deletes && !is_postponed {
                     self.delete(path, &entry, deletions).await?;
                 }
             }

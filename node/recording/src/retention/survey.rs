@@ -14,10 +14,10 @@ use weft_proto::id::PathName;
 use weft_proto::recording::RecordingFormat;
 
 use super::clock::ClockView;
-use super::findings::{DISKS, Findings};
+use super::findings::{DISKS, RoundFindings};
 use super::memory::Tier;
 use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
-use super::rules::{EvictionRank, SegmentFacts, SeriesRules, Verdict};
+use super::rules::{EvictionRank, SegmentFacts, SegmentFate, SeriesRules};
 use super::{Release, Retention};
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::files::{FoundSegment, json};
@@ -68,7 +68,11 @@ impl SurveyState {
 
 impl Retention {
     /// Returns the segments that may be deleted, and the configuration by which they were judged.
-    pub(super) fn survey(&self, clock: &ClockView, goal: SurveyGoal<'_>) -> (Vec<Candidate>, Findings, Arc<Config>) {
+    pub(super) fn survey(
+        &self,
+        clock: &ClockView,
+        goal: SurveyGoal<'_>,
+    ) -> (Vec<Candidate>, RoundFindings, Arc<Config>) {
         let mut state = self.surveys.lock();
         let begun = Instant::now();
         let revision = self.revision.load(Ordering::Relaxed);
@@ -85,7 +89,7 @@ impl Retention {
 
         let mut all = BTreeMap::<(usize, PathName, &str), SurveyedSeries>::new();
         let mut candidates = Vec::new();
-        let mut findings = Findings::default();
+        let mut findings = RoundFindings::default();
         self.files.visit(&places, Reach::Known, |series, segment| {
             let key = (Arc::as_ptr(&series.place).addr(), series.path.clone(), series.format.extension());
             let surveyed = all.entry(key).or_insert_with(|| {
@@ -137,7 +141,7 @@ impl Retention {
         mut segment: FoundSegment,
         clock: &ClockView,
         goal: SurveyGoal<'_>,
-        findings: &mut Findings,
+        findings: &mut RoundFindings,
     ) -> Option<Candidate> {
         let AppliedRules { rules, is_changed } = surveyed.applied.as_ref()?;
         let series = &surveyed.series;
@@ -166,15 +170,17 @@ impl Retention {
             SurveyGoal::Expired(_) => self.files.ledger.safety(storage, &file).is_some(),
             SurveyGoal::Space(..) => self.files.ledger.is_confirmed(storage, &file),
         });
-        let facts = SegmentFacts { date, is_pinned: self.is_pinned(&file), is_linked, is_uploaded };
+        let facts = SegmentFacts { date, misdated_as: None, is_pinned: self.is_pinned(&file), is_linked, is_uploaded };
         let bytes = fs::metadata(&file).ok()?.len();
         let verdict = match (rules.judge(&facts, clock), goal) {
-            (Verdict::Held(_), SurveyGoal::Expired(Some(release))) if release.covers(&series.path) => Verdict::Delete,
+            (SegmentFate::Held(_), SurveyGoal::Expired(Some(release))) if release.covers(&series.path) => {
+                SegmentFate::Delete
+            }
             (verdict, _) => verdict,
         };
         findings.add(&series.path, bytes, verdict, *is_changed);
         let rank = match goal {
-            SurveyGoal::Expired(_) => (verdict == Verdict::Delete).then_some(EvictionRank::Expired)?,
+            SurveyGoal::Expired(_) => (verdict == SegmentFate::Delete).then_some(EvictionRank::Expired)?,
             SurveyGoal::Space(device, highest) => rules
                 .eviction_rank(&facts, clock)
                 .filter(|rank| *rank <= highest && sys::fs::device(Path::new(&file)) == Some(device))?,

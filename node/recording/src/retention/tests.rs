@@ -16,7 +16,7 @@ use super::*;
 use crate::bucket::{Installation, StorageMarker};
 use crate::holder::{Deletion, OverlapQuery};
 use crate::problems::ProblemKind;
-use crate::tests::{Disk, START};
+use crate::testing::{Disk, START};
 use crate::write::WriteError;
 
 const LOCAL_TIME: &str = "%Y-%m-%d_%H-%M-%S-%f";

@@ -13,12 +13,12 @@ use weft_media::testing::cam;
 use super::clock::{ClockLog, ClockView, Opinion};
 use super::memory::{FOREVER, Tier};
 use super::notes::{ConfigHistory, RetentionNotes};
-use super::rules::{EvictionRank, SegmentFacts, SeriesRules, Verdict, choose_evictions, may_replace};
+use super::rules::{EvictionRank, SegmentFacts, SegmentFate, SeriesRules, choose_evictions, may_replace};
 
 const HOUR: i64 = 3_600_000_000;
 const DAY: i64 = 24 * HOUR;
 const TIERS: [Tier; 2] = [Tier::Disk, Tier::Storage];
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 1000;
 const STEPS: usize = 80;
 
 /// Returns the broken promise.
@@ -321,9 +321,9 @@ impl<'a> World<'a> {
         for tier in 0..if self.is_storage_up { 2 } else { 1 } {
             let Some(rules) = self.rules(tier) else { continue };
             for index in 0..self.segments.len() {
-                match self.facts(index, tier, &rules).map(|facts| rules.judge(&facts, &clock)) {
-                    Some(Verdict::Delete) => self.delete(index, tier, EvictionRank::Expired, 0)?,
-                    Some(Verdict::Held(_)) if is_released => self.delete(index, tier, EvictionRank::Held, 2)?,
+                match self.facts(index, tier, &rules, &clock).map(|facts| rules.judge(&facts, &clock)) {
+                    Some(SegmentFate::Delete) => self.delete(index, tier, EvictionRank::Expired, 0)?,
+                    Some(SegmentFate::Held(_)) if is_released => self.delete(index, tier, EvictionRank::Held, 2)?,
                     _ => {}
                 }
             }
@@ -358,7 +358,7 @@ impl<'a> World<'a> {
         let clock = self.clock();
         let Some(rules) = self.rules(0) else { return Ok(()) };
         let candidate = |index| {
-            let facts = self.facts(index, 0, &rules)?;
+            let facts = self.facts(index, 0, &rules, &clock)?;
             Some((index, (rules.eviction_rank(&facts, &clock)?, facts.date, self.segments[index].bytes[0]?)))
         };
         let candidates = (0..self.segments.len()).filter_map(candidate).collect();
@@ -367,12 +367,12 @@ impl<'a> World<'a> {
         chosen.into_iter().try_for_each(|(index, (rank, ..))| self.delete(index, 0, rank, 1))
     }
 
-    fn facts(&self, index: usize, tier: usize, rules: &SeriesRules) -> Option<SegmentFacts> {
+    fn facts(&self, index: usize, tier: usize, rules: &SeriesRules, clock: &ClockView) -> Option<SegmentFacts> {
         let segment = &self.segments[index];
         let upload = segment.upload.filter(|_| tier == 1);
-        let date = upload.map_or(segment.date, |(at, is_misdated)| rules.stored_date(segment.date, at, is_misdated));
-        let facts =
-            SegmentFacts { date, is_pinned: segment.is_protected, is_linked: false, is_uploaded: segment.is_confirmed };
+        let local = SegmentFacts { date: segment.date, ..SegmentFacts::default() };
+        let dated = upload.map_or(local, |(at, is_misdated)| rules.stored_facts(segment.date, at, is_misdated, clock));
+        let facts = SegmentFacts { is_pinned: segment.is_protected, is_uploaded: segment.is_confirmed, ..dated };
         segment.bytes[tier].map(|_| facts)
     }
 

@@ -3,17 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use tempfile::TempDir;
 use weft_media::testing::cam;
 use weft_proto::wire::recording::SegmentFile;
 
-pub(crate) use self::disk::{Disk, START};
 use crate::holder::Deletion;
+use crate::testing::{Disk, START};
 use crate::write::WriteError;
-
-mod disk;
-mod places;
-mod verification;
 
 #[actix::test]
 async fn truncated_file_ends_at_last_part() {

@@ -1,8 +1,11 @@
 //! Segments are found by what is stored, not by today's configuration.
 
+use weft_media::testing::cam;
 use weft_proto::id::PathName;
+use weft_proto::wire::recording::SegmentFile;
 
-use super::*;
+use crate::holder::Deletion;
+use crate::testing::Disk;
 
 async fn paths(disk: &Disk) -> Vec<String> {
     disk.holder.paths().await.unwrap().iter().map(PathName::to_string).collect()

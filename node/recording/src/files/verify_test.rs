@@ -1,11 +1,13 @@
 //! Verification of whole, cut and overwritten files.
 
+use std::fs;
 use std::time::Instant;
 
+use tempfile::TempDir;
 use weft_proto::wire::recording::{SegmentHealth, VerifyProgress};
 
-use super::*;
-use crate::files::verify;
+use super::verify;
+use crate::testing::Disk;
 
 /// Verifies in the smallest steps, and also returns their number.
 fn health(file: &str, content: &[u8]) -> (SegmentHealth, usize) {
