@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 
 use redb::backends::FileBackend;
-use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, StorageError, TableDefinition};
 
-use super::DiskFaults;
 use super::reserve::{DiskReserve, ReserveBackend};
+use super::{DiskFaults, LOST_LOG_ADVICE};
 use crate::failpoints::NO_FSYNC;
 use crate::raft::{DiskImage, Write};
 use crate::sys;
@@ -155,6 +155,17 @@ fn opening(path: &Path, error: DatabaseError) -> io::Error {
         DatabaseError::DatabaseAlreadyOpen => {
             io::Error::new(io::ErrorKind::ResourceBusy, "another process uses this data folder")
         }
+        other if is_damage(&other) => io::Error::other(format!("{}: {other}: {LOST_LOG_ADVICE}", path.display())),
         other => io::Error::other(format!("{}: {other}", path.display())),
+    }
+}
+
+fn is_damage(error: &DatabaseError) -> bool {
+    match error {
+        DatabaseError::Storage(StorageError::Corrupted(_)) => true,
+        DatabaseError::Storage(StorageError::Io(error)) => {
+            matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+        }
+        _ => false,
     }
 }

@@ -59,6 +59,12 @@ enum Job {
 
 const STATE_FILE: &str = "node";
 const LOG_FILE: &str = "raft.redb";
+/// Exists once the log has been written, which tells a lost log from a new one.
+const LOG_MARKER: &str = "raft.used";
+
+/// The way out for a node whose log is lost or damaged.
+pub(crate) const LOST_LOG_ADVICE: &str = "remove this node with `weft cluster remove`, and join it again with a new data \
+                                          folder; if it is the only node, restore a backup into a new one";
 
 impl Storage {
     /// Starts the thread on a data folder, creating it with mode 0750 if necessary. Fails if another process uses the
@@ -78,6 +84,11 @@ impl Storage {
     /// The data folder.
     pub fn folder(&self) -> &Path {
         &self.folder
+    }
+
+    /// Whether a log has ever been written in this folder.
+    pub(crate) fn has_had_log(&self) -> bool {
+        self.folder.join(LOG_MARKER).exists()
     }
 
     /// The handle for injecting disk faults.
@@ -155,6 +166,7 @@ const REFILL_INTERVAL: Duration = Duration::from_secs(5);
 
 fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Receiver<Job>) {
     let (reserve, mut refill_at, mut next) = (DiskReserve::in_folder(folder), Instant::now() + REFILL_INTERVAL, None);
+    let mut is_marked = folder.join(LOG_MARKER).exists();
     loop {
         // While the log is being rewritten, it needs the space itself.
         if log.retry_in().is_none() && Instant::now() >= refill_at {
@@ -195,6 +207,8 @@ fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Re
                     }
                 }
                 log.commit(writes, waiting);
+                is_marked =
+                    is_marked || log.retry_in().is_none() && write_durably(folder, LOG_MARKER.as_ref(), &[]).is_ok();
             }
         }
     }

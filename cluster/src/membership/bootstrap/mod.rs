@@ -51,7 +51,7 @@ use crate::mesh::faults::Faults;
 use crate::mesh::{Incoming, JoinError, Mesh, MeshConfig, PeerAddress, Transport};
 use crate::ownership::MemberInfo;
 use crate::raft::StartError;
-use crate::storage::{NodeState, Storage};
+use crate::storage::{LOST_LOG_ADVICE, NodeState, Storage};
 
 /// How a node enters a cluster if it is not yet a member of one.
 #[derive(Clone, Debug)]
@@ -124,6 +124,9 @@ pub enum BootstrapError {
     /// The node already has data, and clusters never merge.
     #[error("this node already has data and cannot join another cluster: give it a new data folder")]
     HasData,
+    /// A core node has forgotten its votes and entries. It could undo a decision, or found its cluster a second time.
+    #[error("the Raft log in the data folder is missing or empty: {LOST_LOG_ADVICE}")]
+    LostLog,
     /// The node has no writable data folder.
     #[error("a cluster node needs a writable data folder")]
     NoDisk,
@@ -176,6 +179,9 @@ impl BootstrapOptions {
         let storage = self.storage.clone().ok_or(BootstrapError::NoDisk)?;
         let formation_auth = FormationAuth::of(&self.mode);
         if let Some(cluster) = self.state.cluster {
+            if is_new && storage.has_had_log() && !is_edge_folder(&self.folder) {
+                return Err(BootstrapError::LostLog);
+            }
             let identity_files = self.identity_files(storage, facts, clock.wall()).await?;
             self.check_token(&identity_files.current)?;
             let joining = if self.state.founder { founding } else { JoinMode::Admitted };

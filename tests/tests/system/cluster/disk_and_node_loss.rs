@@ -1,5 +1,6 @@
 //! Recovery from a full disk and from the permanent loss of a node, a majority or the whole cluster.
 
+use std::fs;
 use std::process::Command;
 
 use weft_tests::cluster::{Cluster, Setup};
@@ -53,6 +54,27 @@ fn full_disk_is_reported_and_streams_continue() {
     cluster.wait_owner("again", Some("c"));
     assert!(again.is_connected() && going.is_connected());
     wait::until("the node to be ready", 20, || (cluster.nodes[2].ready() == Some(200)).then_some(()));
+}
+
+#[test]
+fn core_node_with_a_lost_log_is_told_the_way_out() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::form(&["a", "b"]);
+    // One of them is the founder.
+    for node in &mut cluster.nodes {
+        let log = node.data().join("raft.redb");
+        wait::until("the log to be in use", 20, || log.with_extension("used").exists().then_some(()));
+        node.kill();
+        let whole = fs::read(&log).unwrap();
+        for (left, cause) in [(&whole[..0], "missing or empty"), (&whole[..9000], "corrupted"), (b"text", "raft.redb")]
+        {
+            fs::write(&log, left).unwrap();
+            node.start();
+            let said = wait::until("the node to exit", 20, || node.ended());
+            let last = said.trim_end().lines().last().unwrap();
+            assert!(last.contains(cause) && last.contains("join it again with a new data folder"), "{said}");
+        }
+    }
 }
 
 #[test]
@@ -138,7 +160,7 @@ fn backup_restores_into_new_cluster() {
     let said = tools::run(Command::new(tools::weft()).args(["cluster", "backup", "--api", &api]).arg(&file));
     assert!(said.contains("written"), "{said}");
     let piped = file.with_extension("piped");
-    let output = std::fs::File::create(&piped).expect("make a file");
+    let output = fs::File::create(&piped).expect("make a file");
     tools::run(Command::new(tools::weft()).args(["cluster", "backup", "-", "--api", &api]).stdout(output));
     drop(publisher);
     for node in &mut cluster.nodes {
