@@ -92,13 +92,15 @@ impl LocalFiles {
 
     /// The paths that have segments.
     pub(super) fn paths(&self, places: &Places) -> BTreeSet<PathName> {
-        let mut paths = BTreeSet::new();
-        for place in &places.all {
-            let mut found = BTreeSet::new();
-            self.search(place, Reach::Nearby, |scope, _| self.index.find_paths(&place.template, scope, &mut found));
-            paths.extend(found.into_iter().filter(|path| places.owns(place, path)));
-        }
-        paths
+        places.all.iter().flat_map(|place| self.paths_in(places, place)).collect()
+    }
+
+    /// The paths that have segments in one place.
+    pub(crate) fn paths_in(&self, places: &Places, place: &Place) -> BTreeSet<PathName> {
+        let mut found = BTreeSet::new();
+        self.search(place, Reach::Nearby, |scope, _| self.index.find_paths(&place.template, scope, &mut found));
+        found.retain(|path| places.owns(place, path));
+        found
     }
 
     /// Runs the walks that cover a place. Each gets a filter for the paths that no other walk covers.

@@ -304,8 +304,13 @@ impl Retention {
             .collect();
         let unused =
             places.all.iter().filter(|place| is_complete && place.users == PlaceUsers::None && place.root.is_dir());
-        let emptied: Vec<_> =
-            unused.map(|place| place.template.to_string()).filter(|text| !filled.contains(text)).collect();
+        // The survey has not visited footage without rules.
+        let emptied = unused.filter_map(|place| {
+            let text = place.template.to_string();
+            let is_in_doubt = !filled.contains(&text) && self.files.memory.read(|it| it.record_paths.contains(&text));
+            (is_in_doubt && self.files.paths_in(places, place).is_empty()).then_some(text)
+        });
+        let emptied: Vec<_> = emptied.collect();
         self.files.memory.change(|known| {
             known.record_paths.retain(|text| !emptied.contains(text));
             known.record_paths.extend(filled);
