@@ -127,6 +127,7 @@ fn survivor_recovers_after_majority_loss() {
     let said = tools::run(recover.args(["cluster", "recover", "--force"]));
     assert!(said.contains("is now the only member"), "{said}");
     cluster.nodes[0].start();
+    cluster.wait("the survivor to be ready", |cluster| cluster.nodes[0].ready() == Some(200));
     let _publisher = cluster.publish(0, "cam");
     assert!(cluster.wait_owner("cam", Some("a")) > first, "epochs keep increasing");
     // Lost nodes that return with their old data are refused.
