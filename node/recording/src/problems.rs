@@ -66,7 +66,7 @@ pub struct RecordingProblem {
     pub severity: ProblemSeverity,
     /// The path, folder or storage.
     pub subject: String,
-    /// What is wrong, and what helps.
+    /// A description of the problem, with advice.
     pub message: String,
     /// When it began.
     #[schema(format = DateTime)]

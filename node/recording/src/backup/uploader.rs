@@ -45,7 +45,7 @@ struct UploadQueue {
     waiting: BTreeMap<(Instant, String), (UploadJob, Duration)>,
     /// The names of the files that wait or are being worked on.
     pending: HashSet<String>,
-    /// Those whose last attempt has failed.
+    /// The entries whose last upload attempt failed.
     failing: HashSet<String>,
     running: usize,
     warned_at: Option<Instant>,

@@ -84,7 +84,7 @@ impl StorageHolder {
         Ok((entries, next))
     }
 
-    /// What another node uploads stays on its disk for a while, so an older listing hides nothing.
+    /// Segments stay on the uploader's disk for a while, so an older listing misses none.
     fn poll_freshness(&self, path: &PathName) -> Freshness {
         let on_disk = self.config.record(path).delete_after.unwrap_or(Duration::MAX);
         Freshness::Within((on_disk / 4).clamp(RECORDING_LISTING_LIFETIME, POLL_LIFETIME_MAX))

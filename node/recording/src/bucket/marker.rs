@@ -52,7 +52,7 @@ pub(crate) trait Installation: Send + Sync {
     async fn has_uploaded(&self, target: &UploadTarget) -> bool;
 }
 
-/// Whose a storage is.
+/// The ownership of a storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
     Own,

@@ -55,7 +55,7 @@ struct OpenBuckets {
     configured: Vec<Arc<Bucket>>,
 }
 
-/// What all storages share.
+/// State shared by all storages.
 struct BucketContext {
     thread: StorageThread,
     outlines: OutlineCache,

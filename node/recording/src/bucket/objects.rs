@@ -33,7 +33,7 @@ const PARTS_AT_ONCE: usize = 2;
 /// After a start, the files of a day are looked up in one listing of this age.
 const RECHECK_FRESHNESS: Freshness = Freshness::Within(Duration::from_secs(30));
 
-/// What is known about a file that is looked for in the storage.
+/// The result of looking up a file in the storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lookup {
     /// It has just been written, so it can only be there under its present key.

@@ -19,7 +19,7 @@ const CLOCK_VALID_FOR: Duration = Duration::from_secs(3600);
 /// The elements of a listing, and the element in each that has its key.
 const LISTED_ELEMENTS: [(&str, &str); 2] = [("Contents", "Key"), ("CommonPrefixes", "Prefix")];
 
-/// What the responses of a service have shown.
+/// Properties of a service, learned from its responses.
 #[derive(Debug, Default)]
 pub(super) struct ServiceFacts {
     /// Its clock, and when that was read.

@@ -60,7 +60,7 @@ pub(crate) struct Confirmation {
 
 struct LedgerFile {
     name: PathBuf,
-    /// `None` if the file must be written anew.
+    /// `None` if the file must be rewritten.
     open: Option<File>,
     records: usize,
 }

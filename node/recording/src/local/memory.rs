@@ -1,4 +1,4 @@
-//! What a node's data folder remembers about the places of its recordings. Blocks.
+//! Stores the known locations of a node's recordings in its data folder. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

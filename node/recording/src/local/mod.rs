@@ -48,7 +48,7 @@ pub(crate) use self::search::Reach;
 pub(crate) use self::segment::LocalSegment;
 use crate::problems::Problems;
 
-/// What this node knows about its own files. Its methods block.
+/// The index and state of this node's own files. Its methods block.
 pub(crate) struct LocalFiles {
     pub(crate) config: Arc<ArcSwap<Config>>,
     pub(crate) index: SegmentIndex,

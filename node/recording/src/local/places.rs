@@ -41,7 +41,7 @@ pub(crate) enum PlaceUsers {
 /// The places under one configuration.
 pub(crate) struct Places {
     pub(crate) config: Arc<Config>,
-    /// Those with users come first.
+    /// Places that an entry of `paths` uses come first.
     pub(crate) all: Vec<Arc<Place>>,
 }
 

@@ -24,7 +24,7 @@ const CAUTIOUS_SLASHES_MAX: usize = 3;
 /// The folders that a walk visits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum WalkScope<'a> {
-    /// Those that may have segments of one path.
+    /// The folders that may have segments of one path.
     Path(&'a PathName),
     All,
     /// Like `All`, below a root that may hold anything else. It follows no links, and gives up early.
