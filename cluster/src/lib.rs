@@ -31,6 +31,7 @@ pub mod limits;
 pub mod liveness;
 pub mod membership;
 pub mod mesh;
+mod message_log;
 pub mod metrics;
 pub mod ownership;
 pub mod path;

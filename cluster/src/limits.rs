@@ -25,8 +25,30 @@ pub const PATH_MAILBOX: usize = 1024;
 /// count too.
 pub const CORE_NODES_MAX: usize = 64;
 
-/// Maximum members of a cluster, including edges. The leader sends every entry to each of them.
-pub const MEMBERS_MAX: usize = 256;
+/// Maximum edges of a cluster. Each has a connection with every voter.
+pub const EDGES_MAX: usize = 1000;
+
+/// Maximum members of a cluster, including edges.
+pub const MEMBERS_MAX: usize = CORE_NODES_MAX + EDGES_MAX;
+
+/// Maximum members at protocol level 4, where the leader may have to send every entry to each of them.
+pub const LOG_FOLLOWERS_MAX: usize = 256;
+
+/// Maximum patterns in an edge's scope.
+pub const SCOPE_PATTERNS_MAX: usize = 32;
+
+/// Maximum size of one such pattern: 8 MB for the largest cluster.
+pub const SCOPE_PATTERN_BYTES_MAX: usize = 256;
+
+/// Maximum tokens that admit several edges. The one that expires first makes room.
+pub const SHARED_TOKENS_MAX: usize = 32;
+
+/// Maximum size of the updates that a core node keeps for edges that are still fetching them. Further edges wait.
+pub const VIEW_OUTBOX_BYTES_MAX: usize = 256 << 20;
+
+/// Number of changes that a core node remembers for views, at about 40 bytes each. An edge that has missed more gets a
+/// whole view.
+pub const VIEW_JOURNAL_MAX: usize = 64 << 10;
 
 /// Maximum health reports in a heartbeat, which must fit one packet. There is room for all core nodes.
 pub const HEALTH_REPORTS_MAX: usize = CORE_NODES_MAX;
@@ -35,8 +57,11 @@ pub const HEALTH_REPORTS_MAX: usize = CORE_NODES_MAX;
 /// about 3,000 claims per second. At 40 bytes each, this is 640 KB per node.
 pub const CLAIMS_REMEMBERED: usize = 16 << 10;
 
-/// The same for an edge, from protocol level 4. A result takes 13 bytes in a snapshot: 24 MB for the largest cluster.
+/// The same for an edge at protocol level 4.
 pub const EDGE_CLAIMS_REMEMBERED: usize = 4 << 10;
+
+/// The same for an edge from protocol level 5. A result takes 13 bytes in a snapshot: 26 MB for the largest cluster.
+pub const FLEET_CLAIMS_REMEMBERED: usize = 1 << 10;
 
 /// Maximum standbys per path.
 pub const STANDBYS_MAX: usize = 8;
@@ -76,8 +101,8 @@ pub const REVISIONS_BYTES_MAX: usize = 16 << 20;
 pub const LOG_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum size of a snapshot of the replicated state: the owners of 100,000 paths take 15 MB, claim results
-/// 24 MB, the configuration 32 MB, and its history at most as much again.
-pub const SNAPSHOT_BYTES_MAX: usize = 112 << 20;
+/// 26 MB, scopes 8 MB, the configuration 32 MB, and its history at most as much again.
+pub const SNAPSHOT_BYTES_MAX: usize = 124 << 20;
 
 /// Size of the snapshot chunk sent in one message.
 pub const SNAPSHOT_PART_BYTES: usize = 256 << 10;

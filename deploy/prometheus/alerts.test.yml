@@ -64,6 +64,16 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertname="WeftPathUnplaceable", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="WeftPathUnplaceable", job="weft"}', value: 1}]
+  - name: WeftEdgeRefused
+    interval: 1m
+    input_series:
+      - {series: 'weft_edge_refused_boxes{job="weft", instance="a", node="shop", reason="duplicate"}', values: '1x10'}
+      - {series: 'weft_edge_refused_boxes{job="weft", instance="b", node="shop", reason="duplicate"}', values: '1x10'}
+      - {series: 'weft_edge_refused_boxes{job="weft", instance="a", node="ship", reason="duplicate"}', values: '_x8 1x1'}
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertname="WeftEdgeRefused", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="WeftEdgeRefused", node="shop"}', value: 1}]
   - name: WeftRestarting
     interval: 1m
     input_series:

@@ -85,6 +85,14 @@ groups:
           summary: "Paths of {{ $labels.job }} name nodes that it does not have"
           description: "`weft doctor` names the paths. Correct their `sourceNodes` or `sourceZone`, or join the node."
 
+      - alert: WeftEdgeRefused
+        expr: max by (job, node, reason) (weft_edge_refused_boxes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A box called {{ $labels.node }} is not let into {{ $labels.job }}: {{ $labels.reason }}"
+          description: "`weft cluster status` shows its address, and what to do. It may be a copied or stolen card."
+
       - alert: WeftFrequentElections
         expr: max by (job) (changes(weft_raft_term[15m])) > 5
         for: 1m

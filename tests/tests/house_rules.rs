@@ -235,7 +235,7 @@ fn node_modules_use_only_lower_layers() {
 #[test]
 fn cluster_modules_use_only_lower_layers() {
     let layers = [
-        "clock congestion failpoints limits metrics sys trace",
+        "clock congestion failpoints limits message_log metrics sys trace",
         "identity ownership stream topology",
         "liveness mesh path placement",
         "publication raft subscription",

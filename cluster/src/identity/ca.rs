@@ -149,7 +149,7 @@ impl Authority {
     /// Generates a key and issues a certificate for a local node.
     pub fn issue(&self, node: NodeId, now: WallClock) -> Result<Leaf, IdentityError> {
         let key = LeafKey::draw()?;
-        let certificate = self.sign(node, key.pair(), now)?;
+        let certificate = self.sign(node, key.pair(), false, now)?;
         key.certified(certificate)
     }
 
@@ -160,15 +160,38 @@ impl Authority {
         request: &[u8],
         now: WallClock,
     ) -> Result<CertificateDer<'static>, IdentityError> {
+        self.issue_as(false, node, request, now)
+    }
+
+    /// Like [`Self::issue_for`]. An edge's certificate is only valid for dialing, so that a stolen one cannot pose as a
+    /// core node.
+    pub(crate) fn issue_as(
+        &self,
+        is_edge: bool,
+        node: NodeId,
+        request: &[u8],
+        now: WallClock,
+    ) -> Result<CertificateDer<'static>, IdentityError> {
         let request = CertificateSigningRequestDer::from(request);
         let request = CertificateSigningRequestParams::from_der(&request).map_err(|_| IdentityError::BadRequest)?;
-        self.sign(node, &request.public_key, now)
+        self.sign(node, &request.public_key, is_edge, now)
     }
 
     /// Renews a possibly expired certificate from this CA, given a request signed with the same key. Also returns the
     /// node's id; the caller must check that it is still a member.
     pub fn renew(
         &self,
+        old: &[u8],
+        request: &[u8],
+        now: WallClock,
+    ) -> Result<(NodeId, CertificateDer<'static>), IdentityError> {
+        self.renew_as(|_| false, old, request, now)
+    }
+
+    /// Like [`Self::renew`], for a node that may be an edge.
+    pub(crate) fn renew_as(
+        &self,
+        is_edge: impl FnOnce(NodeId) -> bool,
         old: &[u8],
         request: &[u8],
         now: WallClock,
@@ -181,7 +204,7 @@ impl Authority {
         if parsed.public_key().raw != request.public_key.subject_public_key_info().as_slice() {
             return Err(IdentityError::OtherKey);
         }
-        Ok((node, self.sign(node, &request.public_key, now)?))
+        Ok((node, self.sign(node, &request.public_key, is_edge(node), now)?))
     }
 
     /// Returns the certificate's node if this CA signed it, ignoring expiry.
@@ -201,6 +224,7 @@ impl Authority {
         &self,
         node: NodeId,
         key: &impl PublicKeyData,
+        is_edge: bool,
         now: WallClock,
     ) -> Result<CertificateDer<'static>, IdentityError> {
         let now = OffsetDateTime::from_unix_timestamp(now.unix_micros() / 1_000_000).map_err(signing)?;
@@ -213,6 +237,7 @@ impl Authority {
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages.retain(|usage| !is_edge || *usage == ExtendedKeyUsagePurpose::ClientAuth);
         params.use_authority_key_identifier_extension = true;
         Ok(params.signed_by(key, &self.issuer).map_err(signing)?.der().clone())
     }

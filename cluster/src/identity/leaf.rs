@@ -140,6 +140,12 @@ impl Leaf {
         LeafKey::from_pkcs8(&PrivatePkcs8KeyDer::from(self.key.serialize_der()))
     }
 
+    /// Whether the certificate is valid for accepting connections.
+    pub(crate) fn is_for_servers(&self) -> bool {
+        let Ok((_, parsed)) = x509_parser::parse_x509_certificate(&self.certificate) else { return false };
+        parsed.extended_key_usage().ok().flatten().is_some_and(|usage| usage.value.server_auth)
+    }
+
     /// Whether the certificate has expired.
     pub fn is_over(&self, now: WallClock) -> bool {
         now.unix_micros().div_euclid(1_000_000) >= self.validity.1

@@ -44,12 +44,20 @@ impl LivenessTimings {
     /// between the two lets an edge stop its exclusive sources before it is declared down.
     #[must_use]
     pub fn for_edge(self) -> Self {
+        self.for_interval(EDGE_HEARTBEAT_INTERVAL)
+    }
+
+    /// Slows the tick for an edge, which sends a heartbeat only on every second one even then.
+    pub(crate) fn for_edge_tick(self) -> Self {
+        let tick = self.tick.max(EDGE_HEARTBEAT_INTERVAL / 2);
+        Self { tick, late_max: self.late_max.max(tick), ..self }
+    }
+
+    /// Like [`Self::for_edge`] for heartbeats at any interval.
+    pub(crate) fn for_interval(self, interval: Duration) -> Self {
         Self {
-            suspect_after: self.suspect_after.max(EDGE_HEARTBEAT_INTERVAL * 3),
-            down_after: self
-                .down_after
-                .max(self.suspect_after + EDGE_HEARTBEAT_INTERVAL * 3)
-                .max(EDGE_HEARTBEAT_INTERVAL * 8),
+            suspect_after: self.suspect_after.max(interval * 3),
+            down_after: self.down_after.max(self.suspect_after + interval * 3).max(interval * 8),
             ..self
         }
     }
@@ -57,6 +65,9 @@ impl LivenessTimings {
 
 /// The time between heartbeats on a link with an edge, whose line may be metered.
 pub const EDGE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The same if the edge is configured as metered.
+pub const METERED_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The health of a node as seen by an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,6 +170,11 @@ impl FailureDetector {
         if let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.incarnation == incarnation) {
             peer.cut = true;
         }
+    }
+
+    /// Whether the lifeline to an incarnation was reset after its last heartbeat.
+    pub(crate) fn is_cut(&self, node: NodeId, incarnation: u64) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.incarnation == incarnation && peer.cut)
     }
 
     /// Forgets a node that has left the cluster.

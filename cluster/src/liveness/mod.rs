@@ -7,5 +7,5 @@
 mod detector;
 mod votes;
 
-pub use detector::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, LivenessTimings, PeerHealth};
+pub use detector::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, LivenessTimings, METERED_HEARTBEAT_INTERVAL, PeerHealth};
 pub use votes::HealthVotes;

@@ -7,6 +7,7 @@ use tokio::sync::Notify;
 use tracing::debug;
 use weft_proto::id::PathName;
 
+use super::fleet::ViewJournal;
 use crate::ownership::{Entry, EntryResponse, NodeId, State};
 use crate::raft::{Observer, trace_failover};
 
@@ -17,6 +18,7 @@ pub(super) struct ApplyNotifier {
     /// The incarnation this process started with.
     incarnation: u64,
     changes: Mutex<AppliedChanges>,
+    pub(super) journal: Mutex<ViewJournal>,
     observer: Option<Arc<dyn Observer>>,
 }
 
@@ -39,7 +41,14 @@ impl AppliedChanges {
 
     fn add(&mut self, node: NodeId, entry: &Entry, state: &State) {
         self.paths.extend_from_slice(state.paths().changed());
-        self.members |= matches!(entry, Entry::Join { .. } | Entry::Remove { .. } | Entry::NodeUp { .. });
+        self.members |= matches!(
+            entry,
+            Entry::Join { .. }
+                | Entry::Remove { .. }
+                | Entry::NodeUp { .. }
+                | Entry::Fleet(_)
+                | Entry::RaiseLevel { .. }
+        );
         self.itself |= match entry {
             Entry::NodeUp { node: subject, .. }
             | Entry::NodeDown { node: subject, .. }
@@ -51,7 +60,27 @@ impl AppliedChanges {
 
 impl ApplyNotifier {
     pub(super) fn new(id: NodeId, incarnation: u64, observer: Option<Arc<dyn Observer>>) -> Self {
-        Self { notify: Notify::new(), id, incarnation, changes: Mutex::new(AppliedChanges::everything()), observer }
+        Self {
+            notify: Notify::new(),
+            id,
+            incarnation,
+            changes: Mutex::new(AppliedChanges::everything()),
+            journal: Mutex::default(),
+            observer,
+        }
+    }
+
+    /// Records an update of an edge's view that changed these members, or with `None` a whole view.
+    pub(super) fn viewed(&self, state: &State, members: Option<&[NodeId]>) {
+        if let Some(observer) = &self.observer {
+            observer.viewed(state);
+        }
+        state.paths().changed().iter().for_each(|path| log_ownership(path, state));
+        let mut changes = self.changes.lock();
+        changes.paths.extend_from_slice(state.paths().changed());
+        changes.members |= members.is_none_or(|members| !members.is_empty());
+        changes.itself |= members.is_none_or(|members| members.contains(&self.id));
+        self.notify.notify_one();
     }
 
     /// Takes the changes accumulated since the previous call.
@@ -68,6 +97,7 @@ impl Observer for ApplyNotifier {
         trace_failover((self.id, self.incarnation), index, entry, answer, state);
         state.paths().changed().iter().for_each(|path| log_ownership(path, state));
         self.changes.lock().add(self.id, entry, state);
+        self.journal.lock().record(index, entry, answer, state);
         self.notify.notify_one();
     }
 
@@ -77,6 +107,7 @@ impl Observer for ApplyNotifier {
         }
         state.paths().iter().for_each(|(path, _)| log_ownership(path, state));
         *self.changes.lock() = AppliedChanges::everything();
+        self.journal.lock().restart(None);
         self.notify.notify_one();
     }
 }

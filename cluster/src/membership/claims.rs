@@ -75,7 +75,7 @@ impl<T: Transport> Member<T> {
             let _ = tokio::time::timeout_at(deadline, self.shared.consensus.state().wait_for(index)).await;
             if stopped
                 || error != ClaimError::NotServing
-                || !self.may_serve()
+                || !self.may_serve(path)
                 || tokio::time::Instant::now() >= deadline
             {
                 return Err(error);
@@ -84,11 +84,12 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Whether this node is eligible to own paths, now or once it is up.
-    fn may_serve(&self) -> bool {
+    /// Whether this node is eligible to own a path, now or once it is up.
+    fn may_serve(&self, path: &PathName) -> bool {
         let state = self.shared.consensus.state().read();
         let member = state.members().get(self.shared.id);
-        member.is_some_and(|member| member.state != MemberState::Draining && !member.facts.witness)
+        let is_able = member.is_some_and(|member| member.state != MemberState::Draining && !member.facts.witness);
+        is_able && state.may_use(self.shared.id, path)
     }
 
     fn is_coming_up(&self) -> bool {

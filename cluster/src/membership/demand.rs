@@ -34,9 +34,9 @@ impl<T: Transport> Member<T> {
         let state = self.consensus().state().read();
         let rule = self.shared.rules.of(path);
         let found = state.source_find(path).map(|find| find.node);
-        let found = found.filter(|node| state.members().is_serving(*node) && rule.permits(&state, *node));
+        let found = found.filter(|node| state.members().is_serving(*node) && rule.permits_path(&state, *node, path));
         // A node that has only just joined does not know its own record yet.
-        let is_permitted = rule.permits(&state, self.id()) || state.members().get(self.id()).is_none();
+        let is_permitted = rule.permits_path(&state, self.id(), path) || state.members().get(self.id()).is_none();
         let all = || candidates(&state, None, Some(&self.shared.loads));
         let elsewhere = || self.shared.rules.choose(&state, &[path], &all()).pop().flatten();
         found.or(is_permitted.then_some(self.id())).or_else(elsewhere)
@@ -55,7 +55,7 @@ impl<T: Transport> Member<T> {
                 let owner = state.read().paths().get(path).and_then(|record| record.owner_node());
                 match owner {
                     Some(owner) if owner != self.id() => return ClaimError::Owned(owner),
-                    _ => state.wait_for(seen.map_or(0, |seen| seen + 1)).await,
+                    _ => state.wait_for_change(seen).await,
                 }
             }
         };

@@ -7,6 +7,7 @@ use tracing::{info, warn};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::{Now, WallClock};
 
+use super::bootstrap::BootstrapProgress;
 use super::member::Member;
 use crate::mesh::{PeerAddress, Transport};
 use crate::ownership::{LOCAL_EPOCH, NodeId, PublisherKind, State};
@@ -17,6 +18,8 @@ const OFFLINE_AFTER: Duration = Duration::from_secs(3);
 
 /// How often it then looks for sources to start.
 const OFFLINE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
+
+const START_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Whether an edge is in contact with its cluster.
 #[derive(Debug, Default)]
@@ -47,7 +50,23 @@ impl Uplink {
 impl<T: Transport> Member<T> {
     /// Whether this node joined as an edge.
     pub fn is_edge(&self) -> bool {
-        self.consensus().state().read().is_edge(self.id())
+        self.transport().edge_line().is_some() || self.consensus().state().read().is_edge(self.id())
+    }
+
+    /// Waits until an edge has a view or a log that has its own record. It must not serve with its file's settings.
+    pub(super) async fn knows_itself(&self, progress: &BootstrapProgress) {
+        let mut has_waited = false;
+        while self.transport().edge_line().is_some() && !self.knows(self.id()) {
+            let refusal = self.shared.inner.lock().standing.refusal().map(ToString::to_string);
+            progress.set_waiting(
+                refusal.as_deref().unwrap_or("this edge has no stored settings, and waits for a core node"),
+            );
+            has_waited = true;
+            tokio::time::sleep(START_POLL_INTERVAL).await;
+        }
+        if has_waited {
+            progress.finish("received this edge's settings");
+        }
     }
 
     /// The time by which this node's certificate is judged. An edge goes by the leader's clock, because its own may be
@@ -87,7 +106,7 @@ impl<T: Transport> Member<T> {
     /// Takes a path without a claim, if this edge is cut off and the path names it alone. It is claimed when the edge
     /// is up again.
     pub(super) fn start_offline(&self, path: &PathName, kind: PublisherKind) -> bool {
-        if !self.shared.inner.lock().uplink.is_offline || self.is_serving(path) {
+        if !self.shared.inner.lock().uplink.is_offline || self.is_serving(path) || self.is_copy() {
             return false;
         }
         let rule = self.shared.rules.of(path);
@@ -95,7 +114,7 @@ impl<T: Transport> Member<T> {
         // A client may publish the path to any node.
         let owner = state.paths().get(path).and_then(|record| record.owner_node());
         let is_elsewhere = kind == PublisherKind::Pushed && owner.is_some_and(|owner| owner != self.id());
-        if is_elsewhere || !rule.permits_offline(&state, self.id()) {
+        if is_elsewhere || !rule.permits_offline(&state, self.id()) || !state.may_use(self.id(), path) {
             return false;
         }
         let what = if kind == PublisherKind::Pulled { "starting the source" } else { "accepting the publisher" };
@@ -124,13 +143,15 @@ impl<T: Transport> Member<T> {
     }
 }
 
-/// Reduces an edge's peers to the voters. While it is cut off it tries all core nodes, since the voters may have changed.
+/// Reduces an edge's peers to the voters. They may change while it is cut off: one that follows a view learns that when
+/// it checks in, and another tries all core nodes.
 pub(super) fn keep_edge_peers(
     peers: &mut BTreeMap<NodeId, PeerAddress>,
     state: &State,
     raft_status: &RaftStatus,
     uplink: &Uplink,
+    follows_view: bool,
 ) {
-    let tries_all = uplink.is_offline || raft_status.voters.is_empty();
+    let tries_all = uplink.is_offline && !follows_view || raft_status.voters.is_empty();
     peers.retain(|node, _| !state.is_edge(*node) && (tries_all || raft_status.voters.contains(node)));
 }

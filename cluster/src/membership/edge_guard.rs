@@ -7,7 +7,8 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse
 
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId, SourceRule, State};
 
-/// Returns the response to a request that an edge may not make. `rule` looks up the rule of a path that has a source.
+/// Returns the response to a request that its sender may not make, because of its role or its scope.
+/// `rule` looks up the rule of a path that has a source.
 pub(super) fn refusal(
     state: &State,
     edge: NodeId,
@@ -15,7 +16,13 @@ pub(super) fn refusal(
     rule: impl Fn(&PathName) -> Option<SourceRule>,
 ) -> Option<ControlResponse> {
     match request {
+        ControlRequest::Reached(path) | ControlRequest::Demand(path) if !state.may_use(edge, path) => {
+            Some(ControlResponse::Unable(()))
+        }
+        _ if !state.is_edge(edge) => None,
         ControlRequest::ReadIndex(())
+        | ControlRequest::View(_)
+        | ControlRequest::ViewPart(_)
         | ControlRequest::IsMember(_)
         | ControlRequest::Reached(_)
         | ControlRequest::Links(_)
@@ -32,8 +39,11 @@ pub(super) fn refusal(
 
 fn may_propose(state: &State, edge: NodeId, entry: &Entry, rule: impl Fn(&PathName) -> Option<SourceRule>) -> bool {
     let owns = |path| state.paths().get(path).is_some_and(|record| record.owner_node() == Some(edge));
-    let may_feed = |path| rule(path).is_none_or(|rule| rule.is_hosted || rule.permits(state, edge));
+    let may_feed =
+        |path| state.may_use(edge, path) && rule(path).is_none_or(|rule| rule.is_hosted || rule.permits(state, edge));
     match entry {
+        // It could displace the holder, or pose as an older release in order to get the log.
+        Entry::NodeUp { .. } if state.follows_view(edge) => false,
         Entry::NodeUp { node, .. } | Entry::Drain { node, .. } => *node == edge,
         Entry::Claim { id, path, .. } | Entry::AddStandby { id, path, .. } => id.node == edge && may_feed(path),
         Entry::RemoveStandby { id, .. } => id.node == edge,

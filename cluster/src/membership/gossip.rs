@@ -3,6 +3,7 @@
 //! Reports are sent only when they change, so an idle cluster sends none. A node sends its own report to all its peers. A
 //! core node also passes on the reports of nodes that a peer has no link with.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ pub(super) struct Gossip {
     /// Changes of round trips are not reported before this time.
     round_trips_due: Option<Now>,
     peers: BTreeMap<NodeId, GossipPeer>,
+    /// The edges that are told nothing about other edges, so that their traffic does not grow with the fleet.
+    view_edges: BTreeSet<NodeId>,
 }
 
 /// The state of one incarnation of a linked peer.
@@ -41,6 +44,8 @@ struct GossipPeer {
     incarnation: u64,
     /// The version of each node's report that the peer has acknowledged.
     delivered: BTreeMap<NodeId, (u64, u64)>,
+    /// The same for an edge that follows a view, by content: most versions differ only in links that it is not told.
+    told: BTreeMap<NodeId, (Vec<ReportedLink>, bool)>,
     /// The version of the link map at which the peer needed nothing.
     settled: Option<u64>,
     retry_at: Option<Now>,
@@ -58,6 +63,11 @@ impl Gossip {
                 .entry(*node)
                 .or_insert_with(|| GossipPeer { incarnation: *incarnation, ..GossipPeer::default() });
         }
+    }
+
+    /// Sets the edges that follow a view.
+    pub(super) fn set_view_edges(&mut self, edges: BTreeSet<NodeId>) {
+        self.view_edges = edges;
     }
 
     /// Stores this node's report in the map, if it differs enough from the last one.
@@ -92,6 +102,7 @@ impl Gossip {
     /// Returns the reports to send to each peer.
     pub(super) fn due(&mut self, map: &LinkMap, me: NodeId, now: Now) -> Vec<(NodeId, Vec<LinkReport>)> {
         let mut due = Vec::new();
+        let cores = LazyCell::new(|| map.reports().filter(|report| !map.is_edge(report.node)).collect::<Vec<_>>());
         for (node, peer) in &mut self.peers {
             if peer.settled == Some(map.version()) || peer.retry_at.is_some_and(|at| now < at) {
                 continue;
@@ -100,7 +111,17 @@ impl Gossip {
                 let is_passed_on = !map.is_edge(me) && report.node != *node && !map.is_linked(report.node, *node);
                 (report.node == me || is_passed_on) && peer.delivered.get(&report.node) < Some(&report.version)
             };
-            let reports: Vec<LinkReport> = map.reports().filter(is_needed).cloned().collect();
+            let reports: Vec<LinkReport> = if self.view_edges.contains(node) {
+                let reduced = cores.iter().copied().filter(is_needed).map(|report| reduced(map, report, &cores, *node));
+                let is_told = |report: &LinkReport| {
+                    peer.told
+                        .get(&report.node)
+                        .is_some_and(|told| (&told.0, told.1) == (&report.links, report.is_lagging))
+                };
+                reduced.filter(|report| !is_told(report)).collect()
+            } else {
+                map.reports().filter(is_needed).cloned().collect()
+            };
             if reports.is_empty() {
                 peer.settled = Some(map.version());
             } else {
@@ -121,6 +142,9 @@ impl Gossip {
         let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.incarnation == incarnation) else { return };
         if is_accepted {
             peer.delivered.extend(reports.iter().map(|report| (report.node, report.version)));
+            if self.view_edges.contains(&node) {
+                peer.told.extend(reports.iter().map(|report| (report.node, (report.links.clone(), report.is_lagging))));
+            }
         } else {
             peer.retry_at = Some(now.after(RETRY_DELAY));
         }
@@ -142,6 +166,14 @@ impl Gossip {
         }
         peer.probe_failures == PROBE_FAILURES_MIN
     }
+}
+
+/// Reduces a core node's report to its links with the other core nodes and with one edge.
+fn reduced(map: &LinkMap, report: &LinkReport, cores: &[&LinkReport], edge: NodeId) -> LinkReport {
+    let nodes = cores.iter().map(|core| core.node).chain([edge]);
+    let mut links: Vec<ReportedLink> = nodes.filter_map(|node| map.link(report.node, node).copied()).collect();
+    links.sort_by_key(|link| link.node);
+    LinkReport { node: report.node, version: report.version, links, is_lagging: report.is_lagging }
 }
 
 #[cfg(test)]

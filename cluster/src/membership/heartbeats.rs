@@ -8,7 +8,9 @@ use weft_proto::wire::control::{Echo, HealthReport, Heartbeat};
 
 use super::rtt_window::RttWindow;
 use crate::limits::HEALTH_REPORTS_MAX;
-use crate::liveness::{EDGE_HEARTBEAT_INTERVAL, FailureDetector, HealthVotes, LivenessTimings, PeerHealth};
+use crate::liveness::{
+    EDGE_HEARTBEAT_INTERVAL, FailureDetector, HealthVotes, LivenessTimings, METERED_HEARTBEAT_INTERVAL, PeerHealth,
+};
 use crate::metrics::FalseAlarm;
 use crate::ownership::{MemberState, Members, NodeId};
 
@@ -34,7 +36,20 @@ pub struct Heartbeats {
     is_adaptive: bool,
     /// When the links with edges last got a heartbeat.
     edge_tick: Option<Now>,
+    metered: BTreeSet<NodeId>,
+    paces: BTreeMap<NodeId, MeteredPace>,
 }
+
+/// A metered link keeps the usual pace until both ends have heard each other a few times.
+#[derive(Clone, Copy, Debug, Default)]
+struct MeteredPace {
+    /// The heartbeats since the peer was last unheard, or did not hear this node.
+    streak: u32,
+    sent: Option<Now>,
+}
+
+/// The streak after which a metered link slows down. Its samples give the round trip.
+const SETTLED_STREAK: u32 = 4;
 
 /// The round-trip time and clock offset to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +83,8 @@ impl Heartbeats {
             voters: BTreeSet::new(),
             is_adaptive: false,
             edge_tick: None,
+            metered: BTreeSet::new(),
+            paces: BTreeMap::new(),
         }
     }
 
@@ -76,8 +93,37 @@ impl Heartbeats {
         self.edges.clone_from(edges);
         self.voters.clone_from(voters);
         if edges.contains(&self.id) {
-            self.votes.set_valid_for(EDGE_HEARTBEAT_INTERVAL * 3);
+            self.votes.set_valid_for(self.edge_interval(self.id) * 3);
         }
+    }
+
+    /// Sets the edges with metered lines.
+    pub(super) fn set_metered(&mut self, metered: BTreeSet<NodeId>) {
+        self.metered = metered;
+        self.set_roles(&self.edges.clone(), &self.voters.clone());
+    }
+
+    fn is_metered_link(&self, node: NodeId) -> bool {
+        self.metered.contains(&self.id) || self.metered.contains(&node)
+    }
+
+    fn edge_interval(&self, node: NodeId) -> Duration {
+        if self.is_metered_link(node) { METERED_HEARTBEAT_INTERVAL } else { EDGE_HEARTBEAT_INTERVAL }
+    }
+
+    /// Whether a link with an edge gets a heartbeat on this edge tick, which then counts as sent.
+    fn takes_turn(&mut self, node: NodeId, now: Now) -> bool {
+        if !self.is_metered_link(node) {
+            return !self.edges.contains(&self.id) || !self.edges.contains(&node);
+        }
+        let is_heard =
+            self.heard.get(&node).is_some_and(|(_, _, came)| now.since(*came) < METERED_HEARTBEAT_INTERVAL * 2);
+        let pace = self.paces.entry(node).or_default();
+        pace.streak *= u32::from(is_heard);
+        let pause = METERED_HEARTBEAT_INTERVAL.saturating_sub(EDGE_HEARTBEAT_INTERVAL / 2);
+        let is_due = pace.streak < SETTLED_STREAK || pace.sent.is_none_or(|sent| now.since(sent) >= pause);
+        pace.sent = if is_due { Some(now) } else { pace.sent };
+        is_due
     }
 
     /// Makes each link's timeouts follow its round trip.
@@ -95,7 +141,8 @@ impl Heartbeats {
     }
 
     fn timings_for(&self, node: NodeId) -> LivenessTimings {
-        let timings = if self.is_edge_link(node) { self.timings.for_edge() } else { self.timings };
+        let timings =
+            if self.is_edge_link(node) { self.timings.for_interval(self.edge_interval(node)) } else { self.timings };
         // Pending retransmissions count as silence, so a far link needs more time.
         let round_trip = self.is_adaptive.then(|| self.round_trip(node)).flatten();
         round_trip.map_or(timings, |round_trip| timings.for_round_trip(round_trip))
@@ -116,7 +163,8 @@ impl Heartbeats {
                 self.window.expect(node, member.incarnation, now);
             }
         }
-        let is_edge_tick = self.edge_tick.is_none_or(|last| now.since(last) >= EDGE_HEARTBEAT_INTERVAL);
+        let pause = EDGE_HEARTBEAT_INTERVAL.saturating_sub(self.timings.tick / 2);
+        let is_edge_tick = self.edge_tick.is_none_or(|last| now.since(last) >= pause);
         if is_edge_tick {
             self.edge_tick = Some(now);
         }
@@ -129,19 +177,24 @@ impl Heartbeats {
         }
         // Edges that do not fit follow once the others have been declared down.
         reports.sort_by_key(|report| (self.edges.contains(&report.node), !report.down));
-        reports.truncate(HEALTH_REPORTS_MAX);
-        let is_due = |node: &NodeId| *node != self.id && (is_edge_tick || !self.is_edge_link(*node));
-        let others = members.iter().map(|(node, _)| node).filter(is_due);
+        let is_due = |node: &NodeId| {
+            *node != self.id && (!self.is_edge_link(*node) || is_edge_tick && self.takes_turn(*node, now))
+        };
+        let others: Vec<NodeId> = members.iter().map(|(node, _)| node).filter(is_due).collect();
         let heartbeat = |node| {
             let echo = self.heard.get(&node).map(|(number, theirs, came)| Echo {
                 number: *number,
                 wall_micros: *theirs,
                 held_micros: micros(now.since(*came)),
             });
-            let reports = reports.clone();
+            // An edge is not told about other edges.
+            let concerns = |report: &&HealthReport| {
+                report.node == node || !self.edges.contains(&node) || !self.edges.contains(&report.node)
+            };
+            let reports = reports.iter().filter(concerns).take(HEALTH_REPORTS_MAX).copied().collect();
             (node, Heartbeat { incarnation, number: self.number, wall_micros, echo, reports })
         };
-        others.map(heartbeat).collect()
+        others.into_iter().map(heartbeat).collect()
     }
 
     /// Reports the peers that are suspect or down, among the members expected to be running.
@@ -174,6 +227,12 @@ impl Heartbeats {
             PeerHealth::Alive => {}
             PeerHealth::Suspect => FalseAlarm::Suspected.count(),
             PeerHealth::Down => FalseAlarm::VotedDown.count(),
+        }
+        if let Some(pace) = self.paces.get_mut(&from) {
+            let held_max = micros(METERED_HEARTBEAT_INTERVAL * 2);
+            let hears_us = beat.echo.is_some_and(|echo| echo.held_micros < held_max);
+            let is_continued = hears_us && self.window.incarnation(from) == Some(beat.incarnation);
+            pace.streak = if is_continued { pace.streak.saturating_add(1) } else { 0 };
         }
         self.window.on_heartbeat(from, beat.incarnation, now);
         self.heard.insert(from, (beat.number, beat.wall_micros, now));
@@ -224,6 +283,16 @@ impl Heartbeats {
     /// Whether a process announced its end, as opposed to failing.
     pub fn has_stopped(&self, node: NodeId, incarnation: u64) -> bool {
         self.goodbyes.get(&node) == Some(&incarnation)
+    }
+
+    /// Whether a process announced its end, or its kernel has closed its lifeline.
+    pub(super) fn has_ended(&self, node: NodeId, incarnation: u64) -> bool {
+        self.has_stopped(node, incarnation) || self.window.is_cut(node, incarnation)
+    }
+
+    /// The highest incarnation of a node that is known here.
+    pub(super) fn incarnation_of(&self, node: NodeId) -> Option<u64> {
+        self.window.incarnation(node)
     }
 
     /// The voters' combined verdict on a member.
@@ -281,6 +350,7 @@ impl Heartbeats {
         self.round_trips.remove(&node);
         self.processes.remove(&node);
         self.goodbyes.remove(&node);
+        self.paces.remove(&node);
     }
 
     /// The round-trip time and clock offset to a node.
@@ -352,7 +422,6 @@ mod tests {
     fn heartbeat_fits_packet_when_all_are_silent() {
         use weft_proto::wire::control::Signal;
 
-        use crate::limits::MEMBERS_MAX;
         use crate::ownership::tests::sites::crowded_site;
 
         let state = crowded_site();
@@ -362,7 +431,7 @@ mod tests {
         heartbeats.set_roles(state.edges(), &[ME].into());
         let ticks = (0..100).map(|tick| heartbeats.tick(state.members(), 1, at(tick * 50), i64::MAX));
         let (_, beat) = ticks.reduce(|_, last| last).unwrap().remove(0);
-        assert_eq!(heartbeats.unseen(state.members(), at(4950)).len(), MEMBERS_MAX - 1);
+        assert_eq!(heartbeats.unseen(state.members(), at(4950)).len(), state.members().iter().len() - 1);
         assert_eq!(beat.reports.iter().filter(|report| cores.contains(&report.node)).count(), cores.len() - 1);
         assert!(Signal::Heartbeat(beat).encode().len() < 1000);
     }

@@ -7,7 +7,7 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
 use crate::clock::Clock;
-use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind, State};
+use crate::ownership::{Entry, EntryResponse, MemberState, NodeId, PublisherKind, State};
 use crate::raft::Observer;
 
 /// Records the last ownership change of each known path. Not persisted across restarts.
@@ -126,6 +126,28 @@ impl Observer for OwnershipHistory {
 
     fn installed(&self, state: &State) {
         self.paths.write().retain(|path, _| state.paths().get(path).is_some());
+    }
+
+    /// An edge sees no entries, so it infers the reasons.
+    fn viewed(&self, state: &State) {
+        for path in state.paths().changed() {
+            let before = self.of(path).and_then(|known| known.owner).map(|node| state.members().get(node));
+            let reason = match (before, state.paths().get(path).map(|record| record.owner)) {
+                (_, None) => {
+                    self.paths.write().remove(path);
+                    continue;
+                }
+                (Some(None), _) => OwnerChangeReason::Removed,
+                (Some(Some(member)), _) if member.state == MemberState::Down => OwnerChangeReason::Died,
+                (_, Some(None)) => OwnerChangeReason::Released,
+                (_, Some(Some(owner))) if owner.kind == PublisherKind::Pulled => OwnerChangeReason::Moved,
+                (_, Some(Some(_))) => OwnerChangeReason::TakenOver,
+            };
+            self.record_change(path, state, reason);
+        }
+        if self.paths.read().len() > state.paths().iter().len() {
+            self.installed(state);
+        }
     }
 }
 

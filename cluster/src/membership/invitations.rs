@@ -5,9 +5,10 @@ use std::time::Duration;
 use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::token::Token;
 
+use super::fleet::FleetError;
 use super::thread::Cluster;
 use crate::identity::draw_token;
-use crate::ownership::Entry;
+use crate::ownership::{Entry, FleetChange, PathScope};
 use crate::raft::ProposeError;
 
 /// The timeout for committing a token.
@@ -36,34 +37,61 @@ impl Cluster {
 
     /// Like [`Self::invite`], but the node that joins with the token is an edge for good.
     pub async fn invite_edge(&self, valid_for: Duration) -> Result<Option<Token>, InviteError> {
-        if self.identity().is_some() && self.state.read().level() < SITES_LEVEL {
-            // A single node stays at the lowest level until it needs another.
-            self.propose(Entry::RaiseLevel { level: SITES_LEVEL }, COMMIT_TIMEOUT).await?;
-            self.catch_up(COMMIT_TIMEOUT).await?;
-            if self.state.read().level() < SITES_LEVEL {
-                return Err(InviteError::Level);
-            }
+        if self.identity().is_some() && !self.reaches_level(SITES_LEVEL, COMMIT_TIMEOUT).await? {
+            return Err(InviteError::Level);
         }
         Ok(self.add_token(valid_for, true).await?)
     }
 
+    /// Like [`Self::invite_edge`], for an edge that is limited to a scope.
+    pub async fn invite_scoped_edge(
+        &self,
+        valid_for: Duration,
+        scope: &PathScope,
+    ) -> Result<Option<Token>, FleetError> {
+        let Some((token, expires_micros)) = self.draw(valid_for, true).await else { return Ok(None) };
+        let (hash, scope) = (token.secret.hash(), scope.patterns());
+        self.change_fleet(FleetChange::AddScopedToken { hash, expires_micros, scope }).await.map(|()| Some(token))
+    }
+
+    /// Creates a token that admits this many edges, each with an empty scope.
+    pub async fn invite_edges(&self, valid_for: Duration, uses: u32) -> Result<Option<Token>, FleetError> {
+        let Some((token, expires_micros)) = self.draw(valid_for, true).await else { return Ok(None) };
+        let hash = token.secret.hash();
+        self.change_fleet(FleetChange::AddSharedToken { hash, expires_micros, uses }).await.map(|()| Some(token))
+    }
+
+    /// Whether the cluster has a protocol level. A single node stays at the lowest until it needs another.
+    pub(super) async fn reaches_level(&self, level: u32, within: Duration) -> Result<bool, ProposeError> {
+        if self.state.read().level() < level {
+            self.propose(Entry::RaiseLevel { level }, within).await?;
+            self.catch_up(within).await?;
+        }
+        Ok(self.state.read().level() >= level)
+    }
+
     async fn add_token(&self, valid_for: Duration, is_edge: bool) -> Result<Option<Token>, ProposeError> {
-        let Some(authority) = self.identity().map(|identity| identity.authority()) else { return Ok(None) };
-        let asked = self.ask(move |member| async move {
+        let Some((token, expires_micros)) = self.draw(valid_for, is_edge).await else { return Ok(None) };
+        let hash = token.secret.hash();
+        let add = if is_edge {
+            Entry::AddEdgeToken { hash, expires_micros }
+        } else {
+            Entry::AddToken { hash, expires_micros }
+        };
+        self.propose(add, COMMIT_TIMEOUT).await.map(|_| Some(token))
+    }
+
+    /// Returns a new token and its expiry time, or `None` if the node is standalone or stopping.
+    async fn draw(&self, valid_for: Duration, is_edge: bool) -> Option<(Token, i64)> {
+        let authority = self.identity()?.authority();
+        let drawn = self.ask(move |member| async move {
             // Only voters admit nodes, so they come first.
             let (mut addresses, voters) = (member.addresses(), member.consensus().raft_status().voters);
             addresses.sort_by_key(|(node, _)| !voters.contains(node));
             let addresses = addresses.into_iter().map(|(_, address)| address).take(TOKEN_ADDRESSES).collect();
-            let token = Token { is_edge, ..draw_token(&authority, addresses) };
             let micros = i64::try_from(valid_for.as_micros()).unwrap_or(i64::MAX);
-            let (hash, expires_micros) = (token.secret.hash(), member.wall().unix_micros().saturating_add(micros));
-            let add = if is_edge {
-                Entry::AddEdgeToken { hash, expires_micros }
-            } else {
-                Entry::AddToken { hash, expires_micros }
-            };
-            member.consensus().propose(add, COMMIT_TIMEOUT).await.map(|_| Some(token))
+            (Token { is_edge, ..draw_token(&authority, addresses) }, member.wall().unix_micros().saturating_add(micros))
         });
-        asked.await.unwrap_or(Err(ProposeError::Stopped))
+        drawn.await
     }
 }

@@ -24,6 +24,11 @@ impl LagTracker {
         self.latest = self.latest.max(index);
     }
 
+    /// Whether an index above this one was announced.
+    pub(super) const fn is_beyond(&self, index: u64) -> bool {
+        self.latest > index
+    }
+
     /// Records this node's progress. Called on every tick.
     pub(super) fn update(&mut self, applied: u64, allowance: Duration, now: Now) {
         let is_late = self.target.is_some_and(|(_, since)| now.since(since) >= LAG_AFTER + allowance);

@@ -94,7 +94,8 @@ impl LeaderTasks {
         wall_micros: i64,
     ) -> Vec<LeaderAction> {
         // Followers track idle time too. With frequent elections, no leader would last long enough to forget a path.
-        if self.last_scan.is_none_or(|last_scan| now.since(last_scan) >= IDLE_SCAN_INTERVAL) {
+        let is_scan_due = self.last_scan.is_none_or(|last_scan| now.since(last_scan) >= IDLE_SCAN_INTERVAL);
+        if is_scan_due {
             self.last_scan = Some(now);
             self.scan_idle(state, now);
         }
@@ -107,6 +108,8 @@ impl LeaderTasks {
         actions.extend(self.deaths(state, raft_status, heartbeats, now));
         actions.extend(replaced(state).map(LeaderAction::Propose));
         actions.extend(self.forget());
+        actions.extend(unusable_standbys(state));
+        actions.extend(is_scan_due.then(|| paths_beyond_scope(state)).into_iter().flatten());
         actions.extend(self.level(state));
         #[cfg(debug_assertions)]
         actions.extend(self.rehearse(state, raft_status.term, now));
@@ -124,7 +127,7 @@ impl LeaderTasks {
             down_since: &self.down_since,
             replace_after: self.replace_after,
         };
-        actions.extend(planner.next_change(now).map(LeaderAction::Change));
+        actions.extend(planner.next_change_among(|node| !state.follows_view(node), now).map(LeaderAction::Change));
         actions
     }
 
@@ -280,6 +283,22 @@ impl LeaderTasks {
 fn base(state: &State, wall_micros: i64) -> Option<LeaderAction> {
     let base = u64::try_from(wall_micros).unwrap_or(0).max(1);
     (state.base() == 0).then_some(LeaderAction::Propose(Entry::RaiseBase { base }))
+}
+
+/// Withdraws the edges' standbys that cannot take over. An edge does not see which of its claims are spent.
+fn unusable_standbys(state: &State) -> impl Iterator<Item = LeaderAction> {
+    let is_unusable = |(path, id): &(&PathName, ClaimId)| {
+        state.follows_view(id.node) && (state.is_spent(*id) || !state.may_use(id.node, path))
+    };
+    let unusable = state.paths().standbys().filter(is_unusable);
+    unusable.map(|(path, id)| LeaderAction::Propose(Entry::RemoveStandby { id, path: path.clone() }))
+}
+
+/// Takes from the edges the paths that have left their scopes. They no longer see those, and may be stolen.
+fn paths_beyond_scope(state: &State) -> impl Iterator<Item = LeaderAction> {
+    let scoped = state.edges().iter().filter(|edge| !state.scope(**edge).is_all());
+    let owned = scoped.flat_map(|edge| state.paths().owned_by(*edge).filter(|(path, _)| !state.may_use(*edge, path)));
+    owned.map(|(path, record)| LeaderAction::Propose(Entry::Release { path: path.clone(), epoch: record.epoch }))
 }
 
 /// Promotes the standbys of a node that two observers suspect. A false positive costs only one splice.

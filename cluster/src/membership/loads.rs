@@ -11,19 +11,20 @@ use tokio::time::Instant;
 use weft_proto::id::PathName;
 use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::control::Signal;
-use weft_proto::wire::load::LoadReport;
+use weft_proto::wire::load::{LoadReport, PathFilter};
 
 use super::member::Member;
 use super::thread::Cluster;
 use crate::mesh::Transport;
-use crate::ownership::{MemberState, NodeId};
+use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::{ViewerCandidate, is_busy, rank_for_viewer};
 
 /// How often a node should call [`Cluster::report_load`].
 pub const LOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Only one report in this many crosses a link with an edge, which may be thin or metered.
+/// Only one report in this many crosses a link with an edge, and fewer still if it is metered.
 const EDGE_DIVISOR: u32 = 5;
+const METERED_DIVISOR: u32 = 120;
 
 /// A report expires after this many of its intervals.
 const INTERVALS_VALID: u32 = 5;
@@ -87,37 +88,48 @@ impl LoadBoard {
         self.0.lock().nodes.insert(node, StoredLoad { report: Arc::new(report), expires, pending: 0 });
     }
 
-    /// Drops expired reports, and returns whether this node's next one goes over links with edges.
-    fn begin_round(&self) -> bool {
+    /// Drops expired reports, and returns the number of this node's next one.
+    fn begin_round(&self) -> u32 {
         let (mut table, now) = (self.0.lock(), Instant::now());
         table.nodes.retain(|_, stored| now < stored.expires);
         table.made = table.made.wrapping_add(1);
-        table.made % EDGE_DIVISOR == 1
+        table.made.wrapping_sub(1)
     }
 }
 
 impl<T: Transport> Member<T> {
     fn send_load(&self, report: LoadReport) {
-        let includes_edges = self.shared.loads.begin_round();
-        let peers: Vec<NodeId> = {
+        let round = self.shared.loads.begin_round();
+        let peers: Vec<(NodeId, bool)> = {
             let state = self.consensus().state().read();
             let peers = state.members().iter().filter(|(node, member)| {
-                let is_due = includes_edges || !state.is_edge(*node) && !state.is_edge(self.id());
+                let is_due = round.is_multiple_of(divisor(&state, self.id(), *node));
                 is_due && *node != self.id() && member.state != MemberState::Down && member.facts.level >= SCALE_LEVEL
             });
-            peers.map(|(node, _)| node).collect()
+            peers.map(|(node, _)| (node, state.scope(node).is_all())).collect()
         };
-        peers.into_iter().for_each(|node| self.transport().signal(node, Signal::Load(report.clone())));
+        for (node, sees_all) in peers {
+            let relayed = if sees_all { report.relayed.clone() } else { PathFilter::default() };
+            self.transport().signal(node, Signal::Load(LoadReport { relayed, ..report.clone() }));
+        }
         self.shared.loads.store(self.id(), report, LOAD_INTERVAL);
     }
 
     /// Stores a member's report.
     pub(super) fn take_load(&self, from: NodeId, report: LoadReport) {
         let state = self.consensus().state().read();
-        let divisor = if state.is_edge(from) || state.is_edge(self.id()) { EDGE_DIVISOR } else { 1 };
         if state.members().get(from).is_some() {
-            self.shared.loads.store(from, report, LOAD_INTERVAL * divisor);
+            self.shared.loads.store(from, report, LOAD_INTERVAL * divisor(&state, self.id(), from));
         }
+    }
+}
+
+/// One report in this many passes between two nodes.
+fn divisor(state: &State, a: NodeId, b: NodeId) -> u32 {
+    match () {
+        () if state.is_metered(a) || state.is_metered(b) => METERED_DIVISOR,
+        () if state.is_edge(a) || state.is_edge(b) => EDGE_DIVISOR,
+        () => 1,
     }
 }
 

@@ -7,18 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::spawn_local;
 use tokio::time::MissedTickBehavior;
 use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
 use weft_proto::time::{Now, WallClock};
-use weft_proto::wire::control::{ControlRequest, ControlResponse, HealthReport, Signal};
+use weft_proto::wire::control::{HealthReport, Signal};
+use weft_proto::wire::view::CentreStatus;
 
 use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
 use super::edge::Uplink;
-use super::edge_guard;
+use super::fleet::{EdgeStanding, RefusalBoard, SavedView, SettingsProjector, ViewFeed, ViewProgress};
 use super::gossip::Gossip;
 use super::heartbeats::Heartbeats;
 use super::lag::LagTracker;
@@ -33,7 +34,7 @@ use crate::clock::Clock;
 use crate::liveness::PeerHealth;
 use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
-use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
+use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError, replay_log};
 use crate::topology::Topology;
 use crate::trace::failover;
 
@@ -63,9 +64,13 @@ pub(super) struct Shared<T> {
     pub(super) loads: LoadBoard,
     pub(super) inner: Mutex<Inner>,
     pub(super) wake: Arc<ApplyNotifier>,
+    pub(super) feed: ViewFeed,
+    /// Notified when a peer's process has ended.
+    pub(super) contact_lost: Notify,
 }
 
 pub(super) struct Inner {
+    /// It is 0 until an edge has checked in.
     pub(super) incarnation: u64,
     pub(super) heartbeats: Heartbeats,
     leader_tasks: LeaderTasks,
@@ -81,6 +86,9 @@ pub(super) struct Inner {
     pub(super) gossip: Gossip,
     pub(super) lag: LagTracker,
     pub(super) uplink: Uplink,
+    pub(super) standing: EdgeStanding,
+    pub(super) view: ViewProgress,
+    pub(super) refusals: RefusalBoard,
     /// The voters when the peers were last updated.
     pub(super) voters: BTreeSet<NodeId>,
     /// The leader at the last tick.
@@ -129,6 +137,10 @@ pub enum MemberExit {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum MemberTask {
     Up,
+    /// Checking in, following the view and storing it, on an edge.
+    CheckIn,
+    View,
+    StoreView,
     /// Transferring leadership.
     Resign,
     Change,
@@ -147,7 +159,16 @@ pub(super) enum MemberTask {
 
 impl<T: Transport> Member<T> {
     /// Starts from the `image` returned by [`Disk::load`]. The caller must then call [`Self::run`].
-    pub async fn start(config: MemberConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
+    pub async fn start(mut config: MemberConfig<T>, image: &DiskImage) -> Result<Self, StartError> {
+        let is_edge = config.transport.edge_line().is_some();
+        let saved = is_edge.then(|| SavedView::read(&config.disk.load_view()?, config.id)).flatten();
+        let (has_log, empty) = (*image != DiskImage::default(), DiskImage::default());
+        // An edge's log is only a cache, like its view.
+        let is_unusable = is_edge && (saved.is_some() || replay_log(image).is_err());
+        let image = if is_unusable { &empty } else { image };
+        if is_edge {
+            config.timings.liveness = config.timings.liveness.for_edge_tick();
+        }
         let wake = Arc::new(ApplyNotifier::new(config.id, config.incarnation, config.observer));
         let consensus = Consensus::start(
             ConsensusConfig {
@@ -167,7 +188,7 @@ impl<T: Transport> Member<T> {
         }
         let loads = LoadBoard::default();
         let inner = Inner {
-            incarnation: config.incarnation,
+            incarnation: if is_edge { 0 } else { config.incarnation },
             heartbeats,
             leader_tasks: LeaderTasks::new(config.timings.voter_replace_after).constrained_by(
                 rules.clone(),
@@ -184,6 +205,9 @@ impl<T: Transport> Member<T> {
             gossip: Gossip::default(),
             lag: LagTracker::default(),
             uplink: Uplink::default(),
+            standing: EdgeStanding::new(config.incarnation),
+            view: ViewProgress::default(),
+            refusals: RefusalBoard::default(),
             voters: BTreeSet::new(),
             leader: None,
             interruptions: 0,
@@ -203,8 +227,19 @@ impl<T: Transport> Member<T> {
             loads,
             inner: Mutex::new(inner),
             wake,
+            feed: ViewFeed::default(),
+            contact_lost: Notify::new(),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        let member = Self { shared: Arc::new(shared) };
+        if let Some(saved) = saved {
+            member.resume_view(saved, has_log).await;
+        }
+        Ok(member)
+    }
+
+    /// Sets what derives the edges' settings, before the member runs. Without one, edges get no settings.
+    pub fn project_with(&self, projector: Arc<dyn SettingsProjector>) {
+        self.shared.feed.projector.get_or_init(|| projector);
     }
 
     /// The underlying Raft instance.
@@ -252,15 +287,17 @@ impl<T: Transport> Member<T> {
             |(node, address): &(NodeId, String)| (*node, PeerAddress { address: address.clone(), incarnation: 0 });
         let known: BTreeMap<NodeId, PeerAddress> = others.map(peer).collect();
         let mut inner = self.shared.inner.lock();
-        inner.peers.clone_from(&known);
+        // An edge has not dialed them.
+        if self.transport().edge_line().is_none() {
+            inner.peers.clone_from(&known);
+        }
         inner.remembered = known;
     }
 
     /// Replaces the addresses that an edge tries, with those of the current core members.
     pub(super) fn relearn(&self, addresses: &[(NodeId, String)]) {
-        let peers = self.shared.inner.lock().peers.clone();
         self.remember(addresses);
-        self.shared.inner.lock().peers = peers;
+        self.shared.inner.lock().standing.retry();
         self.review_members();
     }
 
@@ -320,6 +357,15 @@ impl<T: Transport> Member<T> {
         addresses.into_iter().collect()
     }
 
+    /// Every address of a core node that an edge knows, the latest first.
+    pub(super) fn core_addresses(&self) -> Vec<(NodeId, String)> {
+        let remembered = self.shared.inner.lock().remembered.clone();
+        let mut addresses: Vec<_> = remembered.into_iter().map(|(node, peer)| (node, peer.address)).collect();
+        let others = self.addresses().into_iter().filter(|known| known.0 != self.id() && !addresses.contains(known));
+        addresses.extend(others.collect::<Vec<_>>());
+        addresses
+    }
+
     pub(crate) fn now(&self) -> Now {
         self.shared.clock.now()
     }
@@ -367,6 +413,7 @@ impl<T: Transport> Member<T> {
         let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Alive;
         let is_part = is_heard && self.reaches_quorum(&raft_status, &state, &inner, now);
         let is_isolated = !is_heard || !self.hears_majority(&raft_status, &state, &inner, now);
+        let has_edges = !state.edges().is_empty();
         let unseen = inner.heartbeats.unseen(state.members(), now);
         inner.note(&raft_status);
         self.follow(&mut inner, &raft_status, now);
@@ -375,7 +422,7 @@ impl<T: Transport> Member<T> {
         self.shared.events.quorum(is_part);
         self.shared.events.isolated(is_isolated);
         self.shared.events.unseen(unseen);
-        if let Some((_, beat)) = heartbeats.first() {
+        if let Some((_, beat)) = heartbeats.iter().max_by_key(|(_, beat)| beat.reports.len()) {
             failover::reported(&beat.reports);
         }
         for (node, beat) in heartbeats {
@@ -384,6 +431,14 @@ impl<T: Transport> Member<T> {
         }
         self.review_links(&raft_status, now);
         self.review_uplink(is_part, now);
+        if self.transport().edge_line().is_some() {
+            self.review_view(now);
+        } else if has_edges {
+            let RaftStatus { leader, term, voters, .. } = raft_status.clone();
+            let centre = CentreStatus { leader: leader.filter(|_| is_part), term, voters };
+            self.shared.feed.refresh(Some(centre), self.consensus().state().applied());
+            self.shared.feed.prune();
+        }
         for action in actions {
             self.perform(action);
         }
@@ -416,7 +471,11 @@ impl<T: Transport> Member<T> {
             LeaderAction::Change(_) => MemberTask::Change,
             LeaderAction::Propose(Entry::NodeDown { node, .. } | Entry::Remove { node }) => MemberTask::Down(*node),
             LeaderAction::Propose(
-                Entry::Promote { path, .. } | Entry::Forget { path, .. } | Entry::Claim { path, .. },
+                Entry::Promote { path, .. }
+                | Entry::Forget { path, .. }
+                | Entry::Claim { path, .. }
+                | Entry::Release { path, .. }
+                | Entry::RemoveStandby { path, .. },
             ) => MemberTask::Path(path.clone()),
             LeaderAction::Propose(_) => MemberTask::Level,
         };
@@ -463,6 +522,7 @@ impl<T: Transport> Member<T> {
         let unseen = inner.heartbeats.unseen(state.members(), now);
         drop((inner, state));
         self.shared.events.unseen(unseen);
+        self.shared.contact_lost.notify_waiters();
     }
 
     fn take(&self, event: Incoming) {
@@ -470,6 +530,9 @@ impl<T: Transport> Member<T> {
             Incoming::Signal { from, signal: Signal::Heartbeat(beat) } => {
                 let (now, wall_micros) = (self.now(), self.wall_micros());
                 self.shared.inner.lock().heartbeats.on_heartbeat(from, &beat, now, wall_micros);
+                if self.transport().edge_line().is_some() {
+                    self.review_view(now);
+                }
                 failover::heard((from, beat.incarnation));
                 failover::reported(&beat.reports);
             }
@@ -488,49 +551,13 @@ impl<T: Transport> Member<T> {
                 debug!(%node, incarnation, "lifeline connection lost");
                 self.on_lifeline_lost(node, incarnation);
             }
-            Incoming::Call { from, request, reply } => match self.answer(from, request) {
-                // The caller may be gone.
-                Ok(response) => drop(reply.send(response)),
-                Err(request) => {
-                    let consensus = self.shared.consensus.clone();
-                    spawn_local(async move {
-                        let _ = reply.send(consensus.answer(from, *request).await);
-                    });
-                }
-            },
-        }
-    }
-
-    /// Responds to a request, or returns it if it is for Raft.
-    fn answer(&self, from: NodeId, request: ControlRequest) -> Result<ControlResponse, Box<ControlRequest>> {
-        let events = &self.shared.events;
-        {
-            let state = self.shared.consensus.state().read();
-            if state.is_edge(from)
-                && let Some(refusal) = edge_guard::refusal(&state, from, &request, |path| events.source_rule(path))
-            {
-                return Ok(refusal);
+            Incoming::Call { from, request, reply } => self.answer(from, request, reply),
+            Incoming::CheckIn { from, address, request, reply } => {
+                let member = self.clone();
+                // The edge may be gone.
+                spawn_local(async move { reply.send(member.admit_edge(from, address, request).await) });
             }
         }
-        let accepted =
-            |is_accepted| if is_accepted { ControlResponse::Accepted(()) } else { ControlResponse::Unable(()) };
-        Ok(match request {
-            ControlRequest::Reached(path) => ControlResponse::Reached(events.reached(&path)),
-            // The question is whether to accept the node's Raft requests, and an edge makes none.
-            ControlRequest::IsMember(node) => ControlResponse::IsMember(
-                self.is_known_member(node) && !self.shared.consensus.state().read().is_edge(node),
-            ),
-            ControlRequest::Links(reports) => self.take_reports(from, reports),
-            ControlRequest::DialBack(()) => {
-                let is_member = self.knows(from);
-                if is_member {
-                    events.dial_back(from);
-                }
-                accepted(is_member)
-            }
-            ControlRequest::Demand(path) => accepted(self.knows(from) && events.demanded(&path)),
-            request => return self.refuses(from, &request).ok_or_else(|| Box::new(request)),
-        })
     }
 }
 

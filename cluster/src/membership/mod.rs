@@ -4,7 +4,8 @@
 //! tracks peer health, `LeaderTasks` computes the leader's duties, `voters` chooses the voters, and `OwnedPaths`
 //! reconciles the paths this node serves with the replicated state. `links` keeps the link map current,
 //! and `loads` the load reports.
-//! `edge` has the duties of an edge, and `edge_guard` limits what others accept from one.
+//! `edge` has the duties of an edge, `fleet` its check-in and its view, and `edge_guard` limits what others accept from
+//! one.
 
 mod adaptive_timings;
 mod apply_notifier;
@@ -14,6 +15,7 @@ mod config;
 mod demand;
 mod edge;
 mod edge_guard;
+mod fleet;
 mod gossip;
 mod heartbeats;
 mod history;
@@ -31,6 +33,7 @@ mod peer_check;
 mod peer_verdicts;
 mod placer;
 mod reconcile;
+mod requests;
 mod rtt_scaler;
 mod rtt_window;
 mod source_rules;
@@ -47,6 +50,7 @@ pub use bootstrap::{
     is_edge_folder,
 };
 pub use config::{Incarnations, MemberConfig, MemberTimings};
+pub use fleet::{FleetError, SettingsFuture, SettingsProjector};
 pub use heartbeats::{Heartbeats, LinkClock};
 pub use history::{OwnerChangeReason, OwnershipHistory, PathHistory};
 pub use invitations::InviteError;
@@ -56,7 +60,7 @@ pub use member::{Member, MemberExit};
 pub use owned_paths::OwnershipEvents;
 pub use rtt_scaler::RttScaler;
 pub use status::{Detour, MemberStatus, NodeStatus};
-pub use thread::{Cluster, ClusterConfig, JoinMode};
+pub use thread::{Cluster, ClusterConfig, EdgeOptions, JoinMode};
 pub use transport::NodeTransport;
 pub use voters::{MembershipChange, VOTERS_MAX, VoterPlanner};
 pub use weft_proto::wire::levels;

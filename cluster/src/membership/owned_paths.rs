@@ -7,7 +7,7 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::relay::PathProgress;
 
 use crate::ownership::{
-    ClaimId, LOCAL_EPOCH, MemberState, NodeId, Owner, PathRecord, PublisherKind, SourceRule, State,
+    ClaimId, LOCAL_EPOCH, MemberRecord, MemberState, NodeId, Owner, PathRecord, PublisherKind, SourceRule, State,
 };
 
 /// Callbacks for the component that serves this node's paths. They must not block.
@@ -116,7 +116,8 @@ pub(super) struct ReconcileView<'a> {
 impl ReconcileView<'_> {
     fn is_up(&self) -> bool {
         let member = self.state.members().get(self.node);
-        member.is_some_and(|member| member.incarnation == self.incarnation && member.state != MemberState::Down)
+        let is_running = |member: &MemberRecord| matches!(member.state, MemberState::Up | MemberState::Draining);
+        member.is_some_and(|member| member.incarnation == self.incarnation && is_running(member))
     }
 }
 
@@ -189,6 +190,11 @@ impl OwnedPaths {
     pub(super) fn let_go(&mut self, path: &PathName) {
         self.changed.insert(path.clone());
         self.served.remove(path);
+    }
+
+    /// Stops serving all paths, and returns them.
+    pub(super) fn let_go_all(&mut self) -> Vec<PathName> {
+        std::mem::take(&mut self.served).into_keys().collect()
     }
 
     /// Marks paths whose replicated state has changed.
@@ -307,6 +313,9 @@ fn is_missing(
     let held = owned_path.epoch?;
     let is_of_older = owned_path.claim.incarnation != view.incarnation;
     if view.state.is_edge(view.node) {
+        if !view.state.may_use(view.node, path) {
+            return Some(ReconcileAction::Lost(path.clone(), held, None));
+        }
         let is_unowned = ownership.map_or(is_of_older, |record| record.owner.is_none() && record.epoch >= held);
         // Until the edge is up, the state may be old, and its paths continue.
         if (is_unowned || held == LOCAL_EPOCH) && !view.is_up() {

@@ -34,7 +34,8 @@ impl<T: Transport> Member<T> {
     }
 
     fn is_known_removed(&self, node: NodeId) -> bool {
-        self.consensus().state().read().members().was_removed(node)
+        let state = self.consensus().state().read();
+        state.members().was_removed(node) || state.returning_edges().contains_key(&node)
     }
 
     /// Returns a refusal if the request must not reach Raft.

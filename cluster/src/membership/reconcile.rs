@@ -1,6 +1,6 @@
 //! Reconciles this node's behavior with the replicated state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tracing::{debug, info};
 use weft_proto::id::Epoch;
@@ -16,6 +16,7 @@ impl<T: Transport> Member<T> {
     /// Reconciles the changes applied since the last call. With `again`, also rechecks earlier mismatches.
     pub(super) fn review(&self, again: bool) {
         self.check_up();
+        self.shared.feed.refresh(None, self.consensus().state().applied());
         let AppliedChanges { paths, members, itself } = self.shared.wake.take();
         if members {
             self.review_members();
@@ -53,10 +54,17 @@ impl<T: Transport> Member<T> {
     /// Updates the peers and their roles.
     pub(super) fn review_members(&self) {
         let raft_status = self.shared.consensus.raft_status();
+        let (is_admitted, follows_view) = (self.is_admitted(), self.consensus().follows_view());
         let state = self.shared.consensus.state().read();
+        let view_edges: BTreeSet<NodeId> =
+            state.edges().iter().copied().filter(|edge| state.follows_view(*edge)).collect();
         {
             let mut inner = self.shared.inner.lock();
             inner.heartbeats.set_roles(state.edges(), &raft_status.voters);
+            inner
+                .heartbeats
+                .set_metered(state.edges().iter().copied().filter(|edge| state.is_metered(*edge)).collect());
+            inner.gossip.set_view_edges(view_edges.clone());
             inner.owned_paths.is_edge = state.is_edge(self.shared.id);
             inner.voters.clone_from(&raft_status.voters);
         }
@@ -65,12 +73,21 @@ impl<T: Transport> Member<T> {
             .write()
             .set_members(state.edges(), |node| node == self.id() || state.members().get(node).is_some());
         self.shared.transport.set_edges(state.edges().clone());
+        self.shared.transport.set_view_edges(view_edges);
         // Keep the addresses from the join response until the log has caught up.
-        if state.members().get(self.shared.id).is_none() {
+        if state.members().get(self.shared.id).is_none() && self.transport().edge_line().is_none() {
             return;
         }
         let mut peers = peers(self.shared.id, &state);
         let removed = state.members().removed().clone();
+        if follows_view {
+            let mut inner = self.shared.inner.lock();
+            match inner.view.is_current() {
+                true => inner.remembered = peers.clone().into_iter().filter(|(node, _)| state.is_core(*node)).collect(),
+                // The check-in knows better, above all after a recovery.
+                false => peers.clear(),
+            }
+        }
         // Keep the initial peers until their removal is committed. This node may not have applied their joins yet, and
         // may need one of them to get those entries.
         let remembered = self.shared.inner.lock().remembered.clone();
@@ -78,8 +95,10 @@ impl<T: Transport> Member<T> {
         for (node, peer) in awaited {
             peers.entry(node).or_insert(peer);
         }
-        if state.is_edge(self.shared.id) {
-            keep_edge_peers(&mut peers, &state, &raft_status, &self.shared.inner.lock().uplink);
+        if !is_admitted {
+            peers.clear();
+        } else if state.is_edge(self.shared.id) || follows_view {
+            keep_edge_peers(&mut peers, &state, &raft_status, &self.shared.inner.lock().uplink, follows_view);
         }
         drop(state);
         if peers != self.shared.inner.lock().peers {

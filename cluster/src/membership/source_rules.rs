@@ -40,7 +40,8 @@ impl SourceRules {
             paths.iter().map(|path| Source { path: (*path).clone(), zone: String::new() }).collect();
         let permitted = |source: &Source| {
             let rule = self.of(&source.path);
-            let mut permitted: Vec<_> = candidates.iter().filter(|it| rule.permits(state, it.node)).collect();
+            let mut permitted: Vec<_> =
+                candidates.iter().filter(|it| rule.permits_path(state, it.node, &source.path)).collect();
             let found = state.source_find(&source.path).map(|find| find.node);
             if permitted.iter().any(|it| Some(it.node) == found) {
                 permitted.retain(|it| Some(it.node) == found);

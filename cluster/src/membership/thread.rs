@@ -5,6 +5,7 @@
 
 use std::future::Future;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use super::bootstrap::{
     Bootstrap, BootstrapError, BootstrapOptions, IdentityFiles, JoinServer, RekeyCommand, RekeyError, RekeySender,
 };
 use super::config::MemberConfig;
+use super::fleet::SettingsProjector;
 use super::loads::LoadBoard;
 use super::member::{Member, MemberExit};
 use super::source_rules::SourceRules;
@@ -27,9 +29,9 @@ use super::status::MemberStatus;
 use super::transport::NodeTransport;
 use super::voters::VoterPlanner;
 use crate::identity::TlsIdentity;
-use crate::mesh::{AddressBook, Incoming, IncomingQuery, Mesh, PeerStatus};
+use crate::mesh::{AddressBook, EdgeLine, Incoming, IncomingQuery, Mesh, PeerStatus};
 use crate::ownership::{
-    ClaimError, ClaimFuture, Entry, EntryResponse, NodeId, OwnershipClient, PathOwnership, ProgressFuture,
+    ClaimError, ClaimFuture, Entry, EntryResponse, NodeId, OwnershipClient, PathOwnership, PathScope, ProgressFuture,
     PublisherKind, SourceRule, StandbyFuture,
 };
 use crate::query::QueryClient;
@@ -51,6 +53,16 @@ pub struct ClusterConfig {
     pub bootstrap: BootstrapOptions,
     /// The member configuration. The transport comes from the bootstrap.
     pub member: MemberConfig<()>,
+}
+
+/// The settings that concern edges.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct EdgeOptions {
+    /// The kind of this node's uplink, if it is an edge.
+    pub line: EdgeLine,
+    /// Derives the edges' settings, if this node is a core node. Without it, they get none.
+    pub projector: Option<Arc<dyn SettingsProjector>>,
 }
 
 type Job = Box<dyn FnOnce(Member<NodeTransport>) + Send>;
@@ -77,11 +89,20 @@ const FOUND_TIMEOUT: Duration = Duration::from_secs(10);
 impl Cluster {
     /// Starts the thread. If the node stops participating, the reason is sent to `ended`.
     pub async fn start(config: ClusterConfig, ended: oneshot::Sender<MemberExit>) -> Result<Self, BootstrapError> {
+        Self::start_with(config, EdgeOptions::default(), ended).await
+    }
+
+    /// Like [`Self::start`]. An edge has started once it has a view, which it may have stored.
+    pub async fn start_with(
+        config: ClusterConfig,
+        edges: EdgeOptions,
+        ended: oneshot::Sender<MemberExit>,
+    ) -> Result<Self, BootstrapError> {
         let (started, start) = oneshot::channel();
         thread::Builder::new().name("cluster".into()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             match runtime {
-                Ok(runtime) => LocalSet::new().block_on(&runtime, run(config, started, ended)),
+                Ok(runtime) => LocalSet::new().block_on(&runtime, run(config, edges, started, ended)),
                 Err(error) => drop(started.send(Err(error.into()))),
             }
         })?;
@@ -111,6 +132,12 @@ impl Cluster {
     /// Whether this node is an edge.
     pub fn is_edge(&self) -> bool {
         self.state.read().is_edge(self.id)
+    }
+
+    /// Returns the paths that this node may use.
+    pub fn scope(&self) -> PathScope {
+        let state = self.state.read();
+        if state.is_edge(self.id) { state.scope(self.id) } else { PathScope::all() }.clone()
     }
 
     /// Returns where a path's source may run.
@@ -210,7 +237,7 @@ impl Cluster {
                     if member.is_up() {
                         return;
                     }
-                    member.consensus().state().wait_for(seen.map_or(0, |seen| seen + 1)).await;
+                    member.consensus().state().wait_for_change(seen).await;
                 }
             };
             tokio::time::timeout(within, up).await.is_ok()
@@ -221,10 +248,12 @@ impl Cluster {
 
 async fn run(
     config: ClusterConfig,
+    edges: EdgeOptions,
     started: oneshot::Sender<Result<Cluster, BootstrapError>>,
     ended: oneshot::Sender<MemberExit>,
 ) {
-    let (member, incoming, join_server) = match begin(config).await {
+    let progress = config.bootstrap.progress.clone();
+    let (member, incoming, join_server) = match begin(config, edges).await {
         Ok(begun) => begun,
         Err(error) => return drop(started.send(Err(error))),
     };
@@ -243,11 +272,15 @@ async fn run(
     let (rules, topology) = (member.shared.rules.clone(), member.shared.topology.clone());
     let loads = member.shared.loads.clone();
     let cluster = Cluster { id, jobs, state, rules, topology, loads, query_client, identity, rekey_sender };
-    if started.send(Ok(cluster)).is_err() {
+    let mut life = std::pin::pin!(member.run(incoming));
+    let exit = tokio::select! {
+        biased;
+        () = member.knows_itself(&progress) => None,
+        why = &mut life => Some(why),
+    };
+    if started.send(exit.map_or(Ok(cluster), |why| Err(BootstrapError::Ended(why)))).is_err() || exit.is_some() {
         return;
     }
-    let life = member.run(incoming);
-    let mut life = std::pin::pin!(life);
     loop {
         tokio::select! {
             biased;
@@ -271,18 +304,22 @@ type BackgroundParts = (JoinServer, IdentityFiles, mpsc::Receiver<RekeyCommand>)
 
 type StartedMember = (Member<NodeTransport>, mpsc::Receiver<Incoming>, Option<(BackgroundParts, ClusterId)>);
 
-async fn begin(config: ClusterConfig) -> Result<StartedMember, BootstrapError> {
-    let ClusterConfig { bootstrap, member: part } = config;
+async fn begin(config: ClusterConfig, edges: EdgeOptions) -> Result<StartedMember, BootstrapError> {
+    let ClusterConfig { mut bootstrap, member: mut part } = config;
+    bootstrap.redeem_token(&part.facts).await?;
+    part.id = bootstrap.state.id;
     let storage = bootstrap.storage.clone();
     let image = part.disk.load()?;
     let is_new = image.vote.is_none() && image.log.is_empty() && image.snapshot.is_none();
     let Bootstrap { link, joining, incoming, join_server, members } =
         bootstrap.take(&part.facts, part.clock, is_new).await?;
-    if matches!(link, NodeTransport::Alone) {
-        part.disk.stand_alone();
+    match link.mesh() {
+        Some(mesh) => mesh.set_line(edges.line),
+        None => part.disk.stand_alone(),
     }
     let member = Member::start(part.over(link.clone()), &image).await?;
     member.remember(&members);
+    edges.projector.into_iter().for_each(|projector| member.project_with(projector));
     match joining {
         JoinMode::Found(base) if is_new => {
             let voters = VoterPlanner::first(member.id(), members.iter().map(|(node, _)| *node));

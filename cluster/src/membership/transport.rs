@@ -5,11 +5,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
+use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
 use super::member::Member;
-use crate::mesh::{AddressBook, CallError, IncomingQuery, Mesh, NullTransport, PeerAddress, Transport};
+use crate::mesh::{
+    AddressBook, CallError, ConnectionRefusal, EdgeLine, IncomingQuery, Mesh, NullTransport, PeerAddress, Transport,
+};
 use crate::topology::Topology;
 
 /// A node's transport to its peers.
@@ -90,6 +93,29 @@ impl Transport for NodeTransport {
         if let Self::Mesh(mesh) = self {
             mesh.set_edges(edges);
         }
+    }
+
+    fn set_view_edges(&self, edges: BTreeSet<NodeId>) {
+        if let Self::Mesh(mesh) = self {
+            mesh.set_view_edges(edges);
+        }
+    }
+
+    fn edge_line(&self) -> Option<EdgeLine> {
+        self.mesh()?.edge_line()
+    }
+
+    fn seeds(&self) -> Vec<String> {
+        self.mesh().map(Mesh::seeds).unwrap_or_default()
+    }
+
+    async fn check_in(
+        &self,
+        address: &str,
+        request: CheckIn,
+        patience: Duration,
+    ) -> Result<CheckInResponse, ConnectionRefusal> {
+        self.mesh().ok_or(ConnectionRefusal::Deadline)?.check_in(address, request, patience).await
     }
 
     fn topology(&self) -> Topology {

@@ -47,6 +47,7 @@ impl<T: Transport> Member<T> {
         match state.members().get(self.shared.id) {
             None if state.members().was_removed(self.shared.id) => OwnRecord::Removed,
             None => OwnRecord::Unknown,
+            Some(_) if incarnation == 0 => OwnRecord::Older,
             Some(member) if member.incarnation > incarnation => OwnRecord::Newer,
             Some(member) if member.incarnation < incarnation => OwnRecord::Older,
             Some(member) if member.state == MemberState::Down => OwnRecord::Down,
@@ -61,6 +62,12 @@ impl<T: Transport> Member<T> {
 
     /// Checks whether the node must announce itself or exit.
     pub(super) fn check_up(&self) {
+        if self.transport().edge_line().is_some() {
+            self.review_check_in();
+            if self.consensus().follows_view() || !self.is_admitted() {
+                return;
+            }
+        }
         match self.record() {
             OwnRecord::Up => {}
             OwnRecord::Unknown => self.check_joined(),
@@ -74,11 +81,11 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    fn is_linked_with_majority(&self) -> bool {
+    pub(super) fn is_linked_with_majority(&self) -> bool {
         let voters = self.shared.consensus.raft_status().voters;
         let linked = self.shared.inner.lock().heartbeats.linked(self.now());
         let reached = voters.iter().filter(|voter| **voter == self.id() || linked.contains_key(voter));
-        reached.count() * 2 >= voters.len()
+        !voters.is_empty() && reached.count() * 2 >= voters.len()
     }
 
     /// An initial voter proposes its own join once the epoch base is set, so that no epoch is issued before then.
@@ -107,7 +114,7 @@ impl<T: Transport> Member<T> {
         self.end(MemberExit::Removed);
     }
 
-    fn end(&self, ended: MemberExit) {
+    pub(super) fn end(&self, ended: MemberExit) {
         warn!("{ended}");
         self.shared.inner.lock().ended = Some(ended);
     }
@@ -134,6 +141,8 @@ impl<T: Transport> Member<T> {
                     }
                     sleep(RETRY_DELAY).await;
                 }
+                // The edge is about to learn that it has to follow a view.
+                Ok((_, EntryResponse::Refused(EntryRefusal::NotFromEdge))) => return,
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
                 Ok((_, EntryResponse::Done)) => {
                     self.warn_if_renamed();

@@ -23,7 +23,7 @@ pub enum MembershipChange {
     AddLearner(NodeId),
     /// Replace the voter set.
     SetVoters(BTreeSet<NodeId>),
-    /// Remove a learner that is no longer a member.
+    /// Remove a learner that is no longer a member, or follows a view.
     RemoveLearner(NodeId),
 }
 
@@ -51,14 +51,21 @@ pub struct VoterPlanner<'a> {
 impl VoterPlanner<'_> {
     /// Returns the next change, or `None` if none is needed or possible yet.
     pub fn next_change(&self, now: Now) -> Option<MembershipChange> {
+        self.next_change_among(|_| true, now)
+    }
+
+    /// Like [`Self::next_change`], if only some members follow the log.
+    pub(super) fn next_change_among(&self, follows_log: impl Fn(NodeId) -> bool, now: Now) -> Option<MembershipChange> {
         if let Some(voters) = self.changing_to {
             return Some(MembershipChange::SetVoters(voters.clone()));
         }
-        let all = || self.voters.iter().chain(self.learners).copied();
-        if let Some(node) = self.members.iter().map(|(node, _)| node).find(|node| all().all(|known| known != *node)) {
+        let is_missing =
+            |node: &NodeId| !self.voters.contains(node) && !self.learners.contains(node) && follows_log(*node);
+        if let Some(node) = self.members.iter().map(|(node, _)| node).find(is_missing) {
             return Some(MembershipChange::AddLearner(node));
         }
-        if let Some(gone) = self.learners.iter().find(|node| self.members.get(**node).is_none()) {
+        if let Some(gone) = self.learners.iter().find(|node| self.members.get(**node).is_none() || !follows_log(**node))
+        {
             return Some(MembershipChange::RemoveLearner(*gone));
         }
         let mut voters = self.voters.clone();

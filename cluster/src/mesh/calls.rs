@@ -153,7 +153,7 @@ async fn handle_call(
             return;
         }
     };
-    if LARGE_RESPONSE_KINDS.contains(&response.kind()) {
+    if LARGE_RESPONSE_KINDS.contains(&response.kind()) || matches!(response, ControlResponse::ViewPart(_)) {
         // Let small, urgent messages go first.
         let _ = answer.set_priority(-1);
     }
@@ -207,6 +207,7 @@ impl Shared {
     }
 
     fn take_signal(&self, from: NodeId, datagram: Bytes, connection: &Connection) {
+        crate::message_log::received(&datagram);
         let signal = WireFrame::read(datagram, SIGNAL_BYTES_MAX).map(|frame| Signal::decode(&frame));
         let Ok(Ok(signal)) = signal else {
             return self.refusal_log.note(

@@ -25,7 +25,7 @@ use super::refusal::{CloseReason, ConnectionRefusal};
 use super::sockets::canonical;
 use super::table::{DialAction, PeerLink};
 use super::tls::{self, CONTROL_PROTOCOLS, ClientAuth, JOIN_PROTOCOL, ServerAuth};
-use super::{MeshAlert, Shared, calls, join};
+use super::{MeshAlert, Shared, calls, check_in, join};
 use crate::congestion::LiveControllerFactory;
 use crate::identity::{TlsIdentity, server_name};
 use crate::limits::{CALLS_PER_PEER_MAX, HANDSHAKE_DEADLINE, HANDSHAKES_UNPROVEN_MAX};
@@ -38,12 +38,20 @@ pub(super) fn client(identity: &TlsIdentity, servers: ServerAuth) -> io::Result<
     Ok(config)
 }
 
+/// Like [`client`] for an edge on a metered line. Its heartbeats keep the connection alive.
+pub(super) fn metered_client(identity: &TlsIdentity) -> io::Result<ClientConfig> {
+    let mut config = client(identity, ServerAuth::Dialed)?;
+    config.transport_config(transport_with(Some(METERED_KEEP_ALIVE), METERED_IDLE_MILLIS));
+    Ok(config)
+}
+
 /// Creates the endpoint, which listens and dials on the same socket.
 pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option<Faults>) -> io::Result<Endpoint> {
     let protocols = [CONTROL_PROTOCOLS, &[JOIN_PROTOCOL]].concat();
     let server = tls::server(identity, ClientAuth::Any, &protocols).and_then(tls::quic_server);
     let mut server = ServerConfig::with_crypto(server.map_err(io::Error::other)?);
-    server.transport_config(transport());
+    // The dialer sets the pace: it keeps the connection alive, and the shorter of the two timeouts applies.
+    server.transport_config(transport_with(None, METERED_IDLE_MILLIS));
     // Nodes reconnect too rarely to gain from address tokens, and quinn warns about those that come back out of order.
     server.validation_token.sent(0);
     server.incoming_buffer_size(FIRST_WINDOW_BYTES.into()).incoming_buffer_size_total(UNACCEPTED_BYTES_MAX);
@@ -57,11 +65,15 @@ pub(super) fn endpoint(identity: &TlsIdentity, socket: UdpSocket, faults: Option
 
 /// Initial transport limits: one stream and little memory. They are raised once the peer is authenticated.
 pub(super) fn transport() -> Arc<TransportConfig> {
+    transport_with(Some(KEEP_ALIVE), IDLE_MILLIS)
+}
+
+fn transport_with(keep_alive: Option<Duration>, idle_millis: u32) -> Arc<TransportConfig> {
     let mut transport = TransportConfig::default();
     transport
         .congestion_controller_factory(Arc::new(LiveControllerFactory::CONTROL))
-        .keep_alive_interval(Some(KEEP_ALIVE))
-        .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_MILLIS))))
+        .keep_alive_interval(keep_alive)
+        .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(idle_millis))))
         .initial_rtt(INITIAL_RTT)
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .max_concurrent_bidi_streams(VarInt::from_u32(1))
@@ -141,8 +153,13 @@ async fn accept_peer(
     let hello = read_hello(&mut first).await?;
     if hello.purpose == ConnectionPurpose::Acquaintance {
         send_hello(&mut answer, &shared.hello(ConnectionPurpose::Acquaintance)).await?;
+        check_in::serve(shared, (certified, from), &mut answer, &mut first).await;
         connection.closed().await;
         return Ok(None);
+    }
+    // Nobody dials an edge, so this could only be another, stolen one.
+    if shared.is_edge {
+        return Err(ConnectionRefusal::NotAMember);
     }
     if hello.purpose != ConnectionPurpose::Control {
         return Err(ConnectionRefusal::BadHello);
@@ -204,7 +221,7 @@ async fn run(shared: Arc<Shared>, node: NodeId, link: PeerLink<Connection>) {
 /// Maintains the connection to a node for as long as it is a peer.
 pub(super) async fn keep(shared: Arc<Shared>, node: NodeId) {
     let mut changes = shared.changed.subscribe();
-    let mut backoff = Backoff::between(shared.me.read().node, node);
+    let mut backoff = Backoff { is_metered: shared.is_metered(), ..Backoff::between(shared.me.read().node, node) };
     loop {
         changes.borrow_and_update();
         let next = shared.table.lock().next(node);
@@ -255,7 +272,8 @@ async fn dial(
 ) -> Result<Option<PeerLink<Connection>>, ConnectionRefusal> {
     let name = server_name(node);
     let found = shared.locate(node, address, patience).await;
-    let connection = reach(&shared.endpoint, &shared.clients.member, &found, &name, patience).await?;
+    let config = if shared.is_metered() { &shared.clients.metered } else { &shared.clients.member };
+    let connection = reach(&shared.endpoint, config, &found, &name, patience).await?;
     if !shared.table.lock().may_send_hello(node, attempt) {
         CloseReason::Done.close(&connection);
         return Ok(None);
@@ -312,7 +330,10 @@ pub(super) async fn reach(
 }
 
 /// Sends our hello and reads the peer's.
-async fn greet(connection: &Connection, mine: &Hello) -> Result<(Hello, SendStream, RecvStream), ConnectionRefusal> {
+pub(super) async fn greet(
+    connection: &Connection,
+    mine: &Hello,
+) -> Result<(Hello, SendStream, RecvStream), ConnectionRefusal> {
     // If the peer closed the connection, its close code explains the failure.
     let why = |refusal| match connection.close_reason() {
         Some(error) => ConnectionRefusal::from_close(&error).unwrap_or_else(|| ConnectionRefusal::of_handshake(&error)),
@@ -381,6 +402,7 @@ pub(crate) struct Backoff {
     phase: u32,
     /// The consecutive attempts that the peer has refused.
     refusals: u32,
+    is_metered: bool,
 }
 
 impl Backoff {
@@ -416,13 +438,21 @@ impl Backoff {
         self.attempts == QUIET_ATTEMPTS
     }
 
+    /// Like [`Self::patience`], and counts the attempt, for a caller that has its own delays.
+    pub(crate) fn take_patience(&mut self) -> Duration {
+        let patience = self.patience();
+        self.attempts = self.attempts.saturating_add(1);
+        patience
+    }
+
     pub(super) fn next(&mut self) -> Duration {
         self.draw(&mut rand::rng())
     }
 
     /// Returns the next delay, with jitter from `random`.
     pub(crate) fn draw(&mut self, random: &mut impl Rng) -> Duration {
-        let longest = RETRY_FIRST.saturating_mul(1 << self.attempts.min(8)).min(RETRY_LAST);
+        let last = if self.is_metered { METERED_RETRY_LAST } else { RETRY_LAST };
+        let longest = RETRY_FIRST.saturating_mul(1 << self.attempts.min(8)).min(last);
         let doublings = self.refusals.saturating_sub(QUICK_REFUSALS).min(16);
         let longest = longest.saturating_mul(1 << doublings).min(REFUSED_RETRY_LAST);
         self.attempts = self.attempts.saturating_add(1);
@@ -433,6 +463,11 @@ impl Backoff {
 /// A dead peer is detected after three intervals.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 pub(crate) const IDLE_MILLIS: u32 = 3000;
+
+/// Shorter than the 30 s for which some routers remember a UDP flow.
+const METERED_KEEP_ALIVE: Duration = Duration::from_secs(10);
+pub(crate) const METERED_IDLE_MILLIS: u32 = 20_000;
+const METERED_RETRY_LAST: Duration = Duration::from_secs(8);
 /// Nodes are rarely further apart. A lost first packet is retransmitted after three times this value.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// Time limit for the TLS handshake with one address, and for the hello exchange.

@@ -21,6 +21,8 @@ pub(crate) const fn is_forwardable(request: &ControlRequest) -> bool {
         ControlRequest::AuthorityKey(())
             | ControlRequest::Rekey(_)
             | ControlRequest::Links(_)
+            | ControlRequest::View(_)
+            | ControlRequest::ViewPart(_)
             | ControlRequest::Forward(_)
             | ControlRequest::Forwarded(_)
     )

@@ -24,6 +24,7 @@ pub(crate) async fn read_body(from: &mut (impl AsyncRead + Unpin), head: WireFra
     let mut body = Vec::with_capacity(head.length.min(INITIAL_CAPACITY));
     let length = u64::try_from(head.length).ok()?;
     from.take(length).read_to_end(&mut body).await.ok()?;
+    crate::message_log::received(&body);
     (body.len() == head.length).then(|| WireFrame { kind: head.kind, body: body.into() })
 }
 

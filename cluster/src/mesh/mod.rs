@@ -2,7 +2,7 @@
 //!
 //! Each pair of nodes has one QUIC control connection and one lifeline. `control` establishes the control connection,
 //! `table` decides which of several to keep, and `calls` uses it. `forwarding` passes calls through a third node.
-//! `join` serves nodes that have no certificate yet. The
+//! `join` serves nodes that have no certificate yet, and `check_in` edges that have no incarnation. The
 //! `lifeline` is a silent TLS connection over TCP whose only purpose is to signal the peer's death by closing.
 //!
 //! Everything runs on the cluster thread's runtime. Dropping the runtime ends the mesh abruptly, like a killed process;
@@ -10,6 +10,7 @@
 
 mod address_book;
 mod calls;
+mod check_in;
 mod control;
 mod discovery;
 pub mod faults;
@@ -37,12 +38,14 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use quinn::Connection;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
@@ -59,9 +62,10 @@ use crate::identity::TlsIdentity;
 use crate::limits::{ANSWERS_BYTES_MAX, CALLS_BYTES_MAX, INCOMING_MAX, JOINS_WAITING_MAX};
 use crate::topology::Topology;
 
+pub(crate) use self::control::Backoff;
 pub(crate) use self::control::resolve;
 #[cfg(test)]
-pub(crate) use self::control::{Backoff, HELLO_DEADLINE, IDLE_MILLIS};
+pub(crate) use self::control::{HELLO_DEADLINE, IDLE_MILLIS, METERED_IDLE_MILLIS};
 #[cfg(test)]
 pub(crate) use self::forwarding::is_forwardable;
 pub(crate) use self::hello::{read_body, read_head};
@@ -75,7 +79,7 @@ pub use self::address_book::AddressBook;
 pub use self::join::{IncomingJoin, JoinError, JoinedCluster, join, renew};
 pub use self::refusal::ConnectionRefusal;
 pub use self::status::{LinkStatus, MeshCounts, PeerStatus};
-pub use self::transport::{CallError, Incoming, NullTransport, PeerAddress, Transport};
+pub use self::transport::{CallError, EdgeLine, Incoming, NullTransport, PeerAddress, Transport};
 
 /// Configuration for [`Mesh::start`].
 #[derive(Clone, Debug)]
@@ -142,6 +146,8 @@ struct Shared {
     /// This node's hello. Its cluster id and incarnation can change.
     me: RwLock<Hello>,
     is_edge: bool,
+    is_metered: AtomicBool,
+    seeds: Mutex<Vec<String>>,
     /// Ends the pauses after refusals.
     redial: Notify,
     address: SocketAddr,
@@ -176,6 +182,7 @@ struct Shared {
 /// Client configurations for dialing other nodes.
 struct ClientConfigs {
     member: quinn::ClientConfig,
+    metered: quinn::ClientConfig,
     anyone: quinn::ClientConfig,
     lifeline: tokio_rustls::TlsConnector,
 }
@@ -196,6 +203,7 @@ impl Mesh {
         };
         let clients = ClientConfigs {
             member: control::client(&config.identity, tls::ServerAuth::Dialed)?,
+            metered: control::metered_client(&config.identity)?,
             anyone: control::client(&config.identity, tls::ServerAuth::Any)?,
             lifeline: lifeline::connector(&config.identity)?,
         };
@@ -205,6 +213,8 @@ impl Mesh {
         let (joins, joins_out) = mpsc::channel(JOINS_WAITING_MAX);
         let shared = Arc::new(Shared {
             is_edge: config.identity.is_edge(),
+            is_metered: AtomicBool::new(false),
+            seeds: Mutex::default(),
             redial: Notify::new(),
             address: sockets.address,
             runtime: Handle::current(),
@@ -247,9 +257,20 @@ impl Mesh {
 
     /// Probes these addresses for unreachable members, for the lifetime of the mesh.
     pub fn discover_from(&self, seeds: Vec<String>) {
+        self.0.seeds.lock().clone_from(&seeds);
         if !seeds.is_empty() {
             self.0.runtime.spawn(discovery::follow(self.0.clone(), seeds));
         }
+    }
+
+    /// Sets the kind of an edge's uplink, before it connects.
+    pub(crate) fn set_line(&self, line: EdgeLine) {
+        self.0.is_metered.store(self.0.is_edge && line == EdgeLine::Metered, Ordering::Relaxed);
+    }
+
+    /// Whether this node is an edge that has not been let in. It must not connect to anybody.
+    pub(crate) fn is_shut_out(&self) -> bool {
+        self.0.is_edge && self.0.table.lock().peers().next().is_none()
     }
 
     /// Disconnects edges, and nodes that are not known members. Those with a valid certificate reconnect immediately.
@@ -270,12 +291,7 @@ impl Mesh {
 
     /// Sets the node's cluster id. The node had no cluster before, so it has no peer connections yet.
     pub fn set_cluster(&self, cluster: ClusterId) {
-        self.change(|me| me.cluster = cluster);
-    }
-
-    fn change(&self, change: impl Fn(&mut Hello)) {
-        change(&mut self.0.me.write());
-        self.0.table.lock().change(change);
+        self.0.change(|me| me.cluster = cluster);
     }
 
     /// Shuts down gracefully: every peer gets a goodbye, and no lifeline counts as cut. The mesh is unusable
@@ -330,7 +346,10 @@ impl Transport for Mesh {
         self.0.end(left, CloseReason::Done);
         for node in added {
             self.0.runtime.spawn(control::keep(self.0.clone(), node));
-            self.0.runtime.spawn(lifeline::keep(self.0.clone(), node));
+            // Its keep-alive probes would cost more than all other traffic.
+            if !self.0.is_metered() {
+                self.0.runtime.spawn(lifeline::keep(self.0.clone(), node));
+            }
         }
         self.0.changed.send_replace(());
     }
@@ -370,11 +389,42 @@ impl Transport for Mesh {
     }
 
     fn set_incarnation(&self, incarnation: u64) {
-        self.change(|me| me.incarnation = incarnation);
+        self.0.change(|me| me.incarnation = incarnation);
+        self.redial();
+    }
+
+    fn set_view_edges(&self, edges: BTreeSet<NodeId>) {
+        self.0.table.lock().set_view_edges(edges);
+    }
+
+    fn edge_line(&self) -> Option<EdgeLine> {
+        self.0.is_edge.then(|| if self.0.is_metered() { EdgeLine::Metered } else { EdgeLine::Flat })
+    }
+
+    fn seeds(&self) -> Vec<String> {
+        self.0.seeds.lock().clone()
+    }
+
+    async fn check_in(
+        &self,
+        address: &str,
+        request: CheckIn,
+        patience: Duration,
+    ) -> Result<CheckInResponse, ConnectionRefusal> {
+        check_in::ask(&self.0, address, request, patience).await
     }
 }
 
 impl Shared {
+    fn change(&self, change: impl Fn(&mut Hello)) {
+        change(&mut self.me.write());
+        self.table.lock().change(change);
+    }
+
+    fn is_metered(&self) -> bool {
+        self.is_metered.load(Ordering::Relaxed)
+    }
+
     /// Gracefully closes displaced connections and lifelines.
     fn end(&self, left: Vec<Displaced<Connection>>, end: CloseReason) {
         for one in left {

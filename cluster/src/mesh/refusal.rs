@@ -103,7 +103,7 @@ impl ConnectionRefusal {
     ];
 
     /// Whether it is a decision about the node, as opposed to a passing condition.
-    pub(super) const fn is_definite(self) -> bool {
+    pub(crate) const fn is_definite(self) -> bool {
         matches!(
             self,
             Self::Certificate

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::Notify;
+use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::Hello;
 
@@ -33,6 +34,8 @@ pub(crate) struct PeerTable<C> {
     removed: BTreeSet<NodeId>,
     /// Members that are never dialed, and may not forward calls.
     edges: BTreeSet<NodeId>,
+    /// The edges that no longer get the log.
+    view_edges: BTreeSet<NodeId>,
     /// The last serial number given to an attempt, link or lifeline.
     serial: u64,
     /// Whether this node is shutting down and no longer admits guests.
@@ -106,6 +109,7 @@ impl<C: Clone> PeerTable<C> {
             slots: BTreeMap::new(),
             removed: BTreeSet::new(),
             edges: BTreeSet::new(),
+            view_edges: BTreeSet::new(),
             serial: 0,
             is_leaving: false,
         }
@@ -124,6 +128,11 @@ impl<C: Clone> PeerTable<C> {
     /// Sets the members that are edges.
     pub(crate) fn set_edges(&mut self, edges: BTreeSet<NodeId>) {
         self.edges = edges;
+    }
+
+    /// Sets the edges that follow a view.
+    pub(crate) fn set_view_edges(&mut self, edges: BTreeSet<NodeId>) {
+        self.view_edges = edges;
     }
 
     /// Whether a node is a known member and not an edge.
@@ -291,6 +300,10 @@ impl<C: Clone> PeerTable<C> {
             return Err(ConnectionRefusal::Removed);
         }
         let level = self.me.common_level(hello).ok_or(ConnectionRefusal::Level)?;
+        // An older release counts its own incarnations, with which a copy could displace the holder.
+        if self.view_edges.contains(&certified) && hello.level_max < FLEET_LEVEL {
+            return Err(ConnectionRefusal::Level);
+        }
         let Some(slot) = self.slots.get(&certified) else { return Ok(level) };
         if hello.incarnation < slot.known {
             return Err(ConnectionRefusal::OlderIncarnation);

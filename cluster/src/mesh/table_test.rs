@@ -149,7 +149,7 @@ fn unknown_node_is_admitted_as_guest() {
     assert_eq!((added, left.len()), (vec![newcomer], 0), "the connection is kept");
     assert_eq!(high.next(newcomer), DialAction::Wait);
     // Guests have the same limit as members.
-    let guests = (100..500).filter(|id| high.on_hello(NodeId(*id), &hello(*id, 1)).is_ok()).count();
+    let guests = (100..2000).filter(|id| high.on_hello(NodeId(*id), &hello(*id, 1)).is_ok()).count();
     assert_eq!(guests, MEMBERS_MAX);
     high.set_removed([NodeId(50)].into());
     assert_eq!(high.on_hello(NodeId(50), &hello(50, 1)), Err(ConnectionRefusal::Removed));

@@ -7,9 +7,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
 
+use super::refusal::ConnectionRefusal;
 use crate::topology::Topology;
 
 /// Sends messages to other nodes.
@@ -56,6 +58,39 @@ pub trait Transport: Clone + Send + Sync + 'static {
 
     /// Sets the incarnation that this node announces from now on.
     fn set_incarnation(&self, _: u64) {}
+
+    /// Sets the edges that follow a view. They are refused if they return with a release that needs the log.
+    fn set_view_edges(&self, _: BTreeSet<NodeId>) {}
+
+    /// Returns the kind of this node's uplink if it is an edge, which checks in before it connects.
+    fn edge_line(&self) -> Option<EdgeLine> {
+        None
+    }
+
+    /// Returns the configured addresses of other nodes.
+    fn seeds(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Checks in at an address, waiting up to `patience` for its first packet. A grant sets the node's cluster id.
+    fn check_in(
+        &self,
+        _address: &str,
+        _request: CheckIn,
+        _patience: Duration,
+    ) -> impl Future<Output = Result<CheckInResponse, ConnectionRefusal>> + Send {
+        std::future::ready(Ok(CheckInResponse::UseLog))
+    }
+}
+
+/// The kind of an edge's uplink.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EdgeLine {
+    /// Traffic costs nothing.
+    #[default]
+    Flat,
+    /// Traffic is paid for, so failures are detected more slowly.
+    Metered,
 }
 
 /// The address and incarnation of a peer.
@@ -93,6 +128,17 @@ pub enum Incoming {
         request: ControlRequest,
         /// Receives the response.
         reply: oneshot::Sender<ControlResponse>,
+    },
+    /// An edge's check-in.
+    CheckIn {
+        /// The id in its certificate.
+        from: NodeId,
+        /// The address that it came from.
+        address: SocketAddr,
+        /// The request.
+        request: CheckIn,
+        /// Receives the response. The transport fills in the cluster id.
+        reply: oneshot::Sender<CheckInResponse>,
     },
     /// A signal.
     Signal {

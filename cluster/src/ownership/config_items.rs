@@ -63,6 +63,13 @@ impl ConfigItems {
         })
     }
 
+    /// Applies changes as the only revision. An edge keeps no earlier values, which may be secrets of a wider scope.
+    pub(super) fn without_history(mut self, number: u64, changes: &[ItemChange]) -> Self {
+        self.replace(changes.iter());
+        let revisions = [ItemRevision { number, undo: Amendment::default() }].into();
+        Self { revisions, revision_bytes: 0, ..self }
+    }
+
     /// Returns the size of the history.
     pub(super) const fn revision_bytes(&self) -> usize {
         self.revision_bytes

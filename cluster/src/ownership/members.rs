@@ -99,6 +99,15 @@ impl Members {
         EntryResponse::Done
     }
 
+    /// Takes a member out without barring its id.
+    pub(super) fn take(&mut self, node: NodeId) -> Option<MemberRecord> {
+        self.members.remove(&node)
+    }
+
+    pub(super) fn put(&mut self, node: NodeId, member: MemberRecord) {
+        self.members.insert(node, member);
+    }
+
     pub(super) fn remove(&mut self, node: NodeId) -> EntryResponse {
         if self.members.remove(&node).is_none() {
             return EntryResponse::Refused(EntryRefusal::NotAMember);

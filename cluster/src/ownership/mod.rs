@@ -1,6 +1,6 @@
 //! The cluster's replicated state machine. Pure: it uses no clock, randomness or network.
 //!
-//! [`State::apply`] is the only entry point. The same entries at the same indexes produce the same state and the same
+//! [`State::apply`] is the only entry point, except on an edge, which applies the updates to its view. The same entries at the same indexes produce the same state and the same
 //! [`EntryResponse`]s on every node. Other modules decide which entries to propose and when. These invariants hold for
 //! any sequence of entries:
 //!
@@ -14,29 +14,36 @@ mod claims;
 mod client;
 mod config_items;
 mod fence;
+mod fleet;
 mod index;
 mod members;
 mod paths;
+mod scope;
 mod sites;
 mod source_rule;
 mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tokens;
+mod view;
 
 #[cfg(test)]
 pub(crate) use client::LocalOwnership;
 pub use client::{ClaimError, ClaimFuture, OwnedBy, OwnershipClient, PathOwnership, ProgressFuture, StandbyFuture};
 pub use config_items::ConfigItems;
 pub use fence::Fence;
+pub use fleet::{OpenToken, ReturningEdge};
 pub use members::{MemberRecord, MemberState, Members};
 pub use paths::{Owner, PathRecord, Paths, Standby};
+pub use scope::{PathScope, ScopeError};
 pub use sites::SourceFind;
 pub use source_rule::SourceRule;
 pub use state::State;
+pub use view::EdgeSettings;
+pub(crate) use view::{StateChanges, ViewUpdate};
 pub use weft_proto::wire::entry::{
-    Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, ItemChange, MemberInfo, NodeId, PathMove, PresentedToken,
-    PublisherKind, TokenHash, TokenSigningKey,
+    Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, FleetChange, ItemChange, MemberInfo, NodeId, PathMove,
+    PresentedToken, PublisherKind, TokenHash, TokenSigningKey,
 };
 
 /// The epoch of a source that an edge starts without a quorum. It is below every granted epoch, and is never relayed.

@@ -114,6 +114,12 @@ impl Paths {
         self.awaited_of(node).chain(self.index.awaited_by(node))
     }
 
+    /// Returns the standbys of all paths. Some may be listed twice.
+    pub(crate) fn standbys(&self) -> impl Iterator<Item = (&PathName, ClaimId)> {
+        let records = self.index.awaited().filter_map(|path| self.paths.get_key_value(path));
+        records.flat_map(|(path, record)| record.standbys.iter().map(move |standby| (path, standby.claim)))
+    }
+
     /// Returns the number of paths that a node owns.
     pub fn owned_count(&self, node: NodeId) -> usize {
         self.index.count(node)
@@ -151,6 +157,18 @@ impl Paths {
         index.add(path, ownership);
         changed.push(path.clone());
         Some(result)
+    }
+
+    /// Replaces or removes a path's record, in a view.
+    pub(super) fn put(&mut self, path: &PathName, record: Option<PathRecord>) {
+        if let Some(before) = self.paths.remove(path) {
+            self.index.remove(path, &before);
+        }
+        if let Some(record) = record {
+            self.index.add(path, &record);
+            self.paths.insert(path.clone(), record);
+        }
+        self.changed.push(path.clone());
     }
 
     /// Assigns a path to a new owner, replacing any previous one.

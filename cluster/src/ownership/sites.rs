@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 use weft_proto::id::PathName;
-use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::entry::{NodeId, TokenHash};
+use weft_proto::wire::{FLEET_LEVEL, SCALE_LEVEL};
 
 use crate::limits::{
-    CLAIMS_REMEMBERED, CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, MEMBERS_MAX, SOURCE_FAILURE_BYTES_MAX,
-    SOURCE_FAILURES_MAX, SOURCE_FINDS_MAX,
+    CLAIMS_REMEMBERED, CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, FLEET_CLAIMS_REMEMBERED, LOG_FOLLOWERS_MAX, MEMBERS_MAX,
+    SOURCE_FAILURE_BYTES_MAX, SOURCE_FAILURES_MAX, SOURCE_FINDS_MAX,
 };
 
 /// Edges and source records. Empty below level 3.
@@ -35,16 +35,21 @@ pub struct SourceFind {
 impl Sites {
     /// The number of members at which a cluster of this level refuses another edge or core node.
     pub(super) fn members_max(&self, level: u32, is_edge: bool) -> usize {
+        let all = if level >= FLEET_LEVEL { MEMBERS_MAX } else { LOG_FOLLOWERS_MAX };
         match (level >= SCALE_LEVEL, is_edge) {
             (false, _) => CORE_NODES_MAX,
-            (true, false) => MEMBERS_MAX.min(CORE_NODES_MAX + self.edges.len()),
-            (true, true) => MEMBERS_MAX,
+            (true, false) => all.min(CORE_NODES_MAX + self.edges.len()),
+            (true, true) => all,
         }
     }
 
     /// The number of claim results that a cluster of this level keeps for a node.
     pub(super) fn claims_remembered(&self, level: u32, node: NodeId) -> usize {
-        if level >= SCALE_LEVEL && self.edges.contains(&node) { EDGE_CLAIMS_REMEMBERED } else { CLAIMS_REMEMBERED }
+        match level {
+            FLEET_LEVEL.. if self.edges.contains(&node) => FLEET_CLAIMS_REMEMBERED,
+            SCALE_LEVEL if self.edges.contains(&node) => EDGE_CLAIMS_REMEMBERED,
+            _ => CLAIMS_REMEMBERED,
+        }
     }
 
     pub(super) fn record_find(&mut self, index: u64, path: &PathName, node: NodeId, failures: &[(NodeId, String)]) {

@@ -1,5 +1,7 @@
 //! Which nodes may pull a source.
 
+use weft_proto::id::PathName;
+
 use super::{NodeId, State};
 
 /// A path's restrictions on where its source runs. Without any, it runs on a core node.
@@ -20,10 +22,18 @@ impl SourceRule {
     /// a different camera at every site.
     pub fn permits(&self, state: &State, node: NodeId) -> bool {
         let Some(facts) = state.members().get(node).map(|member| &member.facts) else { return false };
-        if self.zone.is_empty() && self.nodes.is_empty() {
-            return !state.is_edge(node);
-        }
-        (self.zone.is_empty() || self.zone == facts.zone) && (self.nodes.is_empty() || self.nodes.contains(&facts.name))
+        self.names(&facts.name, &facts.zone) || self.zone.is_empty() && self.nodes.is_empty() && !state.is_edge(node)
+    }
+
+    /// Whether the rule has a restriction, and a node with this name and zone meets it.
+    pub fn names(&self, name: &str, zone: &str) -> bool {
+        let is_listed = self.nodes.iter().any(|listed| listed == name);
+        if self.zone.is_empty() { is_listed } else { self.zone == zone && (is_listed || self.nodes.is_empty()) }
+    }
+
+    /// Like [`Self::permits`], and the path must be in the node's scope.
+    pub fn permits_path(&self, state: &State, node: NodeId, path: &PathName) -> bool {
+        self.permits(state, node) && state.may_use(node, path)
     }
 
     /// Whether an edge may start the source without a quorum. That is safe if no other node could be pulling it.
@@ -36,5 +46,10 @@ impl SourceRule {
     pub fn candidates<'a>(&'a self, state: &'a State) -> impl Iterator<Item = NodeId> + 'a {
         let serving = state.members().iter().filter(|(_, member)| member.is_serving());
         serving.map(|(node, _)| node).filter(|node| self.permits(state, *node))
+    }
+
+    /// The [`Self::candidates`] that have the path in their scope.
+    pub fn candidates_for<'a>(&'a self, state: &'a State, path: &'a PathName) -> impl Iterator<Item = NodeId> + 'a {
+        self.candidates(state).filter(move |node| state.may_use(*node, path))
     }
 }

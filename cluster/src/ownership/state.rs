@@ -11,10 +11,11 @@ use weft_proto::wire::entry::{
     Amendment, ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PathMove, PresentedToken,
     PublisherKind, TokenSigningKey,
 };
-use weft_proto::wire::{SCALE_LEVEL, SITES_LEVEL};
+use weft_proto::wire::{FLEET_LEVEL, SCALE_LEVEL, SITES_LEVEL};
 
 use super::claims::Claims;
 use super::config_items::ConfigItems;
+use super::fleet::Fleet;
 use super::members::{MemberState, Members};
 use super::paths::{Owner, Paths, Standby};
 use super::sites::{Sites, SourceFind};
@@ -24,44 +25,50 @@ use crate::limits::{DOCUMENT_BYTES_MAX, REVISIONS_BYTES_MAX, REVISIONS_KEPT};
 /// The cluster's replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
-    base: u64,
-    level: u32,
-    members: Members,
-    paths: Paths,
-    claims: Claims,
-    tokens: Tokens,
+    pub(super) base: u64,
+    pub(super) level: u32,
+    pub(super) members: Members,
+    pub(super) paths: Paths,
+    pub(super) claims: Claims,
+    pub(super) tokens: Tokens,
     /// Configuration documents with their revision numbers, oldest first. They precede all revisions of `config_items`.
-    revisions: VecDeque<(u64, String)>,
-    signing_key: Option<TokenSigningKey>,
-    sites: Sites,
-    config_items: Option<ConfigItems>,
+    pub(super) revisions: VecDeque<(u64, String)>,
+    pub(super) signing_key: Option<TokenSigningKey>,
+    pub(super) sites: Sites,
+    pub(super) config_items: Option<ConfigItems>,
+    pub(super) fleet: Fleet,
 }
 
 /// Each later part follows its level number, and only if it is in use. Until then, older releases can read the state.
 impl Encode for State {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items } = self;
+        let Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items, fleet } =
+            self;
         (base, level, members, paths, claims, tokens, revisions, signing_key).encode(encoder)?;
         if *sites != Sites::default() {
             (SITES_LEVEL, sites).encode(encoder)?;
         }
-        config_items.as_ref().map_or(Ok(()), |items| (SCALE_LEVEL, items).encode(encoder))
+        if let Some(items) = config_items {
+            (SCALE_LEVEL, items).encode(encoder)?;
+        }
+        if *fleet == Fleet::default() { Ok(()) } else { (FLEET_LEVEL, fleet).encode(encoder) }
     }
 }
 
 impl<Context> Decode<Context> for State {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let (base, level, members, paths, claims, tokens, revisions, signing_key) = Decode::decode(decoder)?;
-        let (mut sites, mut config_items) = (Sites::default(), None);
+        let (mut sites, mut config_items, mut fleet) = (Sites::default(), None, Fleet::default());
         loop {
             match u32::decode(decoder) {
                 Ok(SITES_LEVEL) => sites = Sites::decode(decoder)?,
                 Ok(SCALE_LEVEL) => config_items = Some(ConfigItems::decode(decoder)?),
+                Ok(FLEET_LEVEL) => fleet = Fleet::decode(decoder)?,
                 Ok(_) | Err(DecodeError::UnexpectedEnd { .. }) => break,
                 Err(error) => return Err(error),
             }
         }
-        Ok(Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items })
+        Ok(Self { base, level, members, paths, claims, tokens, revisions, signing_key, sites, config_items, fleet })
     }
 }
 
@@ -142,24 +149,32 @@ impl State {
     /// Returns a copy without secrets, namely the join tokens and the signing key.
     pub fn without_secrets(&self) -> Self {
         let sites = Sites { edge_tokens: BTreeSet::new(), ..self.sites.clone() };
-        Self { tokens: Tokens::default(), signing_key: None, sites, ..self.clone() }
+        Self { tokens: Tokens::default(), signing_key: None, sites, fleet: self.fleet.without_tokens(), ..self.clone() }
     }
 
-    /// Returns a copy without secrets in which `node` is the only member and no path has an owner. Future epochs exceed
-    /// both `base` and all epochs granted so far.
+    /// Returns a copy without secrets in which `node` is the only core node and no path has an owner. Future epochs
+    /// exceed both `base` and all epochs granted so far.
+    ///
+    /// The edges never voted, so they stay members. But if `node` is new, the state is a backup, whose edges may have
+    /// been removed since: they await approval.
     pub fn alone(&self, node: NodeId, facts: &MemberInfo, base: u64) -> Self {
         let highest = self.paths.iter().map(|(_, ownership)| ownership.epoch.0).max().unwrap_or(0);
         let mut state = self.without_secrets();
         state.base = state.base.max(base).max(highest + 1);
-        let others: Vec<NodeId> = state.members.iter().map(|(other, _)| other).filter(|other| *other != node).collect();
-        for gone in others {
-            let answer = state.members.remove(gone);
-            state.lose(gone, answer);
+        let is_restored = self.members.get(node).is_none();
+        for (other, member) in self.members.iter() {
+            match other {
+                _ if other == node => {}
+                _ if !self.is_edge(other) => _ = state.members.remove(other),
+                _ if is_restored => state.await_return(other),
+                _ => _ = state.members.down(other, member.incarnation),
+            }
+            state.lose(other, EntryResponse::Done);
         }
-        state.lose(node, EntryResponse::Done);
-        state.sites = Sites::default();
-        if state.members.get(node).is_none() {
-            // A restored node has a newly generated id, so it is not a member yet.
+        state.sites.finds.clear();
+        state.sites.edges.remove(&node);
+        state.fleet.edges.remove(&node);
+        if is_restored {
             state.members.join(node, facts, 1);
         }
         state
@@ -196,12 +211,8 @@ impl State {
                 self.signing_key.get_or_insert(*key);
                 EntryResponse::Done
             }
-            Entry::AddEdgeToken { hash, expires_micros } => {
-                let answer = self.tokens.add(*hash, *expires_micros);
-                self.sites.edge_tokens.insert(*hash);
-                self.sites.edge_tokens.retain(|hash| self.tokens.is_unused(hash));
-                answer
-            }
+            Entry::AddEdgeToken { hash, expires_micros } => self.add_edge_token(*hash, *expires_micros),
+            Entry::Fleet(change) => self.change_fleet(change),
             Entry::SourceFound { node, .. } if self.members.get(*node).is_none() => {
                 EntryResponse::Refused(EntryRefusal::NotAMember)
             }
@@ -225,6 +236,11 @@ impl State {
             self.claims.decided(standby.claim).map(|_| (path.clone(), standby.claim))
         };
         self.paths.with_standbys_concerning(node).filter_map(spent).collect()
+    }
+
+    /// Whether a claim can never be granted, because it has been decided.
+    pub(crate) fn is_spent(&self, claim: ClaimId) -> bool {
+        self.claims.decided(claim).is_some()
     }
 
     /// Decides a claim once, and returns the same result whenever it is proposed again.
@@ -284,9 +300,10 @@ impl State {
         done(serving.and_then(|()| self.paths.add_standby(path, Standby { claim: id, rank })))
     }
 
-    fn remove(&mut self, node: NodeId) -> EntryResponse {
+    pub(super) fn remove(&mut self, node: NodeId) -> EntryResponse {
         let answer = self.members.remove(node);
-        if self.sites.remove(node) {
+        let has_had_log = self.fleet.edges.remove(&node).is_none_or(|edge| edge.has_had_log);
+        if self.sites.remove(node) && has_had_log {
             // The edge may have been stolen, and its disk has this key. The remaining nodes propose a new one.
             self.signing_key = None;
         }
@@ -346,6 +363,9 @@ impl State {
     }
 
     fn join(&mut self, node: NodeId, facts: &MemberInfo, token: Option<PresentedToken>) -> EntryResponse {
+        if let Some(answer) = token.and_then(|token| self.join_fleet(node, facts, &token)) {
+            return answer;
+        }
         if let Some(invitation) = token {
             // A retry from a node that was admitted but did not receive the response.
             let waits = self.members.get(node).is_some_and(|member| member.state == MemberState::Joined);
@@ -434,6 +454,6 @@ impl State {
     }
 }
 
-fn done(result: Result<(), EntryRefusal>) -> EntryResponse {
+pub(super) fn done(result: Result<(), EntryRefusal>) -> EntryResponse {
     result.map_or_else(EntryResponse::Refused, |()| EntryResponse::Done)
 }

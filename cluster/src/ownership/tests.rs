@@ -5,6 +5,7 @@ use weft_proto::id::{Epoch, PathName};
 use super::*;
 
 mod config_items;
+mod fleet;
 mod properties;
 pub(crate) mod sites;
 

@@ -30,6 +30,17 @@ impl Tokens {
         EntryResponse::Done
     }
 
+    /// Returns the unused tokens with their expiry times.
+    pub(super) fn unused(&self) -> impl Iterator<Item = (TokenHash, i64)> {
+        self.valid.iter().map(|(hash, expires)| (*hash, *expires))
+    }
+
+    /// Revokes all tokens but these.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&TokenHash) -> bool) {
+        self.valid.retain(|hash, _| is_kept(hash));
+        self.spent.retain(|hash, _| is_kept(hash));
+    }
+
     /// Whether the token is still stored as unused.
     pub(super) fn is_unused(&self, hash: &TokenHash) -> bool {
         self.valid.contains_key(hash)

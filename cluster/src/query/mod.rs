@@ -11,16 +11,23 @@ use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
+use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
 use crate::limits::{QUERIES_IN_FLIGHT_MAX, QUERY_BYTES_MAX};
 use crate::mesh::Transport;
-use crate::ownership::{MemberState, NodeId, State};
+use crate::ownership::{MemberRecord, MemberState, NodeId, State};
 use crate::raft::SharedState;
 use crate::topology::allowance;
 
+mod metered;
 #[cfg(test)]
 mod tests;
+
+pub use self::metered::MeteredResponses;
+
+/// Round trips within the same multiple of this count as equal.
+const SAME_DISTANCE_MILLIS: u128 = 50;
 
 /// One node's response to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,6 +90,25 @@ impl<T: Transport> QueryClient<T> {
         };
         let asked = ask.into_iter().map(|(node, name)| (node, name, question.to_vec())).collect();
         self.gather(asked, missing, within).await
+    }
+
+    /// Returns the core nodes that this edge is connected to and can leave work to. The nearest come first, and
+    /// witnesses and silent nodes last.
+    pub fn nearest_cores(&self) -> Vec<NodeId> {
+        let connected = self.transport.remote_addresses();
+        let (state, topology) = (self.state.read(), self.transport.topology());
+        let map = topology.read();
+        let is_able = |(node, member): &(NodeId, &MemberRecord)| {
+            let is_running = matches!(member.state, MemberState::Up | MemberState::Draining);
+            is_running && state.is_core(*node) && member.facts.level >= FLEET_LEVEL && connected.contains_key(node)
+        };
+        let mut cores: Vec<_> = state.members().iter().filter(is_able).collect();
+        // Among nodes at about the same distance, each edge has its own order.
+        cores.sort_by_cached_key(|(node, member)| {
+            let distance = map.round_trip(self.me, *node).as_millis() / SAME_DISTANCE_MILLIS;
+            (!map.is_linked(self.me, *node), member.facts.witness, !member.is_serving(), distance, self.me.0 ^ node.0)
+        });
+        cores.into_iter().map(|(node, _)| node).collect()
     }
 
     /// Sends each of the given nodes its own query.

@@ -13,16 +13,17 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse, ReadIndex};
 use weft_proto::wire::entry::{Entry, EntryResponse, NodeId};
+use weft_proto::wire::view::CentreStatus;
 use weft_proto::wire::{levels, raft as wire};
 
 use super::batch::transfer_time;
-use super::clock;
 use super::disk::{Disk, DiskImage};
 use super::log::{LogStore, entry_weight};
 use super::network::NetworkFactory;
 use super::spans::{failed_process, trace_commit};
 use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
 use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
+use super::{clock, watch};
 use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
 use crate::mesh::Transport;
 use crate::metrics::METRICS;
@@ -138,6 +139,8 @@ pub struct Consensus<T> {
     topology: Topology,
     state: SharedState,
     incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
+    /// Set once this node has left Raft to follow a view.
+    centre: watch::Sender<Option<CentreStatus>>,
 }
 
 /// A partly received snapshot, identified so that parts of different snapshots are never mixed.
@@ -200,6 +203,7 @@ impl<T: Transport> Consensus<T> {
             transport,
             state,
             incoming_snapshot: Arc::default(),
+            centre: watch::channel(None).0,
         })
     }
 
@@ -226,8 +230,37 @@ impl<T: Transport> Consensus<T> {
         &self.state
     }
 
+    /// Leaves Raft for good. Proposals and reads still work: they go to the leader that [`Self::set_centre`] names.
+    pub(crate) async fn leave_raft(&self) {
+        if self.centre().is_none() {
+            let RaftStatus { leader, term, voters, .. } = self.raft_status();
+            self.set_centre(CentreStatus { leader, term, voters });
+        }
+        self.shut_down().await;
+        self.log.clear();
+    }
+
+    /// The Raft roles as last reported, or `None` while this node takes part in Raft.
+    pub(crate) fn centre(&self) -> Option<CentreStatus> {
+        self.centre.get().clone()
+    }
+
+    /// Records the Raft roles that a core node has reported.
+    pub(crate) fn set_centre(&self, centre: CentreStatus) {
+        self.centre.set(Some(centre));
+    }
+
+    /// Whether this node has left Raft to follow a view.
+    pub fn follows_view(&self) -> bool {
+        self.centre.get().is_some()
+    }
+
     /// Returns this node's Raft state.
     pub fn raft_status(&self) -> RaftStatus {
+        if let Some(CentreStatus { leader, term, voters }) = self.centre() {
+            let applied = self.state.applied();
+            return RaftStatus { leader, term, voters, last: applied, applied, ..RaftStatus::default() };
+        }
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
@@ -257,6 +290,11 @@ impl<T: Transport> Consensus<T> {
         self.topology.read().commit_allowance(self.id)
     }
 
+    /// The node's storage.
+    pub(crate) fn disk(&self) -> &dyn Disk {
+        &*self.disk
+    }
+
     /// The disk error that is blocking durable writes, if any. Requests would hang inside Raft, so they are refused.
     fn stalled(&self) -> Option<String> {
         self.disk.failure().filter(|failure| failure.waits).map(|failure| failure.cause)
@@ -264,6 +302,9 @@ impl<T: Transport> Consensus<T> {
 
     /// The current leader. Cheaper than [`Self::raft_status`], since every proposal needs it.
     fn leader(&self) -> Result<Option<NodeId>, ProposeError> {
+        if let Some(centre) = &*self.centre.get() {
+            return Ok(centre.leader);
+        }
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let takes_part = metrics.running_state.is_ok() && self.stalled().is_none();
@@ -330,14 +371,14 @@ impl<T: Transport> Consensus<T> {
 
     /// Waits until the known leader changes to another node or to none.
     async fn leader_changed(&self, leader: NodeId) {
-        let mut metrics = self.raft.server_metrics();
-        let before = metrics.borrow_watched().current_leader;
+        let (mut metrics, mut centre) = (self.raft.server_metrics(), self.centre.receiver());
+        let before = self.centre().map_or_else(|| metrics.borrow_watched().current_leader, |centre| centre.leader);
         loop {
-            // The sender lives as long as Raft, so no more changes will come.
-            if metrics.changed().await.is_err() {
+            let may_change = if self.follows_view() { centre.next().await } else { metrics.changed().await.is_ok() };
+            if !may_change && !self.follows_view() {
                 std::future::pending::<()>().await;
             }
-            let now = metrics.borrow_watched().current_leader;
+            let now = self.centre().map_or_else(|| metrics.borrow_watched().current_leader, |centre| centre.leader);
             if now != before && now != Some(leader) {
                 return;
             }
@@ -345,6 +386,9 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
+        if self.follows_view() {
+            return Ok(ProposeResponse::NotLeader(None));
+        }
         let (begun, failed) = (Instant::now(), failed_process(entry, &self.state));
         match tokio::time::timeout(self.attempt_timeout(entry), self.raft.client_write(entry.clone())).await {
             Ok(Ok(written)) => {
@@ -390,6 +434,9 @@ impl<T: Transport> Consensus<T> {
     }
 
     async fn read_index_here(&self) -> Result<ReadIndex, ProposeError> {
+        if self.follows_view() {
+            return Ok(ReadIndex::Unsure);
+        }
         match tokio::time::timeout(
             ATTEMPT_TIMEOUT + self.allowance(),
             self.raft.ensure_linearizable(ReadPolicy::ReadIndex),
@@ -466,7 +513,7 @@ impl<T: Transport> Consensus<T> {
     pub async fn answer(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
         // Proposals and reads time out, but other requests would hang.
         let waits = !matches!(request, ControlRequest::Propose(_) | ControlRequest::ReadIndex(()));
-        if waits && self.stalled().is_some() {
+        if waits && self.stalled().is_some() || self.follows_view() {
             return ControlResponse::Unable(());
         }
         match request {
@@ -490,6 +537,10 @@ impl<T: Transport> Consensus<T> {
             | ControlRequest::Forwarded(_)
             | ControlRequest::DialBack(())
             | ControlRequest::Demand(_)
+            | ControlRequest::View(_)
+            | ControlRequest::ViewPart(_)
+            | ControlRequest::Holder(())
+            | ControlRequest::BoxRefused(_)
             | ControlRequest::Query(_) => ControlResponse::Unsupported(()),
             ControlRequest::ReadIndex(()) => {
                 self.read_index_here().await.map_or(ControlResponse::Unable(()), ControlResponse::ReadIndex)

@@ -55,6 +55,16 @@ pub trait Disk: Send + Sync + 'static {
     /// Marks the node as standalone, so no peer relies on its acknowledgements. From now on, blocked writes are
     /// acknowledged anyway and written when possible.
     fn stand_alone(&self) {}
+
+    /// Loads the view that an edge has stored, if there is one.
+    fn load_view(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Stores an edge's view, and then erases what is left of its log.
+    fn store_view(&self, _view: Vec<u8>, done: WriteCallback) {
+        done(Ok(()));
+    }
 }
 
 /// Describes why a disk is unwritable.

@@ -74,6 +74,11 @@ impl LogStore {
         self.inner.lock().bytes
     }
 
+    /// Drops the entries from memory, once Raft has shut down.
+    pub(crate) fn clear(&self) {
+        *self.inner.lock() = Inner::default();
+    }
+
     /// Writes and waits until it is durable.
     async fn write(&self, write: Write) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
@@ -130,6 +135,7 @@ pub(super) fn entry_weight(entry: &Entry) -> usize {
     match entry {
         Entry::Configure { document, .. } => document.len() + SMALL_ENTRY_BYTES,
         Entry::Amend(amendment) => amendment.bytes() + SMALL_ENTRY_BYTES,
+        Entry::Fleet(change) => to_bytes(change).len() + SMALL_ENTRY_BYTES,
         Entry::NodeDown { plan, .. } => plan.len() * 64 + SMALL_ENTRY_BYTES,
         _ => SMALL_ENTRY_BYTES,
     }

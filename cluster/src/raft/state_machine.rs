@@ -23,6 +23,11 @@ pub trait Observer: Send + Sync + 'static {
 
     /// The state was replaced by a snapshot.
     fn installed(&self, state: &State);
+
+    /// An edge's view was updated. [`Paths::changed`](crate::ownership::Paths::changed) lists the update's paths.
+    fn viewed(&self, state: &State) {
+        self.installed(state);
+    }
 }
 
 /// The replicated state, readable from any thread.
@@ -30,11 +35,29 @@ pub trait Observer: Send + Sync + 'static {
 pub struct SharedState {
     state: Arc<RwLock<State>>,
     applied: watch::Sender<Option<u64>>,
+    /// The indexes that callers are waiting for. A view only follows the entries that concern it, unless it is asked to.
+    awaited: watch::Sender<Vec<u64>>,
+}
+
+/// Keeps an index in [`SharedState::awaited`].
+struct AwaitedIndex<'a>(&'a SharedState, u64);
+
+impl Drop for AwaitedIndex<'_> {
+    fn drop(&mut self) {
+        self.0.awaited.modify(|awaited| {
+            awaited.iter().position(|index| *index == self.1).map(|at| awaited.swap_remove(at));
+            false
+        });
+    }
 }
 
 impl SharedState {
     pub(crate) fn new(state: State, applied: Option<u64>) -> Self {
-        Self { state: Arc::new(RwLock::new(state)), applied: watch::channel(applied).0 }
+        Self {
+            state: Arc::new(RwLock::new(state)),
+            applied: watch::channel(applied).0,
+            awaited: watch::channel(Vec::new()).0,
+        }
     }
 
     /// Locks the local copy of the state. Do not hold the guard across an await.
@@ -57,8 +80,36 @@ impl SharedState {
     /// Waits until the entry at this index has been applied here.
     pub async fn wait_for(&self, index: u64) {
         let mut receiver = self.applied.receiver();
+        self.awaited.modify(|awaited| {
+            awaited.push(index);
+            true
+        });
+        let _awaited = AwaitedIndex(self, index);
         // `self` holds the sender, so the channel cannot close.
         while self.applied().is_none_or(|applied| applied < index) && receiver.next().await {}
+    }
+
+    /// Waits until the last applied index is no longer `seen`.
+    pub async fn wait_for_change(&self, seen: Option<u64>) {
+        let mut receiver = self.applied.receiver();
+        while self.applied() == seen && receiver.next().await {}
+    }
+
+    /// The highest index that a caller is waiting for.
+    pub(crate) fn awaited(&self) -> u64 {
+        self.awaited.get().iter().copied().max().unwrap_or(0)
+    }
+
+    /// Waits until a caller waits for an index above this one.
+    pub(crate) async fn is_awaited_beyond(&self, index: u64) {
+        let mut receiver = self.awaited.receiver();
+        while self.awaited() <= index && receiver.next().await {}
+    }
+
+    /// Changes an edge's view, which is then current up to `index`.
+    pub(crate) fn update_view(&self, index: u64, update: impl FnOnce(&mut State)) {
+        update(&mut self.state.write());
+        self.applied.set(Some(index));
     }
 }
 

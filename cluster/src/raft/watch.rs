@@ -46,7 +46,8 @@ pub(crate) fn channel<T>(value: T) -> (Sender<T>, Receiver<T>) {
 }
 
 impl<T> Sender<T> {
-    fn modify(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
+    /// Changes the value. The receivers are woken if `modify` returns true.
+    pub(super) fn modify(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
         let mut value = self.0.value.write();
         let modified = modify(&mut value);
         if modified {

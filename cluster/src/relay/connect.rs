@@ -21,7 +21,7 @@ use weft_proto::wire::entry::NodeId;
 use super::shard::Shard;
 use crate::identity::server_name;
 use crate::limits::RELAY_DEADLINE;
-use crate::mesh::Transport as _;
+use crate::mesh::{Mesh, Transport as _};
 
 /// The ALPN name of a connection that the parent dials.
 pub(super) const DIALED_BACK_PROTOCOL: &str = "weft-relay-back/1";
@@ -139,6 +139,9 @@ async fn ask_to_dial_back(shard: &Shard, node: NodeId) -> Option<Connection> {
 /// Dials all addresses of a node with staggered starts, because the first one may be stale.
 pub(super) async fn dial(shard: &Shard, node: NodeId, dialer: Dialer) -> Option<Connection> {
     let relays = &shard.relays.0;
+    if relays.mesh.as_ref().is_some_and(Mesh::is_shut_out) {
+        return None;
+    }
     // An edge's address is private to its site.
     let address = shard.relays.address(node).filter(|_| !relays.topology.read().is_edge(node))?;
     let name = server_name(node);

@@ -89,6 +89,7 @@ pub(super) async fn measure(shard: Rc<Shard>) {
     let mut before = PreviousCounters::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
+        shard.close_idle_metered();
         let mut now = PreviousCounters::new();
         let mut links = Vec::new();
         for (node, peer) in shard.peers.borrow().iter() {

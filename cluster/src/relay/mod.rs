@@ -60,7 +60,7 @@ use crate::topology::Topology;
 
 pub use self::links::{LinkDirection, RelayLink};
 pub use self::port::RelaySocket;
-pub use self::request::RequestHandler;
+pub use self::request::{CallingEdge, RequestHandler};
 pub use self::upstream::RELAY_KIND;
 
 /// Configuration for [`Relays::new`].
@@ -305,6 +305,10 @@ impl Relays {
 
     fn is_member(&self, node: NodeId) -> bool {
         self.0.state.read().members().get(node).is_some()
+    }
+
+    fn is_in_scope(&self, node: NodeId, path: &PathName) -> bool {
+        self.0.state.read().may_use(node, path)
     }
 
     /// Returns a node's relay address, which is its control port plus one.

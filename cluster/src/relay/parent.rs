@@ -23,6 +23,9 @@ use crate::trace::{SpanKey, Trace, Waiter};
 /// Maximum queued control messages per subscription. Each reports a dropped group.
 const CONTROL_QUEUE_MAX: usize = 256;
 
+/// A subscription ends within this time after its path has left the child's scope.
+const SCOPE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Serves a child until its connection ends.
 pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: NodeId) {
     info!(%child, "relay subscriber connected");
@@ -95,8 +98,15 @@ async fn subscription(
     debug!(%child, path = %request.path, after = ?request.from, "relay subscription started");
     sender.add(id, handle, from, to_child);
     shard.listen_to(&stream, sender, id);
+    let excluded = async {
+        while shard.relays.is_in_scope(child, &request.path) {
+            tokio::time::sleep(SCOPE_CHECK_INTERVAL).await;
+        }
+    };
+    let mut excluded = std::pin::pin!(excluded);
     loop {
         tokio::select! {
+            () = &mut excluded => break,
             message = framing::read(&mut recv, RELAY_DEADLINE) => match message.map(|frame| ToParent::decode(&frame)) {
                 Ok(Ok(Some(ToParent::KeyframeWanted(())))) => stream.want_keyframe(),
                 // Ignore messages from a newer release.
@@ -127,6 +137,9 @@ async fn accept(
     let Subscribe { path, epoch, hops, .. } = request;
     if hops.first() != Some(&child) || hops.contains(&relays.0.me) {
         return Err(RelayRefusal::Loop);
+    }
+    if !relays.is_in_scope(child, path) {
+        return Err(RelayRefusal::NoStream);
     }
     let handle = relays.attend(path, child).await.ok_or(RelayRefusal::NoStream)?;
     let above = above(shard, path);

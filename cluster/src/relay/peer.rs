@@ -3,11 +3,12 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use quinn::{Connection, RecvStream, VarInt};
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{debug, info, warn};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::relay::{GroupError, GroupReader};
@@ -29,6 +30,8 @@ pub(super) struct ParentConnection {
     closed: Cell<bool>,
     /// Whether a newer connection has replaced this one.
     retired: Cell<bool>,
+    /// When it was last seen in use.
+    used: Cell<Instant>,
     changed: Notify,
     receivers: RefCell<HashMap<u64, Rc<RelayReceiver>>>,
 }
@@ -44,6 +47,7 @@ impl ParentConnection {
             connection: OnceCell::new(),
             closed: Cell::new(false),
             retired: Cell::new(false),
+            used: Cell::new(Instant::now()),
             changed: Notify::new(),
             receivers: RefCell::default(),
         })
@@ -61,6 +65,15 @@ impl ParentConnection {
     pub(super) fn retire(&self) {
         self.retired.set(true);
         self.end_if_over();
+    }
+
+    /// Returns how long no subscription or request has used the connection. Must be called regularly.
+    pub(super) fn idle_time(self: &Rc<Self>) -> Duration {
+        // Every user holds a reference, besides the shard and `run`.
+        if Rc::strong_count(self) > 2 || !self.receivers.borrow().is_empty() {
+            self.used.set(Instant::now());
+        }
+        self.used.get().elapsed()
     }
 
     fn end_if_over(&self) {

@@ -17,6 +17,7 @@ use weft_proto::wire::relay::{ToChild, ToParent};
 use super::framing;
 use super::shard::Shard;
 use crate::limits::{RELAY_DEADLINE, RELAY_FORWARDED_BYTES_MAX};
+use crate::ownership::{PathScope, State};
 
 /// Handles requests from other nodes.
 pub trait RequestHandler: Send + Sync {
@@ -26,6 +27,30 @@ pub trait RequestHandler: Send + Sync {
     /// Whether an edge may make this request. An edge can be stolen, so it may only read.
     fn permits_edge(&self, _question: &Bytes) -> bool {
         false
+    }
+
+    /// Handles a request of an edge. By default, only one without a limit on its paths gets a response.
+    fn answer_edge(&self, edge: &CallingEdge, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        match edge.scope.is_all() && self.permits_edge(&question) {
+            true => self.answer(question),
+            false => Box::pin(std::future::ready(None)),
+        }
+    }
+}
+
+/// The origin of a request that is not known to be a core node.
+#[derive(Clone, Debug)]
+pub struct CallingEdge {
+    /// Its id.
+    pub node: NodeId,
+    /// The paths that it may use.
+    pub scope: PathScope,
+}
+
+impl CallingEdge {
+    /// Returns `None` for a core node.
+    pub fn of(state: &State, node: NodeId) -> Option<Self> {
+        (!state.is_core(node)).then(|| Self { node, scope: state.scope(node).clone() })
     }
 }
 
@@ -87,15 +112,20 @@ async fn read(recv: &mut RecvStream, bytes_max: usize) -> Option<Bytes> {
         }
         answer.extend_from_slice(&chunk.bytes);
     }
+    crate::message_log::received(&answer);
     Some(answer.freeze())
 }
 
 /// Passes a request to the first handler that has a response.
 async fn handle(shard: &Shard, origin: NodeId, question: Vec<u8>) -> Option<Vec<Bytes>> {
     let (handlers, question) = (shard.relays.0.answers.lock().clone(), Bytes::from(question));
-    let is_core = shard.relays.0.state.read().is_core(origin);
-    for handler in handlers.iter().filter(|handler| is_core || handler.permits_edge(&question)) {
-        if let Some(pieces) = handler.answer(question.clone()).await {
+    let edge = CallingEdge::of(&shard.relays.0.state.read(), origin);
+    for handler in handlers {
+        let response = match &edge {
+            Some(edge) => handler.answer_edge(edge, question.clone()),
+            None => handler.answer(question.clone()),
+        };
+        if let Some(pieces) = response.await {
             return Some(pieces);
         }
     }

@@ -314,6 +314,15 @@ impl Shard {
         peer.ready().await.then_some(peer)
     }
 
+    /// Closes unused connections over metered lines, because their keep-alive packets cost money.
+    pub(super) fn close_idle_metered(&self) {
+        let state = self.relays.0.state.read();
+        let is_metered = |node| state.is_metered(node) || state.is_metered(self.relays.0.me);
+        let mut peers = self.peers.borrow_mut();
+        let idle = peers.extract_if(|node, peer| is_metered(*node) && peer.idle_time() >= METERED_IDLE_MAX);
+        idle.for_each(|(_, peer)| peer.retire());
+    }
+
     /// Dials an address.
     pub(super) fn dial(&self, address: SocketAddr, name: &str, dialer: Dialer) -> Option<quinn::Connecting> {
         let client = match self.client.get() {
@@ -401,6 +410,9 @@ fn transport() -> Arc<TransportConfig> {
 const ROUTE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 const IDLE_MILLIS: u32 = 3000;
+
+/// Keeping a connection for this long costs as much as opening another.
+const METERED_IDLE_MAX: Duration = Duration::from_secs(30);
 /// Nodes are rarely further apart.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// Time allowed for the close frames to be sent.

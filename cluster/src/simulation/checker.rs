@@ -44,6 +44,8 @@ struct Inner {
     /// The entry and result at each index, from the first node that applied it.
     log: BTreeMap<u64, (Entry, EntryResponse)>,
     owners: BTreeMap<PathName, (Epoch, Option<ClaimId>)>,
+    /// The epochs that a recovery has brought back. They may be old, but have no owner.
+    forgiven: BTreeMap<PathName, Epoch>,
     granted: BTreeMap<ClaimId, Epoch>,
     incarnations: BTreeMap<NodeId, u64>,
     /// The node and request that each token admitted.
@@ -141,6 +143,19 @@ impl Checker {
         }
     }
 
+    /// Starts over with the log of a forced recovery, which may have lost entries. Epochs must still rise.
+    pub(super) fn recovered(&self, state: &State) {
+        self.nothing_is_lost();
+        let mut inner = self.inner.lock();
+        (inner.base, inner.acked_index) = (state.base(), 0);
+        inner.incarnations = state.members().iter().map(|(node, member)| (node, member.incarnation)).collect();
+        inner.log.clear();
+        inner.acknowledged.clear();
+        for (path, record) in state.paths().iter() {
+            inner.forgiven.insert(path.clone(), record.epoch);
+        }
+    }
+
     /// Checks that every acknowledged entry is in the final log.
     pub(super) fn nothing_is_lost(&self) {
         let lost: Vec<String> = {
@@ -213,6 +228,9 @@ impl Checker {
         }
         for (path, ownership) in state.paths().iter() {
             let owner = ownership.owner.map(|owner| owner.claim);
+            if owner.is_none() && inner.forgiven.get(path) == Some(&ownership.epoch) {
+                continue;
+            }
             let before = inner.owners.insert(path.clone(), (ownership.epoch, owner));
             let changed = before.is_none_or(|(epoch, was)| epoch != ownership.epoch || owner.is_some() && was != owner);
             if !changed {

@@ -23,6 +23,7 @@ pub(super) struct SimDisk {
 struct Inner {
     rng: SmallRng,
     durable: DiskImage,
+    view: Option<Vec<u8>>,
     incarnation: u64,
     pending: VecDeque<(Write, Option<WriteCallback>)>,
     /// The maximum fsync latency.
@@ -32,11 +33,34 @@ struct Inner {
     lies: bool,
 }
 
+/// The contents of a disk at some moment.
+#[derive(Clone, Default)]
+pub(super) struct DiskCopy {
+    log: DiskImage,
+    pub(super) view: Option<Vec<u8>>,
+    incarnation: u64,
+}
+
+/// Writes at once to a disk that no process uses.
+pub(super) struct OfflineDisk(pub(super) SimDisk);
+
+impl Disk for OfflineDisk {
+    fn load(&self) -> io::Result<DiskImage> {
+        self.0.load()
+    }
+
+    fn write(&self, write: Write, done: WriteCallback) {
+        self.0.inner.lock().durable.apply(write);
+        done(Ok(()));
+    }
+}
+
 impl SimDisk {
     pub(super) fn new(seed: u64, lies: bool) -> Self {
         let inner = Inner {
             rng: SmallRng::seed_from_u64(seed),
             durable: DiskImage::default(),
+            view: None,
             incarnation: 0,
             pending: VecDeque::new(),
             latency: Duration::from_millis(2),
@@ -76,10 +100,18 @@ impl SimDisk {
 
     /// Erases the disk.
     pub(super) fn wipe(&self) {
+        self.overwrite(DiskCopy::default());
+    }
+
+    pub(super) fn copy(&self) -> DiskCopy {
+        let inner = self.inner.lock();
+        DiskCopy { log: inner.durable.clone(), view: inner.view.clone(), incarnation: inner.incarnation }
+    }
+
+    pub(super) fn overwrite(&self, copy: DiskCopy) {
         let mut inner = self.inner.lock();
-        inner.durable = DiskImage::default();
+        (inner.durable, inner.view, inner.incarnation) = (copy.log, copy.view, copy.incarnation);
         inner.pending.clear();
-        inner.incarnation = 0;
     }
 
     /// Makes writes durable. Runs as part of the process.
@@ -130,6 +162,21 @@ impl Disk for SimDisk {
             inner.pending.push_back((write, Some(done)));
         }
         self.written.notify_one();
+    }
+
+    fn load_view(&self) -> Option<Vec<u8>> {
+        self.inner.lock().view.clone()
+    }
+
+    fn store_view(&self, view: Vec<u8>, done: WriteCallback) {
+        let mut inner = self.inner.lock();
+        if inner.full {
+            return done(Err(io::ErrorKind::StorageFull.into()));
+        }
+        inner.view = Some(view);
+        inner.durable = DiskImage::default();
+        inner.pending.iter_mut().for_each(|(write, _)| *write = Write::Append(Vec::new()));
+        done(Ok(()));
     }
 
     fn failure(&self) -> Option<DiskFailure> {

@@ -40,9 +40,13 @@ enum SimFault {
     ThinLine,
     CutUplink,
     CutLink,
+    Upgrade,
+    RollBack,
+    CloneEdge,
+    Recover,
 }
 
-const FAULTS: [SimFault; 26] = [
+const FAULTS: [SimFault; 30] = [
     SimFault::Kill,
     SimFault::KillAndRestart,
     SimFault::KillLeader,
@@ -69,6 +73,10 @@ const FAULTS: [SimFault; 26] = [
     SimFault::ThinLine,
     SimFault::CutUplink,
     SimFault::CutLink,
+    SimFault::Upgrade,
+    SimFault::RollBack,
+    SimFault::CloneEdge,
+    SimFault::Recover,
 ];
 
 /// The machine limit. Each machine makes a run slower.
@@ -169,6 +177,10 @@ async fn inject(world: &mut World, fault: SimFault) {
         SimFault::JoinBehindNat => world.join_behind_nat().await,
         SimFault::ThinLine => world.thin_line(n).await,
         SimFault::CutUplink => world.cut_uplink(lose).await,
+        SimFault::Upgrade => world.upgrade(lose).await,
+        SimFault::RollBack => world.roll_back().await,
+        SimFault::CloneEdge => world.clone_edge(lose).await,
+        SimFault::Recover => world.recover(n).await,
     }
 }
 

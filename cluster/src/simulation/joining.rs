@@ -64,7 +64,8 @@ impl World {
         let knows =
             |member: &Member<SimTransport>, node| member.consensus().state().read().members().get(node).is_some();
         while Instant::now() < deadline {
-            let members: Vec<_> = self.members().filter(|member| knows(member, member.id())).collect();
+            let members: Vec<_> =
+                self.members().filter(|member| knows(member, member.id()) && !member.is_edge()).collect();
             for member in members {
                 if knows(&member, node) {
                     self.remember(node, &member);

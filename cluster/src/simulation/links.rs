@@ -11,14 +11,17 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout};
+use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ClusterId, ConnectionPurpose, Hello};
 
 use super::checker::Checker;
 use super::net::Net;
+use super::sites::{COPY, EDGE, node_on};
 use crate::limits::HANDSHAKE_DEADLINE;
 use crate::mesh::{
-    Backoff, ConnectionRefusal, DialAction, HELLO_DEADLINE, IDLE_MILLIS, Incoming, PeerAddress, PeerTable,
+    Backoff, ConnectionRefusal, DialAction, HELLO_DEADLINE, IDLE_MILLIS, Incoming, METERED_IDLE_MILLIS, PeerAddress,
+    PeerTable,
 };
 use crate::topology::Topology;
 
@@ -69,12 +72,12 @@ struct ConnectAttempt {
 }
 
 impl SimEndpoint {
-    pub(super) fn open(node: NodeId, process: u64, incarnation: u64) -> (Self, EndpointReceivers) {
+    pub(super) fn open(cluster: ClusterId, node: NodeId, process: u64, incarnation: u64) -> (Self, EndpointReceivers) {
         let (events, incoming) = mpsc::channel(QUEUE);
         let (backlog, backlog_rx) = mpsc::unbounded_channel();
         let me = Hello {
             purpose: ConnectionPurpose::Control,
-            cluster: ClusterId([1; 16]),
+            cluster,
             node,
             incarnation,
             process,
@@ -169,6 +172,39 @@ impl SimMesh {
         peers.table.change(|me| me.incarnation = incarnation);
     }
 
+    /// The host that this process is connected to for a node.
+    pub(super) fn host_of(&self, node: NodeId) -> NodeId {
+        let copy = (node == EDGE).then(|| self.net.endpoint(COPY)).flatten();
+        if copy.is_some_and(|copy| self.endpoint.connected_to(EDGE, copy.process).is_some()) { COPY } else { node }
+    }
+
+    /// Checks in at a core node.
+    pub(super) async fn check_in(
+        &self,
+        core: NodeId,
+        request: CheckIn,
+        patience: Duration,
+    ) -> Result<CheckInResponse, ConnectionRefusal> {
+        let theirs = timeout(patience, self.reach(core)).await.map_err(|_| ConnectionRefusal::Deadline)?;
+        let exchange = async {
+            self.pass(self.node, core).await;
+            let (reply, response) = oneshot::channel();
+            let address = ([10, 0, 0, u8::from(self.node == COPY)], 8700).into();
+            theirs.deliver(Incoming::CheckIn { from: node_on(self.node), address, request, reply });
+            let Ok(response) = response.await else { return std::future::pending().await };
+            self.pass(core, self.node).await;
+            response
+        };
+        let mut response = timeout(HANDSHAKE_DEADLINE, exchange).await.map_err(|_| ConnectionRefusal::Deadline)?;
+        if let CheckInResponse::Granted(grant) = &mut response {
+            grant.cluster = theirs.peers.lock().me.cluster;
+            let mut peers = self.endpoint.peers.lock();
+            peers.me.cluster = grant.cluster;
+            peers.table.change(|me| me.cluster = grant.cluster);
+        }
+        Ok(response)
+    }
+
     /// Notifies the other end that a connection closed. The notification may be lost.
     fn hang_up(&self, process: u64, connection: u64) {
         let this = self.clone();
@@ -176,7 +212,7 @@ impl SimMesh {
             if let Some((node, theirs)) = this.net.endpoint_of(process)
                 && this.net.carry(this.node, node, true).await
             {
-                theirs.lost(this.node, connection);
+                theirs.lost(node_on(this.node), connection);
             }
         });
     }
@@ -308,7 +344,6 @@ impl SimMesh {
 
     /// Drops connections that have been idle for too long.
     async fn keep_alive(&self) {
-        let idle = Duration::from_millis(u64::from(IDLE_MILLIS));
         let mut heard: BTreeMap<u64, Instant> = BTreeMap::new();
         loop {
             let now = Instant::now();
@@ -318,10 +353,13 @@ impl SimMesh {
             heard.retain(|known, _| links.iter().any(|(_, connection)| connection == known));
             for (node, connection) in links {
                 let last = heard.entry(connection).or_insert(now);
+                let host = self.host_of(node);
+                let is_metered = self.net.is_metered(host) || self.net.is_metered(self.node);
+                let idle = Duration::from_millis(if is_metered { METERED_IDLE_MILLIS } else { IDLE_MILLIS }.into());
                 let has_it = |endpoint: &SimEndpoint| {
-                    endpoint.connection(self.node) == Some(connection) && endpoint.is_awake(now)
+                    endpoint.connection(node_on(self.node)) == Some(connection) && endpoint.is_awake(now)
                 };
-                if self.net.passes(self.node, node) && self.net.endpoint(node).as_ref().is_some_and(has_it) {
+                if self.net.passes(self.node, host) && self.net.endpoint(host).as_ref().is_some_and(has_it) {
                     *last = now;
                 } else if now - *last >= idle {
                     self.endpoint.lost(node, connection);

@@ -19,6 +19,8 @@ mod disk;
 mod distance_test;
 mod failover;
 mod faults;
+mod fleet;
+mod fleet_test;
 mod joining;
 mod links;
 mod net;

@@ -1,4 +1,6 @@
 //! A simulated network with delay, loss, duplication, reordering, partitions, NAT and thin lines.
+//!
+//! It connects hosts. A host has the id of its node, except the one that runs a copy of the edge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,15 +12,20 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
+use weft_proto::wire::check_in::{CheckIn, CheckInResponse};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::entry::NodeId;
+use weft_proto::wire::hello::ClusterId;
 
 use super::links::{EndpointReceivers, SimEndpoint, SimMesh};
-use crate::mesh::{Backoff, CallError, Incoming, PeerAddress, Transport, is_forwardable};
+use super::sites::{EDGE, node_on};
+use crate::mesh::{Backoff, CallError, ConnectionRefusal, EdgeLine, Incoming, PeerAddress, Transport, is_forwardable};
 use crate::topology::{Topology, allowance};
 
 /// The payload of the smallest QUIC packet. The mesh drops larger signals.
 const DATAGRAM_BYTES_MAX: usize = 1160;
+
+const FIRST_CLUSTER: ClusterId = ClusterId([1; 16]);
 
 /// The impairments applied to traffic.
 #[derive(Clone, Debug)]
@@ -60,6 +67,15 @@ struct Inner {
     endpoints: BTreeMap<NodeId, SimEndpoint>,
     /// The last connection number.
     connections: u64,
+    /// The id that core nodes start with.
+    cluster: ClusterId,
+    metered: BTreeSet<NodeId>,
+    /// Broken rules that only the network sees.
+    violations: Vec<String>,
+    /// The payload bytes that each host has sent and received.
+    traffic: BTreeMap<NodeId, usize>,
+    /// The process that was granted each incarnation of an edge.
+    holders: BTreeMap<(ClusterId, NodeId, u64), u64>,
 }
 
 impl Net {
@@ -73,6 +89,11 @@ impl Net {
             lines: BTreeMap::new(),
             endpoints: BTreeMap::new(),
             connections: 0,
+            cluster: FIRST_CLUSTER,
+            metered: BTreeSet::new(),
+            violations: Vec::new(),
+            traffic: BTreeMap::new(),
+            holders: BTreeMap::new(),
         };
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
@@ -100,12 +121,45 @@ impl Net {
         self.inner.lock().lines.insert(node, rate);
     }
 
-    /// Waits until a request has passed the slower line of two nodes. Small messages overtake it, as in the mesh.
-    async fn transmit(&self, nodes: [NodeId; 2], request: &ControlRequest) {
+    /// Makes an edge's line metered, from its next start on.
+    pub(super) fn meter(&self, host: NodeId) {
+        self.inner.lock().metered.insert(host);
+    }
+
+    pub(super) fn is_metered(&self, host: NodeId) -> bool {
+        self.inner.lock().metered.contains(&host)
+    }
+
+    /// Returns an edge's traffic since the last call.
+    pub(super) fn take_traffic(&self, host: NodeId) -> usize {
+        self.inner.lock().traffic.remove(&host).unwrap_or(0)
+    }
+
+    fn count(&self, hosts: [NodeId; 2], bytes: usize) {
+        let mut inner = self.inner.lock();
+        hosts
+            .into_iter()
+            .filter(|host| *host >= EDGE)
+            .for_each(|host| *inner.traffic.entry(host).or_default() += bytes);
+    }
+
+    /// Gives the core nodes that start from now on another cluster id, as a recovery does.
+    pub(super) fn renew_cluster(&self) {
+        self.inner.lock().cluster.0[0] += 1;
+    }
+
+    /// Waits until a message has passed the slower line of two nodes. Small messages overtake it, as in the mesh.
+    async fn transmit(&self, nodes: [NodeId; 2], encode: impl FnOnce() -> Vec<u8>) {
         let rate = nodes.iter().filter_map(|node| self.inner.lock().lines.get(node).copied()).min();
+        let bytes = if rate.is_some() || nodes.iter().any(|host| *host >= EDGE) { encode().len() } else { 0 };
+        self.count(nodes, bytes);
         if let Some(rate) = rate {
-            sleep(Duration::from_secs_f64(request.encode().len() as f64 / f64::from(rate))).await;
+            sleep(Duration::from_secs_f64(bytes as f64 / f64::from(rate))).await;
         }
+    }
+
+    pub(super) fn violations(&self) -> Vec<String> {
+        self.inner.lock().violations.clone()
     }
 
     pub(super) fn heal(&self) {
@@ -118,7 +172,8 @@ impl Net {
 
     /// Opens an endpoint for a process.
     pub(super) fn open(&self, node: NodeId, process: u64, incarnation: u64) -> EndpointReceivers {
-        let (endpoint, receivers) = SimEndpoint::open(node, process, incarnation);
+        let cluster = if node >= EDGE { FIRST_CLUSTER } else { self.inner.lock().cluster };
+        let (endpoint, receivers) = SimEndpoint::open(cluster, node_on(node), process, incarnation);
         self.inner.lock().endpoints.insert(node, endpoint);
         receivers
     }
@@ -128,10 +183,12 @@ impl Net {
         let mut inner = self.inner.lock();
         let Some(endpoint) = inner.endpoints.remove(&node) else { return };
         for (other, theirs) in &inner.endpoints {
-            if let Some(incarnation) = theirs.connected_to(node, endpoint.process)
+            if let Some(incarnation) = theirs.connected_to(node_on(node), endpoint.process)
+                && !inner.metered.contains(&node)
+                && !inner.metered.contains(other)
                 && !inner.partitions.contains(&(node, *other))
             {
-                theirs.deliver(Incoming::Cut { node, incarnation });
+                theirs.deliver(Incoming::Cut { node: node_on(node), incarnation });
             }
         }
     }
@@ -200,6 +257,7 @@ impl Net {
 /// A node's transport over the simulated network.
 #[derive(Clone)]
 pub(super) struct SimTransport {
+    /// The host.
     pub(super) node: NodeId,
     pub(super) net: Net,
 }
@@ -215,9 +273,13 @@ impl SimTransport {
         self.net.endpoint(self.node)?.connection(to)
     }
 
+    fn host_of(&self, node: NodeId) -> NodeId {
+        self.links().map_or(node, |links| links.host_of(node))
+    }
+
     /// The remote endpoint of a connection, if that process still has it open.
     fn end(&self, to: NodeId, connection: u64) -> Option<SimEndpoint> {
-        self.net.endpoint(to).filter(|endpoint| endpoint.connection(self.node) == Some(connection))
+        self.net.endpoint(to).filter(|endpoint| endpoint.connection(node_on(self.node)) == Some(connection))
     }
 
     /// Sends a request over this node's own connection, on behalf of `origin`.
@@ -228,18 +290,20 @@ impl SimTransport {
         request: ControlRequest,
     ) -> Result<ControlResponse, CallError> {
         let Some(connection) = self.connection(to) else { return Err(CallError::Unreachable) };
+        let to = self.host_of(to);
         let stuck = || self.unanswered(to, connection);
-        self.net.transmit([self.node, to], &request).await;
+        self.net.transmit([self.node, to], || request.encode()).await;
         if !self.net.carry(self.node, to, true).await {
             return stuck().await;
         }
         // A connection dies silently with the remote process.
         let Some(endpoint) = self.end(to, connection) else { return stuck().await };
         let (reply, answer) = oneshot::channel();
-        if !endpoint.deliver(Incoming::Call { from: origin, request, reply }) {
+        if !endpoint.deliver(Incoming::Call { from: node_on(origin), request, reply }) {
             return Err(CallError::Unreachable);
         }
         let Ok(answer) = answer.await else { return stuck().await };
+        self.net.transmit([self.node, to], || answer.encode()).await;
         if self.net.carry(to, self.node, true).await { Ok(answer) } else { stuck().await }
     }
 
@@ -248,7 +312,7 @@ impl SimTransport {
         loop {
             sleep(Duration::from_millis(500)).await;
             let works = self.net.passes(self.node, to) && self.end(to, connection).is_some();
-            if works || self.connection(to) != Some(connection) {
+            if works || self.connection(node_on(to)) != Some(connection) {
                 return Err(CallError::TimedOut);
             }
         }
@@ -262,7 +326,7 @@ impl SimTransport {
         request: ControlRequest,
     ) -> Result<ControlResponse, CallError> {
         let connection = self.connection(via).ok_or(CallError::Unreachable)?;
-        self.net.transmit([self.node, via], &request).await;
+        self.net.transmit([self.node, via], || request.encode()).await;
         if self.net.carry(self.node, via, true).await && self.end(via, connection).is_some() {
             let answer = Self { node: via, net: self.net.clone() }.exchange(self.node, to, request).await;
             if self.end(via, connection).is_some() && self.net.carry(via, self.node, true).await {
@@ -276,7 +340,8 @@ impl SimTransport {
 impl Transport for SimTransport {
     async fn call(&self, to: NodeId, request: ControlRequest, within: Duration) -> Result<ControlResponse, CallError> {
         let topology = self.topology();
-        let (via, round_trip) = (topology.read().via(self.node, to), topology.read().round_trip(self.node, to));
+        let me = node_on(self.node);
+        let (via, round_trip) = (topology.read().via(me, to), topology.read().round_trip(me, to));
         let exchange = async {
             match via.filter(|_| is_forwardable(&request)) {
                 Some(via) => self.exchange_via(via, to, request).await,
@@ -288,9 +353,11 @@ impl Transport for SimTransport {
 
     fn signal(&self, to: NodeId, signal: Signal) {
         let Some(connection) = self.connection(to) else { return };
-        if signal.encode().len() > DATAGRAM_BYTES_MAX {
+        let (to, bytes) = (self.host_of(to), signal.encode().len());
+        if bytes > DATAGRAM_BYTES_MAX {
             return;
         }
+        self.net.count([self.node, to], bytes);
         let copies = 1 + usize::from(self.net.twice());
         for _ in 0..copies {
             let (this, signal) = (self.clone(), signal.clone());
@@ -298,7 +365,7 @@ impl Transport for SimTransport {
                 if this.net.carry(this.node, to, false).await
                     && let Some(endpoint) = this.end(to, connection)
                 {
-                    endpoint.deliver(Incoming::Signal { from: this.node, signal });
+                    endpoint.deliver(Incoming::Signal { from: node_on(this.node), signal });
                 }
             });
         }
@@ -330,6 +397,33 @@ impl Transport for SimTransport {
         self.net.accepts_connections(node)
             && self.net.carry(self.node, node, true).await
             && self.net.carry(node, self.node, true).await
+    }
+
+    fn edge_line(&self) -> Option<EdgeLine> {
+        (self.node >= EDGE).then(|| if self.net.is_metered(self.node) { EdgeLine::Metered } else { EdgeLine::Flat })
+    }
+
+    /// As if one name resolved to all running core nodes.
+    fn seeds(&self) -> Vec<String> {
+        self.net.inner.lock().endpoints.range(..EDGE).map(|(node, _)| node.0.to_string()).collect()
+    }
+
+    async fn check_in(
+        &self,
+        address: &str,
+        request: CheckIn,
+        patience: Duration,
+    ) -> Result<CheckInResponse, ConnectionRefusal> {
+        let links = self.links().ok_or(ConnectionRefusal::Deadline)?;
+        let response = links.check_in(NodeId(address.parse().expect("an id")), request, patience).await?;
+        if let CheckInResponse::Granted(grant) = &response {
+            let (key, process) = ((grant.cluster, node_on(self.node), grant.incarnation), links.endpoint.process);
+            let holder = *self.net.inner.lock().holders.entry(key).or_insert(process);
+            if holder != process {
+                self.net.inner.lock().violations.push(format!("two processes were granted {key:?}"));
+            }
+        }
+        Ok(response)
     }
 
     fn set_incarnation(&self, incarnation: u64) {

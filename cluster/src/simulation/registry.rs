@@ -14,7 +14,7 @@ use super::checker::{Checker, sources};
 use super::failover::{FailoverNode, failover_path};
 use super::sites::{site_rule, site_source};
 use crate::membership::OwnershipEvents;
-use crate::ownership::{NodeId, SourceRule};
+use crate::ownership::{LOCAL_EPOCH, NodeId, SourceRule};
 use crate::path::{ClaimTracker, Command, Core, Event, Identity, PathSettings, ReaderRole, SessionId};
 
 /// The registry of one process.
@@ -224,7 +224,11 @@ impl Inner {
 impl OwnershipEvents for SimRegistry {
     fn lost(&self, path: &PathName, _: Epoch, owner: Option<NodeId>) {
         assert!(owner.is_none() || owner != self.node, "{path} was reported lost to this node itself ({owner:?})");
-        assert!(*path != site_source(), "the edge stopped its source, which no other node may pull");
+        // A box that was refused as a copy stops what it has started without an uplink.
+        assert!(
+            *path != site_source() || owner.is_none() && self.inner.lock().heard.get(path) == Some(&LOCAL_EPOCH),
+            "the edge stopped its source, which no other node may pull"
+        );
         if *path == failover_path() {
             return self.failover.lock().lost();
         }

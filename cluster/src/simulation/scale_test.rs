@@ -59,9 +59,8 @@ async fn restart_leader(world: &mut World) {
 }
 
 #[test]
-#[ignore = "takes minutes"]
-fn two_hundred_members() {
-    let members = std::env::var("WEFT_MEMBERS").map_or(200, |value| value.parse().expect("a number"));
+fn two_hundred_and_fifty_edges() {
+    let members = std::env::var("WEFT_MEMBERS").map_or(VOTERS + 250, |value| value.parse().expect("a number"));
     let report = run_scenario(1, IDLE, async |world| {
         grow(world, members).await;
         let before = terms_and_incarnations(world, members);

@@ -8,13 +8,39 @@ use weft_proto::id::PathName;
 
 use super::net::SimTransport;
 use super::world::{EPOCH_MICROS, World, facts};
-use crate::membership::Member;
-use crate::ownership::{Entry, EntryResponse, LOCAL_EPOCH, NodeId, PresentedToken, SourceRule, TokenHash};
+use crate::membership::{Member, SettingsFuture, SettingsProjector};
+use crate::ownership::{
+    Amendment, EdgeSettings, Entry, EntryResponse, LOCAL_EPOCH, NodeId, PresentedToken, SourceRule, TokenHash,
+};
+use crate::raft::SharedState;
 
 /// The id of the edge in runs with random faults. Further edges have higher ids.
 pub(super) const EDGE: NodeId = NodeId(1000);
 
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The host that runs a copy of that edge.
+pub(super) const COPY: NodeId = NodeId(9000);
+
+/// The node that runs on a host.
+pub(super) fn node_on(host: NodeId) -> NodeId {
+    if host == COPY { EDGE } else { host }
+}
+
+/// Gives an edge the whole configuration.
+pub(super) struct SimProjector;
+
+impl SettingsProjector for SimProjector {
+    fn project(&self, state: SharedState, _: NodeId) -> SettingsFuture {
+        Box::pin(async move {
+            sleep(Duration::from_millis(1)).await;
+            let state = state.read();
+            let items = state.config_items().and_then(|items| items.at(state.revision())).unwrap_or_default();
+            let items = items.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+            Some(EdgeSettings::new(state.revision(), items).into())
+        })
+    }
+}
+
+pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Longer than an edge waits before it starts its sources, and than the voters wait before they declare it down.
 const OUTAGE: Duration = Duration::from_millis(4500);
@@ -29,7 +55,7 @@ pub(super) fn site_rule() -> SourceRule {
 }
 
 impl World {
-    fn edge(&self) -> Option<Member<SimTransport>> {
+    pub(super) fn edge(&self) -> Option<Member<SimTransport>> {
         self.members().find(|member| member.id() == EDGE)
     }
 
@@ -81,16 +107,19 @@ impl World {
         let Some(leader) = leader else { return };
         let rate = self.rng.random_range(20_000..200_000);
         self.net.limit_rate(node, rate);
-        let expected = leader.consensus().state().read().configuration().map_or(0, |(revision, _)| revision);
-        let entry = Entry::Configure { expected, document: "x".repeat(60_000) };
-        let Ok((index, _)) = leader.consensus().propose(entry, PROPOSE_TIMEOUT).await else { return };
+        let expected = leader.consensus().state().read().revision();
+        let items = vec![("large".into(), Some(format!("{expected:x<60000}").into()))];
+        let entry = Entry::Amend(Amendment { expected, items, ..Amendment::default() }.into());
+        let Ok((index, EntryResponse::Revision(_))) = leader.consensus().propose(entry, PROPOSE_TIMEOUT).await else {
+            return;
+        };
         let has_it = |member: Member<_>| member.id() == node && member.consensus().state().applied() >= Some(index);
         self.wait_until("a node on a thin line catches up", |world| world.members().any(has_it)).await;
         self.checker.count("thin lines");
     }
 
     /// Adds the edge, unless the run has it. Returns its machine.
-    async fn add_edge(&mut self) -> Option<usize> {
+    pub(super) async fn add_edge(&mut self) -> Option<usize> {
         if let Some(n) = self.machines.iter().position(|machine| machine.id == EDGE) {
             return Some(n);
         }
@@ -120,12 +149,14 @@ impl World {
 
     /// Cuts the edge off, and perhaps restarts it. Its source must run all the same.
     pub(super) async fn cut_uplink(&mut self, restarts: bool) {
+        self.remove_copy();
         self.net.heal();
         if !self.is_healthy() {
             return;
         }
         let Some(n) = self.add_edge().await else { return };
         self.wait_until("the edge pulls its source", |world| world.edge().is_some() && world.is_site_served()).await;
+        self.image.get_or_insert_with(|| self.machines[n].disk.copy());
         let before = self.edge().and_then(|edge| edge.held(&site_source()));
         for machine in self.machines.iter().filter(|machine| machine.id != EDGE) {
             self.net.block_link(EDGE, machine.id);

@@ -16,13 +16,13 @@ use weft_proto::id::PathName;
 
 use super::checker::{Checker, Coverage, paths, sources};
 use super::clients::{Readers, SimClients};
-use super::disk::SimDisk;
+use super::disk::{DiskCopy, SimDisk};
 use super::failover::FailoverNode;
 use super::faults;
 use super::net::{Net, SimTransport};
 use super::process::Process;
 use super::registry::SimRegistry;
-use super::sites::EDGE;
+use super::sites::{COPY, EDGE, SimProjector, node_on};
 use crate::clock::Clock;
 use crate::membership::{AdaptiveTimings, Incarnations, Member, MemberConfig, MemberExit, MemberTimings, levels};
 use crate::mesh::PeerAddress;
@@ -70,7 +70,9 @@ pub(super) struct SimMachine {
     pub(super) founds: Option<BTreeSet<NodeId>>,
     /// The failover state of its latest process.
     pub(super) failover: Arc<Mutex<FailoverNode>>,
-    member: Rc<RefCell<Option<Member<SimTransport>>>>,
+    /// The information that it advertises, if that is not the usual.
+    pub(super) facts: Option<MemberInfo>,
+    pub(super) member: Rc<RefCell<Option<Member<SimTransport>>>>,
 }
 
 pub(super) struct World {
@@ -79,6 +81,10 @@ pub(super) struct World {
     pub(super) net: Net,
     pub(super) machines: Vec<SimMachine>,
     pub(super) next_id: u64,
+    /// The machine that runs a copy of the edge. It is no member of its own.
+    pub(super) copy: Option<SimMachine>,
+    /// An earlier state of the edge's disk.
+    pub(super) image: Option<DiskCopy>,
     readers: Readers,
     processes: u64,
     options: Options,
@@ -100,7 +106,8 @@ pub(super) fn run_scenario(seed: u64, options: Options, scenario: impl AsyncFnOn
     LocalSet::new().block_on(&runtime, async move {
         let mut world = World::new(seed, options);
         scenario(&mut world).await;
-        let World { checker, .. } = world;
+        let World { checker, net, .. } = world;
+        net.violations().into_iter().for_each(|what| checker.violation(what));
         Report { violations: checker.violations(), coverage: checker.coverage(), fingerprint: checker.fingerprint() }
     })
 }
@@ -123,6 +130,8 @@ impl World {
             net,
             machines: Vec::new(),
             next_id: 1,
+            copy: None,
+            image: None,
             readers: Readers::default(),
             processes: 0,
             options,
@@ -148,6 +157,7 @@ impl World {
             remembered: Vec::new(),
             founds: None,
             failover: Arc::default(),
+            facts: None,
             member: Rc::default(),
         };
         self.machines.push(machine);
@@ -155,6 +165,9 @@ impl World {
     }
 
     async fn live(&mut self) {
+        if self.rng.random_bool(0.3) {
+            self.run_previous_release();
+        }
         self.form().await;
         if !self.checker.violations().is_empty() {
             return;
@@ -172,27 +185,27 @@ impl World {
         let process = self.processes;
         let seed = self.rng.random();
         let machine = &mut self.machines[n];
-        let id = machine.id;
+        let (host, id) = (machine.id, node_on(machine.id));
         let incarnation = machine.disk.next_incarnation();
         self.checker.event(format_args!("{id}.{incarnation} starts"));
-        let receivers = self.net.open(id, process, incarnation);
-        self.readers.borrow_mut().insert(id, (process, Default::default()));
+        let receivers = self.net.open(host, process, incarnation);
+        self.readers.borrow_mut().insert(host, (process, Default::default()));
         let registry = Arc::new(SimRegistry::of(id));
         machine.failover = registry.failover.clone();
         let config = MemberConfig {
             id,
-            facts: facts(id),
+            facts: machine.facts.clone().unwrap_or_else(|| facts(id)),
             incarnation,
             incarnations: Arc::new(SimIncarnations(machine.disk.clone())),
             timings: self.options.timings(),
             disk: Arc::new(machine.disk.clone()),
-            transport: SimTransport { node: id, net: self.net.clone() },
+            transport: SimTransport { node: host, net: self.net.clone() },
             clock: Clock::simulated(machine.wall_start),
             events: registry.clone(),
             observer: Some(self.checker.observer(id)),
         };
         let (disk, place, founds) = (machine.disk.clone(), machine.member.clone(), machine.founds.clone());
-        let (remembered, idle) = (machine.remembered.clone(), self.options.idle);
+        let (remembered, idle) = (machine.remembered.clone(), self.options.idle || host == COPY);
         let (net, checker, readers) = (self.net.clone(), self.checker.clone(), self.readers.clone());
         machine.stopped = false;
         machine.process = Some(Process::start(async move {
@@ -200,7 +213,7 @@ impl World {
             let transport = config.transport.clone();
             let Some(links) = transport.links() else { return };
             let (incoming, removed) = links.start(receivers, checker.clone());
-            let greeted = remembered.iter().filter(|(node, _)| *node != id);
+            let greeted = remembered.iter().filter(|(node, _)| *node != id && id < EDGE);
             let peer =
                 |(node, address): &(_, String)| (*node, PeerAddress { address: address.clone(), incarnation: 0 });
             links.set_peers(greeted.map(peer).collect());
@@ -210,6 +223,7 @@ impl World {
                 Err(error) => return checker.violation(format_args!("{id} does not start: {error}")),
             };
             member.remember(&remembered);
+            member.project_with(Arc::new(SimProjector));
             let told = member.clone();
             spawn_local(async move {
                 removed.notified().await;
@@ -260,6 +274,7 @@ impl World {
     pub(super) fn forget(&mut self, n: usize) {
         self.machines[n].disk.wipe();
         self.machines[n].founds = None;
+        self.machines[n].facts = None;
         self.machines[n].remembered.clear();
     }
 
@@ -272,6 +287,7 @@ impl World {
     fn heal(&mut self) {
         self.checker.event("all faults healed");
         self.net.heal();
+        self.remove_copy();
         for n in 0..self.machines.len() {
             let machine = &mut self.machines[n];
             machine.disk.set_latency(Duration::from_millis(2));
@@ -285,7 +301,7 @@ impl World {
                 .borrow()
                 .as_ref()
                 .is_some_and(|member| member.consensus().raft_status().stopped.is_some());
-            if stopped {
+            if stopped || machine.facts.take().is_some() {
                 self.kill(n, true);
             }
             if self.machines[n].process.is_none() {
@@ -386,5 +402,5 @@ impl World {
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) fn facts(node: NodeId) -> MemberInfo {
-    MemberInfo { name: format!("n{}", node.0), level: levels().1, ..MemberInfo::default() }
+    MemberInfo { name: format!("n{}", node.0), address: node.0.to_string(), level: levels().1, ..MemberInfo::default() }
 }

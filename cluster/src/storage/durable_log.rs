@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::DiskFaults;
 use super::log_file::LogFile;
@@ -62,6 +62,34 @@ impl DurableLog {
         // Remove the leftover of an interrupted rewrite.
         let _ = fs::remove_file(fresh(path));
         Ok(Self { path: path.into(), file, image: None, health, waiting: Vec::new(), retry_at: None })
+    }
+
+    /// Like [`Self::open`] for an edge, whose log is only a cache: a damaged one is replaced with an empty one.
+    pub(super) fn open_or_discard(path: &Path, health: &Arc<DiskHealth>) -> io::Result<Self> {
+        let open = || {
+            let mut log = Self::open(path, health.clone())?;
+            log.image()?;
+            Ok::<_, io::Error>(log)
+        };
+        match open() {
+            Ok(log) => return Ok(log),
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => return Err(error),
+            Err(_) => warn!("{} cannot be read, and is replaced: an edge does not need it", path.display()),
+        }
+        fs::remove_file(path)?;
+        open()
+    }
+
+    /// Replaces the log with an empty file, unless it is empty. Deleted entries would stay in the old file's free pages.
+    pub(super) fn erase(&mut self) -> io::Result<()> {
+        if *self.image()? == DiskImage::default() && self.retry_at.is_none() {
+            return Ok(());
+        }
+        let before = self.image.replace(DiskImage::default());
+        self.file = self.rewrite().inspect_err(|_| self.image = before)?;
+        (self.retry_at, *self.health.cause.lock()) = (None, None);
+        self.acknowledge();
+        Ok(())
     }
 
     /// Returns the stored log.

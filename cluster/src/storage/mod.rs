@@ -55,9 +55,14 @@ enum Job {
     Load(mpsc::SyncSender<io::Result<DiskImage>>),
     /// Write to the log.
     Write(Write, WriteCallback),
+    /// Replace an edge's view, and erase the log.
+    View(Vec<u8>, WriteCallback),
 }
 
 const STATE_FILE: &str = "node";
+const VIEW_FILE: &str = "view";
+/// Marks the data folder of an edge.
+pub(crate) const EDGE_FILE: &str = "edge";
 const LOG_FILE: &str = "raft.redb";
 /// Exists once the log has been written, which tells a lost log from a new one.
 const LOG_MARKER: &str = "raft.used";
@@ -72,7 +77,10 @@ impl Storage {
     pub fn start(folder: &Path) -> io::Result<Self> {
         sys::create_private_folder(folder)?;
         let health = Arc::<DiskHealth>::default();
-        let log = DurableLog::open(&folder.join(LOG_FILE), health.clone())?;
+        let log = match folder.join(EDGE_FILE).exists() {
+            true => DurableLog::open_or_discard(&folder.join(LOG_FILE), &health)?,
+            false => DurableLog::open(&folder.join(LOG_FILE), health.clone())?,
+        };
         DiskReserve::in_folder(folder).refill();
         let (jobs, queue) = mpsc::channel::<Job>();
         let folder: Arc<Path> = folder.into();
@@ -188,6 +196,10 @@ fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Re
                 // The caller may have stopped waiting. The write has happened regardless.
                 let _ = done.send(faults.around(|| reserve.retry(|| write_durably(folder, &file, &bytes))));
             }
+            Job::View(bytes, done) => {
+                let stored = faults.around(|| reserve.retry(|| write_durably(folder, VIEW_FILE.as_ref(), &bytes)));
+                done(stored.and_then(|()| log.erase()));
+            }
             Job::Load(reply) => {
                 let _ = reply.send(log.load());
             }
@@ -233,6 +245,16 @@ impl Disk for Storage {
 
     fn stand_alone(&self) {
         self.health.stand_alone();
+    }
+
+    fn load_view(&self) -> Option<Vec<u8>> {
+        fs::read(self.folder.join(VIEW_FILE)).ok()
+    }
+
+    fn store_view(&self, view: Vec<u8>, done: WriteCallback) {
+        if let Err(mpsc::SendError(Job::View(_, done))) = self.jobs.send(Job::View(view, done)) {
+            done(Err(gone(())));
+        }
     }
 }
 

@@ -51,6 +51,8 @@ pub struct LinkMap {
     edges: BTreeSet<NodeId>,
     /// The nodes with which this node's relays cannot connect in either direction.
     no_media: BTreeSet<NodeId>,
+    /// This node, if it is an edge that is not told about the links of other edges.
+    partial_for: Option<NodeId>,
     version: u64,
 }
 
@@ -82,11 +84,26 @@ impl LinkMap {
 
     /// Whether two nodes hear each other. A core node without a report is assumed to hear everyone.
     pub fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
+        if self.is_unreported(a) || self.is_unreported(b) {
+            return self.is_edge(a) != self.is_edge(b);
+        }
         let hears = |from, to| match self.reports.contains_key(&from) {
             true => self.link(from, to).is_some(),
             false => !self.is_edge(from),
         };
         a != b && hears(a, b) && hears(b, a)
+    }
+
+    /// Whether a node is an edge whose links are unknown here. It is assumed to hear every core node.
+    fn is_unreported(&self, node: NodeId) -> bool {
+        self.partial_for.is_some_and(|me| me != node) && self.is_edge(node)
+    }
+
+    /// Stops relying on reports about other edges.
+    pub(crate) fn set_partial(&mut self, me: NodeId) {
+        self.partial_for = Some(me);
+        self.reports.retain(|node, _| *node == me || !self.edges.contains(node));
+        self.version += 1;
     }
 
     /// Whether two nodes can exchange media directly.
@@ -141,6 +158,11 @@ impl LinkMap {
     pub fn heard_at(&self, node: NodeId) -> BTreeSet<SocketAddr> {
         let is_usable = self.is_dialable(node) != Some(false);
         self.core_links_to(node).filter_map(|link| link.address).filter(|_| is_usable).collect()
+    }
+
+    /// An address at which a core node currently hears a node, for display.
+    pub fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
+        self.core_links_to(node).find_map(|link| link.address)
     }
 
     fn core_links_to(&self, node: NodeId) -> impl Iterator<Item = &ReportedLink> {

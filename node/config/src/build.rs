@@ -133,6 +133,7 @@ fn cluster(layers: &Layers) -> ClusterConfig {
             liveness_follows: !cluster.is_set("suspectAfter") && !cluster.is_set("downAfter"),
         },
         relay_latency_max: cluster.duration("relayLatencyMax"),
+        is_metered: cluster.bool("metered"),
         join: some(cluster.text("join")),
         bootstrap: some(bootstrap.text("secretFile")).map(|secret_file| BootstrapConfig {
             expect: usize::try_from(bootstrap.int("expect")).unwrap_or(1),

@@ -13,7 +13,7 @@ use super::error::{ConfigErrors, Origin, Problem};
 use super::keys::{self, Key, Kind};
 use super::layers::Layers;
 use super::model::Config;
-use super::paths::Paths;
+use super::paths::{Paths, is_catch_all};
 use super::rebuild::{Rebuilt, rebuild};
 use super::settings::{ChangedKey, FlatSettings};
 use super::shared::{Difference, KeyValues, SharedConfig, is_shared};
@@ -139,6 +139,13 @@ impl EffectiveConfig {
     /// the file lacks, and of the others, only the first [`DIFFERING_PATHS_MAX`] are compared.
     pub fn file_differs(&self) -> Vec<Difference> {
         let (Some(whole), file) = (&self.document.whole, &self.local.shared) else { return Vec::new() };
+        if whole.edge.is_some() {
+            // An edge cannot compare values, because it lacks the secrets.
+            let lacking = file.paths.keys().filter(|name| !whole.paths.contains_key(*name) && !is_catch_all(name));
+            let difference =
+                |name| Difference { key: format!("paths.{name}"), from: None, to: Some(Map::new().into()) };
+            return lacking.take(DIFFERING_PATHS_MAX).map(difference).collect();
+        }
         let listed =
             file.paths.iter().filter(|(name, keys)| whole.paths.get(*name) != Some(keys)).map(|(name, _)| name);
         let unlisted = whole.paths.keys().filter(|name| !file.paths.contains_key(*name));

@@ -33,7 +33,8 @@ impl RevisionNote {
 
     /// Parses a stored note; `None` if it is unreadable.
     pub fn parse(text: &str) -> Option<Self> {
-        serde_json::from_str(text).ok()
+        // An edge gets no notes.
+        if text.is_empty() { Some(Self { whole: true, ..Self::default() }) } else { serde_json::from_str(text).ok() }
     }
 }
 

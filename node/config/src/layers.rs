@@ -55,6 +55,8 @@ pub(crate) struct Layers {
     pub(crate) file_has_paths: bool,
     /// Whether there is a file with at least one key.
     pub(crate) file_has_keys: bool,
+    /// Set if the shared settings are an edge's part of them.
+    pub(crate) edge: Option<super::edge::EdgeProfile>,
     /// The values that top-level keys had before API edits were applied.
     pub(crate) beneath: BTreeMap<String, Option<Value>>,
     /// Global keys whose value was rejected. Cross-key rules skip them.

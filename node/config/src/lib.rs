@@ -18,6 +18,7 @@ pub mod command_words;
 pub mod docs;
 mod document;
 mod draft;
+pub mod edge;
 mod edit;
 mod effective;
 #[cfg(test)]

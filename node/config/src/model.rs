@@ -117,6 +117,8 @@ pub struct ClusterConfig {
     pub timings: ClusterTimings,
     /// `relayLatencyMax`.
     pub relay_latency_max: Duration,
+    /// `metered`.
+    pub is_metered: bool,
     /// `join`: a token.
     pub join: Option<String>,
     /// `bootstrap`, if it has a `secretFile`.

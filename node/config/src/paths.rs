@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use regex::Regex;
-use weft_cluster::ownership::{SourceRule, State};
+use weft_cluster::ownership::{PathScope, SourceRule, State};
 use weft_proto::id::PathName;
 
 use super::build::PathDefaults;
@@ -38,6 +38,8 @@ pub struct Paths {
     unplaced_with_init: PathSet,
     /// The entries that have `sourceZone` or `sourceNodes`.
     node_rules: PathMap<SourceRule>,
+    /// On an edge, no other path has an entry.
+    scope: Option<PathScope>,
 }
 
 #[derive(Debug)]
@@ -91,6 +93,10 @@ impl Paths {
         self.defaults.as_ref().is_some_and(|defaults| defaults.keys == *path_defaults)
     }
 
+    pub(super) fn limit_to(&mut self, scope: Option<PathScope>) {
+        self.scope = scope;
+    }
+
     /// Sets or removes a stored entry. `checked` has the same entry in its built form.
     pub(super) fn store(&mut self, name: &str, keys: Option<&StoredKeys>, checked: &Self) {
         let config = checked.named.get(name).map(PathEntry::config);
@@ -131,16 +137,17 @@ impl Paths {
         self.entry(name).map(|(name, entry)| (name, entry.record()))
     }
 
-    /// The entries whose `sourceZone` and `sourceNodes` match no member, among `only` if that is given.
+    /// The entries whose `sourceZone` and `sourceNodes` match no member that has them in its scope, among `only` if that is given.
     pub(crate) fn unplaceable(&self, state: &State, only: Option<&[&str]>) -> Vec<&str> {
         let rules: Vec<_> = match only {
             Some(names) => names.iter().filter_map(|name| self.node_rules.get_key_value(*name)).collect(),
             None => self.node_rules.iter().collect(),
         };
         let mut verdicts = HashMap::new();
-        let unplaceable = rules.into_iter().filter(|&(_, rule)| {
-            let judge = || !state.members().iter().any(|(node, _)| rule.permits(state, node));
-            *verdicts.entry((&rule.zone, &rule.nodes)).or_insert_with(judge)
+        let unplaceable = rules.into_iter().filter(|&(name, rule)| {
+            let permitted = || state.members().iter().map(|(node, _)| node).filter(|node| rule.permits(state, *node));
+            let nodes: &Vec<_> = verdicts.entry((&rule.zone, &rule.nodes)).or_insert_with(|| permitted().collect());
+            !nodes.iter().any(|node| may_concern(state.scope(*node), name))
         });
         unplaceable.map(|(name, _)| name.as_str()).collect()
     }
@@ -151,6 +158,7 @@ impl Paths {
     }
 
     fn entry(&self, name: &PathName) -> Option<(&str, &PathEntry)> {
+        self.scope.as_ref().is_none_or(|scope| scope.contains(name.as_str())).then_some(())?;
         let exact = self.named.get_key_value(name.as_str()).filter(|(name, _)| !is_last(name));
         let (name, entry) = exact.or_else(|| self.named.get_key_value(self.wildcard_entry(name)?))?;
         Some((name, entry))
@@ -210,7 +218,7 @@ impl Paths {
 impl PartialEq for Paths {
     fn eq(&self, other: &Self) -> bool {
         // The other fields are derived from `named`.
-        self.iter().eq(other.iter())
+        self.scope == other.scope && self.iter().eq(other.iter())
     }
 }
 
@@ -227,4 +235,9 @@ fn is_last(name: &str) -> bool {
 /// Whether an entry matches every name.
 pub(crate) fn is_catch_all(name: &str) -> bool {
     CATCH_ALLS.contains(&name)
+}
+
+/// Whether an entry may apply to a path in a scope.
+pub(crate) fn may_concern(scope: &PathScope, entry: &str) -> bool {
+    scope.may_overlap(if is_catch_all(entry) { "*" } else { entry })
 }

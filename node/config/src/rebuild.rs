@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::build::PathDefaults;
+use super::edge::EdgeProfile;
 use super::error::{Origin, Problem};
 use super::layers::Layers;
 use super::model::Config;
@@ -67,7 +68,8 @@ fn check(local: &Layers, shared: &SharedConfig, origin: &Origin) -> (Layers, Con
 }
 
 impl Rebuilt {
-    fn of(mut layers: Layers, config: Config) -> Self {
+    fn of(mut layers: Layers, mut config: Config) -> Self {
+        config.paths.limit_to(layers.edge.as_ref().map(EdgeProfile::scope));
         layers.paths.clear();
         let settings = FlatSettings::of(&layers);
         Self { config, settings, problems: distinct(layers.problems), warnings: distinct(layers.warnings) }

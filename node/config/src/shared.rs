@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use utoipa::ToSchema;
 
+use super::edge::EdgeProfile;
 use super::error::{Origin, Problem};
 use super::keys::{self, Key, KeyTable, Scope};
 use super::layers::{KeyLevel, Layers, Values};
@@ -28,6 +29,9 @@ pub struct SharedConfig {
     pub path_defaults: KeyValues,
     /// `paths`, by name.
     pub paths: PathMap<StoredKeys>,
+    /// Set if this is the part of a configuration that an edge gets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edge: Option<EdgeProfile>,
 }
 
 /// A key that was changed, added or removed. Secrets are redacted.
@@ -68,13 +72,14 @@ impl SharedConfig {
             global: global.map(|(name, setting)| ((*name).to_owned(), json::of(&setting.value))).collect(),
             path_defaults: values(&layers.path_defaults),
             paths,
+            edge: None,
         }
     }
 
     /// A copy with only these paths. A change is examined on such copies, so that its cost does not depend on the rest.
     pub fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Self {
         let paths = stored_keys::only(&self.paths, names);
-        Self { global: self.global.clone(), path_defaults: self.path_defaults.clone(), paths }
+        Self { global: self.global.clone(), path_defaults: self.path_defaults.clone(), paths, edge: self.edge.clone() }
     }
 
     /// The names of the paths that differ, in order.
@@ -123,6 +128,7 @@ impl Layers {
         self.path_defaults.clear();
         self.paths.clear();
         self.file_has_paths = true;
+        self.edge.clone_from(&shared.edge);
         for (key, value) in &shared.global {
             if keys::GLOBAL.find(key).is_none_or(is_shared) {
                 self.apply_json(KeyLevel::Global, key, origin, value);

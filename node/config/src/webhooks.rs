@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;
 use url::Url;
 
+use super::edge::{AT_CORE, WITHHELD_PATH};
 use super::hooks::HookKind;
 use super::key_set::KeySet;
 use super::keys::{self, Key, Kind, key};
@@ -52,6 +53,16 @@ impl WebhookConfig {
     /// Whether the endpoint gets events of this type.
     pub fn wants(&self, event: &str) -> bool {
         self.events.is_empty() || self.events.contains(&event)
+    }
+
+    /// Whether this node is an edge, which needs a core node to sign the events.
+    pub fn is_signed_at_core(&self) -> bool {
+        self.secret == AT_CORE.as_bytes()
+    }
+
+    /// Whether this node is an edge that knows only the endpoint's origin, so that a core node must post the events.
+    pub fn is_posted_at_core(&self) -> bool {
+        self.is_signed_at_core() && self.url.path().starts_with(WITHHELD_PATH)
     }
 
     /// Scheme, host and port. The rest of a webhook's URL is often a secret.

@@ -55,7 +55,8 @@ pub(super) async fn mark(server: Arc<HlsServer>, cluster: Cluster) {
 
 async fn check(server: &HlsServer, cluster: &Cluster, ids: &[Uuid]) {
     let query = serde_json::to_vec(&ViewersQuery::HlsViewers(ids.to_vec())).unwrap_or_default();
-    let responses = cluster.query_client().query_all(&query, QUERY_TIMEOUT).await;
+    // An edge accepts only its own tokens.
+    let responses = cluster.query_client().query_core(&query, QUERY_TIMEOUT).await;
     let lists = responses.parts.iter().filter_map(|part| serde_json::from_slice::<Vec<u16>>(&part.answer).ok());
     let elsewhere: HashSet<usize> = lists.flatten().map(usize::from).collect();
     for (position, id) in ids.iter().enumerate() {

@@ -98,3 +98,6 @@ pub(crate) const PLAYBACK_RECHECKED_SESSIONS_MAX: usize = 10_000;
 
 /// Plain MP4 headers being built at once. Further ones are queued.
 pub(crate) const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
+
+/// The uploads that a core node passes on for edges take at most one in this many bytes of its memory.
+pub(crate) const RECORDING_EDGE_UPLOADS_MEMORY_SHARE: u64 = 8;

@@ -17,6 +17,7 @@ use weft_proto::wire::recording::{
     CopyLease, EventCommand, EventStatus, ListedSegment, ListedStart, RecordingRequest as Request,
     RecordingResponse as Response, RepairTarget, SegmentFile, StartsCursor, StoredFragment, VerifyProgress,
 };
+use weft_proto::wire::storage::{StorageRequest, StorageResponse};
 
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, Paged, PathStarts};
 use crate::limits::RECORDING_ANSWER_BYTES_MAX;
@@ -94,6 +95,16 @@ impl RemoteNode {
     /// Makes the node delete the held footage of one path, or of all.
     pub(crate) async fn release(&self, path: Option<PathName>) -> HolderResult<()> {
         expect!(self.ask(Request::Release(path)).await?, Confirmed).map(drop)
+    }
+
+    /// Makes a core node use the second storage of this name for this edge.
+    pub(crate) async fn storage(
+        &self,
+        storage: String,
+        request: StorageRequest,
+        within: Duration,
+    ) -> HolderResult<StorageResponse> {
+        expect!(self.ask_within(Request::Storage((storage, request)), within).await?, Storage)
     }
 
     async fn ask(&self, request: Request) -> HolderResult<Response> {

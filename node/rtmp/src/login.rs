@@ -40,6 +40,7 @@ impl Session {
         let action = if client.is_encoder() { Action::Publish } else { Action::Read };
         self.server.challenges_clients.load(Ordering::Relaxed)
             && auth.accepts_proofs()
+            && self.connection.services.authenticator.can_check_proofs()
             && !client.has_credentials()
             && !auth.anonymous.iter().any(|rule| rule.covers(self.record.peer.ip()) && rule.mentions(action))
     }

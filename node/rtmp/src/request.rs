@@ -6,7 +6,7 @@ use weft_media::egress::reader_start::ClientLibrary;
 use weft_proto::media::Track;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::rtmp::{self, AdobeLogin, ClientCapabilities, Outcome, PendingRequest};
-use weft_serve::auth::Credentials;
+use weft_serve::auth::{ChallengeResponseProof, Credentials};
 use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 
@@ -85,7 +85,7 @@ impl Session {
             let proof;
             let credentials = match &login {
                 Some(AdobeLogin::Response(response)) => {
-                    proof = |password: &str| response.verify(password);
+                    proof = ChallengeResponseProof::Adobe(response.to_query());
                     Some(Credentials::Proof { user: &response.user, proof: &proof })
                 }
                 _ => None,

@@ -7,7 +7,7 @@ use weft_proto::rtsp::auth::{self, Algorithm, basic_challenge, digest_challenge}
 use weft_proto::rtsp::machine::Outcome;
 use weft_proto::rtsp::{Method, StatusCode};
 use weft_proto::time::Now;
-use weft_serve::auth::{AuthError, Credentials};
+use weft_serve::auth::{AuthError, ChallengeResponseProof, Credentials};
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 
 use super::api::PLAIN;
@@ -78,8 +78,11 @@ impl Session {
                     Some(Credentials::Password { user, password })
                 }
                 // A reconnecting client first tries the nonce from its previous connection.
-                Some(auth::Credentials::Digest(digest)) if has_digest && digest.nonce == nonce => {
-                    proof = |password: &str| digest.verify(method, &digest.user, password, REALM, &nonce);
+                Some(sent @ auth::Credentials::Digest(digest))
+                    if has_digest && digest.nonce == nonce && digest.realm == REALM =>
+                {
+                    proof =
+                        ChallengeResponseProof::Digest { method: method.name().to_owned(), header: sent.to_header() };
                     Some(Credentials::Proof { user: &digest.user, proof: &proof })
                 }
                 _ => None,
@@ -115,12 +118,14 @@ impl Session {
     }
 
     fn refuse_login(&self, error: AuthError) -> Outcome {
+        let (has_basic, has_digest) = self.auth_methods();
+        let is_cut_off = !has_basic && !self.connection.services.authenticator.can_check_proofs();
+        let error = if is_cut_off { AuthError::NeedsUplink } else { error };
         let why = ("Warning", format!("199 weft \"{error}\""));
         if error.is_temporary() {
             let headers = vec![("Retry-After", "1".to_owned()), why];
             return Outcome::Refused { status: StatusCode::SERVICE_UNAVAILABLE, headers };
         }
-        let (has_basic, has_digest) = self.auth_methods();
         let digest = has_digest.then(|| digest_challenge(REALM, &self.nonce, Algorithm::Md5));
         let basic = has_basic.then(|| basic_challenge(REALM));
         let headers = digest.into_iter().chain(basic).map(|value| ("WWW-Authenticate", value)).chain([why]).collect();
@@ -130,6 +135,8 @@ impl Session {
     /// Whether Basic and Digest are offered. The cluster may hash its passwords even if this node enables Digest.
     fn auth_methods(&self) -> (bool, bool) {
         let settings = self.local.server.settings.load();
-        (settings.basic, settings.digest && self.connection.services.config.load().auth.accepts_proofs())
+        let services = &self.connection.services;
+        let has_digest = settings.digest && services.config.load().auth.accepts_proofs();
+        (settings.basic, has_digest && services.authenticator.can_check_proofs())
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
 //! [`session`]. [`http`] serves players, [`pull`] runs sources, [`forward`] sends streams to other servers, and
-//! [`snapshot`] answers requests for images. They rest on [`io`] (workers, sockets, logs), [`auth`] and [`hooks`].
+//! [`snapshot`] answers requests for images. They rest on [`io`] (workers, sockets, logs), [`auth`] and [`hooks`], which
+//! on an edge use its [`uplink`].
 
 pub mod auth;
 pub mod forward;
@@ -14,3 +15,4 @@ pub mod pull;
 pub mod server;
 pub mod session;
 pub mod snapshot;
+pub mod uplink;

@@ -9,13 +9,14 @@ use weft_config::auth::AuthMethod;
 use weft_config::network::is_public;
 use weft_serve::auth::{Action, AuthManager, local_token};
 use weft_serve::io::worker::admission::Admission;
+use weft_serve::uplink::Uplink;
 
 /// Creates the node's authenticator.
-pub(super) fn start(config: &Config, admission: Arc<Admission>) -> Arc<AuthManager> {
+pub(super) fn start(config: &Config, admission: Arc<Admission>, uplink: Uplink) -> Arc<AuthManager> {
     // Startup already warns about an unwritable data folder.
     let token = local_token::load_or_create(&config.data_dir)
         .inspect_err(|error| debug!("cannot write {}: {error}", local_token::FILE));
-    Arc::new(AuthManager::new(config.auth.clone(), admission, token.ok()))
+    Arc::new(AuthManager::with_uplink(config.auth.clone(), admission, token.ok(), uplink))
 }
 
 /// Summarizes the access rules in one line.

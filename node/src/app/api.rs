@@ -223,6 +223,9 @@ impl ApiSource for NodeApi {
             if self.drain.has_begun() {
                 return Readiness::NotReady("draining".into());
             }
+            if let Some(refusal) = self.cluster.own_refusal().await {
+                return Readiness::NotReady(refusal.to_string());
+            }
             match self.cluster.status().await {
                 Some(MemberStatus { quorum: true, behind: Some(entries), .. }) => {
                     Readiness::NotReady(format!("catching up: the log is behind the leader's by {entries} entries"))

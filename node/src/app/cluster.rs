@@ -10,9 +10,10 @@ use weft_base::sys::machine;
 use weft_base::sys::ports::{self, IpProtocol};
 use weft_cluster::liveness::LivenessTimings;
 use weft_cluster::membership::{
-    AdaptiveTimings, BootstrapMode, BootstrapOptions, BootstrapProgress, Cluster, ClusterConfig, MemberConfig,
-    MemberExit, MemberTimings, OwnershipEvents, StoredIncarnations, is_edge_folder, levels,
+    AdaptiveTimings, BootstrapMode, BootstrapOptions, BootstrapProgress, Cluster, ClusterConfig, EdgeOptions,
+    MemberConfig, MemberExit, MemberTimings, OwnershipEvents, StoredIncarnations, is_edge_folder, levels,
 };
+use weft_cluster::mesh::EdgeLine;
 use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::MemberInfo;
 use weft_cluster::raft::{Disk, MemoryDisk, Observer, RaftTimings};
@@ -22,6 +23,7 @@ use weft_config::{BootstrapConfig, ClusterTimings, Config, Mode};
 use weft_serve::io::worker::WorkerPool;
 
 use super::StartError;
+use super::configuration::EdgeProjector;
 
 /// The node's label.
 pub(super) fn name(config: &Config) -> String {
@@ -74,7 +76,10 @@ pub(super) async fn start(
         progress,
     };
     let (exit_tx, ended) = oneshot::channel();
-    let cluster = Cluster::start(ClusterConfig { bootstrap, member }, exit_tx).await;
+    let mut edges = EdgeOptions::default();
+    edges.line = if config.cluster.is_metered { EdgeLine::Metered } else { EdgeLine::Flat };
+    edges.projector = Some(Arc::new(EdgeProjector::default()));
+    let cluster = Cluster::start_with(ClusterConfig { bootstrap, member }, edges, exit_tx).await;
     let cluster = cluster.map_err(|error| StartError::Cluster(error.to_string()))?;
     // A standalone node is up after a few disk writes. Cluster members may have to wait for a quorum, and serve
     // clients in the meantime.

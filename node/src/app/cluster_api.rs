@@ -7,9 +7,9 @@ use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use weft_admin::api::{
     ClusterError, ClusterFuture, ClusterSource, DetourView, LoadView, MoveTarget, NamedNode, NodeView, PathView,
-    RelayLinkView, StatusView, Timestamp, TokenView, WhyView,
+    RelayLinkView, StatusView, Timestamp, WhyView,
 };
-use weft_cluster::membership::{Cluster, Detour, InviteError, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
+use weft_cluster::membership::{Cluster, Detour, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::{
     Entry, EntryRefusal, EntryResponse, MemberState, NodeId, PathRecord, PublisherKind, State,
 };
@@ -59,7 +59,7 @@ impl ClusterApi {
     }
 
     /// Refers a change to the core nodes, if this node is an edge.
-    fn refuse_on_edge(&self) -> Result<(), ClusterError> {
+    pub(super) fn refuse_on_edge(&self) -> Result<(), ClusterError> {
         sites::referral(&self.cluster).map_or(Ok(()), |referral| Err(ClusterError::Conflict(referral)))
     }
 
@@ -85,13 +85,13 @@ impl ClusterApi {
         config.auth.ignored_paths.iter().map(|(_, warning)| warning.clone()).chain(placement).collect()
     }
 
-    async fn member_status(&self) -> Result<MemberStatus, ClusterError> {
+    pub(super) async fn member_status(&self) -> Result<MemberStatus, ClusterError> {
         let gone = || ClusterError::Unavailable("this node no longer takes part in the cluster".into());
         self.cluster.status().await.ok_or_else(gone)
     }
 
     /// Catches up with the leader, if that is possible quickly.
-    async fn refresh(&self) {
+    pub(super) async fn refresh(&self) {
         let _ = self.cluster.catch_up(CATCH_UP_TIMEOUT).await;
     }
 
@@ -156,7 +156,7 @@ pub(super) fn label(state: &State, node: NodeId) -> String {
     state.members().get(node).map_or_else(|| node.to_string(), |member| member.facts.name.clone())
 }
 
-fn timestamp(at: WallClock) -> Timestamp {
+pub(super) fn timestamp(at: WallClock) -> Timestamp {
     let micros = u64::try_from(at.unix_micros()).unwrap_or(0);
     Timestamp(SystemTime::UNIX_EPOCH + Duration::from_micros(micros))
 }
@@ -190,9 +190,10 @@ fn detour_view(status: &MemberStatus, Detour { between: (a, b), via }: Detour) -
     DetourView { from, to, via: via.map(|via| name_in(status, via)) }
 }
 
-fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> NodeView {
+fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> NodeView {
     let mut reaches: Vec<String> = node.reaches.iter().map(|other| name_in(status, *other)).collect();
     reaches.sort_unstable();
+    let (scope, metered) = (node.edge.then(|| state.scope(node.id).patterns()), state.is_metered(node.id));
     let state = match node.state {
         MemberState::Joined => "joined",
         MemberState::Up if node.suspect => "suspect",
@@ -209,6 +210,8 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
         state,
         has_stopped: node.has_stopped,
         role: node.role(),
+        scope,
+        metered,
         version: node.facts.version.clone(),
         address: node.facts.address.clone(),
         incarnation: node.incarnation,
@@ -224,7 +227,7 @@ fn node_view(status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> N
     }
 }
 
-fn unavailable(error: ProposeError) -> ClusterError {
+pub(super) fn unavailable(error: ProposeError) -> ClusterError {
     ClusterError::Unavailable(error.to_string())
 }
 
@@ -233,8 +236,13 @@ impl ClusterSource for ClusterApi {
         async {
             let status = self.member_status().await?;
             let links = self.links();
+            let (refused, refusals) = self.refusals().await;
             let leader = status.nodes.iter().find(|node| Some(node.id) == status.raft_status.leader);
-            let mut nodes: Vec<_> = status.nodes.iter().map(|node| node_view(&status, node, &links)).collect();
+            let mut nodes: Vec<_> = status
+                .nodes
+                .iter()
+                .map(|node| node_view(&self.cluster.state().read(), &status, node, &links))
+                .collect();
             nodes.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),
@@ -244,7 +252,8 @@ impl ClusterSource for ClusterApi {
                 term: status.raft_status.term,
                 log: [status.raft_status.last, status.raft_status.applied],
                 nodes,
-                troubles: self.troubles(&status),
+                troubles: [self.troubles(&status), refusals].concat(),
+                refused,
                 warnings: self.warnings(),
                 detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
             })
@@ -266,7 +275,7 @@ impl ClusterSource for ClusterApi {
             self.refresh().await;
             let (attempts, rule) = (self.offers.attempts(&path).await, self.cluster.source_rule(&path));
             let state = self.cluster.state().read();
-            let placement = sites::describe_rule(&state, &rule);
+            let placement = sites::describe_rule(&state, &rule, &path);
             let nobody = || {
                 let end = if placement.is_empty() { "" } else { "." };
                 ClusterError::NotFound(format!(
@@ -302,6 +311,9 @@ impl ClusterSource for ClusterApi {
                     "{path}: its `sourceZone` and `sourceNodes` do not permit node {node}"
                 )));
             }
+            if !state.may_use(known.id, &path) {
+                return Err(ClusterError::Conflict(format!("{path} is not in the scope of the edge {node}")));
+            }
             let owner = state.paths().get(&path).and_then(|ownership| ownership.owner);
             if let Some(owner) = owner.filter(|owner| owner.kind == PublisherKind::Pushed) {
                 return Err(ClusterError::NotFound(format!(
@@ -333,25 +345,6 @@ impl ClusterSource for ClusterApi {
         .boxed()
     }
 
-    fn invite(&self, valid_for: Duration, edge: bool) -> ClusterFuture<'_, TokenView> {
-        async move {
-            self.refuse_on_edge()?;
-            let token = if edge {
-                self.cluster.invite_edge(valid_for).await
-            } else {
-                self.cluster.invite(valid_for).await.map_err(InviteError::from)
-            };
-            let token = token.map_err(|error| match error {
-                InviteError::Propose(error) => unavailable(error),
-                error => ClusterError::Conflict(error.to_string()),
-            })?;
-            let alone = || ClusterError::Conflict("this node is standalone: start it with a `cluster` section".into());
-            let token = token.ok_or_else(alone)?.to_string();
-            Ok(TokenView { token, expires: Timestamp(SystemTime::now() + valid_for), edge })
-        }
-        .boxed()
-    }
-
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView> {
         async move {
             self.refuse_on_edge()?;
@@ -366,7 +359,8 @@ impl ClusterSource for ClusterApi {
                 let message = format!("removing {node} would leave the cluster without a quorum");
                 return Err(ClusterError::Conflict(message + "; `--force` removes it anyway"));
             }
-            let view = node_view(&status, known, &self.links());
+            let links = self.links();
+            let view = node_view(&self.cluster.state().read(), &status, known, &links);
             let (_, answer) =
                 self.cluster.propose(Entry::Remove { node: known.id }, CHANGE_TIMEOUT).await.map_err(unavailable)?;
             match answer {
@@ -401,6 +395,9 @@ impl ClusterSource for ClusterApi {
 
     fn backup(&self) -> ClusterFuture<'_, Vec<u8>> {
         async {
+            if self.cluster.state().read().follows_view(self.cluster.id()) {
+                return Err(ClusterError::Conflict("an edge has only a part of the state: back up a core node".into()));
+            }
             self.cluster.catch_up(CHANGE_TIMEOUT).await.map_err(unavailable)?;
             Ok(self.cluster.backup())
         }
@@ -409,7 +406,7 @@ impl ClusterSource for ClusterApi {
 }
 
 /// Finds the single node with this id or label.
-fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a NodeStatus, ClusterError> {
+pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a NodeStatus, ClusterError> {
     let named: Vec<&NodeStatus> =
         status.nodes.iter().filter(|known| known.id.to_string() == node || known.facts.name == node).collect();
     match named.as_slice() {

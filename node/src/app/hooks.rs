@@ -14,6 +14,7 @@ use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_serve::hooks::{HookPeers, Hooks};
 use weft_serve::session::registry::{Collection, CollectionKind, CollectionRow, FieldType};
+use weft_serve::uplink::Uplink;
 
 /// Asks another node for the query of one of its readers. The answer is a JSON string or `null`; older nodes give none.
 #[derive(Serialize, Deserialize)]
@@ -83,5 +84,9 @@ impl HookPeers for ClusterPeers {
         let state = self.0.state().read();
         state.members().iter().filter(|(id, member)| member.is_serving() && !state.is_edge(*id)).map(|(id, _)| id).min()
             == Some(self.0.id())
+    }
+
+    fn uplink(&self) -> Uplink {
+        Uplink::new(self.0.clone())
     }
 }

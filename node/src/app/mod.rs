@@ -10,6 +10,7 @@ mod console;
 mod control;
 mod drain;
 mod faults;
+mod fleet_api;
 mod hooks;
 mod inspect_url;
 mod load;

@@ -11,13 +11,16 @@ use weft_admin::acme::{AcmeQuery, AcmeState};
 use weft_admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::IncomingQuery;
-use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _};
-use weft_cluster::query::QueryResponses;
+use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, PathScope};
+use weft_cluster::query::{MeteredResponses, QueryResponses};
+use weft_cluster::relay::CallingEdge;
 use weft_media::snapshot::SnapshotQuery;
 use weft_proto::id::PathName;
-use weft_serve::hooks::Hooks;
+use weft_serve::auth::AuthDelegation;
+use weft_serve::hooks::{Hooks, WebhookDelegation};
 use weft_serve::server::PeerResponder;
 
+use super::cluster_api::label;
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
 use super::moves::{MoveQuery, RebalanceRequest};
@@ -37,43 +40,60 @@ enum PeerQuery {
     Move(MoveQuery),
     Rebalance(RebalanceRequest),
     Snapshot(SnapshotQuery),
+    Login(AuthDelegation),
+    Webhook(WebhookDelegation),
 }
 
 impl PeerQuery {
-    /// Returns the query as an edge may make it. An edge can be stolen, so it gets no keys and changes nothing.
-    fn for_edge(self, cluster: &Cluster, edge: NodeId) -> Option<Self> {
-        let is_its =
-            |path| cluster.state().read().paths().get(&path).is_some_and(|record| record.owner_node() == Some(edge));
+    /// Returns the query as an edge may make it. An edge can be stolen, so it gets no keys, changes nothing, and learns
+    /// only of its own paths.
+    fn for_edge(self, cluster: &Cluster, edge: &CallingEdge) -> Option<Self> {
+        let owns =
+            |path| cluster.state().read().paths().get(&path).is_some_and(|it| it.owner_node() == Some(edge.node));
+        let is_permitted = match &self {
+            Self::Api(_) | Self::Console(_) => true,
+            Self::Hooks(request) => request.path().is_some_and(owns),
+            Self::History(_) | Self::Auth(AuthPeerRequest::AuthCounters) => !edge.scope.is_empty(),
+            Self::Login(_) | Self::Webhook(_) => !cluster.is_edge(),
+            // An offer is only taken from the path's owner, and the owner checks that the edge may pull the source.
+            Self::Offer(OfferRequest::OfferSource { path, .. } | OfferRequest::SourceAttempts { path })
+            | Self::Move(MoveQuery::SuspendSource { path } | MoveQuery::ResumeSource { path })
+            | Self::Snapshot(SnapshotQuery::Snapshot { path, .. }) => edge.scope.contains(path),
+            Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => false,
+        };
         match self {
             Self::Api(request) => request.for_edge().map(Self::Api),
-            Self::Hooks(ref request) => request.path().is_some_and(is_its).then_some(self),
-            // An offer is only taken from the path's owner.
-            Self::Console(_) | Self::History(_) | Self::Auth(AuthPeerRequest::AuthCounters) | Self::Offer(_) => {
-                Some(self)
-            }
-            // An edge may read any stream.
-            Self::Snapshot(_) => Some(self),
-            // The owner checks that the edge may pull the source.
-            Self::Move(MoveQuery::SuspendSource { .. } | MoveQuery::ResumeSource { .. }) => Some(self),
-            Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => None,
+            query => is_permitted.then_some(query),
         }
     }
 }
 
+/// How long the console shows a metered edge's report before it asks for another.
+const METERED_REPORT_LIFETIME: Duration = Duration::from_secs(30);
+
 /// The other nodes, over the mesh.
 pub(super) struct MeshPeers {
     cluster: Cluster,
+    reports: MeteredResponses,
 }
 
 impl MeshPeers {
     pub(super) const fn new(cluster: Cluster) -> Self {
-        Self { cluster }
+        Self { cluster, reports: MeteredResponses::new(METERED_REPORT_LIFETIME) }
     }
 }
 
 impl PeerNodes for MeshPeers {
     fn query_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
         async move { self.cluster.query_client().query_all(&question, within).await }.boxed()
+    }
+
+    fn poll_all(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        async move { self.cluster.query_client().poll_all(&question, within, &self.reports).await }.boxed()
+    }
+
+    fn query_unmetered(&self, question: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        async move { self.cluster.query_client().query_unmetered(&question, within).await }.boxed()
     }
 
     fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses> {
@@ -119,10 +139,23 @@ pub(super) fn answer(
             }
             let query = serde_json::from_slice::<PeerQuery>(&inquiry.question).ok();
             // A sender that is not in this node's log yet may be an edge.
-            let is_core = cluster.state().read().is_core(inquiry.from);
-            let answer = match query
-                .and_then(|query| if is_core { Some(query) } else { query.for_edge(&cluster, inquiry.from) })
-            {
+            let edge = CallingEdge::of(&cluster.state().read(), inquiry.from);
+            let query = match &edge {
+                Some(edge) => query.and_then(|query| query.for_edge(&cluster, edge)),
+                None => query,
+            };
+            let scope = edge.map_or_else(|| PathScope::all().clone(), |edge| edge.scope);
+            let answer = match query {
+                Some(PeerQuery::Login(request)) => {
+                    let (auth, edge) = (auth.clone(), CallingEdge { node: inquiry.from, scope });
+                    reply_later(async move { auth.answer_edge(&edge, request).await }, inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Webhook(request)) => {
+                    let edge = label(&cluster.state().read(), inquiry.from);
+                    reply_later(hooks.clone().answer_edge(edge, scope, request), inquiry);
+                    continue;
+                }
                 Some(PeerQuery::Offer(request)) => {
                     reply_later(offers.clone().answer(inquiry.from, request), inquiry);
                     continue;
@@ -139,9 +172,9 @@ pub(super) fn answer(
                     reply_later(snapshots.clone().answer(fabric.clone(), query), inquiry);
                     continue;
                 }
-                Some(PeerQuery::Api(request)) => api::answer(&*source, request).await,
+                Some(PeerQuery::Api(request)) => api::answer(&*source, &scope, request).await,
                 Some(PeerQuery::Console(request)) => {
-                    reply_later(console.clone().answer(request), inquiry);
+                    reply_later(console.clone().answer(scope, request), inquiry);
                     continue;
                 }
                 Some(PeerQuery::History(request)) => {

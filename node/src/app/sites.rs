@@ -37,19 +37,22 @@ pub(super) fn unreadable(state: &State, status: &MemberStatus) -> Option<String>
 pub(super) fn describe_unplaceable(entries: &[&str]) -> Option<String> {
     let (named, more) = entries.split_at(entries.len().min(ENTRIES_NAMED_MAX));
     let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
-    let advice = "correct the name, or join that node";
+    let advice = "correct the name, join that node, or add the path to its scope";
     let names = sanitize(&named.join(", "));
     (!named.is_empty()).then(|| format!("`sourceZone` and `sourceNodes` of {names}{more} match no member: {advice}"))
 }
 
 /// Explains where a path's source may run.
-pub(super) fn describe_rule(state: &State, rule: &SourceRule) -> String {
-    let permitted = || state.members().iter().map(|(node, _)| node).filter(|node| rule.permits(state, *node));
+pub(super) fn describe_rule(state: &State, rule: &SourceRule, path: &PathName) -> String {
+    let permitted =
+        || state.members().iter().map(|(node, _)| node).filter(|node| rule.permits_path(state, *node, path));
     if rule.zone.is_empty() && rule.nodes.is_empty() {
         String::new()
+    } else if permitted().next().is_none() && state.edges().iter().any(|edge| rule.permits(state, *edge)) {
+        " It is not in the scope of the edge that should pull it: add it with `weft cluster scope`.".to_owned()
     } else if permitted().next().is_none() {
         " No member matches its `sourceZone` and `sourceNodes`.".to_owned()
-    } else if rule.candidates(state).next().is_none() {
+    } else if rule.candidates_for(state, path).next().is_none() {
         format!(" Its source may only run on {}, and no such node is up.", labels(state, permitted()))
     } else {
         format!(" Its source may only run on {}.", labels(state, permitted()))

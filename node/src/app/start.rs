@@ -31,6 +31,7 @@ use weft_serve::server::{RunningServer, Sockets};
 use weft_serve::session::capacity::NodeCapacity;
 use weft_serve::session::token::TokenSigner;
 use weft_serve::session::{Services, token_key};
+use weft_serve::uplink::Uplink;
 
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
 use super::servers::PROTOCOLS;
@@ -239,7 +240,7 @@ fn start_services(
         clock,
     });
     let admission = Arc::default();
-    let auth = access::start(config, Arc::clone(&admission));
+    let auth = access::start(config, Arc::clone(&admission), Uplink::new(cluster.clone()));
     let hooks = hooks::start(policy.config.clone(), &fabric, cluster);
     let services = Services {
         fabric,

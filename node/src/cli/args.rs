@@ -125,14 +125,42 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
-    /// Create a single-use join token
+    /// Create a join token
     Token {
-        /// How long it is valid, in seconds; at most a day
-        #[arg(long, value_name = "SECONDS", value_parser = number, default_value_t = 3600)]
-        valid_for: u64,
-        /// For an edge node, which never votes and needs no inbound port
-        #[arg(long)]
-        edge: bool,
+        #[command(flatten)]
+        token: TokenArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// List the join tokens that can still be used
+    Tokens(ApiArgs),
+    /// Revoke a join token; the nodes that it has admitted stay
+    Revoke {
+        /// Its id, from `weft cluster tokens`
+        id: String,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Replace the paths that an edge may publish, read, list and play back
+    Scope {
+        /// Its name or its id
+        node: String,
+        /// A name, a prefix such as 'shop-1/*', or '~' and a regular expression; may be repeated
+        #[arg(long, value_name = "PATTERN", required_unless_present = "none")]
+        paths: Vec<String>,
+        /// Take all paths away
+        #[arg(long, conflicts_with = "paths")]
+        none: bool,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
+    /// Let an edge in again after `restore`
+    Approve {
+        /// Its name or its id
+        node: String,
+        /// Its paths, as for `scope` [default: those in the backup]
+        #[arg(long, value_name = "PATTERN")]
+        paths: Vec<String>,
         #[command(flatten)]
         ask: ApiArgs,
     },
@@ -186,6 +214,26 @@ pub(super) enum ClusterCommand {
         #[arg(long, required = true)]
         force: bool,
     },
+}
+
+/// The properties of a new join token.
+#[derive(Debug, Args)]
+pub(super) struct TokenArgs {
+    /// How long it is valid, in seconds; at most a day without --uses
+    #[arg(long, value_name = "SECONDS", value_parser = number, default_value_t = 3600)]
+    pub(super) valid_for: u64,
+    /// For an edge node, which never votes and needs no inbound port
+    #[arg(long)]
+    pub(super) edge: bool,
+    /// Limit the edge to a name, a prefix such as 'shop-1/*', or '~' and a regular expression; may be repeated
+    #[arg(long, value_name = "PATTERN", requires = "edge")]
+    pub(super) paths: Vec<String>,
+    /// For one image on many boxes: admit this many edges, each without paths until `weft cluster scope`
+    #[arg(long, value_name = "COUNT", value_parser = number, requires = "edge", conflicts_with = "paths")]
+    pub(super) uses: Option<u64>,
+    /// The last day on which it is valid, in UTC, such as 2030-12-31
+    #[arg(long, value_name = "DATE", value_parser = super::fleet::end_of_day, requires = "uses", conflicts_with = "valid_for")]
+    pub(super) until: Option<std::time::SystemTime>,
 }
 
 /// Options for connecting to a node's API.

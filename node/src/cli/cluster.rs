@@ -7,7 +7,7 @@ use std::path::Path;
 use axum::http::Method;
 use serde_json::{Value, json};
 use weft_base::exit::Exit;
-use weft_cluster::membership::levels;
+use weft_cluster::membership::{is_edge_folder, levels};
 use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
 use weft_cluster::{NodeState, Storage};
@@ -16,7 +16,7 @@ use weft_config::{Config, LoadSource};
 use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
-use super::{balance, complain, drain, reach, refuse, say};
+use super::{balance, complain, drain, fleet, reach, refuse, say};
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -37,13 +37,19 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             let method = if dry_run { Method::GET } else { Method::POST };
             change(&api(client), method, "/cluster/rebalance", None, |plan| balance::plan(plan, !dry_run))
         }
-        ClusterCommand::Token { valid_for, edge, ask: client } => {
-            let mut request = json!({"validForSeconds": valid_for});
-            // Older nodes do not know this field.
-            if edge {
-                request["edge"] = true.into();
-            }
-            change(&api(client), Method::POST, "/cluster/tokens", Some(request), |token| text(&token["token"]))
+        ClusterCommand::Token { token, ask: client } => fleet::token(&api(client), &token),
+        ClusterCommand::Tokens(client) => show(&api(client), "/cluster/tokens", fleet::tokens),
+        ClusterCommand::Revoke { id, ask: client } => {
+            let message = |token: &Value| format!("token {} is revoked", text(&token["id"]));
+            change(&api(client), Method::DELETE, &format!("/cluster/tokens/{id}"), None, message)
+        }
+        ClusterCommand::Scope { node, paths, ask: client, .. } => {
+            let request = json!({"paths": paths});
+            change(&api(client), Method::POST, &format!("/cluster/nodes/{node}/scope"), Some(request), fleet::scope)
+        }
+        ClusterCommand::Approve { node, paths, ask: client } => {
+            let request = (!paths.is_empty()).then(|| json!({"paths": paths}));
+            change(&api(client), Method::POST, &format!("/cluster/nodes/{node}/approve"), request, fleet::scope)
         }
         ClusterCommand::Rekey(client) => {
             let message = |done: &Value| {
@@ -71,7 +77,7 @@ fn show(client: &ApiClient, path: &str, render: impl Fn(&Value) -> String) -> Ex
     change(client, Method::GET, path, None, render)
 }
 
-fn change(
+pub(super) fn change(
     client: &ApiClient,
     method: Method,
     path: &str,
@@ -130,7 +136,7 @@ fn configuration(configuration: &Value) -> String {
 
 /// Formats tables of the members, of their load, of the responding node's links to them, and of whom each reaches.
 fn table_of_nodes(nodes: &Value) -> String {
-    let [loads, links] = [balance::loads(nodes), reach::links(nodes)]
+    let [loads, links, edges] = [balance::loads(nodes), reach::links(nodes), fleet::edges(nodes)]
         .map(|table| table.map(|table| format!("\n\n{table}")).unwrap_or_default());
     let millis = |value: &Value| value.as_f64().map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1} ms"));
     let nodes = || nodes.as_array().into_iter().flatten();
@@ -143,7 +149,7 @@ fn table_of_nodes(nodes: &Value) -> String {
     };
     let who = table(&["NAME", "STATE", "ROLE", "ZONE", "PATHS", "VERSION", "ID"], nodes().map(who));
     let ways = table(&["NAME", "ADDRESS", "FROM IT", "TO IT", "ROUND TRIP", "CLOCK"], nodes().map(way));
-    format!("{who}{loads}\n\n{ways}{links}")
+    format!("{who}{loads}\n\n{ways}{links}{edges}")
 }
 
 /// Formats the total bitrate in one direction over all connections to a node.
@@ -224,15 +230,20 @@ fn restore(config: &Config, file: &Path) -> Result<String, String> {
     }
     let node = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
     begin(&storage, &state, node, (0, 0), None)?;
-    Ok("restored: start this node, and invite others with `weft cluster token`".to_owned())
+    let edges = if state.edges().is_empty() { "" } else { ". Let each edge in with `weft cluster approve`" };
+    Ok(format!("restored: start this node, and invite others with `weft cluster token`{edges}"))
 }
 
 fn recover(config: &Config) -> Result<String, String> {
+    if is_edge_folder(&config.data_dir) {
+        return Err("this is the data folder of an edge: recover from a core node, or restore a backup".to_owned());
+    }
     let storage = open(config)?;
     let known = storage.recall().map_err(|error| format!("{}: {error}", config.data_dir.display()))?;
     let image = storage.load().map_err(|error| error.to_string())?;
     let (state, term, last) = replay_log(&image).map_err(|error| error.to_string())?;
-    let others = state.members().iter().filter(|(node, _)| *node != known.id).count();
+    let others = state.members().iter().filter(|(node, _)| *node != known.id && !state.is_edge(*node)).count();
+    let edges = if state.edges().is_empty() { "" } else { ". The edges stay members, and return by themselves" };
     let (node, was_clustered) = (known.id, known.cluster.is_some());
     if was_clustered {
         // Do this first, so that a failure leaves the data unchanged.
@@ -241,7 +252,7 @@ fn recover(config: &Config) -> Result<String, String> {
     begin(&storage, &state, node, (term, last), Some(known))?;
     Ok(format!(
         "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
-         data: wipe it, then invite them with `weft cluster token`"
+         data: wipe it, then invite them with `weft cluster token`{edges}"
     ))
 }
 

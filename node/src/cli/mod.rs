@@ -11,6 +11,7 @@ mod credentials;
 mod doctor;
 mod drain;
 mod filter;
+mod fleet;
 mod generate;
 mod health;
 mod inspect;

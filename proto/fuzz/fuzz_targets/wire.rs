@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
+use weft_proto::wire::check_in::CheckInMessage;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::hello::HelloMessage;
 use weft_proto::wire::join::{JoinMessage, JoinResponse};
@@ -18,7 +19,7 @@ fuzz_target!(|input: (u8, u16, Vec<u8>)| {
     // Try the bytes both as a complete frame and as the body of a frame with a valid header.
     let frames = [WireFrame::read(bytes.clone(), 1 << 20).ok(), Some(WireFrame { kind: kind % 96, body: bytes })];
     for frame in frames.into_iter().flatten() {
-        match family % 11 {
+        match family % 12 {
             0 => read_back(&frame, ControlRequest::decode, ControlRequest::encode),
             1 => read_back(&frame, ControlResponse::decode, ControlResponse::encode),
             2 => read_back(&frame, Signal::decode, Signal::encode),
@@ -29,6 +30,7 @@ fuzz_target!(|input: (u8, u16, Vec<u8>)| {
             7 => read_back(&frame, HlsRequest::decode, HlsRequest::encode),
             8 => read_back(&frame, RecordingRequest::decode, RecordingRequest::encode),
             9 => read_back(&frame, RecordingResponse::decode, RecordingResponse::encode),
+            10 => read_back(&frame, CheckInMessage::decode, CheckInMessage::encode),
             _ => read_back(&frame, JoinResponse::decode, JoinResponse::encode),
         }
     }

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::check_in::RefusedBox;
 use super::entry::{Entry, EntryResponse, NodeId};
 use super::links::{ForwardedCall, LinkReport};
 use super::load::LoadReport;
@@ -9,6 +10,7 @@ use super::messages;
 use super::raft::{AppendRequest, AppendResponse, SnapshotPart, TransferRequest, Vote, VoteRequest, VoteResponse};
 use super::rekey::Rekey;
 use super::relay::PathProgress;
+use super::view::{ViewPartRequest, ViewRequest, ViewResponse};
 use crate::id::PathName;
 
 messages! {
@@ -50,6 +52,14 @@ messages! {
         29 => DialBack(()),
         /// Asks the receiver to start this on-demand source for a reader on the sender.
         30 => Demand(PathName),
+        /// An edge's request for the changes to its view.
+        35 => View(ViewRequest),
+        /// An edge's request for more of a large update.
+        36 => ViewPart(ViewPartRequest),
+        /// Asks an edge for its incarnation, because another box wants its identity.
+        37 => Holder(()),
+        /// Tells another core node that a box was refused.
+        38 => BoxRefused(Box<RefusedBox>),
     }
 }
 
@@ -80,7 +90,7 @@ messages! {
         24 => Reached(Option<PathProgress>),
         /// Response to `Query`, which the cluster does not interpret.
         25 => QueryResult(Vec<u8>),
-        /// Response to `Links`, `DialBack` and `Demand`.
+        /// Response to `Links`, `DialBack`, `Demand` and `BoxRefused`.
         26 => Accepted(()),
         /// The node cannot respond, because it is shutting down or its disk has failed.
         32 => Unable(()),
@@ -88,6 +98,12 @@ messages! {
         33 => Unsupported(()),
         /// The node has too many requests to take another one.
         34 => Busy(()),
+        /// Response to `View`.
+        35 => View(ViewResponse),
+        /// Response to `ViewPart`.
+        36 => ViewPart(Vec<u8>),
+        /// Response to `Holder`.
+        37 => Holder(u64),
     }
 }
 

@@ -230,6 +230,8 @@ pub enum Entry {
     },
     /// Changes single items of the shared configuration. Level 4.
     Amend(Arc<Amendment>),
+    /// Changes an edge's rights, or the tokens for edges. Level 5.
+    Fleet(Arc<FleetChange>),
     /// A no-op that stands in for a future release's entry in rolling upgrade tests.
     #[cfg(debug_assertions)]
     NextLevel(super::next_level::NextLevelEntry),
@@ -240,6 +242,54 @@ impl Entry {
     pub const fn is_configuration(&self) -> bool {
         matches!(self, Self::Configure { .. } | Self::Amend(_))
     }
+}
+
+/// A change to the edges or their tokens. A scope is a list of patterns for path names.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum FleetChange {
+    /// Adds a single-use token for an edge with a scope.
+    AddScopedToken {
+        /// The token's hash.
+        hash: TokenHash,
+        /// The expiry time in microseconds since 1970.
+        expires_micros: i64,
+        /// The scope of the edge that joins with it.
+        scope: Vec<String>,
+    },
+    /// Adds a token that admits several edges, each with an empty scope.
+    AddSharedToken {
+        /// The token's hash.
+        hash: TokenHash,
+        /// The expiry time in microseconds since 1970.
+        expires_micros: i64,
+        /// The number of edges that it admits.
+        uses: u32,
+    },
+    /// Revokes a join token of any kind, or all of them.
+    RevokeTokens(Option<TokenHash>),
+    /// Replaces an edge's scope.
+    SetScope {
+        /// The edge.
+        node: NodeId,
+        /// Its new scope.
+        scope: Vec<String>,
+    },
+    /// Records whether an edge's line is metered.
+    SetMetered {
+        /// The edge.
+        node: NodeId,
+        /// Whether the voters monitor it at the slow pace.
+        is_metered: bool,
+    },
+    /// Makes a box with a valid certificate a member again, after a restore.
+    Approve {
+        /// The id in its certificate.
+        node: NodeId,
+        /// Its name and zone.
+        facts: MemberInfo,
+        /// Its scope.
+        scope: Vec<String>,
+    },
 }
 
 /// A change to the items of the shared configuration. The cluster interprets neither their keys nor their values.
@@ -378,11 +428,28 @@ impl fmt::Display for Entry {
             Self::AddToken { .. } => f.write_str("join token"),
             Self::Configure { expected, .. } => write!(f, "configuration based on revision {expected}"),
             Self::Amend(amendment) => write!(f, "configuration change based on revision {}", amendment.expected),
+            Self::Fleet(change) => change.fmt(f),
             Self::Seal { .. } => f.write_str("token signing key"),
             Self::AddEdgeToken { .. } => f.write_str("join token for an edge"),
             Self::SourceFound { path, node, .. } => write!(f, "{node} reaches the source of {path}"),
             #[cfg(debug_assertions)]
             Self::NextLevel(entry) => write!(f, "an entry of the next level in term {}", entry.term),
+        }
+    }
+}
+
+/// Formats a short description for logs.
+impl fmt::Display for FleetChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AddScopedToken { .. } => f.write_str("join token for an edge with a scope"),
+            Self::AddSharedToken { uses, .. } => write!(f, "join token for {uses} edges"),
+            Self::RevokeTokens(Some(_)) => f.write_str("a join token is revoked"),
+            Self::RevokeTokens(None) => f.write_str("all join tokens are revoked"),
+            Self::SetScope { node, .. } => write!(f, "{node} has a new scope"),
+            Self::SetMetered { node, is_metered: true } => write!(f, "{node} is metered"),
+            Self::SetMetered { node, is_metered: false } => write!(f, "{node} is no longer metered"),
+            Self::Approve { node, .. } => write!(f, "{node} is approved"),
         }
     }
 }

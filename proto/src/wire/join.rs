@@ -81,7 +81,7 @@ pub enum JoinRefusal {
     #[error("the node's id has been used before")]
     IdUsed,
     /// The cluster has reached its member limit.
-    #[error("the cluster is full: it holds 64 core nodes, and 256 members once all are upgraded; remove a node first")]
+    #[error("the cluster is full: it holds 64 core nodes, and 1,000 edges once all are upgraded; remove a node first")]
     TooMany,
     /// The node does not support the cluster's protocol level.
     #[error("this node does not support the cluster's protocol level: upgrade it to a newer version of Weft")]

@@ -12,8 +12,11 @@
 //!
 //! Declared lengths are never trusted: a body is bounded by its frame, and its fields by the body.
 
+pub mod check_in;
 pub mod control;
 pub mod entry;
+#[cfg(test)]
+mod fleet_test;
 mod frame;
 #[cfg(test)]
 mod handshake_test;
@@ -28,9 +31,11 @@ pub mod raft;
 pub mod recording;
 pub mod rekey;
 pub mod relay;
+pub mod storage;
 #[cfg(test)]
 mod tests;
 pub mod token;
+pub mod view;
 pub mod window;
 
 pub use frame::{FRAME_HEAD_BYTES, VERSION, WireFrame, WireFrameError, WireFrameHead};
@@ -81,8 +86,9 @@ fn from_bytes_with_rest<T: bincode::Decode<()>>(bytes: &[u8]) -> Option<(T, &[u8
 /// - Level 2: HLS viewer tokens are valid from any address.
 /// - Level 3: edge nodes, and the record of which node reached a source.
 /// - Level 4: configuration changes by path, and more than 64 members.
+/// - Level 5: scopes, tokens for many edges, metered lines, and 1,000 edges.
 pub fn levels() -> (u32, u32) {
-    let (lowest, highest) = (1, SCALE_LEVEL);
+    let (lowest, highest) = (1, FLEET_LEVEL);
     #[cfg(debug_assertions)]
     let highest = highest + u32::from(next_level::is_enabled());
     (lowest, highest)
@@ -96,6 +102,9 @@ pub const SITES_LEVEL: u32 = 3;
 
 /// The first level for large clusters: entries that change single paths of the configuration, and more edges.
 pub const SCALE_LEVEL: u32 = 4;
+
+/// The first level for fleets. An edge that supports it follows a view as soon as all core nodes do.
+pub const FLEET_LEVEL: u32 = 5;
 
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {

@@ -8,6 +8,7 @@ use std::ops::Range;
 use bincode::{Decode, Encode};
 
 use super::messages;
+use super::storage::{StorageRequest, StorageResponse};
 use crate::id::{Epoch, PathName};
 use crate::recording::{PublisherId, SegmentSummary};
 
@@ -55,6 +56,8 @@ messages! {
         74 => Status(()),
         /// Lets the held footage of one path or of all be deleted.
         75 => Release(Option<PathName>),
+        /// Has a core node use the second storage of this name for an edge.
+        76 => Storage((String, StorageRequest)),
     }
 }
 
@@ -97,6 +100,8 @@ messages! {
         89 => Confirmed(bool),
         /// Response to `Status`, as JSON, so that releases can add fields.
         90 => Status(String),
+        /// Response to `Storage`.
+        91 => Storage(StorageResponse),
     }
 }
 
@@ -104,6 +109,25 @@ impl RecordingRequest {
     /// Whether the request changes or deletes recordings beyond what the configuration asks for.
     pub const fn is_change(&self) -> bool {
         matches!(self, Self::Delete(_) | Self::Event(_) | Self::Protect(_) | Self::Repair(_) | Self::Release(_))
+    }
+
+    /// The path of a request that concerns exactly one.
+    pub const fn path(&self) -> Option<&PathName> {
+        match self {
+            Self::Delete((path, _))
+            | Self::Summaries((path, _))
+            | Self::PagedSummaries((path, ..))
+            | Self::Segments((path, ..))
+            | Self::Event((path, _))
+            | Self::Protect((path, ..))
+            | Self::Verify((path, ..))
+            | Self::Repair((path, ..))
+            | Self::Release(Some(path)) => Some(path),
+            Self::Header(file) | Self::Fragments((file, _)) | Self::Bytes((file, _)) | Self::Block((file, _)) => {
+                Some(&file.path)
+            }
+            _ => None,
+        }
     }
 
     /// Returns the request that asks an older node for all pages of this one at once.

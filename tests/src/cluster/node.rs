@@ -146,6 +146,8 @@ pub struct Node {
     folder: PathBuf,
     bootstrap: String,
     is_upgraded: bool,
+    /// Another release than the one under test.
+    program: Option<PathBuf>,
     process: Option<Process>,
     past: String,
     monitor: InvariantMonitor,
@@ -178,6 +180,7 @@ impl Node {
             folder,
             bootstrap: String::new(),
             is_upgraded: false,
+            program: None,
             process: None,
             past: String::new(),
             monitor: monitor.clone(),
@@ -228,7 +231,7 @@ impl Node {
     pub fn command(&self) -> Command {
         std::fs::write(self.folder.join("weft.yml"), self.configuration()).expect("write the configuration");
         let mut command = match self.disk_megabytes {
-            None => Command::new(tools::weft()),
+            None => Command::new(self.program.clone().unwrap_or_else(tools::weft)),
             Some(megabytes) => self.on_small_disk(megabytes),
         };
         command.envs(self.optional_ports.into_iter().flat_map(OptionalPorts::variables));
@@ -286,6 +289,11 @@ impl Node {
     /// Reverts to the current release from the next start.
     pub fn downgrade(&mut self) {
         self.is_upgraded = false;
+    }
+
+    /// Runs another program from the next start, or again the one under test.
+    pub fn set_program(&mut self, program: Option<PathBuf>) {
+        self.program = program;
     }
 
     /// Shifts the node's wall clock by this many days from its next start.
@@ -427,6 +435,15 @@ impl Node {
     pub fn send(&self, method: &str, path: &str, body: &Value) -> http::Answer {
         let limit = Duration::from_secs(10);
         let answer = self.inside(|| http::send(method, self.api_address(), path, &body.to_string(), limit));
+        answer.unwrap_or_else(|error| panic!("{method} {path}: {error}; {} said:\n{}", self.name, self.log()))
+    }
+
+    /// Like [`Self::send`], with the token from the node's data folder.
+    pub fn send_as_owner(&self, method: &str, path: &str, body: &Value) -> http::Answer {
+        let token = std::fs::read_to_string(self.data().join("api.token")).expect("read the API token");
+        let (headers, limit) = (format!("Authorization: Bearer {}\r\n", token.trim()), Duration::from_secs(20));
+        let answer =
+            self.inside(|| http::send_with(method, self.api_address(), path, &headers, &body.to_string(), limit));
         answer.unwrap_or_else(|error| panic!("{method} {path}: {error}; {} said:\n{}", self.name, self.log()))
     }
 

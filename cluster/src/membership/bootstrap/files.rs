@@ -12,7 +12,7 @@ use weft_proto::wire::entry::NodeId;
 use super::BootstrapError;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf, LeafKey, TlsIdentity};
 use crate::mesh::JoinedCluster;
-use crate::storage::Storage;
+use crate::storage::{EDGE_FILE, Storage};
 
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca.key";
@@ -26,15 +26,14 @@ const PAIR: &str = "node.pair";
 const MEMBERS: &str = "members";
 /// The key of a pending join request.
 const JOIN_KEY: &str = "join.key";
-/// Marks the data folder of an edge, which must start even if its certificate has expired.
-const EDGE: &str = "edge";
-
 /// A node's credentials and their storage.
 pub(in crate::membership) struct IdentityFiles {
     pub(in crate::membership) current: TlsIdentity,
     pub(in crate::membership) leaf: Leaf,
     pub(in crate::membership) authority: SharedAuthority,
-    storage: Storage,
+    pub(super) storage: Storage,
+    /// The stored addresses of the members, once they have been compared.
+    addresses: Option<Vec<(NodeId, String)>>,
 }
 
 /// The CA key, if this node has it. Clones share state.
@@ -92,7 +91,7 @@ impl IdentityFiles {
         let current = TlsIdentity::new(&leaf, trusted.clone())?.for_edge(is_edge_folder(storage.folder()));
         write(&storage, AUTHORITY, trusted.pem()).await?;
         keep(&storage, &leaf).await?;
-        Ok(Self { current, leaf, authority: SharedAuthority::default(), storage })
+        Ok(Self { current, leaf, authority: SharedAuthority::default(), storage, addresses: None })
     }
 
     /// Loads the stored identity. Reissues an expiring or damaged certificate if the CA key is available.
@@ -123,7 +122,7 @@ impl IdentityFiles {
         };
         let current = TlsIdentity::new(&leaf, trusted.clone())?.for_edge(is_edge_folder(folder));
         current.trust(trusted, &also(folder)?)?;
-        let identity_files = Self { current, leaf, authority: SharedAuthority::default(), storage };
+        let identity_files = Self { current, leaf, authority: SharedAuthority::default(), storage, addresses: None };
         if let Some(authority) = authority {
             identity_files.authority.set(authority);
         }
@@ -144,6 +143,15 @@ impl IdentityFiles {
         self.adopt(leaf, joined.authority.clone(), None).await?;
         self.trust_only_own_ca().await?;
         Ok(keep_members(&self.storage, &joined.members).await?)
+    }
+
+    /// Stores the core nodes' addresses if they have changed. An edge needs them if it loses its view.
+    pub(super) async fn keep_addresses(&mut self, addresses: Vec<(NodeId, String)>) -> io::Result<()> {
+        if *self.addresses.get_or_insert_with(|| members(self.storage.folder())) != addresses && !addresses.is_empty() {
+            keep_members(&self.storage, &addresses).await?;
+            self.addresses = Some(addresses);
+        }
+        Ok(())
     }
 
     /// Adds a trusted CA.
@@ -199,16 +207,26 @@ fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
 
 /// Whether a data folder belongs to a node that joined as an edge.
 pub fn is_edge_folder(folder: &Path) -> bool {
-    folder.join(EDGE).exists()
+    folder.join(EDGE_FILE).exists()
 }
 
-/// Marks or unmarks the data folder as that of an edge.
-pub(super) async fn set_edge(storage: &Storage, is_edge: bool) -> io::Result<()> {
-    match (is_edge, is_edge_folder(storage.folder())) {
-        (true, _) => write(storage, EDGE, String::new()).await,
-        (false, true) => fs::remove_file(storage.folder().join(EDGE)),
-        (false, false) => Ok(()),
+/// Marks the data folder as that of an edge, with the mark of the last token that it has tried, or unmarks it.
+pub(super) async fn set_edge(storage: &Storage, token: Option<String>) -> io::Result<()> {
+    match (token, is_edge_folder(storage.folder())) {
+        (Some(token), _) => write(storage, EDGE_FILE, token).await,
+        (None, true) => fs::remove_file(storage.folder().join(EDGE_FILE)),
+        (None, false) => Ok(()),
     }
+}
+
+/// Whether this is the mark of the last token that an edge has tried.
+pub(super) fn has_tried(folder: &Path, token: &str) -> bool {
+    fs::read_to_string(folder.join(EDGE_FILE)).is_ok_and(|tried| tried == token)
+}
+
+/// Returns the node that the stored certificate belongs to.
+pub(super) fn certified_node(folder: &Path) -> Option<NodeId> {
+    leaf(folder).ok().map(|leaf| leaf.node())
 }
 
 /// Whether the folder contains the CA key.

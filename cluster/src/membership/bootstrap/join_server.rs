@@ -5,8 +5,9 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 use tokio::task::spawn_local;
 use tracing::{info, warn};
+use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
-use weft_proto::wire::entry::{Entry, EntryRefusal, EntryResponse, PresentedToken, TokenHash};
+use weft_proto::wire::entry::{Entry, EntryRefusal, EntryResponse, NodeId, PresentedToken, TokenHash};
 use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::join::{JoinAccepted, JoinMessage, JoinRefusal, JoinRequest, JoinResponse, RenewalRequest};
 use weft_proto::wire::token::TokenSecret;
@@ -17,6 +18,7 @@ use crate::identity::IdentityError;
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
+use crate::ownership::{MemberState, OpenToken};
 
 /// The timeout for committing a join request. The joining node waits five seconds.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -54,7 +56,7 @@ impl JoinServer {
             Incoming::Call { from, request: ControlRequest::Certificate(csr), reply } => {
                 let now = member.wall();
                 let authority = self.authority.get().filter(|_| member.is_known_member(from));
-                let signed = authority.map(|authority| authority.issue_for(from, &csr, now));
+                let signed = authority.map(|authority| authority.issue_as(is_edge(member, from), from, &csr, now));
                 let signed = signed.and_then(Result::ok).map(|certificate| certificate.to_vec());
                 let _ = reply.send(signed.map_or(ControlResponse::Unable(()), ControlResponse::Certificate));
             }
@@ -88,7 +90,7 @@ impl JoinServer {
         let request = match ask {
             JoinMessage::Join(request) => request,
             JoinMessage::Renew(RenewalRequest { certificate, csr }) => {
-                let answer = match authority.renew(&certificate, &csr, now) {
+                let answer = match authority.renew_as(|node| is_edge(member, node), &certificate, &csr, now) {
                     Ok((node, certificate)) if member.knows(node) => {
                         info!(%node, %from, "renewed the expired certificate of a member");
                         joined(member, certificate.to_vec())
@@ -100,12 +102,11 @@ impl JoinServer {
                 return;
             }
         };
-        let certificate = match authority.issue_for(request.node, &request.csr, now) {
-            Ok(certificate) => certificate.to_vec(),
-            Err(_) => {
-                let _ = reply.send(JoinResponse::Refused(JoinRefusal::BadRequest));
-                return;
-            }
+        // Which kind of certificate it gets is only known once it is admitted, but a bad request must not use a token up.
+        let issue = |is_edge| authority.issue_as(is_edge, request.node, &request.csr, now);
+        let (Ok(for_core), Ok(for_edge)) = (issue(false), issue(true)) else {
+            let _ = reply.send(JoinResponse::Refused(JoinRefusal::BadRequest));
+            return;
         };
         let (formation_auth, member) = (self.formation_auth.clone(), member.clone());
         spawn_local(async move {
@@ -117,7 +118,7 @@ impl JoinServer {
             let answer = match admit(&member, request, formation_auth, now.unix_micros()).await {
                 Ok(()) => {
                     info!(%node, %from, "join request accepted");
-                    joined(&member, certificate)
+                    joined(&member, if is_edge(&member, node) { for_edge } else { for_core }.to_vec())
                 }
                 Err(refusal) => {
                     warn!(%node, %from, "join request refused: {refusal}");
@@ -148,25 +149,53 @@ async fn admit(
         // The initial voters must join first.
         return Err(JoinRefusal::NotNow);
     }
+    let namesake = member.consensus().state().read().named(&request.facts.name);
     let join = Entry::Join { node, facts: request.facts, token };
-    match member.consensus().propose(join, COMMIT_TIMEOUT).await {
-        Ok((_, EntryResponse::Done)) => Ok(()),
+    let applied = async {
+        let (index, answer) = member.consensus().propose(join, COMMIT_TIMEOUT).await.ok()?;
+        member.consensus().state().wait_for(index).await;
+        Some(answer)
+    };
+    let answer = tokio::time::timeout(COMMIT_TIMEOUT, applied).await.ok().flatten();
+    let (is_fleet, is_core_token) = {
+        let state = member.consensus().state().read();
+        let is_for_core = |open: &OpenToken| open.hash == hash && open.scope.is_none();
+        (state.level() >= FLEET_LEVEL, token.is_none() || state.open_tokens().iter().any(is_for_core))
+    };
+    match answer {
+        Some(EntryResponse::Done) => Ok(()),
+        // An edge that has just gone silent can be replaced as soon as it is declared down.
+        Some(EntryResponse::Refused(EntryRefusal::NameUsed))
+            if is_fleet && namesake.is_some_and(|node| is_leaving(member, node)) =>
+        {
+            Err(JoinRefusal::NotNow)
+        }
         // A member lost its identity files. The token has already been validated. A member that still sends heartbeats
         // cannot have lost them.
-        Ok((_, EntryResponse::Refused(EntryRefusal::IdUsed)))
-            if member.knows(node) && (token.is_none() || !member.hears(node)) =>
+        Some(EntryResponse::Refused(EntryRefusal::IdUsed))
+            if member.knows(node) && (token.is_none() || !member.hears(node)) && (is_core_token || !is_fleet) =>
         {
             Ok(())
         }
-        Ok((_, EntryResponse::Refused(refusal))) => Err(match refusal {
+        Some(EntryResponse::Refused(refusal)) => Err(match refusal {
             EntryRefusal::IdUsed => JoinRefusal::IdUsed,
             EntryRefusal::TooMany => JoinRefusal::TooMany,
             EntryRefusal::BadLevel => JoinRefusal::Level,
             EntryRefusal::NameUsed => JoinRefusal::NameUsed,
             _ => JoinRefusal::BadToken,
         }),
-        Ok(_) | Err(_) => Err(JoinRefusal::NotNow),
+        Some(_) | None => Err(JoinRefusal::NotNow),
     }
+}
+
+fn is_edge(member: &Member<NodeTransport>, node: NodeId) -> bool {
+    member.consensus().state().read().is_edge(node)
+}
+
+/// Whether an edge counts as running, but is no longer heard.
+fn is_leaving(member: &Member<NodeTransport>, node: NodeId) -> bool {
+    let state = member.consensus().state().read().members().get(node).map(|member| member.state);
+    is_edge(member, node) && matches!(state, Some(MemberState::Up | MemberState::Draining)) && !member.hears(node)
 }
 
 /// Logs a mesh alert. A duplicate node id needs an operator to fix it.

@@ -80,7 +80,14 @@ impl IdentityFiles {
             self.take_authority(Authority::from_key_pem(pem.as_bytes())?).await?;
             info!("this node is a voter and can accept join requests");
         }
-        if member.cluster_wall(leader).is_some_and(|now| self.leaf.is_due(now)) {
+        if member.consensus().follows_view() && member.is_up() {
+            self.keep_addresses(member.core_addresses()).await?;
+        }
+        // The certificate of an edge that joined an older release would let a thief pose as a core node.
+        let is_too_wide = member.consensus().follows_view()
+            && self.leaf.is_for_servers()
+            && member.consensus().state().read().serves_views();
+        if member.cluster_wall(leader).is_some_and(|now| is_too_wide || self.leaf.is_due(now)) {
             let key = LeafKey::draw()?;
             let certificate = match (self.authority.get(), leader) {
                 (Some(authority), _) => {

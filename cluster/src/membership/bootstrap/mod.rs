@@ -14,6 +14,7 @@ mod formation;
 mod join_server;
 mod maintenance;
 mod progress;
+mod redeem;
 mod rejoin;
 mod rekey;
 mod renewal;
@@ -43,6 +44,7 @@ pub use self::rekey::RekeyError;
 pub(super) use self::rekey::{RekeyCommand, RekeySender};
 pub use self::renewal::authorize;
 use super::config::Incarnations;
+use super::member::MemberExit;
 use super::thread::JoinMode;
 use super::transport::NodeTransport;
 use crate::clock::Clock;
@@ -127,6 +129,9 @@ pub enum BootstrapError {
     /// A core node has forgotten its votes and entries. It could undo a decision, or found its cluster a second time.
     #[error("the Raft log in the data folder is missing or empty: {LOST_LOG_ADVICE}")]
     LostLog,
+    /// The cluster turned an edge away for good before it had a view.
+    #[error("{0}")]
+    Ended(MemberExit),
     /// The node has no writable data folder.
     #[error("a cluster node needs a writable data folder")]
     NoDisk,
@@ -190,7 +195,7 @@ impl BootstrapOptions {
             greet(&mesh, members.clone());
             return Ok(bootstrap(mesh, output, identity_files, formation_auth, joining)
                 .among(members)
-                .rejoining(self.edge_rejoin(cluster)));
+                .rejoining(self.edge_rejoin(facts)));
         }
         match &self.mode {
             BootstrapMode::Alone | BootstrapMode::Found => self.found(storage, clock.wall()).await,
@@ -250,7 +255,7 @@ impl BootstrapOptions {
     async fn join(&self, token: &Token, facts: &MemberInfo, storage: Storage) -> Result<Bootstrap, BootstrapError> {
         let key = files::waiting_key(&self.folder, &storage).await?;
         let joined = self.join_until_decided(token, &key, facts).await?;
-        files::set_edge(&storage, token.is_edge).await?;
+        files::set_edge(&storage, token.is_edge.then(|| redeem::mark(token, facts))).await?;
         let identity_files = IdentityFiles::of(joined.leaf, joined.authority, storage.clone()).await?;
         files::keep_members(&storage, &joined.members).await?;
         self.settle(&storage, joined.cluster, false).await?;
@@ -260,7 +265,7 @@ impl BootstrapOptions {
         greet(&mesh, joined.members.clone());
         Ok(bootstrap(mesh, output, identity_files, None, JoinMode::Admitted)
             .among(joined.members)
-            .rejoining(self.edge_rejoin(joined.cluster)))
+            .rejoining(self.edge_rejoin(facts)))
     }
 }
 
@@ -278,8 +283,11 @@ impl Bootstrap {
     }
 }
 
-/// Connects to the last known members. The log supplies the current ones later.
+/// Connects to the last known members. The log supplies the current ones later. An edge checks in first.
 fn greet(mesh: &Mesh, members: Vec<(NodeId, String)>) {
+    if mesh.edge_line().is_some() {
+        return;
+    }
     let peer = |(node, address)| (node, PeerAddress { address, incarnation: 0 });
     mesh.set_peers(members.into_iter().map(peer).collect());
 }

@@ -31,14 +31,14 @@ impl BootstrapProgress {
     }
 
     /// Updates the reason for waiting. Logs it if the wait is long, and again when it changes.
-    pub(super) fn set_waiting(&self, reason: &str) {
+    pub(in crate::membership) fn set_waiting(&self, reason: &str) {
         if self.0.lock().should_log(reason, Instant::now()) {
             warn!("not in a cluster yet: {reason}");
         }
     }
 
     /// Clears the status and logs the outcome.
-    pub(super) fn finish(&self, reason: &str) {
+    pub(in crate::membership) fn finish(&self, reason: &str) {
         *self.0.lock() = ProgressMessage::default();
         info!("{reason}");
     }

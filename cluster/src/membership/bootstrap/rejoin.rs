@@ -8,16 +8,18 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use weft_proto::wire::entry::NodeId;
-use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::join::JoinRefusal;
 use weft_proto::wire::token::Token;
 
 use super::files::{self, IdentityFiles};
-use super::{BootstrapError, BootstrapMode, BootstrapOptions};
-use crate::identity::LeafKey;
-use crate::membership::member::Member;
+use super::{BootstrapError, BootstrapOptions, redeem};
+use crate::membership::member::{Member, MemberExit};
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{JoinError, JoinedCluster, Mesh, Transport as _, join, renew_as};
+use crate::ownership::MemberInfo;
+
+/// An edge that has just started usually connects within this time.
+const FIRST_ATTEMPT_AFTER: Duration = Duration::from_secs(1);
 
 /// The pause between attempts. Control connections are retried much more often, and usually succeed first.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,8 +36,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of an edge's attempts to rejoin.
 pub(in crate::membership) struct EdgeRejoin {
-    cluster: ClusterId,
     seeds: Vec<String>,
+    /// A token that could not be tried at the start.
     token: Option<Token>,
     next: Instant,
     pause: Duration,
@@ -47,13 +49,12 @@ pub(in crate::membership) struct EdgeRejoin {
 
 impl BootstrapOptions {
     /// Returns `None` unless this node is an edge.
-    pub(super) fn edge_rejoin(&self, cluster: ClusterId) -> Option<EdgeRejoin> {
-        let token = if let BootstrapMode::Token(token) = &self.mode { Some(token.clone()) } else { None };
+    pub(super) fn edge_rejoin(&self, facts: &MemberInfo) -> Option<EdgeRejoin> {
+        let token = self.untried_token(facts).cloned();
         let rejoin = EdgeRejoin {
-            cluster,
             seeds: self.seeds.clone(),
             token,
-            next: Instant::now(),
+            next: Instant::now() + FIRST_ATTEMPT_AFTER,
             pause: ATTEMPT_INTERVAL,
             stored: None,
             logged: None,
@@ -78,7 +79,9 @@ impl EdgeRejoin {
             self.pause = ATTEMPT_INTERVAL;
             self.stored = None;
         }
-        if is_connected() || !is_stuck || Instant::now() < self.next {
+        // A box that is refused has a valid certificate, so only a token can help it.
+        let is_hopeless = member.shared.inner.lock().standing.refusal().is_some() && self.token.is_none();
+        if is_connected() || !is_stuck || is_hopeless || Instant::now() < self.next {
             return Ok(());
         }
         let connected = async {
@@ -104,7 +107,7 @@ impl EdgeRejoin {
         };
         match attempt {
             Ok(joined) if is_stored(&joined) => {}
-            Ok(joined) if joined.cluster == self.cluster => {
+            Ok(joined) => {
                 files.rejoin(&joined).await?;
                 member.relearn(&joined.members);
                 mesh.redial();
@@ -112,19 +115,23 @@ impl EdgeRejoin {
                 self.logged = None;
                 info!("received a new node certificate; rejoining the cluster");
             }
-            Ok(_) => self.log(&JoinError::OtherCluster),
+            // The box needs another id, which it can only take at its start.
+            Err(JoinError::Refused(JoinRefusal::IdUsed)) => member.end(MemberExit::Duplicate),
             Err(_) if is_unanswered => {}
             Err(error) => self.log(&error),
         }
         Ok(())
     }
 
-    async fn attempt(&self, files: &IdentityFiles, member: &Member<NodeTransport>) -> Result<JoinedCluster, JoinError> {
-        let remembered: Vec<_> =
-            member.shared.inner.lock().remembered.values().map(|peer| peer.address.clone()).collect();
-        let mut addresses: Vec<String> = member.addresses().into_iter().map(|(_, address)| address).collect();
-        addresses.extend(remembered.into_iter().chain(self.seeds.iter().cloned()));
-        addresses.retain(|address| *address != member.shared.facts.address);
+    async fn attempt(
+        &mut self,
+        files: &IdentityFiles,
+        member: &Member<NodeTransport>,
+    ) -> Result<JoinedCluster, JoinError> {
+        let is_refused = member.shared.inner.lock().standing.refusal().is_some();
+        let mut addresses: Vec<String> = member.core_addresses().into_iter().map(|(_, address)| address).collect();
+        addresses.extend(self.seeds.iter().cloned());
+        addresses.retain(|address| !is_refused && *address != member.shared.facts.address);
         addresses.sort();
         addresses.dedup();
         let (authority, mut last) = (files.current.authority(), JoinError::Refused(JoinRefusal::NotNow));
@@ -135,17 +142,29 @@ impl EdgeRejoin {
                 joined => return joined,
             }
         }
-        match self.token.as_ref().filter(|token| token.authority != authority.hash()) {
-            Some(token) if last == JoinError::OtherCluster => {
-                join(token, member.id(), &LeafKey::draw()?, member.shared.facts.clone()).await
-            }
-            _ => Err(last),
+        let Some(token) = self.token.as_ref().filter(|_| is_refused || last != JoinError::Refused(JoinRefusal::NotNow))
+        else {
+            return Err(last);
+        };
+        let facts = &member.shared.facts;
+        let key = files::waiting_key(files.storage.folder(), &files.storage).await;
+        let joined =
+            join(token, member.id(), &key.map_err(|error| JoinError::Socket(error.to_string()))?, facts.clone()).await;
+        if matches!(joined, Ok(_) | Err(JoinError::Refused(JoinRefusal::BadToken))) {
+            // Without the mark, the token is only tried once more.
+            let _ = files::set_edge(&files.storage, Some(redeem::mark(token, facts))).await;
+            files::forget_waiting_key(files.storage.folder());
+            self.token = None;
         }
+        joined
     }
 
     fn log(&mut self, error: &JoinError) {
         let text = match error {
             JoinError::OtherCluster => "the cluster's keys were rotated while it was away".to_owned(),
+            JoinError::Refused(JoinRefusal::NoMember) => {
+                "the cluster does not know it. After a restore, `weft cluster approve` lets it in".to_owned()
+            }
             error => error.to_string(),
         };
         if self.logged.as_ref() != Some(&text) {

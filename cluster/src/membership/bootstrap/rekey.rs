@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
+use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::rekey::Rekey;
@@ -20,7 +21,7 @@ use crate::identity::{Authority, AuthoritySeed, CaCertificate, LeafKey};
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::Transport;
-use crate::ownership::MemberState;
+use crate::ownership::{Entry, FleetChange, MemberState};
 
 /// The timeout for one step on one member, which writes a few files.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -101,7 +102,8 @@ impl Member<NodeTransport> {
         let members = self.all_members()?;
         for node in members.iter().copied() {
             match self.command(node, &own, Rekey::Trust(trusted.clone())).await {
-                Ok(request) => requests.push((node, authority.issue_for(node, &request, self.wall()).map_err(failed)?)),
+                Ok(request) => requests
+                    .push((node, authority.issue_as(is_edge(node), node, &request, self.wall()).map_err(failed)?)),
                 Err(_) if is_edge(node) => {}
                 Err(error) => {
                     // No node uses the new CA yet, so roll back on a best-effort basis.
@@ -133,6 +135,15 @@ impl Member<NodeTransport> {
             {
                 return Err(error);
             }
+        }
+        if self.consensus().state().read().level() >= FLEET_LEVEL {
+            // They name the old keys, but a thief's client need not check that.
+            let revoke = Entry::Fleet(FleetChange::RevokeTokens(None).into());
+            self.consensus()
+                .propose(revoke, STEP_TIMEOUT)
+                .await
+                .inspect_err(|error| warn!("the join tokens were not revoked: {error}"))
+                .ok();
         }
         let state = self.consensus().state().read();
         for (_, edge) in state.members().iter().filter(|(node, _)| state.is_edge(*node) && !adopted.contains(node)) {

@@ -110,7 +110,7 @@ pub async fn authorize(
     secret: Option<&[u8]>,
     now: WallClock,
 ) -> Result<(), BootstrapError> {
-    files::set_edge(&storage, false).await?;
+    files::set_edge(&storage, None).await?;
     if files::has_authority(storage.folder()) {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 use weft_proto::id::PathName;
 use weft_proto::wire::{SCALE_LEVEL, SITES_LEVEL, from_bytes, to_bytes};
 
-use crate::limits::{CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, MEMBERS_MAX};
+use crate::limits::{CORE_NODES_MAX, EDGE_CLAIMS_REMEMBERED, LOG_FOLLOWERS_MAX};
 use crate::ownership::{
     ClaimId, Entry, EntryRefusal, EntryResponse, MemberInfo, NodeId, PresentedToken, PublisherKind, SourceRule, State,
     TokenHash, TokenSigningKey,
@@ -58,7 +58,7 @@ fn fill(state: &mut State, are_edges: bool) -> usize {
     }
 }
 
-/// The largest cluster, with all members up. The edges have lower ids than most core nodes.
+/// The largest cluster of level 4, with all members up. The edges have lower ids than most core nodes.
 pub(crate) fn crowded_site() -> State {
     let mut state = site();
     state.apply(6, &Entry::RaiseLevel { level: SCALE_LEVEL });
@@ -77,8 +77,8 @@ fn member_limit_follows_level() {
     assert_eq!([fill(&mut state.clone(), true), fill(&mut state, false)], [CORE_NODES_MAX; 2]);
     state.apply(7, &Entry::RaiseLevel { level: SCALE_LEVEL });
     let mut edges_first = state.clone();
-    assert_eq!([fill(&mut edges_first, true), fill(&mut edges_first, false)], [MEMBERS_MAX; 2]);
-    assert_eq!([fill(&mut state, false), fill(&mut state, true)], [CORE_NODES_MAX + 1, MEMBERS_MAX]);
+    assert_eq!([fill(&mut edges_first, true), fill(&mut edges_first, false)], [LOG_FOLLOWERS_MAX; 2]);
+    assert_eq!([fill(&mut state, false), fill(&mut state, true)], [CORE_NODES_MAX + 1, LOG_FOLLOWERS_MAX]);
 }
 
 #[test]

@@ -23,6 +23,16 @@ pub trait PeerNodes: Send + Sync {
     /// Sends the same request to every peer.
     fn query_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 
+    /// Like [`Self::query_all`], for the console's reports. A metered edge is asked less often.
+    fn poll_all(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        self.query_all(request, within)
+    }
+
+    /// Like [`Self::query_all`], without the metered edges.
+    fn query_unmetered(&self, request: Vec<u8>, within: Duration) -> BoxFuture<'_, QueryResponses> {
+        self.query_all(request, within)
+    }
+
     /// Sends a separate request to each of the given peers.
     fn query_each(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> BoxFuture<'_, QueryResponses>;
 

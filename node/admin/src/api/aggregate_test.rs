@@ -190,7 +190,9 @@ async fn remote_sessions_are_found_and_kicked() {
 #[tokio::test]
 async fn peer_requests_are_answered() {
     let answer = async |question: Value| {
-        let answer = super::answer(&FAKE, serde_json::from_value(question).ok()?).await;
+        let answer =
+            super::answer(&FAKE, weft_cluster::ownership::PathScope::all(), serde_json::from_value(question).ok()?)
+                .await;
         answer.map(|answer| serde_json::from_slice::<Value>(&answer).unwrap())
     };
     let list = answer(json!({"list": {"kind": "paths", "after": null, "whole": 1}})).await.unwrap();

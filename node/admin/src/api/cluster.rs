@@ -1,11 +1,9 @@
-//! `/cluster`: members, the leader, path ownership, tokens, removal and backup. Any node can serve these routes.
+//! `/cluster`: members, the leader, path ownership, removal and backup. Any node can serve these routes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -19,6 +17,7 @@ use super::aggregate::Aggregator;
 use super::balance::LoadView;
 use super::config::ConfigSource;
 use super::drain::{self, NamedNode};
+use super::fleet::{self, FleetSource, RefusedBoxView};
 use super::move_path::MoveTarget;
 use super::openapi::{Routes, Schema, delete, get, post};
 use super::revisions::ConfigStatus;
@@ -48,7 +47,7 @@ pub enum ClusterError {
 }
 
 /// The backend of the `/cluster` routes.
-pub trait ClusterSource: Send + Sync {
+pub trait ClusterSource: FleetSource {
     /// Returns the cluster's status.
     fn status(&self) -> ClusterFuture<'_, StatusView>;
 
@@ -63,9 +62,6 @@ pub trait ClusterSource: Send + Sync {
 
     /// Waits until that node owns the path.
     fn moved(&self, path: PathName, node: String) -> ClusterFuture<'_, PathView>;
-
-    /// Creates a single-use join token, for an edge or a core node.
-    fn invite(&self, valid_for: Duration, is_edge: bool) -> ClusterFuture<'_, TokenView>;
 
     /// Removes a node by id or label. Without `force`, the remaining nodes must still have a quorum.
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView>;
@@ -102,6 +98,9 @@ pub struct StatusView {
     /// Descriptions of settings that do not do what they seem to.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The boxes that try to connect as edges, and are turned away.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<RefusedBoxView>,
     /// The pairs of running nodes that should have a link for media and do not.
     pub detours: Vec<DetourView>,
 }
@@ -134,6 +133,12 @@ pub struct NodeView {
     pub has_stopped: bool,
     /// `voter`, `learner`, `witness` or `edge`.
     pub role: &'static str,
+    /// For an edge, the patterns of the paths that it may use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope: Option<Vec<String>>,
+    /// Whether it is an edge on a metered line.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub metered: bool,
     /// The Weft version that it runs.
     pub version: String,
     /// The address that other nodes connect to.
@@ -215,19 +220,7 @@ pub struct WhyView {
     pub relays: Vec<Value>,
 }
 
-/// A join token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TokenView {
-    /// The token itself. It is shown only once.
-    pub token: String,
-    /// When the token expires.
-    pub expires: Timestamp,
-    /// Whether the node that uses it becomes an edge.
-    pub edge: bool,
-}
-
-type ClusterState = State<Arc<dyn ClusterSource>>;
+pub(super) type ClusterState = State<Arc<dyn ClusterSource>>;
 
 /// Builds the `/cluster` routes.
 pub(super) fn routes(
@@ -236,10 +229,9 @@ pub(super) fn routes(
     access: &RouterOptions,
 ) -> Routes<Arc<dyn ApiSource>> {
     let aggregator = Aggregator::new(node, access.others.clone());
-    let [for_status, for_token, for_backup] = [(); 3].map(|()| access.config.clone());
+    let [for_status, for_backup] = [(); 2].map(|()| access.config.clone());
     let removal =
         delete("/cluster/nodes/{node}", "Remove a member").query("force", "boolean", "Even if the quorum is lost");
-    let token = post("/cluster/tokens", "Create a join token").may_take(Schema::of::<TokenRequest>());
     Routes::default()
         .route(
             get("/cluster/status", "Members, leader and quorum").returns(Schema::of::<StatusBody>()),
@@ -256,9 +248,7 @@ pub(super) fn routes(
                 .returns(Schema::of::<WhyView>()),
             move |source, path, scope| why(aggregator, source, path, scope),
         )
-        .route(token.returns(Schema::of::<TokenView>()), move |source, caller, local, body| {
-            guard_secrets(for_token, caller, local, invite(source, body))
-        })
+        .merge(fleet::routes(access.config.as_ref()))
         .route(post("/cluster/rekey", "Rotate the cluster's keys").returns(Schema::of::<RekeyBody>()), rekey)
         .route(get("/cluster/backup", "The replicated state").returns(Schema::Binary), move |source, caller, local| {
             guard_secrets(for_backup, caller, local, backup(source))
@@ -349,35 +339,6 @@ fn tree(relays: &[Value]) -> String {
     }
     let parts: Vec<String> = children.iter().map(|(from, to)| format!("from {from} to {}", to.join(", "))).collect();
     if parts.is_empty() { String::new() } else { format!(" Relayed {}.", parts.join("; ")) }
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct TokenRequest {
-    valid_for_seconds: Option<u64>,
-    /// Create a token for an edge.
-    edge: Option<bool>,
-}
-
-/// A token is valid for an hour by default, and for a day at most.
-const TOKEN_SECONDS: std::ops::RangeInclusive<u64> = 1..=86_400;
-const TOKEN_SECONDS_DEFAULT: u64 = 3600;
-
-async fn invite(State(source): ClusterState, body: Bytes) -> Result<Json<TokenView>, Response> {
-    let request = if body.is_empty() {
-        Some((TOKEN_SECONDS_DEFAULT, false))
-    } else {
-        // A misspelt field must not yield a token with the defaults.
-        let request = serde_json::from_slice::<TokenRequest>(&body)
-            .ok()
-            .filter(|it| it.valid_for_seconds.is_some() || it.edge.is_some());
-        request.map(|it| (it.valid_for_seconds.unwrap_or(TOKEN_SECONDS_DEFAULT), it.edge.unwrap_or(false)))
-    };
-    let (seconds, is_edge) = request.filter(|(seconds, _)| TOKEN_SECONDS.contains(seconds)).ok_or_else(|| {
-        failure(StatusCode::BAD_REQUEST, "expected {\"validForSeconds\": n} with n between 1 and 86400")
-    })?;
-    let token = source.invite(Duration::from_secs(seconds), is_edge).await;
-    token.map(Json).map_err(IntoResponse::into_response)
 }
 
 #[derive(Deserialize)]

@@ -21,6 +21,7 @@ mod fan_out;
 mod faults;
 #[cfg(test)]
 mod faults_test;
+mod fleet;
 mod forwards;
 mod inspect;
 mod list;
@@ -64,8 +65,7 @@ pub use aggregate::PeerNodes;
 pub use auth::{AuthPeerRequest, answer_auth};
 pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
 pub use cluster::{
-    ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, TokenView,
-    WhyView,
+    ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
 pub use console::{
@@ -75,6 +75,7 @@ pub use drain::{DrainCommand, DrainView, NamedNode};
 pub use faults::{
     Direction, FaultBandwidth, FaultBursts, FaultError, FaultKind, FaultRequest, FaultSource, FaultView, Plane,
 };
+pub use fleet::{EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView};
 pub use move_path::{MoveTarget, take_source};
 pub use rows::{PeerRequest, answer};
 pub use shapes::{

@@ -9,6 +9,7 @@ use serde_json::Value;
 use uuid::Uuid;
 use weft_base::text::redact_query;
 use weft_cluster::limits::QUERY_RESPONSE_BYTES_MAX;
+use weft_cluster::ownership::PathScope;
 use weft_proto::id::PathName;
 use weft_serve::session::registry::{Collection, CollectionKind};
 
@@ -182,14 +183,14 @@ pub(super) fn kick(source: &dyn ApiSource, kind: &str, name: &str) -> bool {
     collection(source, kind).zip(Uuid::try_parse(name).ok()).is_some_and(|(collection, id)| (collection.kick)(id))
 }
 
-/// Handles a peer's request. Returns `None` on failure.
-pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<u8>> {
+/// Handles the request of a peer that may see the paths of `scope`. Returns `None` on failure.
+pub async fn answer(source: &dyn ApiSource, scope: &PathScope, request: PeerRequest) -> Option<Vec<u8>> {
     let answered = match request {
         PeerRequest::List { kind, after, whole, queries } => {
-            list(source, &kind, after, whole, queries).await.map(|rows| serde_json::to_vec(&rows))
+            list(source, (&kind, scope), after, whole, queries).await.map(|rows| serde_json::to_vec(&rows))
         }
         PeerRequest::Get { kind, names, queries } => {
-            named(source, &kind, &names, queries).await.map(|rows| serde_json::to_vec(&rows))
+            named(source, (&kind, scope), &names, queries).await.map(|rows| serde_json::to_vec(&rows))
         }
         PeerRequest::Drain(request) => source.drain(request).await.map(|view| serde_json::to_vec(&view)),
         PeerRequest::Kick { kind, name } => Ok(serde_json::to_vec(&kick(source, &kind, &name))),
@@ -209,13 +210,13 @@ pub async fn answer(source: &dyn ApiSource, request: PeerRequest) -> Option<Vec<
 
 async fn list(
     source: &dyn ApiSource,
-    kind: &str,
+    (kind, scope): (&str, &PathScope),
     after: Option<SortKey>,
     whole: usize,
     queries: Queries,
 ) -> Result<Rows, ApiError> {
     let node = source.info().node;
-    let all = own(source, kind).await?;
+    let all = within(own(source, kind).await?, scope);
     let from = after.map_or(0, |after| all.partition_point(|own| own.sort_key <= after));
     let mut answer = RowsWriter::default();
     for (at, own) in all.iter().enumerate().skip(from) {
@@ -228,7 +229,12 @@ async fn list(
     Ok(answer.rows)
 }
 
-async fn named(source: &dyn ApiSource, kind: &str, names: &[String], queries: Queries) -> Result<Rows, ApiError> {
+async fn named(
+    source: &dyn ApiSource,
+    (kind, scope): (&str, &PathScope),
+    names: &[String],
+    queries: Queries,
+) -> Result<Rows, ApiError> {
     let node = source.info().node;
     let wanted: BTreeSet<&String> = names.iter().collect();
     let found: Vec<LocalRow> = if kind == PATHS.name {
@@ -238,13 +244,23 @@ async fn named(source: &dyn ApiSource, kind: &str, names: &[String], queries: Qu
         own.filter(|own| wanted.contains(&own.sort_key.1)).collect()
     };
     let mut answer = RowsWriter::default();
-    for own in found {
+    for own in within(found, scope) {
         let Some(body) = own.whole(source, &node, queries).await? else { continue };
         if !answer.try_push(&own.sort_key, Some(body)) {
             break;
         }
     }
     Ok(answer.rows)
+}
+
+/// Keeps the rows that are, or name, a path in the scope.
+fn within(mut rows: Vec<LocalRow>, scope: &PathScope) -> Vec<LocalRow> {
+    let is_inside = |row: &LocalRow| match (&row.sort_key, &row.body) {
+        ((0, name), _) => scope.contains(name),
+        (_, body) => body.as_ref().is_some_and(|body| body()["path"].as_str().is_some_and(|path| scope.contains(path))),
+    };
+    rows.retain(|row| scope.is_all() || is_inside(row));
+    rows
 }
 
 /// Builds a response up to the size limit.

@@ -1,11 +1,14 @@
 //! The series of Raft, of the members, and of the links to them, as this node sees them.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use weft_cluster::membership::{MemberStatus, NodeStatus};
 use weft_cluster::mesh::PeerStatus;
 use weft_cluster::ownership::{MemberState, NodeId};
 use weft_cluster::relay::{RelayLink, Relays};
+use weft_proto::wire::check_in::RefusedBox;
 
 use super::MetricSources;
 use super::page::{LabelSet, MetricsPage};
@@ -22,6 +25,7 @@ pub(super) async fn write(page: &mut MetricsPage, sources: &MetricSources) {
     let Some(status) = status else { return };
     write_raft(page, &status);
     write_members(page, &status, cluster.id());
+    write_refusals(page, &tokio::time::timeout(STATUS_TIMEOUT, cluster.refused_boxes()).await.unwrap_or_default());
     write_mesh(page, &linked_nodes(&status.nodes, cluster.id()), &cluster.mesh_peers());
     write_relays(page, &status.nodes, &relays.as_ref().map(Relays::links).unwrap_or_default());
 }
@@ -66,6 +70,18 @@ fn write_members(page: &mut MetricsPage, status: &MemberStatus, own_id: NodeId) 
         let labels = LabelSet::new([("node", &*facts.name), ("version", &facts.version), ("zone", &facts.zone)]);
         page.gauge("weft_node_info", "Which node this is.").series(&labels, 1);
         page.gauge("weft_owned_paths", "Paths that this node owns.").value(*owned);
+    }
+}
+
+fn write_refusals(page: &mut MetricsPage, boxes: &[(RefusedBox, Option<SocketAddr>)]) {
+    let mut counts = BTreeMap::<_, usize>::new();
+    for (refused, _) in boxes {
+        *counts.entry((&*refused.facts.name, refused.refusal.code())).or_default() += 1;
+    }
+    let mut family =
+        page.gauge("weft_edge_refused_boxes", "Boxes that try to connect as an edge, and are turned away.");
+    for ((node, reason), count) in counts {
+        family.series(&LabelSet::new([("node", node), ("reason", reason)]), count);
     }
 }
 

@@ -22,6 +22,9 @@ use crate::limits::{EDGE_LABEL_BYTES_MAX, EDGE_SERIES_MAX};
 /// How long edges have to respond, besides a few round trips.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long the figures of a metered edge are exported before it is asked again.
+pub(super) const METERED_LIFETIME: Duration = Duration::from_secs(120);
+
 /// The families that are taken from an edge, which may have been stolen, each with its label if it has one.
 const FAMILIES: [(&str, Option<&str>); 16] = [
     ("weft_source_failing", Some("name")),
@@ -63,10 +66,10 @@ pub(super) fn responder(sources: Arc<MetricSources>) -> PeerResponder {
 }
 
 /// Has the page add the series of all edges to its families, if this node exports them.
-pub(super) async fn gather(page: &mut MetricsPage, cluster: &Cluster) {
+pub(super) async fn gather(page: &mut MetricsPage, MetricSources { cluster, metered, .. }: &MetricSources) {
     let question = serde_json::to_vec(&EdgeMetricsQuery::EdgeMetrics).unwrap_or_default();
-    let questions = exported_edges(cluster).into_iter().map(|edge| (edge, question.clone())).collect();
-    let responses = page.wait_for(cluster.query_client().query_slowly(questions, RESPONSE_TIMEOUT)).await;
+    let polling = cluster.query_client().poll_slowly(exported_edges(cluster), &question, RESPONSE_TIMEOUT, metered);
+    let responses = page.wait_for(polling).await;
     let mut scraped: BTreeMap<String, u8> = responses.missing.into_iter().map(|name| (name, 0)).collect();
     for response in responses.parts {
         let figures = serde_json::from_slice::<EdgeFigures>(&response.answer);

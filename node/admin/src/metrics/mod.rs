@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use weft_cluster::membership::Cluster;
+use weft_cluster::query::MeteredResponses;
 use weft_cluster::relay::Relays;
 use weft_config::policy::ConfigPolicy;
 use weft_recording::Recording;
@@ -48,6 +49,7 @@ pub struct MetricSources {
     configured: Arc<ConfigPolicy>,
     pulled: SourceRegistry,
     recording: Arc<Recording>,
+    metered: MeteredResponses,
     started: SystemTime,
 }
 
@@ -71,6 +73,7 @@ impl MetricSources {
             configured,
             pulled,
             recording,
+            metered: MeteredResponses::new(edges::METERED_LIFETIME),
             started: SystemTime::now(),
         }
     }
@@ -85,7 +88,7 @@ impl MetricSources {
     async fn write(&self, page: &mut MetricsPage, filter: &ScrapeFilter) {
         let per_session = self.services.config.load().metrics_per_session;
         if filter.wants_own() {
-            edges::gather(page, &self.cluster).await;
+            edges::gather(page, self).await;
         }
         paths::write(page, self, filter).await;
         sessions::write(page, &self.collections, filter, per_session).await;

@@ -27,6 +27,8 @@ pub struct AuthConfig {
     pub first_users: Vec<UserConfig>,
     /// The user wrote `api: yes`. MediaMTX's API is off by default, so a file without it does not mean to expose one.
     pub is_api_explicit: bool,
+    /// On an edge, which has no plain passwords, whether the core nodes can check proofs.
+    pub proofs_at_core: Option<bool>,
     /// The permissions that allow more than they seem to: the key that has each, and a warning.
     pub ignored_paths: Vec<(&'static str, String)>,
 }
@@ -98,6 +100,13 @@ pub struct AuthServerConfig {
     pub fingerprint_key: &'static str,
 }
 
+impl AuthServerConfig {
+    /// Whether this node is an edge that must call the server through a core node.
+    pub fn is_at_core(&self) -> bool {
+        self.url.host_str() == Some(crate::edge::CORE_HOST)
+    }
+}
+
 impl AuthConfig {
     /// The internal users that are in effect, whatever the method.
     pub fn users(&self) -> &[UserConfig] {
@@ -142,6 +151,6 @@ impl AuthConfig {
     /// Whether challenge-response authentication can work. It needs all names and passwords in plaintext.
     pub fn accepts_proofs(&self) -> bool {
         let is_plain = |user: &UserConfig| user.password.iter().chain([&user.name]).all(|one| one.plain().is_some());
-        matches!(&self.method, AuthMethod::Internal(users) if users.iter().all(is_plain))
+        matches!(&self.method, AuthMethod::Internal(users) if self.proofs_at_core.unwrap_or_else(|| users.iter().all(is_plain)))
     }
 }

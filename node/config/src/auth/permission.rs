@@ -68,6 +68,11 @@ pub(super) enum PathPattern {
 impl Action {
     const ALL: [Self; 6] = [Self::Publish, Self::Read, Self::Playback, Self::Api, Self::Metrics, Self::Pprof];
 
+    /// The inverse of [`Self::as_str`].
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|action| action.as_str() == name)
+    }
+
     /// Its name in files, tokens and requests to an endpoint.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -111,7 +116,7 @@ impl Permission {
             return Err(format!("a permission has `action` and `path`, not `{}`", sanitize(unknown)));
         }
         let (name, names) = (record["action"].as_str().unwrap_or_default(), Action::ALL.map(Action::as_str));
-        let action = Action::ALL.into_iter().find(|action| action.as_str() == name).ok_or_else(|| {
+        let action = Action::from_name(name).ok_or_else(|| {
             let hint = suggestion(name, names);
             format!("`action` expects one of {}, found `{}`{hint}", names.join(", "), sanitize(name))
         })?;

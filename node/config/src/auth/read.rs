@@ -44,7 +44,8 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
         }
     }
     let ignored_paths = ignored_paths(&reader.keys);
-    (AuthConfig { anonymous, method, first_users, is_api_explicit, ignored_paths }, reader.problems)
+    let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
+    (AuthConfig { anonymous, method, first_users, is_api_explicit, proofs_at_core, ignored_paths }, reader.problems)
 }
 
 /// Finds the permissions in effect whose `path` is ignored.

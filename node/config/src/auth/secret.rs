@@ -8,6 +8,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::edge::{AT_CORE, REHASHED};
 use crate::limits::{ARGON2_KIB_MAX, ARGON2_PASSES_MAX};
 
 /// A secret in plaintext, or hashed as in MediaMTX.
@@ -19,11 +20,21 @@ pub enum StoredSecret {
     Sha256([u8; 32]),
     /// `argon2:` and a PHC string.
     Argon2(Arc<str>),
+    /// On an edge: the PHC string of the password's SHA-256.
+    Argon2OfSha256(Arc<str>),
+    /// On an edge: only the core nodes can check it.
+    AtCore,
 }
 
 impl StoredSecret {
     /// Errors never include the text.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if text.starts_with(AT_CORE) {
+            return Ok(Self::AtCore);
+        }
+        if let Some(Ok(Self::Argon2(hash))) = text.strip_prefix(REHASHED).map(Self::parse) {
+            return Ok(Self::Argon2OfSha256(hash));
+        }
         if let Some(encoded) = text.strip_prefix("sha256:") {
             let hash = STANDARD.decode(encoded).ok().and_then(|hash| hash.try_into().ok());
             let hint = "`sha256:` expects base64, as `openssl dgst -binary -sha256 | openssl base64` prints it";

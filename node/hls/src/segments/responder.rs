@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use weft_media::convert;
 use weft_serve::io::worker::Worker;
 
-use weft_cluster::relay::RequestHandler;
+use weft_cluster::relay::{CallingEdge, RequestHandler};
 use weft_proto::hls::MediaFile;
 use weft_proto::id::PathName;
 use weft_proto::wire::WireFrame;
@@ -40,8 +40,17 @@ impl WindowResponder {
 }
 
 impl RequestHandler for WindowResponder {
-    fn permits_edge(&self, _: &Bytes) -> bool {
-        true
+    fn answer_edge(&self, edge: &CallingEdge, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        let frame = WireFrame::read(question.clone(), REQUEST_BYTES_MAX).ok();
+        let is_permitted =
+            frame.and_then(|frame| HlsRequest::decode(&frame).ok()?).is_some_and(|request| match request {
+                HlsRequest::Window(WindowRequest { path, .. })
+                | HlsRequest::Segment(SegmentRequest { path, .. })
+                | HlsRequest::File(FileRequest { path, .. })
+                | HlsRequest::Audio(AudioRequest { path, .. }) => edge.scope.contains(path.as_str()),
+                HlsRequest::CanConvert(()) => true,
+            });
+        if is_permitted { self.answer(question) } else { std::future::ready(None).boxed_local() }
     }
 
     fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {

@@ -19,8 +19,8 @@ use crate::remote::RemoteNode;
 /// Shorter than the first part of a recording usually is.
 const OBSERVE_EVERY: Duration = Duration::from_millis(500);
 
-/// The pause before an edge that did not answer is asked again.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(60);
+/// The pause before an edge that did not answer is asked again doubles up to this. It is up before it can answer.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct EdgePaths(Mutex<BTreeMap<NodeId, KnownPaths>>);
@@ -31,6 +31,7 @@ struct KnownPaths {
     /// Whether the edge has listed its paths.
     is_complete: bool,
     asked_at: Option<Instant>,
+    pause: Duration,
 }
 
 impl Archive {
@@ -65,10 +66,10 @@ impl Archive {
             let known = all.entry(*edge).or_default();
             known.add(state.paths().owned_by(*edge).map(|(path, _)| path));
             let may_ask = records && state.members().is_serving(*edge);
-            let is_due =
-                may_ask && !known.is_complete && known.asked_at.is_none_or(|at| at.elapsed() >= ASK_AGAIN_AFTER);
+            let is_due = may_ask && !known.is_complete && known.asked_at.is_none_or(|at| at.elapsed() >= known.pause);
             if is_due {
                 known.asked_at = Some(Instant::now());
+                known.pause = (known.pause * 2).clamp(OBSERVE_EVERY, PAUSE_MAX);
             }
             is_due
         };
@@ -83,7 +84,8 @@ impl Archive {
         let is_pulled = || self.config().path(path).is_some_and(|(_, it)| matches!(it.source, PathSource::Pulled(_)));
         // Without its list, only a path that belongs elsewhere is ruled out.
         let is_possible = || !known.is_some_and(|known| known.is_complete) && rule.nodes.is_empty() && !is_pulled();
-        rule.permits(state, edge) || known.is_some_and(|known| known.paths.contains(path)) || is_possible()
+        let is_known = known.is_some_and(|known| known.paths.contains(path));
+        is_known || state.may_use(edge, path) && (rule.permits(state, edge) || is_possible())
     }
 }
 

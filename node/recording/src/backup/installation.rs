@@ -15,7 +15,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_config::upload::UploadTarget;
 
-use crate::bucket::{Installation, StorageMarker};
+use crate::bucket::{CoreAccess, Installation, StorageMarker};
 use crate::local::LocalFiles;
 use crate::remote::RemoteNode;
 
@@ -68,5 +68,10 @@ impl Installation for ThisInstallation {
         };
         let answers = join_all(others.iter().map(|node| node.has_uploaded(identity.clone()))).await;
         answers.into_iter().any(|answer| answer.unwrap_or(false))
+    }
+
+    fn cores(&self) -> Option<CoreAccess> {
+        let follows_view = self.cluster.state().read().follows_view(self.cluster.id());
+        follows_view.then(|| CoreAccess { fabric: self.fabric.clone(), cluster: self.cluster.clone() })
     }
 }

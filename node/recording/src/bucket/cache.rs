@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use weft_proto::recording::StoredSegment;
 
-use super::listing::{ListedObject, RawListing};
 use super::marker::MARKER_KEY;
 use crate::files::mark_of;
 use crate::limits::RECORDING_LISTING_LIFETIME;
+use weft_proto::wire::storage::{ListedObject, RawListing};
 
 /// The age that a listing may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,26 +10,25 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use object_store::GetOptions;
-use object_store::path::Path;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::{sleep, timeout};
 use tracing::{error, info};
 use weft_config::upload::UploadTarget;
+use weft_proto::wire::storage::RawListing;
 
 use super::BucketContext;
 use super::cache::ListingCache;
-use super::connect::{StorageClient, connect};
-use super::listing::RawListing;
+use super::connect::connect;
 use super::marker::ClaimState;
+use super::relayed::RelayedStore;
 use super::responses::ServiceFacts;
+use super::store::Store;
 use crate::problems::ProblemKind;
 
 /// The timeout of requests that carry no media.
 pub(super) const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// The thread of all storages. It starts at first use.
@@ -40,7 +39,7 @@ pub(crate) struct Bucket {
     pub(crate) target: UploadTarget,
     pub(super) shared: Arc<BucketContext>,
     /// Dropped after a failure, so that changed credential files are read.
-    client: Mutex<Option<Arc<StorageClient>>>,
+    client: Mutex<Option<Arc<dyn Store>>>,
     pub(super) facts: Arc<ServiceFacts>,
     /// The cause of an outage.
     outage: Mutex<Option<String>>,
@@ -92,7 +91,7 @@ impl Bucket {
     /// Runs a job on the storage thread. It continues if the caller does not wait.
     pub(super) async fn call<T: Send + 'static, F: Future<Output = io::Result<T>> + Send + 'static>(
         self: &Arc<Self>,
-        job: impl FnOnce(Arc<StorageClient>) -> F + Send + 'static,
+        job: impl FnOnce(Arc<dyn Store>) -> F + Send + 'static,
     ) -> io::Result<T> {
         let bucket = self.clone();
         let run = async move {
@@ -120,22 +119,13 @@ impl Bucket {
 
     pub(super) async fn list_unchecked(self: &Arc<Self>, start: &str) -> io::Result<RawListing> {
         let start = start.to_owned();
-        self.call(|client| async move { client.lister.list(start).await }).await
+        self.call(|client| async move { client.list(start).await }).await
     }
 
     /// Returns a range of an object, cut off at its end, and the object's length.
     pub(super) async fn read(self: &Arc<Self>, key: &str, range: Range<u64>) -> io::Result<(Bytes, u64)> {
-        let key = object_path(key)?;
-        self.call(|client| async move {
-            let read = async {
-                let object = client.objects.get_opts(&key, GetOptions::new().with_range(Some(range))).await?;
-                let length = object.meta.size;
-                Ok::<_, io::Error>((object.bytes().await?, length))
-            };
-            // A slow link is no outage.
-            timeout(READ_TIMEOUT, read).await.map_err(io::Error::other)?
-        })
-        .await
+        let key = key.to_owned();
+        self.call(|client| async move { client.read(&key, range).await }).await
     }
 
     /// Names the folder of a key for users.
@@ -174,7 +164,7 @@ impl Bucket {
         named
     }
 
-    async fn client(&self) -> io::Result<Arc<StorageClient>> {
+    async fn client(&self) -> io::Result<Arc<dyn Store>> {
         // A folder is looked for each time, because a share may have been unmounted.
         let known = self.client.lock().clone().filter(|_| matches!(self.target, UploadTarget::Bucket(_)));
         if let Some(client) = known {
@@ -182,8 +172,15 @@ impl Bucket {
         }
         let target = self.target.clone();
         let facts = self.facts.clone();
-        let client = tokio::task::spawn_blocking(move || connect(&target, facts)).await??;
-        Ok(self.client.lock().insert(Arc::new(client)).clone())
+        let cores = self.shared.installation.cores();
+        let may_ask_instance = cores.is_none();
+        let direct = tokio::task::spawn_blocking(move || connect(&target, facts, may_ask_instance)).await?;
+        // An edge that has been given credentials, or has the folder, saves the detour.
+        let client: Arc<dyn Store> = match (direct, cores) {
+            (Err(_), Some(cores)) => Arc::new(RelayedStore::new(cores, self.target.identity())),
+            (direct, _) => Arc::new(direct?),
+        };
+        Ok(self.client.lock().insert(client).clone())
     }
 }
 
@@ -197,10 +194,6 @@ impl Drop for Bucket {
             self.shared.problems.resolve_if(kind, |subject| subject == identity || is_below(subject));
         }
     }
-}
-
-pub(super) fn object_path(key: &str) -> io::Result<Path> {
-    Path::parse(key).map_err(io::Error::other)
 }
 
 /// Runs until the outage is over, or the storage is no longer configured.

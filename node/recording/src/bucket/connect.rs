@@ -9,12 +9,13 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
+use object_store::{ClientConfigKey, RetryConfig};
 use weft_config::upload::{BucketLocation, UploadTarget};
 
 use super::listing::Lister;
 use super::profile;
 use super::responses::{ObservingConnector, ServiceFacts};
+use super::store::DirectStore;
 
 /// The client repeats a request only briefly. The uploader retries for ever, and a player should not wait.
 const RETRIES_MAX: usize = 2;
@@ -30,13 +31,12 @@ const PROFILE_SECRETS: [(&str, Key); 3] = [
     ("aws_session_token", Key::Token),
 ];
 
-/// A connected storage.
-pub(super) struct StorageClient {
-    pub(super) objects: Box<dyn ObjectStore>,
-    pub(super) lister: Lister,
-}
-
-pub(super) fn connect(target: &UploadTarget, facts: Arc<ServiceFacts>) -> io::Result<StorageClient> {
+/// Without `may_ask_instance`, the credentials of an EC2 instance are not looked for.
+pub(super) fn connect(
+    target: &UploadTarget,
+    facts: Arc<ServiceFacts>,
+    may_ask_instance: bool,
+) -> io::Result<DirectStore> {
     match target {
         // Creating it could hide a share that is not mounted, and local files would then be deleted.
         UploadTarget::Folder(folder) if !folder.is_dir() => {
@@ -44,20 +44,20 @@ pub(super) fn connect(target: &UploadTarget, facts: Arc<ServiceFacts>) -> io::Re
         }
         UploadTarget::Folder(folder) => {
             let objects = LocalFileSystem::new_with_prefix(folder)?.with_fsync(true).with_automatic_cleanup(true);
-            Ok(StorageClient { objects: Box::new(objects), lister: Lister::Folder(folder.clone()) })
+            Ok(DirectStore { objects: Box::new(objects), lister: Lister::Folder(folder.clone()) })
         }
         UploadTarget::Bucket(location) => {
             let prefix = Path::parse(&location.prefix).map_err(io::Error::other)?;
-            let client = builder(location)?.with_http_connector(ObservingConnector(facts)).build()?;
+            let client = builder(location, may_ask_instance)?.with_http_connector(ObservingConnector(facts)).build()?;
             let root = if location.prefix.is_empty() { String::new() } else { format!("{prefix}/") };
             let objects = Box::new(PrefixStore::new(client.clone(), prefix));
-            Ok(StorageClient { objects, lister: Lister::Bucket(client, root) })
+            Ok(DirectStore { objects, lister: Lister::Bucket(client, root) })
         }
     }
 }
 
 /// The location overrides the variables, and those the profile. A profile in the location overrides the variables too.
-fn builder(location: &BucketLocation) -> io::Result<AmazonS3Builder> {
+fn builder(location: &BucketLocation, may_ask_instance: bool) -> io::Result<AmazonS3Builder> {
     let (profile, is_named) = (profile::load(location.profile.as_deref())?, location.profile.is_some());
     let mut builder = if is_named { AmazonS3Builder::new() } else { AmazonS3Builder::from_env() };
     let has_identity = [Key::AccessKeyId, Key::WebIdentityTokenFile].iter().any(|key| is_set(&builder, key));
@@ -84,8 +84,9 @@ fn builder(location: &BucketLocation) -> io::Result<AmazonS3Builder> {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     // Other services do not take the credentials of an EC2 instance.
-    let may_ask_instance =
-        is_aws && !env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
+    let may_ask_instance = may_ask_instance
+        && is_aws
+        && !env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
     if !may_ask_instance && !sources.iter().any(|key| is_set(&builder, key)) {
         let advice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE";
         return Err(io::Error::other(format!("no credentials: {advice}")));
@@ -111,7 +112,7 @@ mod tests {
     fn uploads_to_aws_have_a_checksum() {
         let has_checksum = |has_checksum| {
             let location = BucketLocation { bucket: "video".into(), has_checksum, ..BucketLocation::default() };
-            is_set(&builder(&location).unwrap(), &Key::Checksum)
+            is_set(&builder(&location, true).unwrap(), &Key::Checksum)
         };
         assert_eq!([None, Some(true), Some(false)].map(has_checksum), [true, true, false]);
     }

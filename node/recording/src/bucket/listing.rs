@@ -10,6 +10,7 @@ use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use weft_base::clock::unix_micros;
+use weft_proto::wire::storage::{ListedObject, RawListing};
 
 use crate::limits::RECORDING_LISTING_ENTRIES_MAX;
 
@@ -26,19 +27,6 @@ pub(super) enum Lister {
     Bucket(AmazonS3, String),
 }
 
-/// Names are keys below the storage's root.
-#[derive(Default)]
-pub(super) struct RawListing {
-    pub(super) folders: Vec<String>,
-    pub(super) objects: Vec<ListedObject>,
-}
-
-pub(super) struct ListedObject {
-    pub(super) key: String,
-    pub(super) bytes: u64,
-    pub(super) modified_micros: i64,
-}
-
 impl Lister {
     /// Lists the entries whose key begins with `start`: a folder with its slash, and any beginning of a name.
     pub(super) async fn list(&self, start: String) -> io::Result<RawListing> {
@@ -52,11 +40,9 @@ impl Lister {
     }
 }
 
-impl RawListing {
-    fn check_size(&self) -> io::Result<()> {
-        let fits = self.folders.len() + self.objects.len() <= RECORDING_LISTING_ENTRIES_MAX;
-        fits.then_some(()).ok_or_else(|| io::Error::other("it has too many entries"))
-    }
+fn check_size(listing: &RawListing) -> io::Result<()> {
+    let fits = listing.folders.len() + listing.objects.len() <= RECORDING_LISTING_ENTRIES_MAX;
+    fits.then_some(()).ok_or_else(|| io::Error::other("it has too many entries"))
 }
 
 async fn list_bucket(client: &AmazonS3, root: &str, start: &str) -> io::Result<RawListing> {
@@ -73,7 +59,7 @@ async fn list_bucket(client: &AmazonS3, root: &str, start: &str) -> io::Result<R
             let modified_micros = object.last_modified.timestamp_micros();
             Some(ListedObject { key: below_root(&object.location)?, bytes: object.size, modified_micros })
         }));
-        listing.check_size()?;
+        check_size(&listing)?;
         page_token = page.page_token;
         if page_token.is_none() {
             return Ok(listing);
@@ -105,7 +91,7 @@ fn list_folder(root: &Path, start: &str) -> io::Result<RawListing> {
             Err(error) if error.kind() == ErrorKind::NotFound || entry.file_type()?.is_symlink() => {}
             Err(error) => return Err(error),
         }
-        listing.check_size()?;
+        check_size(&listing)?;
     }
     Ok(listing)
 }

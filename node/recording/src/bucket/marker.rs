@@ -13,7 +13,7 @@ use tracing::{debug, info};
 use weft_base::text::sanitize;
 use weft_config::upload::UploadTarget;
 
-use super::Bucket;
+use super::{Bucket, Claim, CoreAccess};
 use crate::files::json;
 use crate::problems::ProblemKind;
 
@@ -50,15 +50,11 @@ pub(crate) trait Installation: Send + Sync {
 
     /// Whether it has uploaded files to a storage while that had a marker.
     async fn has_uploaded(&self, target: &UploadTarget) -> bool;
-}
 
-/// The ownership of a storage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Claim {
-    Own,
-    /// It has no marker and takes none, because it is full or read-only. It counts as this installation's.
-    Unmarked,
-    Foreign,
+    /// The core nodes, if this node is an edge and they can use a storage for it.
+    fn cores(&self) -> Option<CoreAccess> {
+        None
+    }
 }
 
 #[derive(Default)]
@@ -130,6 +126,10 @@ impl Bucket {
     /// Reads the marker, and creates it in a storage that has never had one.
     pub(super) async fn read_claim(self: &Arc<Self>) -> io::Result<Claim> {
         let begun = Instant::now();
+        if let Some(claim) = self.call(|store| async move { store.given_claim().await }).await? {
+            *self.claim.last.lock() = Some((claim, begun));
+            return Ok(claim);
+        }
         let marker = match self.get_small(MARKER_KEY).await {
             // A damaged marker names nobody.
             Ok(bytes) => Some(json::parse(&bytes).unwrap_or_default()),

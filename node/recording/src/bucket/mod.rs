@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `connect`, `profile` | Build the client; read AWS's credential files |
 //! | `responses` | Learns the service's time and versioning from its responses |
-//! | `listing` | Lists one folder |
+//! | `store`, `listing` | The basic operations, on a service or a folder; list one folder |
+//! | `relayed`, `gateway`, `intake` | The same for an edge, through a core node; that node's checks; its uploads |
 //! | `client` | Runs requests on the storage thread, and notices an outage |
 //! | `marker` | Finds out whether the storage belongs to this installation |
 //! | `cache`, `catalog` | Keep recent listings; find paths and segments in them |
@@ -17,13 +18,17 @@ mod cache;
 mod catalog;
 mod client;
 mod connect;
+mod gateway;
 mod holder;
+mod intake;
 mod listing;
 mod marker;
 mod objects;
 mod outline;
 mod profile;
+mod relayed;
 mod responses;
+mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -31,20 +36,24 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use weft_config::Config;
 use weft_config::upload::UploadTarget;
+pub(crate) use weft_proto::wire::storage::Claim;
 
 pub(crate) use self::cache::{CatalogEntry, Freshness};
 pub(crate) use self::client::Bucket;
 use self::client::StorageThread;
 pub(crate) use self::holder::StorageHolder;
-pub(crate) use self::marker::{Claim, Installation, StorageMarker};
+use self::intake::UploadIntake;
+pub(crate) use self::marker::{Installation, StorageMarker};
 pub(crate) use self::objects::{Lookup, found};
 use self::outline::OutlineCache;
+pub(crate) use self::relayed::CoreAccess;
 use crate::problems::{ProblemKind, Problems};
 
 /// The second storages that are in use.
 pub(crate) struct Buckets {
     open: Mutex<OpenBuckets>,
     shared: Arc<BucketContext>,
+    intake: UploadIntake,
 }
 
 #[derive(Default)]
@@ -71,7 +80,7 @@ impl Buckets {
             installation,
             problems,
         };
-        Self { open: Mutex::default(), shared: Arc::new(shared) }
+        Self { open: Mutex::default(), shared: Arc::new(shared), intake: UploadIntake::default() }
     }
 
     pub(crate) fn of(&self, target: &UploadTarget) -> Arc<Bucket> {

@@ -1,34 +1,23 @@
 //! Finds, writes and deletes the objects of one segment: its file, its outline and its marks.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
-use object_store::{MultipartUpload, ObjectStoreExt as _};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use weft_base::clock::unix_micros;
 use weft_proto::recording::{RecordingFormat, StoredSegment, is_copy};
 
 use super::cache::{CatalogEntry, Freshness, misdated_key};
-use super::client::{Bucket, SHORT_TIMEOUT, object_path};
+use super::client::{Bucket, SHORT_TIMEOUT};
 use super::outline::{self, outline_key};
+use super::store::ObjectContent;
 use crate::files::{SegmentReader, mark_of};
-use crate::limits::RECORDING_NOTES_BYTES_MAX;
 use crate::local::LocalSegment;
 use crate::problems::ProblemKind;
-
-/// The smallest part of an upload. A file up to this size takes one request.
-const PART_BYTES_MIN: u64 = 8 << 20;
-
-/// S3 takes no more parts.
-const PARTS_MAX: u64 = 10_000;
-
-const PARTS_AT_ONCE: usize = 2;
 
 /// After a start, the files of a day are looked up in one listing of this age.
 const RECHECK_FRESHNESS: Freshness = Freshness::Within(Duration::from_secs(30));
@@ -90,13 +79,12 @@ impl Bucket {
         };
         let (file, outline) = spawn_blocking(read).await??;
         if let Some(outline) = outline {
-            let path = object_path(&outline_key(key))?;
-            self.call(|client| async move { Ok(client.objects.put(&path, outline.into()).await?) }).await?;
+            self.put(&outline_key(key), outline.len() as u64, outline.into()).await?;
         }
         for mark in [is_protected.then(|| mark_of(key)), is_misdated.then(|| misdated_key(key))].into_iter().flatten() {
             self.put_small(&mark, Vec::new()).await?;
         }
-        self.put_file(key, file, *bytes).await?;
+        self.put(key, *bytes, ObjectContent::File(file)).await?;
         self.forget_outline(key);
         if let Some(segment) = StoredSegment::parse(key) {
             let uploaded_micros = unix_micros(SystemTime::now());
@@ -140,58 +128,33 @@ impl Bucket {
 
     /// Reads an object that holds no media.
     pub(crate) async fn get_small(self: &Arc<Self>, key: &str) -> io::Result<Bytes> {
-        let path = object_path(key)?;
-        self.call(|client| async move {
-            let object = timeout(SHORT_TIMEOUT, client.objects.get(&path)).await??;
-            if object.meta.size > RECORDING_NOTES_BYTES_MAX {
-                return Err(io::Error::other(format!("{path} is too large")));
-            }
-            Ok(timeout(SHORT_TIMEOUT, object.bytes()).await??)
-        })
-        .await
+        let key = key.to_owned();
+        self.call(|store| async move { store.get_small(&key).await }).await
     }
 
     /// Writes an object that holds no media.
     pub(crate) async fn put_small(self: &Arc<Self>, key: &str, bytes: Vec<u8>) -> io::Result<()> {
-        let path = object_path(key)?;
-        self.call(|client| async move {
-            Ok(timeout(SHORT_TIMEOUT, client.objects.put(&path, bytes.into())).await?.map(drop)?)
-        })
-        .await
+        let (key, length) = (key.to_owned(), bytes.len() as u64);
+        self.call(move |store| async move { timeout(SHORT_TIMEOUT, store.put(&key, length, bytes.into())).await? })
+            .await
     }
 
     /// Returns `None` if there is no such object.
     pub(super) async fn length(self: &Arc<Self>, key: &str) -> io::Result<Option<u64>> {
-        let path = object_path(key)?;
-        let head = self.call(|client| async move { Ok(timeout(SHORT_TIMEOUT, client.objects.head(&path)).await??) });
-        Ok(found(head.await)?.map(|object| object.size))
+        let key = key.to_owned();
+        found(self.call(|store| async move { timeout(SHORT_TIMEOUT, store.length(&key)).await? }).await)
     }
 
-    /// Uploads the first `length` bytes of a file. The object appears whole or not at all.
-    async fn put_file(self: &Arc<Self>, key: &str, file: File, length: u64) -> io::Result<()> {
-        let path = object_path(key)?;
-        self.call(move |client| async move {
-            if length <= PART_BYTES_MIN {
-                let (_, bytes) = read_part(file, length).await?;
-                return Ok(client.objects.put(&path, bytes.into()).await.map(drop)?);
-            }
-            let mut upload = client.objects.put_multipart(&path).await?;
-            let sent = put_parts(upload.as_mut(), file, length).await;
-            if sent.is_err() {
-                // If this fails too, the parts remain until a lifecycle rule of the bucket removes them.
-                let _ = timeout(SHORT_TIMEOUT, upload.abort()).await;
-            }
-            sent
-        })
-        .await
+    /// Uploads the first `length` bytes of the content.
+    pub(super) async fn put(self: &Arc<Self>, key: &str, length: u64, content: ObjectContent) -> io::Result<()> {
+        let key = key.to_owned();
+        self.call(move |store| async move { store.put(&key, length, content).await }).await
     }
 
     /// An object that does not exist is no error.
     async fn delete(self: &Arc<Self>, key: &str) -> io::Result<()> {
-        let path = object_path(key)?;
-        let delete =
-            self.call(|client| async move { Ok(timeout(SHORT_TIMEOUT, client.objects.delete(&path)).await??) });
-        found(delete.await).map(drop)
+        let key = key.to_owned();
+        found(self.call(|store| async move { timeout(SHORT_TIMEOUT, store.delete(&key)).await? }).await).map(drop)
     }
 
     fn report_versioning(&self) {
@@ -212,26 +175,4 @@ pub(crate) fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
-}
-
-async fn put_parts(upload: &mut dyn MultipartUpload, mut file: File, length: u64) -> io::Result<()> {
-    let (part_bytes, mut running) = (PART_BYTES_MIN.max(length.div_ceil(PARTS_MAX)), FuturesUnordered::new());
-    for offset in (0..length).step_by(part_bytes as usize) {
-        let bytes;
-        (file, bytes) = read_part(file, part_bytes.min(length - offset)).await?;
-        running.push(upload.put_part(bytes.into()));
-        if running.len() >= PARTS_AT_ONCE {
-            running.next().await.transpose()?;
-        }
-    }
-    while running.next().await.transpose()?.is_some() {}
-    Ok(upload.complete().await.map(drop)?)
-}
-
-async fn read_part(mut file: File, length: u64) -> io::Result<(File, Vec<u8>)> {
-    let read = move || {
-        let mut bytes = vec![0; length as usize];
-        file.read_exact(&mut bytes).map(|()| (file, bytes))
-    };
-    spawn_blocking(read).await?
 }

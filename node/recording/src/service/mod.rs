@@ -1,5 +1,6 @@
 //! Owns the recording state of a node, and starts its tasks.
 
+mod edge_requests;
 mod responder;
 
 use std::collections::BTreeSet;

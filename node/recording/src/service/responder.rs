@@ -5,31 +5,31 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use weft_cluster::relay::RequestHandler;
+use weft_cluster::relay::{CallingEdge, RequestHandler};
 use weft_proto::id::PathName;
 use weft_proto::recording::is_copy;
 use weft_proto::wire::WireFrame;
 use weft_proto::wire::recording::{RecordingRequest as Request, RecordingResponse as Response};
+use weft_proto::wire::storage::CHUNK_BYTES_MAX;
 
-use super::Recording;
+use super::{Recording, edge_requests};
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, PathStarts};
 
-/// The size limit of a request, which holds a path and a file name, or a batch of leases.
-const REQUEST_BYTES_MAX: usize = 16 << 10;
+/// The size limit of a request, which holds a path and a file name, a batch of leases, or a chunk of an upload.
+const REQUEST_BYTES_MAX: usize = CHUNK_BYTES_MAX + (16 << 10);
 
 pub(super) struct Responder(pub(super) Arc<Recording>);
 
-impl RequestHandler for Responder {
-    fn permits_edge(&self, question: &Bytes) -> bool {
-        let frame = WireFrame::read(question.clone(), REQUEST_BYTES_MAX);
-        frame.is_ok_and(|frame| !matches!(Request::decode(&frame), Ok(Some(request)) if request.is_change()))
-    }
-
-    fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+impl Responder {
+    fn handle(&self, edge: Option<CallingEdge>, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
         let recording = self.0.clone();
         async move {
             let request = Request::decode(&WireFrame::read(question, REQUEST_BYTES_MAX).ok()?).ok()??;
-            let response = respond(&recording, request).await.unwrap_or_else(|error| match error {
+            let response = match edge {
+                Some(edge) => edge_requests::respond(&recording, &edge, request).await.transpose()?,
+                None => respond(&recording, request).await,
+            };
+            let response = response.unwrap_or_else(|error| match error {
                 ArchiveError::Failed(why) => Response::Failed(why),
                 other => Response::Failed(other.to_string()),
             });
@@ -39,7 +39,17 @@ impl RequestHandler for Responder {
     }
 }
 
-async fn respond(recording: &Recording, request: Request) -> HolderResult<Response> {
+impl RequestHandler for Responder {
+    fn answer(&self, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        self.handle(None, question)
+    }
+
+    fn answer_edge(&self, edge: &CallingEdge, question: Bytes) -> LocalBoxFuture<'static, Option<Vec<Bytes>>> {
+        self.handle(Some(edge.clone()), question)
+    }
+}
+
+pub(super) async fn respond(recording: &Recording, request: Request) -> HolderResult<Response> {
     let archive = &recording.archive;
     let local: &(dyn Holder + 'static) = &archive.local;
     Ok(match request {
@@ -77,6 +87,7 @@ async fn respond(recording: &Recording, request: Request) -> HolderResult<Respon
             recording.retention.release(path.as_ref());
             Response::Confirmed(true)
         }
+        Request::Storage(_) => Response::Failed("only an edge uses the storage through another node".into()),
         // Older nodes ask in these two forms, and would take copies for further footage.
         Request::Starts((first, last)) => Response::Starts(original_starts(&local.all_starts(&first, &last).await?)),
         Request::Summaries((path, interval)) => {

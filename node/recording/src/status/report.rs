@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use weft_base::clock::{from_unix_micros, rfc3339};
+use weft_cluster::ownership::PathScope;
 use weft_config::Config;
 use weft_proto::id::PathName;
 
@@ -60,6 +61,23 @@ struct MergedFootage {
     folders: BTreeMap<String, FootageCount>,
     held: BTreeMap<String, Amount>,
     stored: FootageCount,
+}
+
+impl NodeRecordingReport {
+    /// Leaves out all that does not concern the paths of a scope.
+    pub(crate) fn within(mut self, scope: &PathScope) -> Self {
+        self.recorders.retain(|path, _| scope.contains(path));
+        self.held_on_disks.retain(|path, _| scope.contains(path));
+        self.held_in_storages.retain(|path, _| scope.contains(path));
+        let inventory = self.inventory.as_ref().map(|all| {
+            let paths = all.paths.iter().filter(|(path, _)| scope.contains(path));
+            Arc::new(DiskInventory {
+                paths: paths.map(|(path, it)| (path.clone(), it.clone())).collect(),
+                disks: Vec::new(),
+            })
+        });
+        Self { inventory, problems: Vec::new(), ..self }
+    }
 }
 
 impl StatusReporter {

@@ -12,20 +12,37 @@ use url::Url;
 use weft_config::auth::AuthServerConfig;
 
 use super::AuthError;
+use super::delegation::{AuthDelegation, call_server};
 use crate::io::client::{HttpClient, HttpClientError};
 use crate::limits::{AUTH_RESPONSE_BYTES_MAX, AUTH_SERVER_TIMEOUT};
+use crate::uplink::Uplink;
 
 /// Sends requests to one URL and logs failures.
 pub(super) struct AuthServerClient {
     url: Url,
     http: HttpClient,
+    /// Set on an edge that does not know the URL.
+    uplink: Option<Uplink>,
     warned_at: Mutex<Option<Instant>>,
 }
 
 impl AuthServerClient {
-    pub(super) fn new(config: &AuthServerConfig) -> Self {
+    pub(super) fn new(config: &AuthServerConfig, uplink: &Uplink) -> Self {
         let http = HttpClient::new(config.fingerprint.into()).with_trust_setting(config.fingerprint_key);
-        Self { url: config.url.clone(), http, warned_at: Mutex::default() }
+        let uplink = config.is_at_core().then(|| uplink.clone());
+        Self { url: config.url.clone(), http, uplink, warned_at: Mutex::default() }
+    }
+
+    /// Like [`Self::send`], but an edge may have to make a core node do it.
+    pub(super) async fn send_or_delegate(
+        &self,
+        (method, json): (Method, Bytes),
+        delegated: impl FnOnce() -> AuthDelegation,
+    ) -> Result<Response<Bytes>, AuthError> {
+        match &self.uplink {
+            Some(uplink) => call_server(uplink, &delegated()).await.map_err(|why| self.failed(why)),
+            None => self.send(method, json).await,
+        }
     }
 
     /// Sends a request and returns the response, whatever its status.

@@ -14,9 +14,10 @@ use weft_config::auth::{EndpointConfig, StoredSecret};
 use weft_proto::id::PathName;
 
 use super::client::AuthServerClient;
-use super::{Action, AuthError, AuthRequest, Credentials, RecentMap};
+use super::{Action, AuthDelegation, AuthError, AuthRequest, Credentials, RecentMap};
 use crate::io::worker::admission::Admission;
 use crate::limits::AUTH_RECHECKS_MAX;
+use crate::uplink::Uplink;
 
 /// The body of the POST, as MediaMTX sends it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -53,7 +54,7 @@ enum Verdict {
 /// The endpoint of one configuration.
 pub(super) struct AuthEndpoint {
     pub(super) recheck_interval: Option<Duration>,
-    client: AuthServerClient,
+    pub(super) client: AuthServerClient,
     cache_duration: Duration,
     has_stream_keys: bool,
     /// Separate from `denied`, so that unauthenticated clients cannot evict these entries.
@@ -86,22 +87,37 @@ impl EndpointRequest {
         !self.user.is_empty() || !self.token.is_empty()
     }
 
+    pub(super) fn credentials(&self) -> Option<Credentials<'_>> {
+        self.has_credentials().then(|| match self.user.as_str() {
+            "" => Credentials::Token(&self.token),
+            user => Credentials::Password { user, password: &self.password },
+        })
+    }
+
+    pub(super) fn path(&self) -> &str {
+        &self.path
+    }
+
+    pub(super) fn query(&self) -> &str {
+        &self.query
+    }
+
     /// Sessions that differ only in their id share a cache entry. Requests without an id, such as page loads, have a
     /// separate entry, so the endpoint still sees the first session's id.
     fn cache_key(&self) -> [u8; 32] {
         StoredSecret::sha256(&Self { id: self.id.map(|_| Uuid::nil()), ..self.clone() }.to_json())
     }
 
-    fn to_json(&self) -> String {
+    pub(super) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a struct of strings serializes")
     }
 }
 
 impl AuthEndpoint {
-    pub(super) fn new(config: &EndpointConfig) -> Self {
+    pub(super) fn new(config: &EndpointConfig, uplink: &Uplink) -> Self {
         Self {
             recheck_interval: config.recheck_interval,
-            client: AuthServerClient::new(&config.server),
+            client: AuthServerClient::new(&config.server, uplink),
             cache_duration: config.cache_duration,
             has_stream_keys: config.has_stream_keys,
             allowed: Mutex::default(),
@@ -150,7 +166,8 @@ impl AuthEndpoint {
     }
 
     async fn post(&self, request: &EndpointRequest) -> Result<Verdict, AuthError> {
-        let response = self.client.send(Method::POST, request.to_json().into()).await?;
+        let delegated = || AuthDelegation::CallAuthEndpoint(request.clone());
+        let response = self.client.send_or_delegate((Method::POST, request.to_json().into()), delegated).await?;
         let (status, is_stream_key) = (response.status(), self.is_stream_key(request));
         if status.is_server_error() || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) {
             self.client.failed(format_args!("status {status}"));

@@ -1,7 +1,7 @@
 //! Authentication errors.
 
 /// The reason for a refusal. Its text is both sent to the client and logged, and suggests a fix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 #[error("{}", self.as_str())]
 pub enum AuthError {
     /// Credentials are required but none were sent. Protocols that support it challenge the client.
@@ -34,12 +34,14 @@ pub enum AuthError {
     Busy,
     /// The endpoint or the JWKS server gave no usable response in time.
     Unavailable,
+    /// This edge cannot check the credentials itself, and reaches no core node.
+    NeedsUplink,
 }
 
 impl AuthError {
     /// Whether the same request may succeed later.
     pub const fn is_temporary(self) -> bool {
-        matches!(self, Self::Throttled | Self::Busy | Self::Unavailable)
+        matches!(self, Self::Throttled | Self::Busy | Self::Unavailable | Self::NeedsUplink)
     }
 
     /// A message with the cause and the fix.
@@ -64,6 +66,7 @@ impl AuthError {
             Self::Throttled => "too many failed attempts: wait a moment, then try again",
             Self::Busy => "too many clients are waiting for authentication: try again later",
             Self::Unavailable => "the authentication server does not answer: try again later",
+            Self::NeedsUplink => "this edge needs its uplink to check this login: try again later",
         }
     }
 }

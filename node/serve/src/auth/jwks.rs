@@ -13,14 +13,17 @@ use tokio::time::Instant;
 use tracing::warn;
 use weft_config::auth::IssuerConfig;
 
-use super::AuthError;
 use super::client::AuthServerClient;
 use super::jwk::{JwkError, VerifyingKey, is_for_encryption};
+use super::{AuthDelegation, AuthError};
 use crate::io::worker::admission::WaitGuard;
+use crate::uplink::Uplink;
 
 /// The keys of one issuer. They stay in use while its server is down.
 pub(super) struct JwksCache {
-    client: AuthServerClient,
+    pub(super) client: AuthServerClient,
+    /// The issuer's position in the configuration.
+    position: usize,
     refresh: Duration,
     keys: ArcSwapOption<Jwks>,
     /// When the last fetch ended; locked during a fetch.
@@ -37,9 +40,9 @@ pub(super) struct Jwks {
 }
 
 impl JwksCache {
-    pub(super) fn new(config: &IssuerConfig) -> Arc<Self> {
-        let (client, (keys, last_fetch, failed_at)) = (AuthServerClient::new(&config.jwks), Default::default());
-        Arc::new(Self { client, refresh: config.refresh, keys, last_fetch, failed_at })
+    pub(super) fn new(config: &IssuerConfig, position: usize, uplink: &Uplink) -> Arc<Self> {
+        let (client, (keys, last_fetch, failed_at)) = (AuthServerClient::new(&config.jwks, uplink), Default::default());
+        Arc::new(Self { client, position, refresh: config.refresh, keys, last_fetch, failed_at })
     }
 
     /// Returns the keys for verifying a token. If a fetch is needed first, the client holds the slot from `wait`.
@@ -86,7 +89,8 @@ impl JwksCache {
     }
 
     async fn fetch(&self) -> Result<Jwks, AuthError> {
-        let response = self.client.send(Method::GET, Bytes::new()).await?;
+        let delegated = || AuthDelegation::FetchJwks(self.position);
+        let response = self.client.send_or_delegate((Method::GET, Bytes::new()), delegated).await?;
         if !response.status().is_success() {
             return Err(self.client.failed(format_args!("status {} for the JWKS", response.status())));
         }

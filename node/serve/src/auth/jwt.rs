@@ -14,11 +14,12 @@ use weft_config::auth::{Access, IssuerConfig, Permission};
 use super::jwks::{Jwks, JwksCache};
 use super::{AuthError, Grant};
 use crate::io::worker::admission::Admission;
+use crate::uplink::Uplink;
 
 /// An issuer and its keys.
 pub(super) struct JwtIssuer {
     pub(super) config: IssuerConfig,
-    keys: Arc<JwksCache>,
+    pub(super) keys: Arc<JwksCache>,
     ignored_path_warning: Once,
 }
 
@@ -67,8 +68,12 @@ pub(super) fn time_until(expires: u64) -> Duration {
 }
 
 impl JwtIssuer {
-    pub(super) fn new(config: &IssuerConfig) -> Self {
-        Self { config: config.clone(), keys: JwksCache::new(config), ignored_path_warning: Once::new() }
+    pub(super) fn new(config: &IssuerConfig, position: usize, uplink: &Uplink) -> Self {
+        Self {
+            config: config.clone(),
+            keys: JwksCache::new(config, position, uplink),
+            ignored_path_warning: Once::new(),
+        }
     }
 
     fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {

@@ -21,14 +21,16 @@ use super::{
     local_token,
 };
 use crate::io::worker::admission::Admission;
+use crate::uplink::Uplink;
 
 /// Enforces an [`AuthConfig`].
 pub struct AuthManager {
-    policy: watch::Sender<Arc<AuthPolicy>>,
-    admission: Arc<Admission>,
+    pub(super) policy: watch::Sender<Arc<AuthPolicy>>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) uplink: Uplink,
     local_token: Option<String>,
-    throttle: Throttle,
-    argon2: Argon2Pool,
+    pub(super) throttle: Throttle,
+    pub(super) argon2: Argon2Pool,
     counters: Mutex<AuthCounters>,
     durations: DurationHistogram,
 }
@@ -65,9 +67,20 @@ type VerifyResult = Result<Verified, AuthError>;
 impl AuthManager {
     /// Clients that wait for a decision are counted in `admission`.
     pub fn new(config: AuthConfig, admission: Arc<Admission>, local_token: Option<String>) -> Self {
+        Self::with_uplink(config, admission, local_token, Uplink::default())
+    }
+
+    /// Like [`Self::new`], for a node that may be an edge.
+    pub fn with_uplink(
+        config: AuthConfig,
+        admission: Arc<Admission>,
+        local_token: Option<String>,
+        uplink: Uplink,
+    ) -> Self {
         Self {
-            policy: watch::Sender::new(AuthPolicy::new(config)),
+            policy: watch::Sender::new(Arc::new(AuthPolicy::new(config, &uplink))),
             admission,
+            uplink,
             local_token,
             throttle: Throttle::default(),
             argon2: Argon2Pool::default(),
@@ -79,13 +92,13 @@ impl AuthManager {
     /// Switches to a new configuration and revokes the leases that it no longer allows.
     pub fn reconfigure(&self, config: &AuthConfig) {
         if self.policy.borrow().config != *config {
-            self.policy.send_replace(AuthPolicy::new(config.clone()));
+            self.policy.send_modify(|policy| *policy = policy.followed_by(config.clone(), &self.uplink));
         }
     }
 
     /// Clears the cached issuer keys and endpoint responses.
     pub fn refresh(&self) {
-        self.policy.send_modify(|policy| *policy = AuthPolicy::new(policy.config.clone()));
+        self.policy.send_modify(|policy| *policy = policy.followed_by(policy.config.clone(), &self.uplink));
     }
 
     /// A snapshot of the counters.
@@ -139,7 +152,7 @@ impl AuthManager {
         };
         let access = request.access();
         let attempt = &self.throttle.attempt(access.address, credentials, "");
-        let lookup = UserLookup { access, credentials, attempt, argon2: &self.argon2, admission: &self.admission };
+        let lookup = UserLookup { access, credentials, attempt, manager: self };
         if !is_only_method && !lookup.is_listed(users).await? {
             return Ok(None);
         }
@@ -183,7 +196,7 @@ impl AuthManager {
             Err(AuthError::NoCredentials) => {}
             Err(AuthError::Throttled) => self.counters.lock().throttled += 1,
             Err(AuthError::Busy) => self.counters.lock().busy += 1,
-            Err(AuthError::Unavailable) => self.counters.lock().unavailable += 1,
+            Err(AuthError::Unavailable | AuthError::NeedsUplink) => self.counters.lock().unavailable += 1,
             Err(_) => self.counters.lock().failed += 1,
         }
     }
@@ -215,5 +228,10 @@ impl Authenticator for AuthManager {
     fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {
         let holds = self.policy.borrow().upholds(&grant, access);
         holds.then(|| lease(self.policy.subscribe(), grant, access, None))
+    }
+
+    fn can_check_proofs(&self) -> bool {
+        let is_edge = self.policy.borrow().config.proofs_at_core.is_some();
+        !is_edge || self.uplink.is_up()
     }
 }

@@ -5,9 +5,11 @@
 //! password, so it is passed as [`Credentials::Proof`].
 //!
 //! The node's authenticator is the [`AuthManager`]. It applies the `throttle` and delegates to `users`, `endpoint` or
-//! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed.
+//! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed. `delegation` has the checks that an
+//! edge leaves to a core node.
 
 mod client;
+mod delegation;
 mod endpoint;
 mod error;
 mod jwk;
@@ -17,6 +19,7 @@ mod lease;
 pub mod local_token;
 mod manager;
 mod policy;
+mod proof;
 mod recent;
 mod throttle;
 mod users;
@@ -32,9 +35,11 @@ use uuid::Uuid;
 use weft_proto::credentials::{ClientCredentials, query_token};
 use weft_proto::id::PathName;
 
+pub use self::delegation::AuthDelegation;
 pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
 pub use self::manager::{AuthCounters, AuthManager};
+pub use self::proof::ChallengeResponseProof;
 pub use self::recent::RecentMap;
 pub(crate) use weft_config::auth::Access;
 pub use weft_config::auth::Action;
@@ -139,6 +144,11 @@ impl fmt::Debug for Credentials<'_> {
 pub trait PasswordProof: Sync {
     /// Whether the proof was made with this password. Compares in constant time, see [`same`].
     fn fits(&self, password: &str) -> bool;
+
+    /// The form in which another node can check it, if it has one.
+    fn portable(&self) -> Option<&ChallengeResponseProof> {
+        None
+    }
 }
 
 impl<F: Fn(&str) -> bool + Sync> PasswordProof for F {
@@ -172,6 +182,11 @@ pub trait Authenticator: Send + Sync {
     /// Resumes a session that any node accepted earlier, if its grant is still valid.
     fn resume(&self, _grant: Grant, _access: &Access<'_>) -> Option<Lease> {
         None
+    }
+
+    /// Whether a [`PasswordProof`] can be checked at the moment. An edge needs its uplink for that.
+    fn can_check_proofs(&self) -> bool {
+        true
     }
 }
 

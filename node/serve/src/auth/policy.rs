@@ -1,5 +1,6 @@
 //! The active authentication configuration, and the revocation of earlier grants.
 
+use std::collections::HashMap;
 use std::future::pending;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,11 +14,15 @@ use weft_proto::id::PathName;
 use super::endpoint::AuthEndpoint;
 use super::jwt::{JwtIssuer, time_until};
 use super::{Action, Grant, Lease};
+use crate::uplink::Uplink;
 
 /// A configuration with its caches and connections. Replaced whenever the configuration changes.
 pub(super) struct AuthPolicy {
     pub(super) config: AuthConfig,
     pub(super) verifier: Verifier,
+    /// The new revisions of users and issuers, by those that they had before this edge gave up its secrets. Without them,
+    /// upgrading the last core node would end the sessions here.
+    successors: HashMap<u64, u64>,
 }
 
 /// The method that checks credentials.
@@ -39,26 +44,45 @@ struct LeaseWatch {
 }
 
 impl AuthPolicy {
-    pub(super) fn new(config: AuthConfig) -> Arc<Self> {
+    pub(super) fn new(config: AuthConfig, uplink: &Uplink) -> Self {
         let verifier = match &config.method {
             AuthMethod::Internal(_) => Verifier::Users,
-            AuthMethod::Http(endpoint) => Verifier::Endpoint(Box::new(AuthEndpoint::new(endpoint))),
-            AuthMethod::Jwt(issuers) => Verifier::Jwt(issuers.iter().map(JwtIssuer::new).collect()),
+            AuthMethod::Http(endpoint) => Verifier::Endpoint(Box::new(AuthEndpoint::new(endpoint, uplink))),
+            AuthMethod::Jwt(issuers) => Verifier::Jwt(
+                issuers.iter().zip(0..).map(|(it, position)| JwtIssuer::new(it, position, uplink)).collect(),
+            ),
         };
-        Arc::new(Self { config, verifier })
+        Self { config, verifier, successors: HashMap::new() }
+    }
+
+    /// Returns the policy that replaces this one.
+    pub(super) fn followed_by(&self, config: AuthConfig, uplink: &Uplink) -> Arc<Self> {
+        let mut successors = self.successors.clone();
+        if self.config.proofs_at_core.is_none() && config.proofs_at_core.is_some() {
+            for old in self.config.users() {
+                let new = config.users().iter().find(|new| (&new.name, &new.rule) == (&old.name, &old.rule));
+                successors.extend(new.map(|new| (old.revision, new.revision)));
+            }
+            if let (AuthMethod::Jwt(old), AuthMethod::Jwt(new)) = (&self.config.method, &config.method) {
+                let same = old.iter().zip(new).filter(|(old, new)| old.issuer == new.issuer);
+                successors.extend(same.map(|(old, new)| (old.revision, new.revision)));
+            }
+        }
+        Arc::new(Self { successors, ..Self::new(config, uplink) })
     }
 
     /// Whether a grant is still valid, as far as can be determined without contacting a server.
     pub(super) fn upholds(&self, grant: &Grant, access: &Access<'_>) -> bool {
+        let is_same = |known: u64, granted: &u64| known == *granted || self.successors.get(granted) == Some(&known);
         let holds = match (grant, &self.verifier) {
             (Grant::User(revision), _) => {
-                self.config.users().iter().any(|user| user.revision == *revision && user.rule.allows(access))
+                self.config.users().iter().any(|user| is_same(user.revision, revision) && user.rule.allows(access))
             }
             (Grant::Endpoint(request), Verifier::Endpoint(endpoint)) => {
                 request.is_some() || endpoint.recheck_interval.is_none()
             }
             (Grant::Jwt { issuer, expires }, Verifier::Jwt(issuers)) => {
-                issuers.iter().any(|known| known.config.revision == *issuer)
+                issuers.iter().any(|known| is_same(known.config.revision, issuer))
                     && expires.is_none_or(|at| !time_until(at).is_zero())
             }
             _ => false,

@@ -8,8 +8,7 @@ use tokio::sync::Semaphore;
 use weft_config::auth::{Access, StoredSecret, UserConfig};
 
 use super::throttle::LoginAttempt;
-use super::{AuthError, Credentials, RecentMap, constant_time_eq};
-use crate::io::worker::admission::Admission;
+use super::{AuthError, AuthManager, Credentials, RecentMap, constant_time_eq, delegation};
 
 /// Verifies argon2 hashes off the worker threads. Survives reloads.
 pub(super) struct Argon2Pool {
@@ -31,8 +30,7 @@ pub(super) struct UserLookup<'a> {
     pub(super) access: Access<'a>,
     pub(super) credentials: &'a Credentials<'a>,
     pub(super) attempt: &'a LoginAttempt<'a>,
-    pub(super) argon2: &'a Argon2Pool,
-    pub(super) admission: &'a Arc<Admission>,
+    pub(super) manager: &'a AuthManager,
 }
 
 impl UserLookup<'_> {
@@ -68,7 +66,10 @@ impl UserLookup<'_> {
 
     async fn knows_password(&self, user: &UserConfig) -> Result<bool, AuthError> {
         let Some(stored) = &user.password else { return Ok(true) };
+        let is_proof_on_edge =
+            matches!((stored, self.credentials), (StoredSecret::Argon2OfSha256(_), Credentials::Proof { .. }));
         match self.credentials {
+            _ if *stored == StoredSecret::AtCore || is_proof_on_edge => self.ask_core().await,
             Credentials::Password { password, .. } => {
                 self.matches(stored, password, &StoredSecret::sha256(password)).await
             }
@@ -77,30 +78,40 @@ impl UserLookup<'_> {
         }
     }
 
-    async fn matches(&self, stored: &StoredSecret, guess: &str, guess_hash: &[u8; 32]) -> Result<bool, AuthError> {
-        match stored {
-            StoredSecret::Plain(_, hash) | StoredSecret::Sha256(hash) => Ok(constant_time_eq(hash, guess_hash)),
-            StoredSecret::Argon2(hash) => self.matches_argon2(hash.clone(), guess.to_owned()).await,
+    async fn ask_core(&self) -> Result<bool, AuthError> {
+        let _waiting = self.manager.admission.wait(self.access.address).ok_or(AuthError::Busy)?;
+        match Box::pin(delegation::check_login(&self.manager.uplink, self.credentials, &self.access)).await {
+            Err(AuthError::WrongCredentials) => Ok(false),
+            result => result.map(|()| true),
         }
     }
 
-    async fn matches_argon2(&self, hash: Arc<str>, guess: String) -> Result<bool, AuthError> {
-        let key = StoredSecret::sha256(&format!("{hash}\0{guess}"));
-        let known = || self.argon2.results.lock().get(&key).copied();
+    async fn matches(&self, stored: &StoredSecret, guess: &str, guess_hash: &[u8; 32]) -> Result<bool, AuthError> {
+        match stored {
+            StoredSecret::Plain(_, hash) | StoredSecret::Sha256(hash) => Ok(constant_time_eq(hash, guess_hash)),
+            StoredSecret::Argon2(hash) => self.matches_argon2(hash.clone(), guess.into()).await,
+            StoredSecret::Argon2OfSha256(hash) => self.matches_argon2(hash.clone(), guess_hash.into()).await,
+            StoredSecret::AtCore => Ok(false),
+        }
+    }
+
+    async fn matches_argon2(&self, hash: Arc<str>, guess: Vec<u8>) -> Result<bool, AuthError> {
+        let key = StoredSecret::sha256(&format!("{hash}\0{guess:?}"));
+        let known = || self.manager.argon2.results.lock().get(&key).copied();
         if let Some(matches) = known() {
             return Ok(matches);
         }
-        let _waiting = self.admission.wait(self.access.address).ok_or(AuthError::Busy)?;
-        let core = self.argon2.cores.clone().acquire_owned().await.map_err(|_| AuthError::Busy)?;
+        let _waiting = self.manager.admission.wait(self.access.address).ok_or(AuthError::Busy)?;
+        let core = self.manager.argon2.cores.clone().acquire_owned().await.map_err(|_| AuthError::Busy)?;
         // Earlier requests in the queue may have checked the same password, or used up this client's attempts.
         if let Some(matches) = known() {
             return Ok(matches);
         }
         self.attempt.check()?;
         // The task holds the permit, because it keeps running if the client leaves.
-        let verify = move || (Argon2::default().verify_password(guess.as_bytes(), &*hash).is_ok(), core);
+        let verify = move || (Argon2::default().verify_password(&guess, &*hash).is_ok(), core);
         let (matches, _core) = tokio::task::spawn_blocking(verify).await.map_err(|_| AuthError::Busy)?;
-        self.argon2.results.lock().insert(key, matches);
+        self.manager.argon2.results.lock().insert(key, matches);
         Ok(matches)
     }
 }

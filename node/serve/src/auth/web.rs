@@ -47,7 +47,9 @@ impl AuthError {
     pub const fn http_status(self) -> (StatusCode, Option<(HeaderName, &'static str)>) {
         match self {
             Self::Throttled => (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, "1"))),
-            Self::Busy | Self::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1"))),
+            Self::Busy | Self::Unavailable | Self::NeedsUplink => {
+                (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1")))
+            }
             Self::SessionOver | Self::ApiClosed => (StatusCode::UNAUTHORIZED, None),
             _ => (StatusCode::UNAUTHORIZED, Some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""))),
         }

@@ -56,4 +56,8 @@ impl Authenticator for HookAuthenticator {
     fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {
         self.others.resume(grant, access)
     }
+
+    fn can_check_proofs(&self) -> bool {
+        self.others.can_check_proofs()
+    }
 }

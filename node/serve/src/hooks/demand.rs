@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use weft_proto::id::PathName;
 
 use super::{HookClient, Hooks};
+use crate::uplink::Uplink;
 
 /// The information that hooks need from other nodes.
 #[async_trait]
@@ -19,6 +20,9 @@ pub trait HookPeers: Send + Sync {
 
     /// Whether this is the one node that runs `runOnInit` for paths without a permanent owner.
     fn is_first_node(&self) -> bool;
+
+    /// The core nodes, if this node is an edge.
+    fn uplink(&self) -> Uplink;
 }
 
 /// Keeps a reader's query registered until dropped.

@@ -11,7 +11,7 @@
 //! | `subject` | A state's details, as variables and as JSON |
 //! | `command_line`, `runner` | Build the arguments; start, restart and stop the processes |
 //! | `access` | Lets a command publish without credentials |
-//! | `webhooks` | Queues, signs and delivers events |
+//! | `webhooks`, `webhook_target` | Queue events; sign and deliver one |
 
 mod access;
 mod clients;
@@ -23,6 +23,7 @@ mod segments;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod webhook_target;
 mod webhooks;
 
 use std::collections::HashMap;
@@ -44,6 +45,7 @@ pub use self::access::HookAuthenticator;
 pub(crate) use self::clients::SessionHooks;
 pub use self::demand::{HookPeers, ReaderDemand};
 pub use self::subject::HookClient;
+pub use self::webhook_target::WebhookDelegation;
 
 use self::demand::DemandTable;
 use self::paths::PathStates;
@@ -87,7 +89,7 @@ impl Hooks {
     ) -> Arc<Self> {
         let hooks = Arc::new(Self {
             runner: Arc::new(CommandRunner::new(config.clone(), thread.clone())),
-            webhooks: Webhooks::new(node, thread),
+            webhooks: Webhooks::new(node, thread, peers.as_ref().map(|peers| peers.uplink()).unwrap_or_default()),
             config,
             reconfigured: Notify::new(),
             peers,

@@ -1,18 +1,12 @@
 //! Posts events to HTTP endpoints: one queue and one task per endpoint, so events arrive in order and a slow endpoint
 //! delays no other.
-//!
-//! The headers and signature follow the Standard Webhooks specification.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use actix_rt::ArbiterHandle;
 use arc_swap::ArcSwap;
-use aws_lc_rs::hmac;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
-use hyper::{Request, StatusCode};
+use hyper::StatusCode;
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -23,14 +17,12 @@ use weft_base::clock::rfc3339_millis;
 use weft_config::webhooks::WebhookConfig;
 
 use super::subject::HookSubject;
-use crate::io::client::HttpClient;
-use crate::limits::{WEBHOOK_QUEUE_MAX, WEBHOOK_RESPONSE_BYTES_MAX};
+use super::webhook_target::{WebhookEvent, WebhookName, WebhookTarget};
+use crate::limits::WEBHOOK_QUEUE_MAX;
+use crate::uplink::Uplink;
 
 /// Seconds between the attempts for one event. In total they outlast a server restart.
 const RETRY_SECONDS: [u64; 6] = [1, 2, 4, 8, 16, 32];
-
-/// How long one attempt may take.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Queue capacity reserved for path events, so that a flood of connections cannot displace them.
 const RESERVED_FOR_PATHS: usize = WEBHOOK_QUEUE_MAX / 4;
@@ -39,6 +31,7 @@ const RESERVED_FOR_PATHS: usize = WEBHOOK_QUEUE_MAX / 4;
 pub(super) struct Webhooks {
     node: String,
     thread: ArbiterHandle,
+    uplink: Uplink,
     queues: RwLock<Vec<WebhookQueue>>,
 }
 
@@ -50,7 +43,8 @@ struct WebhookQueue {
 struct WebhookEndpoint {
     id: Uuid,
     origin: String,
-    target: ArcSwap<(WebhookConfig, HttpClient)>,
+    target: ArcSwap<WebhookTarget>,
+    uplink: Uplink,
     counters: Mutex<WebhookCounters>,
 }
 
@@ -69,25 +63,18 @@ struct WebhookCounters {
     error: Option<String>,
 }
 
-#[derive(Clone)]
-struct WebhookEvent {
-    id: Uuid,
-    body: Bytes,
-}
-
 impl Webhooks {
-    pub(super) fn new(node: &str, thread: ArbiterHandle) -> Self {
-        Self { node: node.to_owned(), thread, queues: RwLock::default() }
+    pub(super) fn new(node: &str, thread: ArbiterHandle, uplink: Uplink) -> Self {
+        Self { node: node.to_owned(), thread, uplink, queues: RwLock::default() }
     }
 
     /// Applies the configuration. An endpoint whose URL is unchanged keeps its queue and counters.
     pub(super) fn configure(&self, configs: &[WebhookConfig]) {
         let mut queues = self.queues.write();
         let mut old = std::mem::take(&mut *queues);
-        for config in configs {
-            let client = HttpClient::new(config.fingerprint.into()).with_trust_setting("fingerprint");
-            let target = Arc::new((config.clone(), client));
-            if let Some(index) = old.iter().position(|queue| queue.endpoint.target.load().0.url == config.url) {
+        for (position, config) in configs.iter().enumerate() {
+            let target = Arc::new(WebhookTarget::new(config, &configs[..position]));
+            if let Some(index) = old.iter().position(|queue| queue.endpoint.target.load().config.url == config.url) {
                 old[index].endpoint.target.store(target);
                 queues.push(old.swap_remove(index));
                 continue;
@@ -96,6 +83,7 @@ impl Webhooks {
                 id: Uuid::new_v4(),
                 origin: config.origin(),
                 target: target.into(),
+                uplink: self.uplink.clone(),
                 counters: Mutex::default(),
             });
             let (events, receiver) = mpsc::channel(WEBHOOK_QUEUE_MAX);
@@ -117,9 +105,14 @@ impl Webhooks {
     /// Queues an event wherever more than `reserve` places are free.
     pub(super) fn send_data(&self, name: &str, reserve: usize, data: impl Fn() -> Value) {
         let mut event = None;
-        for queue in self.queues.read().iter().filter(|queue| queue.endpoint.target.load().0.wants(name)) {
+        for queue in self.queues.read().iter().filter(|queue| queue.endpoint.target.load().config.wants(name)) {
             queue.push(event.get_or_insert_with(|| self.event(name, &data())).clone(), reserve);
         }
+    }
+
+    /// Finds the target that an edge means.
+    pub(super) fn target(&self, name: &WebhookName) -> Option<Arc<WebhookTarget>> {
+        self.queues.read().iter().map(|queue| queue.endpoint.target.load_full()).find(|target| target.name == *name)
     }
 
     /// Whether no working endpoint has events left.
@@ -167,29 +160,12 @@ impl WebhookEndpoint {
         while let Some(event) = events.recv().await {
             let mut pauses = RETRY_SECONDS.into_iter();
             while !events.is_closed() {
-                let result = self.post(&event).await;
+                let result = self.target.load_full().deliver(&event, &self.uplink).await;
                 let pause = pauses.next().filter(|_| result.as_ref().ok().is_none_or(|status| is_temporary(*status)));
                 self.count(result, pause.is_some());
                 let Some(seconds) = pause else { break };
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
             }
-        }
-    }
-
-    async fn post(&self, event: &WebhookEvent) -> Result<StatusCode, String> {
-        let target = self.target.load_full();
-        let (config, client) = &*target;
-        let timestamp = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let request = Request::post(config.url.as_str())
-            .header("content-type", "application/json")
-            .header("webhook-id", event.id.to_string())
-            .header("webhook-timestamp", timestamp)
-            .header("webhook-signature", signature(&config.secret, event, timestamp))
-            .body(event.body.clone())
-            .map_err(|error| error.to_string())?;
-        match tokio::time::timeout(ATTEMPT_TIMEOUT, client.send_for_status(request, WEBHOOK_RESPONSE_BYTES_MAX)).await {
-            Ok(response) => response.map(|response| response.status()).map_err(|error| error.to_string()),
-            Err(_) => Err(format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs())),
         }
     }
 
@@ -220,9 +196,4 @@ impl WebhookEndpoint {
 
 fn is_temporary(status: StatusCode) -> bool {
     status.is_server_error() || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS)
-}
-
-fn signature(secret: &[u8], event: &WebhookEvent, timestamp: u64) -> String {
-    let signed = [format!("{}.{timestamp}.", event.id).as_bytes(), &event.body].concat();
-    format!("v1,{}", STANDARD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), &signed)))
 }

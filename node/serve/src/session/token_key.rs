@@ -19,8 +19,8 @@ const SIGNING_KEY_RETRY: Duration = Duration::from_millis(20);
 /// Poll interval for the key and the cluster's level.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps the cluster's key installed, and enables roaming tokens once all nodes support them. The key changes when an
-/// edge is removed.
+/// Keeps the cluster's key installed, and enables roaming tokens once all nodes support them. An edge has a key of its
+/// own instead.
 pub async fn share(services: Arc<Services>, cluster: Cluster) {
     let mut installed = None;
     loop {
@@ -56,7 +56,7 @@ async fn agree(cluster: &Cluster) -> TokenSigningKey {
             debug!(%error, "the cluster's key for session tokens is not available yet");
         }
         // This node applies the committed entry a moment later.
-        tokio::time::sleep(SIGNING_KEY_RETRY).await;
+        tokio::time::sleep(if cluster.is_edge() { POLL_INTERVAL } else { SIGNING_KEY_RETRY }).await;
     }
 }
 

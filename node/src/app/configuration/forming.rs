@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Imports the shared keys of this node's file if the cluster has no configuration yet and this node is the
 /// importer. Returns once the cluster has a configuration.
 pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
-    if !configuration.is_whole() {
+    if !configuration.is_whole() || configuration.cluster.is_edge() {
         return;
     }
     loop {

@@ -10,6 +10,7 @@ mod forming;
 mod guesses;
 mod own;
 mod plan;
+mod projector;
 mod stored;
 mod writer;
 
@@ -44,6 +45,7 @@ pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
 pub(super) use forming::import;
 pub(super) use own::read;
+pub(super) use projector::EdgeProjector;
 
 /// The API's access to the configuration.
 pub(super) struct ConfigManager {
@@ -265,5 +267,10 @@ impl Observer for CommitObserver {
     fn installed(&self, state: &State) {
         self.history.installed(state);
         self.revision.send_replace(state.revision());
+    }
+
+    fn viewed(&self, state: &State) {
+        self.history.viewed(state);
+        self.revision.send_if_modified(|known| std::mem::replace(known, state.revision()) != state.revision());
     }
 }

@@ -59,13 +59,19 @@ impl StoredRevision {
 
     /// Applies a revision from [`Self::after`] to the one that it follows; `None` if it is unreadable.
     pub(super) fn following(&self, known: &EffectiveConfig) -> Option<EffectiveConfig> {
-        let (document, changed) = match &self.content {
-            StoredContent::Changes { items, note } => {
-                (known.document.clone().with_items(items, note)?, Some(Document::paths_of(items)))
-            }
-            _ => (self.document()?, None),
+        let changed = match &self.content {
+            StoredContent::Changes { items, .. } => Some(Document::paths_of(items)),
+            _ => None,
         };
-        Some(known.followed_by(self.number, document, changed))
+        Some(known.followed_by(self.number, self.document_after(&known.document)?, changed))
+    }
+
+    /// Like [`Self::following`], for the document alone.
+    pub(super) fn document_after(&self, known: &Document) -> Option<Document> {
+        match &self.content {
+            StoredContent::Changes { items, note } => known.clone().with_items(items, note),
+            _ => self.document(),
+        }
     }
 }
 

@@ -28,7 +28,7 @@ impl SourceMoves {
         let (rule, owner) = (self.cluster.source_rule(path), self.offers.owner(path));
         let state = self.cluster.state().read();
         let can_suspend = |node: &NodeId| state.members().get(*node).is_some_and(|it| it.facts.level >= SCALE_LEVEL);
-        let is_wanted = rule.is_exclusive && rule.permits(&state, self.cluster.id());
+        let is_wanted = rule.is_exclusive && rule.permits_path(&state, self.cluster.id(), path);
         let Some(owner) = owner.filter(|owner| is_wanted && *owner != self.cluster.id()).filter(can_suspend) else {
             return false;
         };
@@ -51,7 +51,7 @@ impl SourceMoves {
     /// Disconnects from a source for `node`, unless another handover is under way. Returns whether it may connect.
     pub(super) async fn suspend(self: &Arc<Self>, path: &PathName, node: NodeId) -> bool {
         let rule = self.cluster.source_rule(path);
-        let is_permitted = rule.is_exclusive && rule.permits(&self.cluster.state().read(), node);
+        let is_permitted = rule.is_exclusive && rule.permits_path(&self.cluster.state().read(), node, path);
         if !is_permitted || !self.owns(path) || self.grants.lock().contains_key(path) {
             return false;
         }

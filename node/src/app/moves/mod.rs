@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{NodeId, SourceRule};
+use weft_cluster::ownership::NodeId;
 use weft_cluster::{Assignment, Fabric, Policy as _};
 use weft_config::policy::ConfigPolicy;
 use weft_proto::id::PathName;
@@ -149,11 +149,12 @@ impl SourceMoves {
 
     fn movable(&self) -> Vec<MovableGroup> {
         let assignments = self.fabric.assignments().borrow().clone();
-        let mut by_rule = BTreeMap::<_, MovableGroup>::new();
+        let mut by_targets = BTreeMap::<_, MovableGroup>::new();
         let mut listed = 0;
         for assignment in &assignments {
-            let rule = self.cluster.source_rule(&assignment.path);
-            let group = by_rule.entry((rule.zone.clone(), rule.nodes.clone())).or_insert_with(|| self.group(&rule));
+            let targets = self.targets(&assignment.path);
+            let new = || MovableGroup { targets: targets.clone(), paths: Vec::new() };
+            let group = by_targets.entry(targets.clone()).or_insert_with(new);
             if !group.targets.is_empty() && group.paths.len() < GROUP_PATHS_MAX && self.is_movable(assignment) {
                 group.paths.push(assignment.path.to_string());
                 listed += 1;
@@ -162,12 +163,11 @@ impl SourceMoves {
                 break;
             }
         }
-        by_rule.into_values().filter(|group| !group.paths.is_empty()).collect()
+        by_targets.into_values().filter(|group| !group.paths.is_empty()).collect()
     }
 
-    fn group(&self, rule: &SourceRule) -> MovableGroup {
-        let state = self.cluster.state().read();
-        let others = rule.candidates(&state).filter(|node| *node != self.cluster.id());
-        MovableGroup { targets: others.map(|node| node.0).collect(), paths: Vec::new() }
+    fn targets(&self, path: &PathName) -> Vec<u64> {
+        let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
+        rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).map(|node| node.0).collect()
     }
 }

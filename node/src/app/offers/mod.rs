@@ -114,7 +114,7 @@ impl SourceOffers {
         let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
         let takes_offers =
             |node: &NodeId| state.members().get(*node).is_some_and(|member| member.facts.level >= SITES_LEVEL);
-        rule.candidates(&state).filter(|node| *node != self.cluster.id()).filter(takes_offers).collect()
+        rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).filter(takes_offers).collect()
     }
 
     async fn offer(

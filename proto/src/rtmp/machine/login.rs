@@ -102,6 +102,12 @@ impl AdobeResponse {
         let expected = digest([&digest([&self.user, &self.nonce, password]), &self.nonce, &self.client_nonce]);
         expected.as_bytes().ct_eq(self.response.as_bytes()).into()
     }
+
+    /// Returns the parameters as [`AdobeLogin::split`] reads them.
+    pub fn to_query(&self) -> String {
+        let Self { user, nonce, client_nonce, response } = self;
+        format!("{NAME}&user={user}&challenge={client_nonce}&response={response}&opaque={nonce}")
+    }
 }
 
 impl fmt::Display for AdobeChallenge<'_> {

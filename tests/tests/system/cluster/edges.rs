@@ -2,6 +2,8 @@
 //!
 //! The chaos experiments with `--namespaces` put edges behind real NAT routers.
 
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -11,11 +13,11 @@ use weft_tests::cluster::{Cluster, Node, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 use weft_tests::rtsp::Player;
-use weft_tests::wait;
+use weft_tests::{tools, wait};
 
 use super::rejoin::{DAY_MICROS, age_certificate};
 
-pub(super) fn edge_token(cluster: &Cluster) -> String {
+pub(crate) fn edge_token(cluster: &Cluster) -> String {
     cluster.wait_for("a token for an edge", |cluster| {
         let answer = cluster.nodes[0].send("POST", "/cluster/tokens", &json!({"edge": true}));
         answer.json()["token"].as_str().map(str::to_owned)
@@ -23,34 +25,68 @@ pub(super) fn edge_token(cluster: &Cluster) -> String {
 }
 
 /// Joins an edge whose zone is its name.
-pub(super) fn join_edge(cluster: &mut Cluster, name: &str) -> usize {
+pub(crate) fn join_edge(cluster: &mut Cluster, name: &str) -> usize {
     let (token, edge) = (edge_token(cluster), cluster.add(&Setup::new(name).in_zone(name)));
     cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
     wait_rejoined(cluster, edge);
     edge
 }
 
-pub(super) fn wait_rejoined(cluster: &Cluster, edge: usize) {
+/// Runs `weft cluster` on the first node's machine.
+pub(crate) fn administer(cluster: &Cluster, arguments: &str) -> String {
+    let mut command = cluster.nodes[0].command();
+    command.arg("cluster").args(arguments.split(' '));
+    if cluster.nodes[0].is_running() {
+        command.arg("--api").arg(format!("http://{}", cluster.nodes[0].api_address()));
+    }
+    tools::run(&mut command).trim().to_owned()
+}
+
+/// Joins an edge that has the paths under its name.
+pub(crate) fn join_scoped(cluster: &mut Cluster, setup: &Setup) -> usize {
+    let edge = cluster.add(setup);
+    let token = administer(cluster, &format!("token --edge --paths {}/*", cluster.nodes[edge].name));
+    cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
+    wait_rejoined(cluster, edge);
+    edge
+}
+
+/// The content of all files in a folder and below it. A file may vanish meanwhile.
+pub(crate) fn contents(folder: &Path) -> Vec<u8> {
+    let read = |file: PathBuf| if file.is_dir() { contents(&file) } else { fs::read(file).unwrap_or_default() };
+    fs::read_dir(folder).unwrap().flatten().flat_map(|entry| read(entry.path())).collect()
+}
+
+pub(crate) fn holds(haystack: &[u8], needle: impl AsRef<[u8]>) -> bool {
+    haystack.windows(needle.as_ref().len()).any(|window| window == needle.as_ref())
+}
+
+/// Waits for the first node to see this owner. An edge with another scope never does.
+pub(crate) fn wait_held(cluster: &Cluster, path: &str, owner: usize) {
+    cluster.wait(&format!("the owner of {path}"), |cluster| cluster.owner_of(path) == Some(owner));
+}
+
+pub(crate) fn wait_rejoined(cluster: &Cluster, edge: usize) {
     cluster
         .wait("the edge to be up", |cluster| cluster.nodes[edge].ready() == Some(200) && cluster.sees(0, edge, "up"));
 }
 
-pub(super) fn add_path(cluster: &Cluster, name: &str, keys: &Value) {
+pub(crate) fn add_path(cluster: &Cluster, name: &str, keys: &Value) {
     let answer = cluster.nodes[0].send("POST", &format!("/v3/config/paths/add/{name}"), keys);
     assert_eq!(answer.status, 200, "{}", answer.body);
 }
 
-fn play(node: &Node, path: &str) -> Player {
+pub(crate) fn play(node: &Node, path: &str) -> Player {
     let mut player = Player::start(node.rtsp_address(), &format!("rtsp://{}/{path}", node.rtsp_address()));
     receive(&mut player);
     player
 }
 
-fn receive(player: &mut Player) {
+pub(crate) fn receive(player: &mut Player) {
     player.next(Instant::now() + Duration::from_secs(20)).expect("the reader stays connected").expect("media arrives");
 }
 
-fn is_live(node: &Node, path: &str) -> bool {
+pub(crate) fn is_live(node: &Node, path: &str) -> bool {
     node.get(&format!("/v3/paths/get/{path}?local=true")).is_some_and(|path| path["ready"] == true)
 }
 

@@ -1,4 +1,5 @@
-//! Measures an idle cluster of five voters and many edges. `WEFT_EDGES` and `WEFT_SECONDS` set the size and the time.
+//! Measures an idle cluster of five voters and many edges. `WEFT_EDGES` and `WEFT_SECONDS` set the size and the time,
+//! and `WEFT_METERED=1` makes the lines metered.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -62,6 +63,7 @@ fn print_row(role: &str, scrapes: &[&(Scrape, Scrape)]) {
 #[ignore = "takes five minutes and needs an idle machine"]
 fn idle_cost_per_node() {
     let (edges, seconds) = (setting("WEFT_EDGES", 45) as usize, setting("WEFT_SECONDS", 300));
+    let is_metered = setting("WEFT_METERED", 0) == 1;
     let _limit = Deadline::seconds(seconds + 600);
     let metrics: Vec<SocketAddr> = (0..VOTERS + edges).map(|_| ([127, 0, 0, 1], ports::tcp()).into()).collect();
     let setup = |n: usize| {
@@ -70,7 +72,8 @@ fn idle_cost_per_node() {
     };
     let mut cluster = Cluster::with_real_timers(&(0..VOTERS).map(setup).collect::<Vec<_>>());
     for n in VOTERS..metrics.len() {
-        let (token, edge) = (edge_token(&cluster), cluster.add(&setup(n)));
+        let (token, edge) =
+            (edge_token(&cluster), cluster.add(&setup(n).in_cluster(&format!("metered: {is_metered}"))));
         cluster.nodes[edge].start_with(&["--mode", "edge", "--join", &token]);
         cluster.wait("the edge to be ready", |cluster| cluster.nodes[edge].ready() == Some(200));
     }

@@ -2,7 +2,9 @@
 
 mod capacity;
 mod disk_and_node_loss;
-mod edges;
+mod edge_boxes;
+mod edge_logins;
+pub(crate) mod edges;
 mod fleet;
 mod formation;
 mod high_latency;
@@ -15,3 +17,4 @@ mod reachability;
 mod recovery_times;
 mod rejoin;
 mod relays;
+mod stolen_edge;

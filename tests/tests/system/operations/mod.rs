@@ -12,4 +12,5 @@ mod proxy_protocol;
 mod released_data;
 mod replicated_config;
 mod rolling_upgrade;
+mod site_upgrade;
 mod terminal;

@@ -14,6 +14,7 @@ use weft_tests::process::Process;
 use weft_tests::server::{Ports, certificate};
 use weft_tests::{http, rust_files, tools, wait};
 
+use crate::cluster::edges::{contents, holds};
 use crate::recording::{decode, download, files, playback_address};
 
 /// Each released commit, and whether its archive also has a user and recordings.
@@ -154,6 +155,12 @@ fn cluster_data_opens() {
         if has_recordings {
             // The files are on the second node.
             assert_recordings(address(1, 9997), address(1, 9996), &trio.join("n2"));
+        }
+        if folders[3].exists() {
+            // The edge had the whole log, with this hash of a user's password.
+            let is_clean = || !holds(&contents(&folders[3].join("data")), "sha256:j1tsRqDEw9xvq");
+            wait::until("the edge to erase its log", 30, || is_clean().then_some(()));
+            assert_configuration(address(4, 9997), true);
         }
         if trio.join("storage").exists() {
             assert_copies_and_storage(address(1, 9997), address(1, 9996), &trio);

@@ -7,6 +7,7 @@ mod copies;
 mod damage;
 mod dates;
 mod disk_reserves;
+mod edge_uploads;
 mod events;
 mod files;
 pub(crate) mod footage;

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout_at};
+use weft_cluster::ownership::PathScope;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 
@@ -134,9 +135,9 @@ impl Console {
         console
     }
 
-    /// Builds this node's report for a peer. Returns `None` if the node is too busy.
-    pub async fn answer(self: Arc<Self>, request: ReportRequest) -> Option<Vec<u8>> {
-        let report = self.report(request).await?;
+    /// Builds this node's report for a peer that may see the paths of `scope`. Returns `None` if the node is too busy.
+    pub async fn answer(self: Arc<Self>, scope: PathScope, request: ReportRequest) -> Option<Vec<u8>> {
+        let report = self.report(scope, request).await?;
         spawn_blocking(move || serde_json::to_vec(&report).ok()).await.ok()?
     }
 
@@ -149,10 +150,10 @@ impl Console {
         serde_json::to_vec(&history[history.len().saturating_sub(points)..]).ok()
     }
 
-    async fn report(self: &Arc<Self>, request: ReportRequest) -> Option<NodeReport> {
+    async fn report(self: &Arc<Self>, scope: PathScope, request: ReportRequest) -> Option<NodeReport> {
         let _turn = tokio::time::timeout(REPORT_INTERVAL, self.reporting.lock()).await.ok()?;
         let runtime = tokio::runtime::Handle::current();
-        self.off_thread(move |console| runtime.block_on(NodeReport::of(console, &request))).await
+        self.off_thread(move |console| runtime.block_on(NodeReport::of(console, &scope, &request))).await
     }
 
     async fn keep_journal(self: Arc<Self>) {
@@ -194,7 +195,7 @@ impl Console {
 
     async fn copy_history(self: &Arc<Self>, points: usize) {
         let question = serde_json::to_vec(&HistoryRequest::ConsoleHistory(points)).unwrap_or_default();
-        let others = self.backends.others.query_all(question, REPORT_INTERVAL).await;
+        let others = self.backends.others.query_unmetered(question, REPORT_INTERVAL).await;
         self.off_thread(move |console| {
             let (mut reports, now) = (console.reports.lock(), console.backends.node.info().uptime);
             reports.expire_history(now);
@@ -227,8 +228,10 @@ impl Console {
 
     async fn gather(self: &Arc<Self>, request: ReportRequest) {
         let (question, has_sessions) = (serde_json::to_vec(&request).unwrap_or_default(), request.wants_sessions());
-        let (own, others) =
-            tokio::join!(self.report(request), self.backends.others.query_all(question, REPORT_INTERVAL));
+        let (own, others) = tokio::join!(
+            self.report(PathScope::all().clone(), request),
+            self.backends.others.poll_all(question, REPORT_INTERVAL)
+        );
         self.off_thread(move |console| {
             let Some(status) = console.live.borrow().status.clone() else { return };
             let others = others.parts.into_iter();

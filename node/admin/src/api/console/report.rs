@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use weft_cluster::ownership::PathScope;
 use weft_cluster::relay::RELAY_KIND;
 use weft_proto::id::PathName;
 use weft_recording::problems::{ProblemChange, RecordingProblem};
@@ -145,12 +146,13 @@ impl ReportRequest {
 
 impl NodeReport {
     /// Builds this node's report. Takes time proportional to the number of paths and sessions, and never yields.
-    pub(super) async fn of(console: &Console, request: &ReportRequest) -> Self {
+    pub(super) async fn of(console: &Console, scope: &PathScope, request: &ReportRequest) -> Self {
         let source = &*console.backends.node;
         let here = source.info().node;
         let loads = console.meter.lock().measure(&*console.backends.paths, Instant::now());
         let mut names = source.path_names().await.unwrap_or_default();
         names.extend(source.configured_paths());
+        names.retain(|name| scope.contains(name));
         names.sort_unstable();
         names.dedup();
         let mut paths = Vec::new();
@@ -162,6 +164,7 @@ impl NodeReport {
             paths.extend(path.map(|path| PathSummary::of(path, load, &here)));
         }
         let mut sessions = if request.wants_sessions() { sessions(source, &here).await } else { Vec::new() };
+        sessions.retain(|session| scope.is_all() || scope.contains(&session.path));
         let status = console.live.borrow().status.clone();
         let peers =
             status.iter().flat_map(|status| &status.nodes).filter(|node| node.name != here && node.state != "down");
@@ -169,14 +172,17 @@ impl NodeReport {
         for path in &mut paths {
             path.relays.retain(|[_, to]| peers.clone().any(|peer| peer.name == *to));
         }
-        let links = peers.map(|peer| LinkSummary::of(&here, peer, &paths)).collect();
+        let links = peers.map(|peer| LinkSummary::of(&here, peer, &paths));
+        let links = links.filter(|link| scope.is_all() || link.paths > 0).collect();
         let load = paths.iter().map(|path| path.load).sum();
         let ReportRequest::ConsoleReport { paths: path_searches, sessions: session_searches } = request;
         let omitted = fit(&mut paths, path_searches, PathSummary::matches)
             + fit(&mut sessions, session_searches, |session, search| session.matches(search));
         let recording = &console.backends.recording;
-        let problems = recording.problems().into_iter().take(PROBLEMS_MAX).collect();
-        let problem_changes = recording.problem_changes();
+        let (problems, problem_changes) = match scope.is_all() {
+            true => (recording.problems().into_iter().take(PROBLEMS_MAX).collect(), recording.problem_changes()),
+            false => Default::default(),
+        };
         Self {
             load,
             history: console.meter.lock().history(),

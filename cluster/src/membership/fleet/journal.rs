@@ -1,0 +1,96 @@
+//! Remembers what recent entries have changed, so that a view can be updated without comparing it. Performs no I/O.
+
+use std::collections::VecDeque;
+
+use weft_proto::id::PathName;
+
+use crate::limits::VIEW_JOURNAL_MAX;
+use crate::ownership::{Entry, EntryResponse, FleetChange, NodeId, State, StateChanges};
+
+/// The changes after some log index.
+#[derive(Debug, Default)]
+pub(in crate::membership) struct ViewJournal {
+    /// Nothing is missing after this index. `None` after a snapshot, until an entry is applied.
+    since: Option<u64>,
+    changes: VecDeque<(u64, JournalChange)>,
+    /// The last index that was recorded.
+    last: u64,
+}
+
+#[derive(Debug)]
+enum JournalChange {
+    Path(PathName),
+    Member(NodeId),
+    /// A member that may have left any edge's view.
+    Departure(NodeId),
+    Header,
+}
+
+impl ViewJournal {
+    /// Records an applied entry.
+    pub(in crate::membership) fn record(&mut self, index: u64, entry: &Entry, answer: EntryResponse, state: &State) {
+        self.last = index;
+        if state.edges().is_empty() {
+            return self.restart(Some(index));
+        }
+        self.since.get_or_insert(index.saturating_sub(1));
+        let changes = match entry {
+            _ if matches!(answer, EntryResponse::Refused(_)) => Vec::new(),
+            Entry::RaiseBase { .. } | Entry::RaiseLevel { .. } | Entry::Seal { .. } => vec![JournalChange::Header],
+            Entry::Remove { node } => vec![JournalChange::Departure(*node), JournalChange::Header],
+            Entry::Join { node, .. } if state.replaced_edge().is_some() => {
+                let replaced = state.replaced_edge().map(JournalChange::Departure);
+                replaced.into_iter().chain([JournalChange::Member(*node), JournalChange::Header]).collect()
+            }
+            Entry::Join { node, .. }
+            | Entry::NodeUp { node, .. }
+            | Entry::NodeDown { node, .. }
+            | Entry::Drain { node, .. } => {
+                vec![JournalChange::Member(*node)]
+            }
+            Entry::SourceFound { path, .. } => vec![JournalChange::Path(path.clone())],
+            Entry::Fleet(change) => match **change {
+                FleetChange::SetScope { node, .. } => vec![JournalChange::Departure(node)],
+                FleetChange::SetMetered { node, .. } | FleetChange::Approve { node, .. } => {
+                    vec![JournalChange::Member(node)]
+                }
+                _ => Vec::new(),
+            },
+            _ => Vec::new(),
+        };
+        let paths = state.paths().changed().iter().cloned().map(JournalChange::Path);
+        self.changes.extend(changes.into_iter().chain(paths).map(|change| (index, change)));
+        while self.changes.len() > VIEW_JOURNAL_MAX {
+            self.since = self.changes.pop_front().map(|(index, _)| index);
+        }
+    }
+
+    /// Forgets all changes, up to this index if it is known.
+    pub(in crate::membership) fn restart(&mut self, index: Option<u64>) {
+        self.since = index;
+        self.changes.clear();
+    }
+
+    /// The index up to which the state is current, given the last one that was announced as applied.
+    pub(super) fn index(&self, applied: Option<u64>) -> u64 {
+        self.last.max(applied.unwrap_or(0))
+    }
+
+    /// Returns the changes that concern an edge between two indexes, or `None` if some have been forgotten.
+    pub(super) fn changes(&self, state: &State, edge: NodeId, (from, to): (u64, u64)) -> Option<StateChanges> {
+        if from < self.since.unwrap_or(to) {
+            return None;
+        }
+        let mut changes = StateChanges::default();
+        for (_, change) in self.changes.range(self.changes.partition_point(|(index, _)| *index <= from)..) {
+            match change {
+                JournalChange::Path(path) if state.may_use(edge, path) => _ = changes.paths.insert(path.clone()),
+                JournalChange::Member(node) if state.is_visible_to(edge, *node) => _ = changes.members.insert(*node),
+                JournalChange::Departure(node) => _ = changes.members.insert(*node),
+                JournalChange::Header => changes.header = true,
+                JournalChange::Path(_) | JournalChange::Member(_) => {}
+            }
+        }
+        Some(changes)
+    }
+}

@@ -1,0 +1,153 @@
+//! The checks that a core node makes for an edge, which lacks the plain passwords and the URLs of the servers.
+//!
+//! The edge may have been stolen. It gets decisions only about its own paths, and all its failures are throttled like
+//! those of one client.
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hyper::{Method, Response, StatusCode};
+use serde::{Deserialize, Serialize};
+use weft_cluster::relay::CallingEdge;
+use weft_proto::id::PathName;
+
+use super::endpoint::{AuthEndpoint, EndpointRequest};
+use super::policy::Verifier;
+use super::users::UserLookup;
+use super::{Access, Action, AuthError, AuthManager, ChallengeResponseProof, Credentials};
+use crate::limits::AUTH_SERVER_TIMEOUT;
+use crate::uplink::{NO_CORE, Uplink};
+
+/// An edge's request.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum AuthDelegation {
+    /// Checks an internal user. The response is a `Result<(), AuthError>`.
+    CheckLogin(DelegatedLogin),
+    /// Asks the endpoint.
+    CallAuthEndpoint(EndpointRequest),
+    /// Fetches the keys of the issuer at this position.
+    FetchJwks(usize),
+}
+
+/// A client's credentials, and the access that it requests.
+#[derive(Serialize, Deserialize)]
+pub struct DelegatedLogin {
+    user: String,
+    secret: LoginSecret,
+    action: String,
+    path: Option<String>,
+    address: IpAddr,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum LoginSecret {
+    Password(String),
+    Proof(ChallengeResponseProof),
+}
+
+/// A server's status, and its body in Base64.
+type ServerResponse = Result<(u16, String), AuthError>;
+
+/// Has a core node check credentials.
+pub(super) async fn check_login(
+    uplink: &Uplink,
+    credentials: &Credentials<'_>,
+    access: &Access<'_>,
+) -> Result<(), AuthError> {
+    let secret = match credentials {
+        Credentials::Password { password, .. } => Some(LoginSecret::Password((*password).to_owned())),
+        Credentials::Proof { proof, .. } => proof.portable().cloned().map(LoginSecret::Proof),
+        Credentials::Token(_) => None,
+    };
+    let login = DelegatedLogin {
+        user: credentials.user().to_owned(),
+        secret: secret.ok_or(AuthError::WrongCredentials)?,
+        action: access.action.as_str().to_owned(),
+        path: access.path.map(ToString::to_string),
+        address: access.address,
+    };
+    uplink.ask(&AuthDelegation::CheckLogin(login), AUTH_SERVER_TIMEOUT).await.ok_or(AuthError::NeedsUplink)?
+}
+
+/// Has a core node call an authentication server.
+pub(super) async fn call_server(uplink: &Uplink, request: &AuthDelegation) -> Result<Response<Bytes>, String> {
+    let response: ServerResponse = uplink.ask(request, AUTH_SERVER_TIMEOUT).await.ok_or(NO_CORE)?;
+    let (status, body) = response.map_err(|error| format!("the core node reports: {error}"))?;
+    let response = Response::builder().status(status).body(STANDARD.decode(body).unwrap_or_default().into());
+    response.map_err(|error| error.to_string())
+}
+
+impl AuthManager {
+    /// Responds to an edge. One without paths gets no response.
+    pub async fn answer_edge(&self, edge: &CallingEdge, request: AuthDelegation) -> Option<Vec<u8>> {
+        (!edge.scope.is_empty()).then_some(())?;
+        let policy = self.policy.borrow().clone();
+        let encode = |it: Response<Bytes>| (it.status().as_u16(), STANDARD.encode(it.body()));
+        let response = match (request, &policy.verifier) {
+            (AuthDelegation::CheckLogin(login), _) => {
+                return serde_json::to_vec(&self.check_for(edge, &login).await).ok();
+            }
+            (AuthDelegation::CallAuthEndpoint(request), Verifier::Endpoint(endpoint)) => {
+                self.post_for(edge, endpoint, &request).await
+            }
+            (AuthDelegation::FetchJwks(position), Verifier::Jwt(issuers)) => {
+                let _waiting = self.admission.wait(address_of(edge))?;
+                issuers.get(position)?.keys.client.send(Method::GET, Bytes::new()).await
+            }
+            _ => Err(AuthError::Unavailable),
+        };
+        serde_json::to_vec::<ServerResponse>(&response.map(encode)).ok()
+    }
+
+    async fn check_for(&self, edge: &CallingEdge, login: &DelegatedLogin) -> Result<(), AuthError> {
+        let DelegatedLogin { user, secret, action, path, address } = login;
+        let action = Action::from_name(action).ok_or(AuthError::Forbidden)?;
+        let in_scope = |path: &String| PathName::new(path).ok().filter(|_| edge.scope.contains(path));
+        let path = path.as_ref().map(|path| in_scope(path).ok_or(AuthError::Forbidden)).transpose()?;
+        let credentials = &match secret {
+            LoginSecret::Password(password) => Credentials::Password { user, password },
+            LoginSecret::Proof(proof) => Credentials::Proof { user, proof },
+        };
+        let policy = self.policy.borrow().clone();
+        let attempt = &self.throttle.attempt(address_of(edge), credentials, "");
+        let access = Access { action, path: path.as_ref(), address: *address };
+        let lookup = UserLookup { access, credentials, attempt, manager: self };
+        attempt.run(lookup.find(policy.config.users())).await.map(drop)
+    }
+
+    async fn post_for(
+        &self,
+        edge: &CallingEdge,
+        endpoint: &AuthEndpoint,
+        request: &EndpointRequest,
+    ) -> Result<Response<Bytes>, AuthError> {
+        let (is_stream_key, path) = (endpoint.is_stream_key(request), request.path());
+        let bare = |status| Response::builder().status(status).body(Bytes::new()).map_err(|_| AuthError::Unavailable);
+        if !is_stream_key && !path.is_empty() && !edge.scope.contains(path) {
+            return bare(StatusCode::FORBIDDEN);
+        }
+        let _waiting = self.admission.wait(address_of(edge)).ok_or(AuthError::Busy)?;
+        let post = async {
+            let response = endpoint.client.send(Method::POST, request.to_json().into()).await?;
+            match response.status() {
+                StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(AuthError::Denied),
+                status if status.is_success() && is_stream_key => Ok(response),
+                status => bare(status),
+            }
+        };
+        let result = match request.credentials().or_else(|| is_stream_key.then_some(Credentials::Token(path))) {
+            Some(credentials) => self.throttle.attempt(address_of(edge), &credentials, request.query()).run(post).await,
+            None => post.await,
+        };
+        if matches!(result, Err(AuthError::Denied)) { bare(StatusCode::UNAUTHORIZED) } else { result }
+    }
+}
+
+/// A /64 of its own in reserved space, because the addresses that an edge reports prove nothing.
+fn address_of(edge: &CallingEdge) -> IpAddr {
+    Ipv6Addr::from_bits(u128::from(edge.node.0 >> 8) << 64 | 1).into()
+}

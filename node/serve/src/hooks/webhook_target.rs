@@ -1,0 +1,162 @@
+//! One attempt to deliver an event. The headers and signature follow the Standard Webhooks specification.
+//!
+//! An edge has no secret to sign with, and usually no URL. A core node does that for it, but only for events that carry
+//! the edge's name and concern its paths.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use aws_lc_rs::hmac;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hyper::{Request, StatusCode};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use uuid::Uuid;
+use weft_cluster::ownership::PathScope;
+use weft_config::webhooks::WebhookConfig;
+
+use super::Hooks;
+use crate::io::client::HttpClient;
+use crate::limits::WEBHOOK_RESPONSE_BYTES_MAX;
+use crate::uplink::{NO_CORE, Uplink};
+
+/// How long one attempt may take.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The same through a core node.
+const DELEGATED_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// An endpoint as it is configured now.
+pub(super) struct WebhookTarget {
+    pub(super) config: WebhookConfig,
+    pub(super) name: WebhookName,
+    client: HttpClient,
+}
+
+/// An endpoint's origin, and the number of earlier endpoints with that origin.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebhookName(String, usize);
+
+#[derive(Clone)]
+pub(super) struct WebhookEvent {
+    pub(super) id: Uuid,
+    pub(super) body: Bytes,
+}
+
+/// An edge's request about an event.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum WebhookDelegation {
+    /// Posts it. The response is the status, or the error.
+    PostWebhook(WebhookName, Value),
+    /// Signs it, for an endpoint on the edge's machine.
+    SignWebhook(WebhookName, Value),
+}
+
+#[derive(Serialize, Deserialize)]
+struct SignedEvent {
+    id: Uuid,
+    body: String,
+    timestamp: u64,
+    signature: String,
+}
+
+impl WebhookTarget {
+    pub(super) fn new(config: &WebhookConfig, earlier: &[WebhookConfig]) -> Self {
+        let client = HttpClient::new(config.fingerprint.into()).with_trust_setting("fingerprint");
+        let origin = config.origin();
+        let position = earlier.iter().filter(|other| other.origin() == origin).count();
+        Self { config: config.clone(), name: WebhookName(origin, position), client }
+    }
+
+    pub(super) async fn deliver(&self, event: &WebhookEvent, uplink: &Uplink) -> Result<StatusCode, String> {
+        if !self.config.is_signed_at_core() {
+            return self.post(self.sign(event)).await;
+        }
+        let (name, body) = (self.name.clone(), serde_json::from_slice(&event.body).unwrap_or_default());
+        if !self.config.is_posted_at_core() {
+            let signed = uplink.ask(&WebhookDelegation::SignWebhook(name, body), ATTEMPT_TIMEOUT).await;
+            return self.post(signed.ok_or(NO_CORE)?).await;
+        }
+        let response =
+            uplink.ask::<Result<u16, String>>(&WebhookDelegation::PostWebhook(name, body), DELEGATED_TIMEOUT).await;
+        StatusCode::from_u16(response.ok_or(NO_CORE)??).map_err(|error| error.to_string())
+    }
+
+    fn sign(&self, event: &WebhookEvent) -> SignedEvent {
+        let timestamp = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let (body, signature) =
+            (String::from_utf8_lossy(&event.body).into(), signature(&self.config.secret, event, timestamp));
+        SignedEvent { id: event.id, body, timestamp, signature }
+    }
+
+    async fn post(&self, event: SignedEvent) -> Result<StatusCode, String> {
+        let request = Request::post(self.config.url.as_str())
+            .header("content-type", "application/json")
+            .header("webhook-id", event.id.to_string())
+            .header("webhook-timestamp", event.timestamp)
+            .header("webhook-signature", event.signature)
+            .body(event.body.into())
+            .map_err(|error| error.to_string())?;
+        let sending = self.client.send_for_status(request, WEBHOOK_RESPONSE_BYTES_MAX);
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, sending).await {
+            Ok(response) => response.map(|response| response.status()).map_err(|error| error.to_string()),
+            Err(_) => Err(format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs())),
+        }
+    }
+}
+
+impl Hooks {
+    /// Responds to the edge with this name and scope.
+    pub async fn answer_edge(
+        self: Arc<Self>,
+        edge: String,
+        scope: PathScope,
+        request: WebhookDelegation,
+    ) -> Option<Vec<u8>> {
+        let (WebhookDelegation::PostWebhook(name, body) | WebhookDelegation::SignWebhook(name, body)) = &request;
+        let target = self.webhooks.target(name)?;
+        let id = body["id"].as_str()?.parse().ok()?;
+        let is_permitted = may_report(&edge, &scope, body) && target.config.wants(body["type"].as_str()?);
+        let signed = is_permitted.then(|| target.sign(&WebhookEvent { id, body: body.to_string().into() }));
+        let status = match (request, signed) {
+            (WebhookDelegation::SignWebhook(..), signed) => return serde_json::to_vec(&signed?).ok(),
+            (_, Some(signed)) => target.post(signed).await,
+            // The edge gives such an event up at once.
+            (_, None) => Ok(StatusCode::FORBIDDEN),
+        };
+        serde_json::to_vec(&status.map(|status| status.as_u16())).ok()
+    }
+}
+
+fn may_report(edge: &str, scope: &PathScope, event: &Value) -> bool {
+    let is_in_scope = match &event["data"]["path"] {
+        Value::Null => !scope.is_empty(),
+        path => path.as_str().is_some_and(|path| scope.contains(path)),
+    };
+    event["node"] == edge && is_in_scope
+}
+
+fn signature(secret: &[u8], event: &WebhookEvent, timestamp: u64) -> String {
+    let signed = [format!("{}.{timestamp}.", event.id).as_bytes(), &event.body].concat();
+    format!("v1,{}", STANDARD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), &signed)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edge_reports_only_under_its_name_and_about_its_paths() {
+        let scope = PathScope::parse(&["shop/*".into()]).unwrap();
+        let event = |node: &str, path: Value| serde_json::json!({"node": node, "data": {"path": path}});
+        assert!(may_report("shop", &scope, &event("shop", "shop/door".into())));
+        assert!(may_report("shop", &scope, &event("shop", Value::Null)));
+        assert!(!may_report("shop", &scope, &event("shop", "bank/door".into())));
+        assert!(!may_report("shop", &scope, &event("shop", vec!["bank/door"].into())));
+        assert!(!may_report("shop", &scope, &event("bank", "shop/door".into())));
+        assert!(!may_report("shop", PathScope::none(), &event("shop", Value::Null)));
+    }
+}

@@ -1,0 +1,173 @@
+//! Implements the backend of the routes for join tokens and edges.
+
+use std::net::SocketAddr;
+use std::time::{Duration, SystemTime};
+
+use futures_util::FutureExt as _;
+use weft_admin::api::{
+    ClusterError, ClusterFuture, EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView,
+};
+use weft_base::clock::unix_micros;
+use weft_base::text::sanitize;
+use weft_cluster::membership::{FleetError, InviteError};
+use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, ReturningEdge, TokenHash};
+use weft_proto::time::WallClock;
+use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
+
+use super::cluster_api::{ClusterApi, named, timestamp, unavailable};
+
+/// The most boxes that are described among the troubles.
+const DESCRIBED_MAX: usize = 20;
+
+impl ClusterApi {
+    /// Returns the boxes that are turned away, and sentences about them and about this node, if it is one.
+    pub(super) async fn refusals(&self) -> (Vec<RefusedBoxView>, Vec<String>) {
+        let boxes = self.cluster.refused_boxes().await;
+        let own = self.cluster.own_refusal().await.map(|refusal| format!("this edge is not let in: {refusal}"));
+        let sentences = boxes.iter().take(DESCRIBED_MAX).map(|(refused, holder)| describe(refused, *holder));
+        let view = |(refused, holder): &(RefusedBox, Option<SocketAddr>)| RefusedBoxView {
+            id: refused.node.to_string(),
+            name: refused.facts.name.clone(),
+            address: refused.address.to_string(),
+            reason: refused.refusal.code(),
+            holder_address: holder.map(|address| address.to_string()),
+        };
+        (boxes.iter().map(view).collect(), own.into_iter().chain(sentences).collect())
+    }
+
+    async fn open_tokens(&self) -> Result<Vec<OpenToken>, ClusterError> {
+        self.refuse_on_edge()?;
+        self.refresh().await;
+        let mut tokens = self.cluster.state().read().open_tokens();
+        tokens.retain(|token| token.expires_micros > unix_micros(SystemTime::now()));
+        tokens.sort_by_key(|token| token.expires_micros);
+        Ok(tokens)
+    }
+
+    /// Finds an edge of the backup, or else a box that joined after the backup was made.
+    async fn returning(&self, node: &str) -> Result<(NodeId, ReturningEdge), ClusterError> {
+        let boxes = self.cluster.refused_boxes().await.into_iter().map(|(refused, _)| refused);
+        let mut waiting = self.cluster.state().read().returning_edges().clone();
+        for RefusedBox { node, facts, .. } in boxes.filter(|refused| refused.refusal == EdgeRefusal::Unapproved) {
+            waiting.entry(node).or_insert_with(|| ReturningEdge { facts, scope: PathScope::none().clone() });
+        }
+        waiting.retain(|id, edge| id.to_string() == node || edge.facts.name == node);
+        if waiting.len() > 1 {
+            let ids: Vec<_> = waiting.keys().map(ToString::to_string).collect();
+            let advice = "compare their addresses in `weft cluster status`, and name one by its id";
+            return Err(ClusterError::Conflict(format!(
+                "several edges are called {node}; {advice}: {}",
+                ids.join(", ")
+            )));
+        }
+        waiting.pop_first().ok_or_else(|| ClusterError::NotFound(format!("no edge called {node} awaits approval")))
+    }
+}
+
+impl FleetSource for ClusterApi {
+    fn invite(&self, valid_for: Duration, kind: InviteKind) -> ClusterFuture<'_, TokenView> {
+        async move {
+            self.refuse_on_edge()?;
+            let cluster = &self.cluster;
+            let (token, scope, uses) = match kind {
+                InviteKind::Core => (cluster.invite(valid_for).await.map_err(unavailable), None, 1),
+                InviteKind::Edge(None) => {
+                    (cluster.invite_edge(valid_for).await.map_err(not_invited), Some(PathScope::all().clone()), 1)
+                }
+                InviteKind::Edge(Some(scope)) => {
+                    (cluster.invite_scoped_edge(valid_for, &scope).await.map_err(not_changed), Some(scope), 1)
+                }
+                InviteKind::Edges(uses) => (
+                    cluster.invite_edges(valid_for, uses).await.map_err(not_changed),
+                    Some(PathScope::none().clone()),
+                    uses,
+                ),
+            };
+            let alone = || ClusterError::Conflict("this node is standalone: start it with a `cluster` section".into());
+            let (token, expires_micros) = (token?.ok_or_else(alone)?, unix_micros(SystemTime::now() + valid_for));
+            let open = OpenToken { hash: token.secret.hash(), expires_micros, uses, used: 0, scope };
+            Ok(TokenView { token: token.to_string(), about: token_view(&open) })
+        }
+        .boxed()
+    }
+
+    fn tokens(&self) -> ClusterFuture<'_, Vec<OpenTokenView>> {
+        async { Ok(self.open_tokens().await?.iter().map(token_view).collect()) }.boxed()
+    }
+
+    fn revoke(&self, id: String) -> ClusterFuture<'_, OpenTokenView> {
+        async move {
+            let token = self.open_tokens().await?.into_iter().find(|token| token_id(token.hash) == id);
+            let unknown =
+                || ClusterError::NotFound("no usable token has this id: `weft cluster tokens` lists them".into());
+            let token = token.ok_or_else(unknown)?;
+            self.cluster.change_fleet(FleetChange::RevokeTokens(Some(token.hash))).await.map_err(not_changed)?;
+            Ok(token_view(&token))
+        }
+        .boxed()
+    }
+
+    fn set_scope(&self, node: String, scope: PathScope) -> ClusterFuture<'_, EdgeScopeView> {
+        async move {
+            self.refuse_on_edge()?;
+            self.refresh().await;
+            let status = self.member_status().await?;
+            let known = named(&status, &node)?;
+            if !known.edge {
+                return Err(ClusterError::Conflict(format!("{node} is a core node, and has all paths")));
+            }
+            let change = FleetChange::SetScope { node: known.id, scope: scope.patterns() };
+            self.cluster.change_fleet(change).await.map_err(not_changed)?;
+            Ok(EdgeScopeView { id: known.id.to_string(), name: known.facts.name.clone(), paths: scope.patterns() })
+        }
+        .boxed()
+    }
+
+    fn approve(&self, node: String, scope: Option<PathScope>) -> ClusterFuture<'_, EdgeScopeView> {
+        async move {
+            self.refuse_on_edge()?;
+            self.refresh().await;
+            let (node, ReturningEdge { facts, scope: earlier }) = self.returning(&node).await?;
+            let (name, paths) = (facts.name.clone(), scope.unwrap_or(earlier).patterns());
+            let change = FleetChange::Approve { node, facts, scope: paths.clone() };
+            self.cluster.change_fleet(change).await.map_err(not_changed)?;
+            Ok(EdgeScopeView { id: node.to_string(), name, paths })
+        }
+        .boxed()
+    }
+}
+
+fn describe(RefusedBox { node, facts, address, refusal }: &RefusedBox, holder: Option<SocketAddr>) -> String {
+    let holder = holder.map(|holder| format!(" (the running box is at {holder})")).unwrap_or_default();
+    format!("the box `{}` at {address} is not let in as edge {node}{holder}: {refusal}", sanitize(&facts.name))
+}
+
+/// The beginning of the hash, which is too short to use the token.
+fn token_id(TokenHash(hash): TokenHash) -> String {
+    format!("{:016x}", hash.first_chunk().copied().map_or(0, u64::from_be_bytes))
+}
+
+fn token_view(token: &OpenToken) -> OpenTokenView {
+    OpenTokenView {
+        id: token_id(token.hash),
+        expires: timestamp(WallClock::from_unix_micros(token.expires_micros)),
+        edge: token.scope.is_some(),
+        paths: token.scope.as_ref().map(PathScope::patterns),
+        uses: token.uses,
+        used: token.used,
+    }
+}
+
+fn not_invited(error: InviteError) -> ClusterError {
+    match error {
+        InviteError::Propose(error) => unavailable(error),
+        error => ClusterError::Conflict(error.to_string()),
+    }
+}
+
+fn not_changed(error: FleetError) -> ClusterError {
+    match error {
+        FleetError::Propose(error) => unavailable(error),
+        error => ClusterError::Conflict(error.to_string()),
+    }
+}

@@ -1,0 +1,61 @@
+//! An edge uploads and plays back through a core node, without credentials.
+
+use std::fs;
+
+use serde_json::json;
+use weft_tests::camera::Cameras;
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::{http, tools};
+
+use super::minio::S3Service;
+use super::playback_address;
+use crate::cluster::edges::{add_path, join_scoped};
+
+#[test]
+fn edge_uses_the_storage_through_a_core_node() {
+    let _limit = Deadline::seconds(180);
+    let (cameras, service, (playback, keys)) = (Cameras::start(), S3Service::start(), playback_address());
+    let defaults = format!(
+        "pathDefaults: {{recordSegmentDuration: 1s, recordDeleteAfter: 0s, recordUploadPath: '{}'}}",
+        service.location("video")
+    );
+    let mut cluster = Cluster::with(&[S3Service::node().with(&defaults)]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop").with(&keys));
+    add_path(&cluster, "shop/door", &json!({"source": cameras.url("door"), "sourceNodes": ["shop"], "record": true}));
+    add_path(&cluster, "lobby", &json!({"source": cameras.url("lobby"), "record": true}));
+    let stored = |folder: &str| service.mc(&format!("ls --recursive nas/video/{folder}/")).matches(".mp4\n").count();
+    cluster.wait("uploads of both nodes", |_| stored("shop/door") >= 2 && stored("lobby") >= 1);
+    cameras.turn_off();
+
+    // A file of several parts, whose upload a cut line interrupts.
+    cluster.nodes[shop].terminate();
+    let recordings = cluster.nodes[shop].data().with_file_name("recordings");
+    let content: Vec<u8> = (0..17u32 << 20).map(|at| (at.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+    fs::remove_dir_all(recordings.join("shop/door")).unwrap();
+    fs::create_dir_all(recordings.join("shop/large")).unwrap();
+    fs::write(recordings.join("shop/large/2026-01-02_03-04-05-000000.mp4"), &content).unwrap();
+    service.take_requests();
+    cluster.nodes[shop].start();
+    cluster.wait("the upload to begin", |_| service.take_requests().iter().any(|line| line.contains("?uploads")));
+    cluster.nodes[shop].cut_off("*");
+    cluster.wait("the edge to notice", |cluster| cluster.nodes[shop].ready() == Some(503));
+    cluster.nodes[shop].heal();
+    cluster.wait("the large file", |_| stored("shop/large") == 1);
+    assert!(!service.take_requests().iter().any(|line| line.contains("?uploads")), "the upload began again");
+    service.mc("cp --recursive nas/video/shop/large/ large/");
+    let copy =
+        tools::run(std::process::Command::new("find").arg(service.home.path().join("large")).args(["-name", "*.mp4"]));
+    assert!(fs::read(copy.trim()).unwrap() == content);
+
+    // Only the storage has the first segments now.
+    let spans = cluster.wait_for("the stored footage", |_| {
+        http::get(playback, "/list?path=shop/door").ok().filter(|it| it.status == 200)
+    });
+    let url = spans.json()[0]["url"].as_str().unwrap().split_once(&playback.to_string()).unwrap().1.to_owned();
+    let clip = http::fetch(playback, "GET", &url, "", 30).unwrap();
+    assert!(clip.status == 200 && clip.body.windows(4).any(|window| window == b"mdat"));
+    assert_ne!(http::get(playback, "/list?path=lobby").unwrap().status, 200);
+    let names = cluster.nodes[shop].ask("/v3/recordings/list").to_string();
+    assert!(names.contains("shop/door") && !names.contains("lobby"), "{names}");
+}
