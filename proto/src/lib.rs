@@ -6,12 +6,13 @@
 //! [`limits`].
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
-//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`]; [`wire`], [`query`] and
+//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`], [`challenge`]; [`wire`], [`query`] and
 //! [`credentials`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 
 pub mod bits;
 pub mod bitstream;
+pub mod challenge;
 pub mod credentials;
 pub mod forwarded;
 pub mod hls;

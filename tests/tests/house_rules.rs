@@ -202,7 +202,7 @@ fn node_modules_use_only_lower_layers() {
     assert_layers("node/base/src", &["clock exit rate text", "sys"]);
     assert_layers("node/media/src", &["limits", "convert", "egress filler ingress inspect snapshot srtp"]);
     let serve = [
-        "limits",
+        "limits uplink",
         "io::client",
         "io::telemetry io::worker",
         "auth",
@@ -259,7 +259,7 @@ fn proto_modules_use_only_lower_layers() {
         "opaque",
         "ts mp4",
         "rtsp rtmp hls recording srt webrtc",
-        "wire",
+        "challenge wire",
     ];
     assert_layers("proto/src", &layers);
 }

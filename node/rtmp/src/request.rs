@@ -3,10 +3,11 @@
 use tracing::info;
 use weft_cluster::{PublishError, SubscribeError, Subscription};
 use weft_media::egress::reader_start::ClientLibrary;
+use weft_proto::challenge::ChallengeProof;
 use weft_proto::media::Track;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::rtmp::{self, AdobeLogin, ClientCapabilities, Outcome, PendingRequest};
-use weft_serve::auth::{ChallengeResponseProof, Credentials};
+use weft_serve::auth::Credentials;
 use weft_serve::session::SessionEnd;
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role, standby_rank};
 
@@ -85,7 +86,7 @@ impl Session {
             let proof;
             let credentials = match &login {
                 Some(AdobeLogin::Response(response)) => {
-                    proof = ChallengeResponseProof::Adobe(response.to_query());
+                    proof = ChallengeProof::adobe(response);
                     Some(Credentials::Proof { user: &response.user, proof: &proof })
                 }
                 _ => None,

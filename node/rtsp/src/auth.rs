@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use weft_cluster::{PublishError, SubscribeError};
+use weft_proto::challenge::ChallengeProof;
 use weft_proto::rtsp::auth::{self, Algorithm, basic_challenge, digest_challenge};
 use weft_proto::rtsp::machine::Outcome;
 use weft_proto::rtsp::{Method, StatusCode};
 use weft_proto::time::Now;
-use weft_serve::auth::{AuthError, ChallengeResponseProof, Credentials};
+use weft_serve::auth::{AuthError, Credentials};
 use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 
 use super::api::PLAIN;
@@ -81,8 +82,7 @@ impl Session {
                 Some(sent @ auth::Credentials::Digest(digest))
                     if has_digest && digest.nonce == nonce && digest.realm == REALM =>
                 {
-                    proof =
-                        ChallengeResponseProof::Digest { method: method.name().to_owned(), header: sent.to_header() };
+                    proof = ChallengeProof::digest(method, sent);
                     Some(Credentials::Proof { user: &digest.user, proof: &proof })
                 }
                 _ => None,

@@ -11,12 +11,13 @@ use bytes::Bytes;
 use hyper::{Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use weft_cluster::relay::CallingEdge;
+use weft_proto::challenge::ChallengeProof;
 use weft_proto::id::PathName;
 
 use super::endpoint::{AuthEndpoint, EndpointRequest};
 use super::policy::Verifier;
 use super::users::UserLookup;
-use super::{Access, Action, AuthError, AuthManager, ChallengeResponseProof, Credentials};
+use super::{Access, Action, AuthError, AuthManager, Credentials};
 use crate::limits::AUTH_SERVER_TIMEOUT;
 use crate::uplink::{NO_CORE, Uplink};
 
@@ -46,7 +47,7 @@ pub struct DelegatedLogin {
 #[serde(rename_all = "camelCase")]
 enum LoginSecret {
     Password(String),
-    Proof(ChallengeResponseProof),
+    Proof(String),
 }
 
 /// A server's status, and its body in Base64.
@@ -60,7 +61,7 @@ pub(super) async fn check_login(
 ) -> Result<(), AuthError> {
     let secret = match credentials {
         Credentials::Password { password, .. } => Some(LoginSecret::Password((*password).to_owned())),
-        Credentials::Proof { proof, .. } => proof.portable().cloned().map(LoginSecret::Proof),
+        Credentials::Proof { proof, .. } => proof.portable().map(|proof| LoginSecret::Proof(proof.0.clone())),
         Credentials::Token(_) => None,
     };
     let login = DelegatedLogin {
@@ -110,7 +111,7 @@ impl AuthManager {
         let path = path.as_ref().map(|path| in_scope(path).ok_or(AuthError::Forbidden)).transpose()?;
         let credentials = &match secret {
             LoginSecret::Password(password) => Credentials::Password { user, password },
-            LoginSecret::Proof(proof) => Credentials::Proof { user, proof },
+            LoginSecret::Proof(text) => Credentials::Proof { user, proof: &ChallengeProof(text.clone()) },
         };
         let policy = self.policy.borrow().clone();
         let attempt = &self.throttle.attempt(address_of(edge), credentials, "");

@@ -19,7 +19,6 @@ mod lease;
 pub mod local_token;
 mod manager;
 mod policy;
-mod proof;
 mod recent;
 mod throttle;
 mod users;
@@ -32,6 +31,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
+use weft_proto::challenge::ChallengeProof;
 use weft_proto::credentials::{ClientCredentials, query_token};
 use weft_proto::id::PathName;
 
@@ -39,7 +39,6 @@ pub use self::delegation::AuthDelegation;
 pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
 pub use self::manager::{AuthCounters, AuthManager};
-pub use self::proof::ChallengeResponseProof;
 pub use self::recent::RecentMap;
 pub(crate) use weft_config::auth::Access;
 pub use weft_config::auth::Action;
@@ -146,8 +145,18 @@ pub trait PasswordProof: Sync {
     fn fits(&self, password: &str) -> bool;
 
     /// The form in which another node can check it, if it has one.
-    fn portable(&self) -> Option<&ChallengeResponseProof> {
+    fn portable(&self) -> Option<&ChallengeProof> {
         None
+    }
+}
+
+impl PasswordProof for ChallengeProof {
+    fn fits(&self, password: &str) -> bool {
+        Self::fits(self, password)
+    }
+
+    fn portable(&self) -> Option<&Self> {
+        Some(self)
     }
 }
 
