@@ -132,6 +132,7 @@ impl UploadWorker {
     async fn upload(&self, bucket: &Arc<Bucket>, local: &LocalSegment) -> io::Result<UploadOutcome> {
         let file = local.summary.file.clone();
         let ledger = &self.archive.local.files.ledger;
+        self.retention.check_edge_clock(&self.archive.cluster).await;
         let is_misdated = self.retention.is_misdated(local);
         ledger.begin_upload(&file);
         let uploaded = bucket.upload(local, is_misdated).await;

@@ -21,6 +21,10 @@ const AGREEMENT: i64 = 900 * SECOND;
 /// A segment can be dated this much outside its stretch, by a rounded name or an initial burst.
 const BACKDATING_MAX: i64 = 10 * SECOND;
 
+/// The log is saved this often, so a stretch may have lasted that much longer than it says, and a moment more.
+pub(super) const SAVE_EVERY_SECONDS: i64 = 600;
+const UNSAVED_MAX: i64 = (SAVE_EVERY_SECONDS + 60) * SECOND;
+
 /// Three years of a machine that is off each night. Beyond it, the oldest pause counts as running time.
 const STRETCHES_MAX: usize = 1024;
 
@@ -176,8 +180,9 @@ impl ClockLog {
 
 impl Stretch {
     const fn has(&self, date: i64) -> bool {
+        let margin = if matches!(self.trust, ClockTrust::Doubtful) { UNSAVED_MAX } else { BACKDATING_MAX };
         (self.covers_past || self.start.saturating_sub(BACKDATING_MAX) <= date)
-            && date <= self.end.saturating_add(BACKDATING_MAX)
+            && date <= self.end.saturating_add(margin)
     }
 }
 
@@ -220,8 +225,8 @@ impl ClockView {
     /// Whether a date may be from a time when this clock was behind, so that other nodes would take it for older.
     pub(super) fn is_misdated(&self, date: i64) -> bool {
         let has_date = |interval: SlowInterval| {
-            let dates = interval.start_micros.saturating_sub(BACKDATING_MAX)
-                ..=interval.end_micros.saturating_add(BACKDATING_MAX);
+            let dates =
+                interval.start_micros.saturating_sub(BACKDATING_MAX)..=interval.end_micros.saturating_add(UNSAVED_MAX);
             dates.contains(&date)
         };
         matches!(self.opinion, Opinion::Differs(1..)) || self.log.slow_intervals().any(has_date)
@@ -261,6 +266,17 @@ mod tests {
         assert_eq!(ages(&new_log, [41, 95]), [3, 9], "after the loss of the data folder");
         let view = ClockView { log, opinion: Opinion::Confirms };
         assert_eq!([41, 95].map(|day| view.is_misdated(day * DAY)), [true, false]);
+    }
+
+    #[test]
+    fn footage_since_the_last_save_of_a_slow_clock_stays_young() {
+        let mut log = ClockLog::new(0);
+        log.hear(Opinion::Differs(100 * DAY));
+        log.resume(100 * DAY);
+        log.advance(101 * DAY, DAY);
+        log.hear(Opinion::Confirms);
+        let (view, last) = (ClockView { log, opinion: Opinion::Confirms }, SAVE_EVERY_SECONDS * SECOND);
+        assert!(view.age(last) <= DAY && view.is_misdated(last));
     }
 
     #[test]

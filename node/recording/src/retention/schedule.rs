@@ -42,6 +42,9 @@ const SURVEY_SHARE: u32 = 20;
 
 const HEAR_CLOCKS_EVERY: Duration = Duration::from_secs(10);
 
+/// How long an upload waits for that, which takes two heartbeats on a metered line.
+const EDGE_CLOCK_WITHIN: Duration = Duration::from_secs(20);
+
 /// The least time between two searches for footage that nothing deletes, unless the configuration has changed.
 const STRAY_SEARCH_EVERY: Duration = Duration::from_secs(60);
 
@@ -157,14 +160,26 @@ impl Retention {
     /// Compares the clock with those of the core nodes and of buckets. Returns `false` while a node that has just
     /// started still waits for them.
     async fn hear_clocks(&self, cluster: &Cluster, started: Instant) -> bool {
-        let nodes = cluster.status().await.map(|status| status.nodes).unwrap_or_default();
-        let peers: Vec<_> = nodes.iter().filter(|node| node.id != cluster.id() && !node.edge).collect();
-        let responding = peers.iter().filter(|node| !node.suspect && node.state != MemberState::Down);
-        let offsets: Vec<i64> = responding.filter_map(|node| Some(node.link?.offset_micros)).collect();
+        let (offsets, peers) = peer_offsets(cluster).await;
+        self.hear(&offsets, peers) || peers == 0 || started.elapsed() >= FIRST_ROUND_WITHIN
+    }
+
+    /// Makes an edge compare its clock before an upload. It may have just come back from a start without an uplink.
+    pub(crate) async fn check_edge_clock(&self, cluster: &Cluster) {
+        let started = Instant::now();
+        while cluster.is_edge() && !cluster.query_client().nearest_cores().is_empty() {
+            let (offsets, peers) = peer_offsets(cluster).await;
+            if self.hear(&offsets, peers) || started.elapsed() >= EDGE_CLOCK_WITHIN {
+                return;
+            }
+            sleep(ROUND_MIN).await;
+        }
+    }
+
+    fn hear(&self, offsets: &[i64], peers: usize) -> bool {
         let buckets = self.buckets.configured(&self.files.config.load());
         let times: Vec<_> = buckets.iter().filter_map(|bucket| bucket.now()).collect();
-        let has_opinion = self.timekeeper.hear(&offsets, peers.len() + 1, &times);
-        has_opinion || peers.is_empty() || started.elapsed() >= FIRST_ROUND_WITHIN
+        self.timekeeper.hear(offsets, peers + 1, &times)
     }
 
     /// Reports the footage that lies where the configuration does not record, and that nothing deletes. Blocks.
@@ -244,4 +259,12 @@ fn is_first_node(cluster: &Cluster) -> bool {
     let state = cluster.state().read();
     let first = state.members().iter().find(|(node, member)| member.is_serving() && !state.is_edge(*node));
     first.is_some_and(|(node, _)| node == cluster.id())
+}
+
+/// Returns how far the clocks of the responding core nodes are ahead, and the number of all other core nodes.
+async fn peer_offsets(cluster: &Cluster) -> (Vec<i64>, usize) {
+    let nodes = cluster.status().await.map(|status| status.nodes).unwrap_or_default();
+    let peers: Vec<_> = nodes.iter().filter(|node| node.id != cluster.id() && !node.edge).collect();
+    let responding = peers.iter().filter(|node| !node.suspect && node.state != MemberState::Down);
+    (responding.filter_map(|node| Some(node.link?.offset_micros)).collect(), peers.len())
 }

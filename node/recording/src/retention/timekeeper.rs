@@ -10,17 +10,20 @@ use weft_base::clock::unix_micros;
 use weft_base::sys::ReadAccess;
 use weft_base::text::length;
 
-use super::clock::{ClockLog, ClockView, Opinion, SlowInterval};
+use super::clock::{ClockLog, ClockView, Opinion, SAVE_EVERY_SECONDS, SlowInterval};
 use crate::files::json;
 use crate::problems::{ProblemKind, Problems};
 
 const FILE: &str = "recording-clock.json";
 
 /// A node that is killed loses this much of its log, which is well below the pause that looks like a jump.
-const SAVE_EVERY: Duration = Duration::from_secs(600);
+const SAVE_EVERY: Duration = Duration::from_secs(SAVE_EVERY_SECONDS as u64);
 
 /// After a step of the clock, the offsets of peers are from before it for a moment.
 const PEERS_SETTLE_TIME: Duration = Duration::from_secs(10);
+
+/// The start of 2025. A clock that shows an earlier time has not been set, whatever others say.
+const EARLIEST_MICROS: i64 = 1_735_689_600_000_000;
 
 /// A smaller step is not logged.
 const LOGGED_STEP_MIN: Duration = Duration::from_secs(60);
@@ -79,14 +82,15 @@ impl Timekeeper {
         state.advance();
         let is_settled = state.stepped_at.is_none_or(|at| at.elapsed() >= PEERS_SETTLE_TIME);
         let buckets: Vec<i64> = buckets.iter().map(|time| unix_micros(*time) - state.view.now()).collect();
-        let opinion = Opinion::of(if is_settled { peer_offsets } else { &[] }, members, &buckets);
+        let heard = Opinion::of(if is_settled { peer_offsets } else { &[] }, members, &buckets);
+        let opinion = unset_clock(state.view.now()).unwrap_or(heard);
         state.view.log.hear(opinion);
         if std::mem::discriminant(&std::mem::replace(&mut state.view.opinion, opinion))
             != std::mem::discriminant(&opinion)
         {
             state.saved_at = None;
         }
-        let warning = match opinion {
+        let warning = match heard {
             Opinion::Differs(offset) if state.is_used => Some(format!(
                 "this node's clock is {} {} those of its peers or its bucket, so recordings expire by the slower one: run NTP",
                 length(Duration::from_micros(offset.unsigned_abs())),
@@ -95,7 +99,7 @@ impl Timekeeper {
             _ => None,
         };
         self.problems.update(ProblemKind::Clock, "clock", warning);
-        opinion != Opinion::None
+        heard != Opinion::None
     }
 
     /// Believes the present clock and all dates from now on.
@@ -150,7 +154,15 @@ impl TimekeeperState {
                 report_jump(step, "in one step");
             }
         }
+        if let Some(opinion) = unset_clock(self.view.now()) {
+            self.view.log.hear(opinion);
+            self.view.opinion = opinion;
+        }
     }
+}
+
+fn unset_clock(wall: i64) -> Option<Opinion> {
+    (wall < EARLIEST_MICROS).then(|| Opinion::Differs(EARLIEST_MICROS - wall))
 }
 
 /// A clock that goes back expires nothing.

@@ -59,3 +59,31 @@ fn edge_uses_the_storage_through_a_core_node() {
     let names = cluster.nodes[shop].ask("/v3/recordings/list").to_string();
     assert!(names.contains("shop/door") && !names.contains("lobby"), "{names}");
 }
+
+#[test]
+fn first_upload_after_an_outage_is_marked_if_the_clock_is_slow() {
+    let _limit = Deadline::seconds(120);
+    let (cameras, service) = (Cameras::start(), S3Service::start());
+    let mut cluster = Cluster::with_real_timers(&[S3Service::node()]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    let door = json!({
+        "source": cameras.url("door"), "sourceNodes": ["shop"], "record": true, "recordSegmentDuration": "1s",
+        "recordUploadPath": service.location("video"),
+    });
+    cameras.turn_off();
+    assert_eq!(cluster.nodes[0].send_as_owner("POST", "/v3/config/paths/add/shop/door", &door).status, 200);
+    cluster.wait("the path on the edge", |cluster| cluster.nodes[shop].get("/v3/config/paths/get/shop/door").is_some());
+    cluster.nodes[shop].terminate();
+    cluster.nodes[0].kill();
+    cameras.turn_on();
+    cluster.nodes[shop].shift_clock(-30);
+    cluster.nodes[shop].start();
+    let folder = cluster.nodes[shop].data().with_file_name("recordings/shop/door");
+    cluster.wait("two segments", |_| fs::read_dir(&folder).is_ok_and(|files| files.count() >= 2));
+
+    cluster.nodes[0].start();
+    let listing = cluster.wait_for("the uploads", |_| {
+        Some(service.mc("ls --recursive nas/video/")).filter(|listing| listing.matches(".mp4\n").count() >= 2)
+    });
+    assert!(listing.matches(".misdated").count() >= listing.matches(".mp4\n").count(), "{listing}");
+}
