@@ -51,6 +51,7 @@ use self::demand::DemandTable;
 use self::paths::PathStates;
 use self::runner::{CommandHandle, CommandRunner};
 use self::subject::HookSubject;
+use self::webhook_target::EdgeScopes;
 use self::webhooks::Webhooks;
 
 /// The hooks of one node.
@@ -59,6 +60,7 @@ pub struct Hooks {
     reconfigured: Notify,
     runner: Arc<CommandRunner>,
     webhooks: Webhooks,
+    edge_scopes: Mutex<EdgeScopes>,
     peers: Option<Box<dyn HookPeers>>,
     demands: Mutex<DemandTable>,
     /// Sessions that may become a path's publisher, by id. The fabric does not know their queries.
@@ -93,6 +95,7 @@ impl Hooks {
             config,
             reconfigured: Notify::new(),
             peers,
+            edge_scopes: Mutex::default(),
             demands: Mutex::default(),
             publishers: Mutex::default(),
             paths: Mutex::default(),

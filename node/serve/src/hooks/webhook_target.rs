@@ -3,8 +3,9 @@
 //! An edge has no secret to sign with, and usually no URL. A core node does that for it, but only for events that carry
 //! the edge's name and concern its paths.
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::hmac;
 use base64::Engine as _;
@@ -27,6 +28,9 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The same through a core node.
 const DELEGATED_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// For this long, an edge may report the end of the streams that have left its scope.
+const SCOPE_GRACE: Duration = Duration::from_secs(60);
 
 /// An endpoint as it is configured now.
 pub(super) struct WebhookTarget {
@@ -61,6 +65,21 @@ struct SignedEvent {
     body: String,
     timestamp: u64,
     signature: String,
+}
+
+/// The scope with which each edge last sent an event, and the one before it with the time of the change.
+#[derive(Default)]
+pub(super) struct EdgeScopes(HashMap<String, (PathScope, Option<(PathScope, Instant)>)>);
+
+impl EdgeScopes {
+    /// Returns the edge's earlier scope if that has just been replaced.
+    fn note(&mut self, edge: &str, scope: &PathScope, now: Instant) -> Option<PathScope> {
+        let (known, earlier) = self.0.entry(edge.to_owned()).or_insert_with(|| (scope.clone(), None));
+        if known != scope {
+            *earlier = Some((std::mem::replace(known, scope.clone()), now));
+        }
+        earlier.clone().filter(|(_, changed)| now - *changed < SCOPE_GRACE).map(|(scope, _)| scope)
+    }
 }
 
 impl WebhookTarget {
@@ -119,7 +138,9 @@ impl Hooks {
         let (WebhookDelegation::PostWebhook(name, body) | WebhookDelegation::SignWebhook(name, body)) = &request;
         let target = self.webhooks.target(name)?;
         let id = body["id"].as_str()?.parse().ok()?;
-        let is_permitted = may_report(&edge, &scope, body) && target.config.wants(body["type"].as_str()?);
+        let earlier = self.edge_scopes.lock().note(&edge, &scope, Instant::now());
+        let is_in_scope = [scope].into_iter().chain(earlier).any(|scope| may_report(&edge, &scope, body));
+        let is_permitted = is_in_scope && target.config.wants(body["type"].as_str()?);
         let signed = is_permitted.then(|| target.sign(&WebhookEvent { id, body: body.to_string().into() }));
         let status = match (request, signed) {
             (WebhookDelegation::SignWebhook(..), signed) => return serde_json::to_vec(&signed?).ok(),
@@ -147,6 +168,15 @@ fn signature(secret: &[u8], event: &WebhookEvent, timestamp: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn earlier_scope_counts_for_a_minute() {
+        let (mut scopes, start) = (EdgeScopes::default(), Instant::now());
+        assert_eq!(scopes.note("shop", PathScope::all(), start), None);
+        let earlier =
+            [0, 59, 60].map(|seconds| scopes.note("shop", PathScope::none(), start + Duration::from_secs(seconds)));
+        assert_eq!(earlier, [Some(PathScope::all().clone()), Some(PathScope::all().clone()), None]);
+    }
 
     #[test]
     fn edge_reports_only_under_its_name_and_about_its_paths() {
