@@ -101,7 +101,7 @@ apiPatchNull: remove
 #   voterReplaceAfter: 10m
 #   # A congested relay drops media older than this and continues with the next group of pictures.
 #   relayLatencyMax: 500ms
-#   # On an edge, save traffic on its uplink. Its failure is then noticed after 40 s.
+#   # On an edge, save traffic on its uplink. Its failure is then noticed after 72 s.
 #   metered: no
 #   # A join token from `weft cluster token`; used if the node is not in a cluster yet.
 #   join: ''

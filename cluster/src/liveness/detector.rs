@@ -66,8 +66,8 @@ impl LivenessTimings {
 /// The time between heartbeats on a link with an edge, whose line may be metered.
 pub const EDGE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The same if the edge is configured as metered.
-pub const METERED_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// The same if the edge is configured as metered. It is just short enough to make QUIC's keep-alives unnecessary.
+pub const METERED_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(9);
 
 /// The health of a node as seen by an observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

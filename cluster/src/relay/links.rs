@@ -66,6 +66,10 @@ impl Children {
         self.next
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     pub(super) fn remove(&mut self, number: u64) {
         self.all.remove(&number);
     }

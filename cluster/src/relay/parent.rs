@@ -32,6 +32,7 @@ pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: Node
     let relays = &shard.relays.0;
     let sender = RelaySender::new(connection.clone(), relays.clock, relays.latency_max);
     let number = shard.children.borrow_mut().add(child, connection.clone(), sender.clone());
+    shard.has_work.notify_one();
     let subscriptions = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
             let (shard, sender) = (shard.clone(), sender.clone());

@@ -12,7 +12,7 @@ use quinn::{
     ClientConfig, Endpoint, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, Runtime as _, ServerConfig, TokioRuntime,
     TransportConfig, VarInt,
 };
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::task::spawn_local;
 use tracing::{debug, info, warn};
 use weft_proto::id::PathName;
@@ -66,6 +66,8 @@ pub(super) struct Shard {
     connections: Cell<usize>,
     /// Limits concurrent requests to other nodes.
     pub(super) asking: Semaphore,
+    /// Notified when an upstream or a child is added.
+    pub(super) has_work: Notify,
 }
 
 /// The subscriptions that read a stream.
@@ -111,6 +113,7 @@ impl Shard {
             redirected: RefCell::default(),
             listeners: RefCell::default(),
             upstreams: RefCell::default(),
+            has_work: Notify::new(),
             number,
             connections: Cell::new(0),
             asking: Semaphore::new(RELAY_QUESTIONS_MAX),
@@ -157,6 +160,7 @@ impl Shard {
 
     fn carry(self: &Rc<Self>, upstream: Rc<Upstream>) {
         let name = upstream.name().clone();
+        self.has_work.notify_one();
         let mut upstreams = self.upstreams.borrow_mut();
         match upstreams.get(&name) {
             Some(present) if present.carries(&upstream) => {
@@ -229,6 +233,9 @@ impl Shard {
     async fn follow(self: Rc<Self>) {
         let mut seen = None;
         loop {
+            if self.upstreams.borrow().is_empty() && self.children.borrow().is_empty() {
+                self.has_work.notified().await;
+            }
             tokio::time::sleep(ROUTE_POLL_INTERVAL).await;
             let routing_version = Some(self.relays.routing_version());
             if routing_version != seen {

@@ -125,9 +125,9 @@ fn metered_edge_trades_detection_for_traffic() {
         }
         assert!(member(world, EDGE).status().quorum && member(world, EDGE).incarnation() == incarnation);
         world.kill(3, true);
-        sleep(Duration::from_secs(30)).await;
+        sleep(Duration::from_secs(60)).await;
         assert_eq!(state_of(world, EDGE), MemberState::Up);
-        sleep(Duration::from_secs(12)).await;
+        sleep(Duration::from_secs(14)).await;
         assert_eq!(state_of(world, EDGE), MemberState::Down);
     });
 }
