@@ -81,3 +81,34 @@ fn responses_match_golden_bytes() {
     let responses = [ControlResponse::View(view), ControlResponse::ViewPart(vec![4, 5]), ControlResponse::Holder(4)];
     assert_released!("fleet-responses.bin", ControlResponse, responses);
 }
+
+#[test]
+fn storage_messages_match_golden_bytes() {
+    use super::recording::{RecordingRequest, RecordingResponse};
+    use super::storage::{Claim, ListedObject, RawListing, StorageRequest, StorageResponse, UploadChunk};
+
+    let key = || "cam/2026-11-27/a.mp4".to_owned();
+    let requests = [
+        StorageRequest::Claim,
+        StorageRequest::List("cam/".into()),
+        StorageRequest::Length(key()),
+        StorageRequest::Read(key(), 8..300),
+        StorageRequest::Put(UploadChunk { key: key(), length: 70_000, offset: 4, bytes: vec![1, 2] }),
+    ];
+    let requests = requests.map(|request| RecordingRequest::Storage(("s3://video/".into(), request)));
+    assert_released!("fleet-storage-requests.bin", RecordingRequest, requests);
+
+    let object = ListedObject { key: key(), bytes: 70_000, modified_micros: 5 };
+    let responses = [
+        StorageResponse::NotFound,
+        StorageResponse::Busy,
+        StorageResponse::Listing(RawListing { folders: vec!["cam".into()], objects: vec![object] }),
+        StorageResponse::Length(70_000),
+        StorageResponse::Bytes(vec![1, 2], 70_000),
+        StorageResponse::Received(6),
+        StorageResponse::Stored,
+    ];
+    let claims = [Claim::Own, Claim::Unmarked, Claim::Foreign].map(StorageResponse::Claim);
+    let responses = responses.into_iter().chain(claims).map(RecordingResponse::Storage);
+    assert_released!("fleet-storage-responses.bin", RecordingResponse, responses);
+}
