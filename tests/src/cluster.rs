@@ -299,6 +299,11 @@ impl Cluster {
         self.monitor.owner(path, epoch)
     }
 
+    /// Announces that a backup will be restored while other nodes run.
+    pub fn expect_restore(&self) {
+        self.monitor.expect_restore();
+    }
+
     /// Fails if an invariant was violated. Also runs on drop.
     pub fn check(&self) {
         let seen = self.monitor.violations();

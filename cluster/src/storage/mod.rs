@@ -114,8 +114,13 @@ impl Storage {
 
     /// Loads the node's state, increments its incarnation and stores it durably.
     pub async fn begin(&self, new_id: NodeId, wall_micros: u64) -> io::Result<NodeState> {
+        let is_lost = |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData);
         let known = match self.recall() {
             Ok(state) => state,
+            // An edge learns its id from its certificate, and the rest when it checks in.
+            Err(error) if is_lost(&error) && self.folder.join(EDGE_FILE).exists() => {
+                NodeState { id: new_id, incarnation: 0, epoch_base: 0, cluster: Some(ClusterId::NONE), founder: false }
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 NodeState { id: new_id, incarnation: 0, epoch_base: 0, cluster: None, founder: false }
             }

@@ -1,5 +1,6 @@
 //! Implements the backend of the `/cluster` routes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -211,6 +212,7 @@ fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[R
         has_stopped: node.has_stopped,
         role: node.role(),
         scope,
+        remote_address: None,
         metered,
         version: node.facts.version.clone(),
         address: node.facts.address.clone(),
@@ -243,6 +245,11 @@ impl ClusterSource for ClusterApi {
                 .iter()
                 .map(|node| node_view(&self.cluster.state().read(), &status, node, &links))
                 .collect();
+            let peers = self.cluster.mesh_peers().into_iter();
+            let remotes: BTreeMap<_, _> = peers.filter_map(|peer| Some((peer.node, peer.link?.remote))).collect();
+            for (view, edge) in nodes.iter_mut().zip(&status.nodes).filter(|(_, node)| node.edge) {
+                view.remote_address = remotes.get(&edge.id).map(ToString::to_string);
+            }
             nodes.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),

@@ -70,9 +70,9 @@ pub(super) fn edges(nodes: &Value) -> Option<String> {
     let edges: Vec<_> = nodes.as_array()?.iter().filter(|node| node["scope"].is_array()).collect();
     let row = |edge: &&Value| {
         let line = if edge["metered"] == true { "metered" } else { "flat" };
-        vec![text(&edge["name"]), line.into(), patterns(&edge["scope"])]
+        vec![text(&edge["name"]), text(&edge["remoteAddress"]), line.into(), patterns(&edge["scope"])]
     };
-    (!edges.is_empty()).then(|| table(&["EDGE", "LINE", "SCOPE"], edges.iter().map(row)))
+    (!edges.is_empty()).then(|| table(&["EDGE", "CONNECTS FROM", "LINE", "SCOPE"], edges.iter().map(row)))
 }
 
 fn patterns(list: &Value) -> String {

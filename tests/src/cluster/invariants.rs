@@ -19,6 +19,8 @@ struct Observations {
     /// The owner of each path in each epoch.
     owners: BTreeMap<(String, u64), String>,
     violations: Vec<String>,
+    /// A backup has been restored, so a running edge can see the older epoch of a path that has no owner.
+    restored: bool,
 }
 
 impl InvariantMonitor {
@@ -39,6 +41,9 @@ impl InvariantMonitor {
             let (Some(path), Some(Ok(epoch))) = (field("path="), field("epoch=").map(str::parse::<u64>)) else {
                 return seen.violations.push(format!("cannot parse {line}"));
             };
+            if seen.restored && field("owner=").is_none() {
+                return;
+            }
             if let Some(known) = latest.insert(path.to_owned(), epoch).filter(|known| epoch < *known) {
                 seen.violations.push(format!("{node} went from epoch {known} of {path} back to {epoch}"));
             }
@@ -46,6 +51,10 @@ impl InvariantMonitor {
                 seen.add_owner(path, epoch, owner);
             }
         }
+    }
+
+    pub(super) fn expect_restore(&self) {
+        self.lock().restored = true;
     }
 
     /// Adds a response of `/cluster/paths`. It covers a node whose log level hides the changes.
@@ -111,6 +120,17 @@ mod tests {
         assert!(monitor.violations().is_empty());
         running(&line("path=cam epoch=7"));
         assert_eq!(monitor.violations(), ["a went from epoch 8 of cam back to 7"]);
+    }
+
+    #[test]
+    fn restore_gives_no_owner_an_older_epoch() {
+        let monitor = InvariantMonitor::default();
+        let mut edge = monitor.observer("shop");
+        edge(&line("path=cam epoch=8 owner=shop"));
+        monitor.expect_restore();
+        edge(&line("path=cam epoch=6"));
+        edge(&line("path=cam epoch=7 owner=shop"));
+        assert_eq!(monitor.violations(), ["shop went from epoch 8 of cam back to 7"]);
     }
 
     #[test]

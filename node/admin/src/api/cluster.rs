@@ -136,6 +136,9 @@ pub struct NodeView {
     /// For an edge, the patterns of the paths that it may use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scope: Option<Vec<String>>,
+    /// For an edge that is connected to the responding node, the address that it connects from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remote_address: Option<String>,
     /// Whether it is an edge on a metered line.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub metered: bool,

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
@@ -30,7 +30,7 @@ fn wait_door(cluster: &Cluster, shop: usize) {
 fn one_token_admits_many_boxes_without_paths() {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
-    let mut cluster = Cluster::form(&["a"]);
+    let mut cluster = Cluster::form_with_real_timers(&["a"]);
     add_path(&cluster, "door", &json!({"source": cameras.url("door"), "sourceNodes": ["one"]}));
     let year = 1972 + weft_tests::auth_server::unix_seconds() / (365 * 86_400);
     let token = administer(&cluster, &format!("token --edge --uses 5 --until {year}-01-31"));
@@ -42,6 +42,8 @@ fn one_token_admits_many_boxes_without_paths() {
     let [one, two] = ["one", "two"].map(|name| boot(&mut cluster, name));
     [one, two].into_iter().for_each(|edge| wait_rejoined(&cluster, edge));
     assert!(cluster.try_publish(two, "live").is_err() && cameras.readers("door") == 0);
+    let table = administer(&cluster, "nodes");
+    assert!(table.lines().any(|row| row.contains(&cluster.nodes[one].peer()) && row.ends_with("none")), "{table}");
     administer(&cluster, "scope one --paths door");
     wait_held(&cluster, "door", one);
 
@@ -81,7 +83,8 @@ fn centre_shows_a_copy_and_keeps_the_original() {
         tools::run(Command::new("cp").arg("-r").arg(cluster.nodes[shop].data()).arg(cluster.nodes[copy].data()));
         cluster.nodes[copy].start();
         let refused = cluster.wait_for("the centre to show the copy", |cluster| {
-            cluster.nodes[0].status()?["refused"].as_array()?.iter().find(|it| it["reason"] == reason).cloned()
+            let is_complete = |it: &&Value| it["reason"] == reason && !it["holderAddress"].is_null();
+            cluster.nodes[0].status()?["refused"].as_array()?.iter().find(is_complete).cloned()
         });
         assert_eq!(refused["holderAddress"], cluster.nodes[shop].peer(), "{refused}");
         assert_eq!(refused["address"], cluster.nodes[copy].peer(), "{refused}");
@@ -101,9 +104,10 @@ fn edge_fetches_a_lost_view_again() {
     let cameras = Cameras::start();
     let mut cluster = Cluster::form_with_real_timers(&["a"]);
     let shop = open_shop(&mut cluster, &cameras);
-    for content in ["", "weft view 1\ndamaged"] {
+    // Both `view` and `members` hold the centre's addresses.
+    for (lost, content) in [("view", ""), ("view", "weft view 1\ndamaged"), ("members", "")] {
         cluster.nodes[shop].kill();
-        for file in ["view", "raft.redb"] {
+        for file in [lost, "raft.redb", "node"] {
             fs::write(cluster.nodes[shop].data().join(file), content).unwrap();
         }
         cluster.nodes[shop].start();
@@ -133,6 +137,7 @@ fn edges_return_after_recover_and_with_approval_after_restore() {
 
     cluster.nodes[0].kill();
     cluster.nodes[0].wipe();
+    cluster.expect_restore();
     assert!(administer(&cluster, &format!("restore {}", backup.display())).contains("weft cluster approve"));
     cluster.nodes[0].start();
     cluster.nodes[stolen].start();

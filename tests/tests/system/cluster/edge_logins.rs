@@ -13,7 +13,7 @@ use weft_tests::deadline::Deadline;
 use weft_tests::rtsp::{Connection, Player};
 use weft_tests::tools;
 
-use super::edges::{is_live, join_scoped, receive};
+use super::edges::{administer, is_live, join_scoped, receive};
 
 const LOCAL_API: &str = "{user: any, ips: [127.0.0.1], permissions: [{action: api}]}";
 
@@ -117,4 +117,7 @@ fn core_calls_the_servers() {
     let token = format!("?jwt={}", auth.token("read", &json!({})));
     cluster.wait("the token to be accepted", |cluster| describe(&cluster.nodes[shop], "", &token) == StatusCode::OK);
     assert_eq!(describe(&cluster.nodes[shop], "", &format!("{token}x")), StatusCode::UNAUTHORIZED);
+
+    administer(&cluster, "scope shop --paths other");
+    cluster.wait("the end of the stream", |_| remote.requests().iter().any(|event| event["type"] == "unavailable"));
 }

@@ -40,6 +40,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
         has_stopped: false,
         role: "voter",
         scope: None,
+        remote_address: None,
         metered: false,
         version: String::new(),
         address: String::new(),
