@@ -74,6 +74,10 @@ impl World {
     /// Starts a copy of the running edge, several times. The original must stay, even if the leader restarts.
     pub(super) async fn clone_edge(&mut self, is_renamed: bool) {
         let Some(n) = self.settled_edge().await else { return };
+        // A cut that has just healed can still get the edge declared down, and then a copy may take its place.
+        sleep(Duration::from_secs(1)).await;
+        let is_connected = |world: &Self| world.is_healthy() && world.edge().is_some_and(|edge| edge.status().quorum);
+        self.wait_until("the edge is connected", is_connected).await;
         let Some(original) = self.edge() else { return };
         let incarnation = original.incarnation();
         let copy = self.add_machine();
