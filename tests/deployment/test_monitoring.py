@@ -43,7 +43,7 @@ def canary_queries(canary: str, window: str) -> dict[str, str]:
 def selectors(expression: str) -> list[str]:
     """The series that an expression reads, with their matchers."""
     bare = re.sub(r', ".*?"', "", expression)
-    bare = re.sub(r"\b(by|on) \(.*?\)|\[\w+\]|\b(bool|or|and|unless|sum|max|count)\b|\w+\(", " ", bare)
+    bare = re.sub(r"\b(by|on|without) \(.*?\)|\[\w+\]|\b(bool|or|and|unless|sum|max|count)\b|\w+\(", " ", bare)
     found = re.findall(r"[A-Za-z_]\w*(?:{.*?})?", bare)
     assert found, expression
     return found
@@ -125,7 +125,8 @@ def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
     dashboard, canary = dashboard_queries(), canary_queries("c", "4s")
     expressions = [*dashboard, *canary.values(), *(rule["expr"] for rule in RULES)]
     for selector in {selector for expression in expressions for selector in selectors(expression)}:
-        if not selector.startswith("ALERTS{"):
+        # These exist only during a fault. The system tests in `edge_boxes.rs` check the series of refused boxes.
+        if not selector.startswith(("ALERTS{", "weft_cluster_member{", "weft_edge_refused_boxes")):
             wait_for_data(selector)
     for expression in dashboard:
         wait_for_data(expression)
@@ -136,4 +137,4 @@ def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
 
     processes[2].kill()
     wait_for_data(f"({canary['scraped']}) == 0")
-    wait_for_data('ALERTS{alertname="WeftNodeDown", job="weft"}')
+    wait_for_data('ALERTS{alertname="WeftNodeDown", job="weft", node="c"}')
