@@ -1,4 +1,4 @@
-//! What edges see and what they cost: scopes, traffic, metered lines, and the switch from the log to a view.
+//! Tests of scopes, edge traffic, metered lines, and the switch from the log to a view.
 
 use std::time::Duration;
 

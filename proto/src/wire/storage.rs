@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 /// The most bytes in one [`UploadChunk`].
 pub const CHUNK_BYTES_MAX: usize = 512 << 10;
 
-/// What an edge asks of the storage.
+/// A storage request from an edge.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum StorageRequest {
     /// Asks whether the storage belongs to this installation.

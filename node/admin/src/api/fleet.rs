@@ -131,7 +131,7 @@ struct ScopeRequest {
     paths: Option<Vec<String>>,
 }
 
-/// Whoever may change these can get the secrets of any path.
+/// A caller with access to these routes can obtain the secrets of any path.
 pub(super) fn routes(config: Option<&Arc<dyn ConfigSource>>) -> Routes<Arc<dyn ClusterSource>> {
     let [for_token, for_scope, for_approval] = [(); 3].map(|()| config.cloned());
     let token = post("/cluster/tokens", "Create a join token").may_take(Schema::of::<TokenRequest>());

@@ -2,7 +2,7 @@
 
 use crate::keys::{KeyTable, Kind};
 
-/// What an edge gets of a key.
+/// How a configuration key is exposed to an edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeyExposure {
     /// Its value.
