@@ -220,7 +220,7 @@ impl TrackReceiver {
         for item in rtcp::parse(datagram) {
             match item {
                 RtcpItem::SenderReport { info, .. } if self.is_source(info.ssrc) => {
-                    let ticks = self.timeline.peek(info.rtp_timestamp);
+                    let ticks = self.unpacker.corrected_ticks(self.timeline.peek(info.rtp_timestamp));
                     self.clock.report(info.ntp, ticks);
                     self.stats.on_sender_report(info.ntp, now);
                 }
@@ -296,6 +296,9 @@ impl UnpackPipeline<'_> {
         *self.lost = self.lost.saturating_add(ordered.lost_before);
         let ticks = self.timeline.extend(ordered.packet.timestamp);
         let inspector = &mut *self.inspector;
+        if let Some(codec) = self.unpacker.correct_codec(ordered) {
+            inspector.set_codec(codec);
+        }
         let pushed = self.unpacker.push(ordered, ticks, &mut |unpacked: UnpackedUnit| {
             let UnpackedUnit { ticks, payload, marker } = unpacked;
             if let Some(inspected) = inspector.inspect(payload) {

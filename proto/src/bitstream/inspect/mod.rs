@@ -66,6 +66,11 @@ impl Inspector {
         &self.codec
     }
 
+    /// Replaces the codec with one that the transport has found. The next unit reports the change.
+    pub fn set_codec(&mut self, codec: Codec) {
+        replace(&mut self.codec, Some(codec), &mut self.changed);
+    }
+
     /// Inspects the next unit. Returns `None` if it is unusable or holds only delimiters and parameter sets.
     pub fn inspect(&mut self, payload: Payload) -> Option<InspectedUnit> {
         if payload.is_empty() {

@@ -3,13 +3,18 @@
 //! Each packet starts with AU headers: a size and index for the first access unit, and a size and index delta for the
 //! others. Every fragment carries the size of the entire access unit, which is emitted once the fragments add up to
 //! that size. This also detects a lost first fragment. Interleaved units are emitted in arrival order, each with its
-//! own timestamp. Some cameras leave an ADTS header on each access unit; it is stripped.
+//! own timestamp.
+//!
+//! Some cameras leave an ADTS header on each access unit, and some send ADTS frames without AU headers. The ADTS
+//! header is stripped. It comes from the encoder, so its format replaces that of the SDP if the two differ.
 
 use bytes::Bytes;
 
+use super::aac_clock::AacClock;
 use super::fragments::FragmentAssembler;
 use super::{PayloadFormat, UnpackReason, UnpackedUnit};
 use crate::bits::{BitReader, EndOfBits};
+use crate::bitstream::aac::{Adts, AudioSpecificConfig, LOW_COMPLEXITY, build_asc};
 use crate::media::{AacConfig, Payload};
 use crate::rtp::OrderedPacket;
 use crate::time::ClockRate;
@@ -17,10 +22,12 @@ use crate::time::ClockRate;
 #[derive(Debug)]
 pub(super) struct AacUnpacker {
     format: PayloadFormat,
-    /// An access unit lasts `unit_ticks / unit_rate` ticks.
-    unit_ticks: u64,
-    unit_rate: u64,
+    /// The core's sample rate and channels, which ADTS headers are compared with.
+    layout: (u32, u8),
+    clock: Box<AacClock>,
     partial: FragmentAssembler,
+    /// Whether the open frame began with a bare ADTS header, so that its fragments have no AU headers.
+    is_partial_bare: bool,
 }
 
 impl AacUnpacker {
@@ -32,10 +39,42 @@ impl AacUnpacker {
             index_delta_length: limit(format.index_delta_length),
         };
         let samples = samples_per_unit(&config.asc).unwrap_or(1024);
-        let clock = clock_rate.hertz();
-        let rate = if config.sample_rate == 0 { clock } else { config.sample_rate };
-        let unit_ticks = u64::from(samples) * u64::from(clock);
-        Self { format, unit_ticks, unit_rate: u64::from(rate), partial: FragmentAssembler::default() }
+        let rate = if config.sample_rate == 0 { clock_rate.hertz() } else { config.sample_rate };
+        let core = AudioSpecificConfig::parse(&config.asc);
+        Self {
+            format,
+            layout: core.map_or((rate, config.channels), |core| (core.sample_rate, core.channels)),
+            clock: Box::new(AacClock::new(clock_rate, rate, samples)),
+            partial: FragmentAssembler::default(),
+            is_partial_bare: false,
+        }
+    }
+
+    /// Returns the configuration of the payload's ADTS header, if its rate or channels differ from the current ones.
+    pub(super) fn correct_config(&mut self, payload: &Bytes) -> Option<AacConfig> {
+        let adts = match Adts::parse(payload) {
+            Ok(adts) => Some(adts).filter(|_| self.partial.size().is_none())?,
+            Err(_) => {
+                let (headers, data) = self.split(payload)?;
+                let mut bits = headers.bits;
+                let first = self.read_header(&mut BitReader::new(&headers.bytes), &mut bits, true).ok()?;
+                let size = first.map_or(data.len(), |(size, _)| size);
+                Adts::parse(&data).ok().filter(|adts| adts.frame_len == size)?
+            }
+        };
+        // Without channels, the header refers to a program config element, which the SDP may have.
+        if adts.channels == 0 || (adts.sample_rate, adts.channels) == self.layout {
+            return None;
+        }
+        // Devices often write the profile field off by one, and all of them encode AAC LC.
+        let asc = build_asc(LOW_COMPLEXITY, adts.sample_rate, adts.channels)?;
+        self.layout = (adts.sample_rate, adts.channels);
+        self.clock.set_sample_rate(adts.sample_rate);
+        Some(AacConfig { asc, sample_rate: adts.sample_rate, channels: adts.channels })
+    }
+
+    pub(super) fn corrected_ticks(&self, ticks: i64) -> i64 {
+        self.clock.corrected(ticks)
     }
 
     pub(super) fn push(
@@ -50,10 +89,30 @@ impl AacUnpacker {
         if ordered.packet.payload.is_empty() {
             return Ok(());
         }
-        let pushed = match self.split(&ordered.packet.payload) {
-            Some((headers, data)) => self.push_units(&headers, data, ordered.packet.marker, ticks, out),
-            None => self.partial.refuse(UnpackReason::Truncated),
+        let ticks = self.clock.on_packet(ticks, ordered.lost_before > 0);
+        let payload = &ordered.packet.payload;
+        let marker = ordered.packet.marker;
+        let mut units = 0;
+        let out = &mut |unit| {
+            units += 1;
+            out(unit);
         };
+        let pushed = if let Some(size) = self.partial.size()
+            && self.is_partial_bare
+            && self.partial.continues(ticks, None)
+        {
+            self.push_fragment(size, payload.clone(), ticks, marker, out)
+        } else if Adts::parse(payload).is_ok() {
+            // As a length, the sync word would announce 8 kB of AU headers.
+            self.push_bare_adts(payload.clone(), marker, ticks, out)
+        } else {
+            self.is_partial_bare = false;
+            match self.split(payload) {
+                Some((headers, data)) => self.push_units(&headers, data, marker, ticks, out),
+                None => self.partial.refuse(UnpackReason::Truncated),
+            }
+        };
+        self.clock.count_units(units);
         if ordered.packet.marker {
             self.partial.abandon();
         }
@@ -74,6 +133,29 @@ impl AacUnpacker {
         let end = 2 + bits.div_ceil(8);
         let bytes = payload.get(2..end).map(|_| payload.slice(2..end))?;
         Some((AuHeaders { bytes, bits }, payload.slice(end..)))
+    }
+
+    fn push_bare_adts(
+        &mut self,
+        mut data: Bytes,
+        marker: bool,
+        ticks: i64,
+        out: &mut impl FnMut(UnpackedUnit),
+    ) -> Result<(), UnpackReason> {
+        let mut index = 0;
+        while !data.is_empty() {
+            let Ok(adts) = Adts::parse(&data) else { return self.partial.refuse(UnpackReason::BadFrameHeader) };
+            if adts.frame_len > data.len() {
+                if index > 0 || data.len() <= adts.header_len {
+                    return self.partial.refuse(UnpackReason::Truncated);
+                }
+                self.is_partial_bare = true;
+                return self.partial.start(ticks, adts.frame_len - adts.header_len, data.slice(adts.header_len..));
+            }
+            self.emit(data.split_to(adts.frame_len), self.clock.ticks_of(index, ticks), marker, out);
+            index += 1;
+        }
+        Ok(())
     }
 
     fn push_units(
@@ -102,7 +184,7 @@ impl AacUnpacker {
                 };
             }
             let unit = data.split_to(size);
-            self.emit(unit, self.ticks_of(index, ticks), marker, out);
+            self.emit(unit, self.clock.ticks_of(index, ticks), marker, out);
             first = false;
         }
         if first { self.partial.refuse(UnpackReason::Truncated) } else { Ok(()) }
@@ -150,11 +232,6 @@ impl AacUnpacker {
         if !unit.is_empty() {
             out(UnpackedUnit { ticks, payload: Payload::single(unit), marker });
         }
-    }
-
-    fn ticks_of(&self, index: u64, ticks: i64) -> i64 {
-        let behind = u128::from(index) * u128::from(self.unit_ticks) / u128::from(self.unit_rate);
-        ticks.saturating_add(i64::try_from(behind).unwrap_or(i64::MAX))
     }
 }
 

@@ -1,9 +1,14 @@
+use core::time::Duration;
+
 use super::super::UnpackReason;
 use super::super::Unpacker;
 use super::super::tests::UnpackerFixture;
 use super::*;
-use crate::media::Codec;
+use crate::media::{Codec, Kind};
 use crate::rtp::golden::GoldenCapture;
+use crate::rtp::{HEADER_BYTES, Header, ReceivedUnit, TrackReceiver};
+use crate::sdp::track_of;
+use crate::time::Now;
 
 fn unpacker_at(asc: &'static [u8], sample_rate: u32, format: PayloadFormat) -> Unpacker {
     let codec = Codec::Aac(AacConfig { asc: Bytes::from_static(asc), sample_rate, channels: 2 });
@@ -100,4 +105,65 @@ fn sizes_beyond_the_packet_are_refused() {
     feed.push(4, 3, true, &[0, 8, 1 << 3, b'a']);
     assert_eq!(feed.errors, [UnpackReason::Truncated; 4], "the last has half a header");
     assert_eq!(feed.take(), [(2, vec![b"a".to_vec()])]);
+}
+
+fn adts(sample_rate: u32, channels: u8, unit: &[u8]) -> Vec<u8> {
+    [&Adts::build(LOW_COMPLEXITY, sample_rate, channels, unit.len()).unwrap()[..], unit].concat()
+}
+
+/// Receives payloads with their timestamps, on a track that declares mono AAC at this rate and a clock of 8 kHz.
+fn receive(declared_rate: u32, packets: &[(u32, Vec<u8>)]) -> (Codec, Vec<ReceivedUnit>) {
+    let config: String = build_asc(2, declared_rate, 1).unwrap().iter().map(|byte| format!("{byte:02x}")).collect();
+    let fmtp = format!("mode=AAC-hbr;sizelength=13;indexlength=3;indexdeltalength=3;config={config}");
+    let track = track_of(Kind::Audio, 96, "MPEG4-GENERIC/8000/1", Some(&fmtp));
+    let mut receiver = TrackReceiver::new(&track, 96, &PayloadFormat::default(), Duration::ZERO);
+    let mut units = Vec::new();
+    for (sequence, (timestamp, payload)) in (0..).zip(packets) {
+        let mut head = [0; HEADER_BYTES];
+        Header { marker: true, payload_type: 96, sequence, timestamp: *timestamp, ssrc: 1 }.write(&mut head);
+        receiver.rtp([&head[..], payload].concat().into(), Now::from_micros(0), &mut |unit| units.push(unit));
+    }
+    (receiver.codec().clone(), units)
+}
+
+fn steps(units: &[ReceivedUnit]) -> Vec<i64> {
+    units.windows(2).map(|pair| pair[1].ticks - pair[0].ticks).collect()
+}
+
+#[test]
+fn bare_adts_is_accepted() {
+    let mut feed = UnpackerFixture::new(unpacker());
+    feed.push(1, 0, true, &[adts(48_000, 2, b"ab"), adts(48_000, 2, b"c")].concat());
+    let long = adts(48_000, 2, b"defgh");
+    feed.push(2, 2048, false, &long[..9]);
+    feed.push(3, 2048, true, &long[9..]);
+    let units = [(0, &b"ab"[..]), (1024, b"c"), (2048, b"defgh")].map(|(ticks, unit)| (ticks, vec![unit.to_vec()]));
+    assert_eq!((feed.take(), feed.errors), (units.to_vec(), vec![]));
+}
+
+#[test]
+fn adts_header_corrects_the_config() {
+    let frame = adts(16_000, 2, b"ab");
+    for payload in [packet(&[(&frame, 0)]), frame] {
+        for step in [512, 1024] {
+            let (codec, units) = receive(8_000, &[0, 1, 2].map(|n| (n * step, payload.clone())));
+            let asc = Bytes::from_static(&[0x14, 0x10]);
+            assert_eq!(codec, Codec::Aac(AacConfig { asc, sample_rate: 16_000, channels: 2 }));
+            assert_eq!(units.iter().map(|unit| unit.codec_changed).collect::<Vec<_>>(), [true, false, false]);
+            assert_eq!(steps(&units), [512, 512]);
+        }
+    }
+    assert!(!receive(8_000, &[(0, adts(8_000, 1, b"ab"))]).1[0].codec_changed);
+}
+
+#[test]
+fn timestamps_that_count_samples_are_converted() {
+    let steps_of = |timestamps: &[u32]| {
+        let packets: Vec<_> = timestamps.iter().map(|timestamp| (*timestamp, packet(&[(b"a", 0)]))).collect();
+        steps(&receive(16_000, &packets).1)
+    };
+    let with_pause = [0, 1, 2, 3, 4, 5, 6, 7, 8, 11].map(|n| 5000 + n * 1024);
+    assert_eq!(steps_of(&with_pause), [512, 512, 512, 512, 512, 512, 512, 512, 1536]);
+    assert_eq!(steps_of(&[0, 512, 1536, 2048]), [512, 1024, 512], "a true clock with a skipped frame");
+    assert_eq!(steps_of(&[0, 1024, 1536, 2048]), [512, 1024, 512], "the same at the start");
 }

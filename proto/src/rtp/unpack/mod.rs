@@ -16,6 +16,7 @@
 //! unit is kept if its start is intact. Each format documents how it checks this.
 
 mod aac;
+mod aac_clock;
 mod ac3;
 mod assembler;
 mod av1;
@@ -156,6 +157,20 @@ impl Unpacker {
             CodecUnpacker::Whole(inner) => inner.push(ordered, ticks, out),
         };
         pushed.map_err(|reason| UnpackError { sequence: ordered.packet.sequence, reason })
+    }
+
+    /// Returns the true codec if the packet shows that the declared one is wrong. Call it before [`Self::push`].
+    pub fn correct_codec(&mut self, ordered: &OrderedPacket) -> Option<Codec> {
+        let CodecUnpacker::Aac(inner) = &mut self.inner else { return None };
+        inner.correct_config(&ordered.packet.payload).map(Codec::Aac)
+    }
+
+    /// Converts a timestamp of the sender as those of the units are, if it does not count at the declared clock rate.
+    pub fn corrected_ticks(&self, ticks: i64) -> i64 {
+        match &self.inner {
+            CodecUnpacker::Aac(inner) => inner.corrected_ticks(ticks),
+            _ => ticks,
+        }
     }
 
     /// Returns the number of units dropped since the last call because of lost or malformed packets.
