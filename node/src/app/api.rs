@@ -112,7 +112,7 @@ impl NodeApi {
                 readers: status.readers,
             })
         };
-        AudioTarget::ALL.into_iter().filter_map(info).collect()
+        AudioTarget::ALL.into_iter().chain([AudioTarget::ResampledAac]).filter_map(info).collect()
     }
 
     fn path_info(&self, path: &PathDescription) -> PathInfo {

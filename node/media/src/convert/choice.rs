@@ -1,17 +1,27 @@
 //! Decides whether a reader gets converted audio, and which tracks it then sees. Does no I/O.
 
-use weft_config::audio::{AudioChoice, AudioTarget};
+use weft_config::audio::{AudioChoice, AudioTarget, OUTPUT_RATE};
 use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 
 use super::codecs::is_decodable;
 
 /// The track that is converted: the first one that can be decoded, unless the stream has the target's codec already.
 pub fn source_track(target: AudioTarget, tracks: &Tracks) -> Option<(TrackId, &Track)> {
+    if target == AudioTarget::ResampledAac {
+        let first = tracks.iter().find(|(_, track)| matches!(track.codec, Codec::Aac(_)));
+        return first.filter(|(_, track)| needs_resampling(&track.codec));
+    }
     let is_target = |track: &Track| {
         matches!((target, &track.codec), (AudioTarget::Aac, Codec::Aac(_)) | (AudioTarget::Opus, Codec::Opus(_)))
     };
     let source = tracks.iter().find(|(_, track)| is_decodable(&track.codec));
     source.filter(|_| !tracks.iter().any(|(_, track)| is_target(track)))
+}
+
+/// Whether this is AAC that [`AudioTarget::ResampledAac`] changes: anything but mono or stereo at 48 kHz.
+fn needs_resampling(codec: &Codec) -> bool {
+    let Codec::Aac(config) = codec else { return false };
+    (config.sample_rate != OUTPUT_RATE.hertz() || !(1..=2).contains(&config.channels)) && is_decodable(codec)
 }
 
 /// The tracks after conversion.

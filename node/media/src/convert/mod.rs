@@ -1,6 +1,6 @@
 //! Converts audio for readers that cannot take the original: once per stream and codec, and only while it is read.
 //!
-//! `choice` decides who gets a conversion. `task` writes the converted stream on a thread that serves no clients, and
+//! `choice` decides who gets a conversion. `task` writes the converted stream on a thread of its own, and
 //! `codecs` decodes, resamples and encodes. A reader's subscription is switched to that stream, so protocols see an
 //! ordinary AAC or Opus track.
 
@@ -8,26 +8,38 @@ mod choice;
 #[cfg_attr(not(feature = "convert-audio"), path = "no_codecs.rs")]
 mod codecs;
 mod task;
+#[cfg(all(test, feature = "convert-audio"))]
+mod tests;
+mod turns;
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::timeout;
+use tracing::{error, warn};
 use weft_cluster::stream::{Derivation, DerivedUnits, Stream, StreamKey};
 use weft_cluster::{Clock, Subscription};
 use weft_config::Config;
 use weft_config::audio::{AudioChoice, AudioConfig, AudioTarget};
 use weft_proto::id::{PathName, Position};
-use weft_proto::media::{Track, Tracks};
+use weft_proto::media::{Kind, Track, Tracks};
 use weft_proto::query::parameter;
 
 pub use self::choice::{TrackMapper, choose_target, converted_tracks, source_track};
+use self::task::StepTimer;
+use self::turns::BacklogTurns;
 
 /// Whether this build contains the codecs.
 pub const IS_BUILT_IN: bool = cfg!(feature = "convert-audio");
+
+/// How often those who wait for a conversion check that it has not stalled.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The audio conversions of a node.
 #[derive(Debug)]
@@ -37,6 +49,7 @@ pub struct Conversions {
     running: Mutex<HashMap<(StreamKey, AudioTarget), Arc<Conversion>>>,
     readers: Mutex<BTreeMap<(PathName, AudioTarget), usize>>,
     damaged_frames: AtomicU64,
+    turns: BacklogTurns,
 }
 
 /// A running conversion. It ends some seconds after the last reference outside [`Conversions`] is dropped.
@@ -47,6 +60,8 @@ pub struct Conversion {
     reached: watch::Receiver<Option<Option<Position>>>,
     /// When it was last requested, in microseconds of the node's clock.
     requested_micros: AtomicU64,
+    timer: Arc<StepTimer>,
+    has_logged_stall: AtomicBool,
 }
 
 /// Counts as a reader of converted audio until it is dropped.
@@ -66,10 +81,10 @@ pub struct ConversionStatus {
 }
 
 impl Conversions {
-    /// Creates an empty set. Threads are started by the first conversion.
+    /// Creates an empty set.
     pub fn new(config: Arc<ArcSwap<Config>>, clock: Clock) -> Arc<Self> {
         let (running, readers, damaged_frames) = Default::default();
-        Arc::new(Self { config, clock, running, readers, damaged_frames })
+        Arc::new(Self { config, clock, running, readers, damaged_frames, turns: BacklogTurns::for_this_machine() })
     }
 
     /// A path's settings, unless conversion is off for it.
@@ -101,10 +116,15 @@ impl Conversions {
         choice: AudioChoice,
         accepts: impl Fn(&Track) -> bool,
     ) -> Subscription {
-        let Some(target) = choose_target(choice, subscription.tracks(), accepts) else { return subscription };
+        let Some(target) = choose_target(choice, subscription.tracks(), &accepts) else {
+            if choice != AudioChoice::Original {
+                warn_if_unsupported(&subscription, accepts);
+            }
+            return subscription;
+        };
         let Some(conversion) = self.start(subscription.stream(), target) else { return subscription };
         // A reader that came before the backlog would find no keyframe to start with.
-        if conversion.reached.clone().wait_for(Option::is_some).await.is_err() {
+        if conversion.wait_for(Option::is_some).await.is_none() {
             return subscription;
         }
         let reader = self.count_reader(subscription.stream().path(), target);
@@ -118,18 +138,20 @@ impl Conversions {
         target.map_or_else(|| tracks.clone(), |target| converted_tracks(target, tracks))
     }
 
-    /// Returns a stream's conversion, and starts it if necessary. `None` if there is no thread for it.
+    /// Returns a stream's conversion, and starts it if necessary. `None` if it has no thread, or has stalled.
     pub fn start(self: &Arc<Self>, source: &Arc<Stream>, target: AudioTarget) -> Option<Arc<Conversion>> {
-        let (thread, key) = (task::thread()?, (source.key(), target));
+        let key = (source.key(), target);
         let mut running = self.running.lock();
-        let conversion = running.entry(key).or_insert_with(|| {
-            let (derivation, (progress, reached)) = (Derivation::new(source), watch::channel(None));
-            let output = derivation.output().clone();
-            thread.spawn(task::run(self.clone(), key, derivation, progress));
-            Arc::new(Conversion { output, reached, requested_micros: AtomicU64::default() })
-        });
+        let conversion = match running.entry(key) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let started = task::spawn(self.clone(), key, Derivation::new(source));
+                let failed = |error: &_| error!(path = %source.path(), "cannot convert audio: {error}");
+                entry.insert(Arc::new(started.inspect_err(failed).ok()?))
+            }
+        };
         conversion.requested_micros.store(self.clock.now().micros(), Ordering::Relaxed);
-        Some(conversion.clone())
+        (!conversion.has_stalled()).then(|| conversion.clone())
     }
 
     /// Counts a reader that gets converted audio by other means than [`Self::adapt`].
@@ -139,14 +161,14 @@ impl Conversions {
         ConversionReader { conversions: self.clone(), key }
     }
 
-    /// Everything that this node converts or serves converted.
+    /// Everything that this node converts or serves converted, by path and codec.
     pub fn status(&self) -> BTreeMap<(PathName, AudioTarget), ConversionStatus> {
-        let counted = |(key, readers): (&(PathName, AudioTarget), &usize)| {
-            (key.clone(), ConversionStatus { is_running: false, readers: *readers })
-        };
-        let mut all: BTreeMap<_, _> = self.readers.lock().iter().map(counted).collect();
+        let mut all = BTreeMap::<_, ConversionStatus>::new();
+        for ((path, target), readers) in &*self.readers.lock() {
+            all.entry((path.clone(), target.codec())).or_default().readers += readers;
+        }
         for ((_, target), conversion) in &*self.running.lock() {
-            all.entry((conversion.output.path().clone(), *target)).or_default().is_running = true;
+            all.entry((conversion.output.path().clone(), target.codec())).or_default().is_running = true;
         }
         all
     }
@@ -167,8 +189,43 @@ impl Conversions {
 impl Conversion {
     /// Waits until the original is converted up to `last`, and returns the result from `first` on.
     pub async fn between(&self, first: Position, last: Position) -> Option<DerivedUnits> {
-        self.reached.clone().wait_for(|reached| reached.flatten() >= Some(last)).await.ok()?;
+        self.wait_for(|reached| reached.flatten() >= Some(last)).await?;
         self.output.derived_between(first, last)
+    }
+
+    /// Returns `None` if the conversion ends or stalls first.
+    async fn wait_for(&self, condition: impl Fn(&Option<Option<Position>>) -> bool) -> Option<()> {
+        let mut reached = self.reached.clone();
+        while !self.has_stalled() {
+            if let Ok(result) = timeout(STALL_CHECK_INTERVAL, reached.wait_for(&condition)).await {
+                return result.ok().map(drop);
+            }
+        }
+        None
+    }
+
+    /// A thread cannot be stopped, so a stalled conversion stays registered. Replacing it would use up another core.
+    fn has_stalled(&self) -> bool {
+        let has_stalled = self.timer.has_stalled();
+        if has_stalled && !self.has_logged_stall.swap(true, Ordering::Relaxed) {
+            error!(
+                path = %self.output.path(),
+                "an audio codec has stalled, so new readers get the original audio or none; restart the node"
+            );
+        }
+        has_stalled
+    }
+}
+
+/// Logs why a reader gets no audio, if the codec could be converted but its configuration cannot.
+fn warn_if_unsupported(subscription: &Subscription, accepts: impl Fn(&Track) -> bool) {
+    let audio = || subscription.tracks().iter().map(|(_, track)| track).filter(|track| track.kind() == Kind::Audio);
+    if !audio().any(&accepts)
+        && AudioTarget::ALL.iter().any(|target| accepts(&target.track()))
+        && let Some(reason) = audio().find_map(|track| codecs::unsupported_configuration(&track.codec))
+    {
+        let path = subscription.stream().path();
+        warn!(%path, "the audio cannot be converted and is left out: {reason}; set the publisher to AAC-LC");
     }
 }
 

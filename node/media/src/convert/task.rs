@@ -1,12 +1,16 @@
-//! The task that writes one converted stream, and the threads that run such tasks.
+//! The task that writes one converted stream.
+//!
+//! Each has a thread of its own, so a slow or stalled codec delays no other stream. The thread costs little beside the
+//! codecs, which take a hundredth of a core.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
-use tokio::runtime::{Builder, Handle};
+use parking_lot::Mutex;
+use tokio::runtime::Builder;
 use tokio::sync::watch;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 use weft_cluster::stream::{Derivation, Entry, StreamKey, Transform};
 use weft_config::audio::AudioTarget;
 use weft_proto::id::{PathName, Position};
@@ -14,7 +18,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::Now;
 
 use super::codecs::Transcoder;
-use super::{Conversions, TrackMapper};
+use super::{Conversion, Conversions, TrackMapper};
 
 /// How long a conversion outlasts its last reader, who may be reconnecting. It also covers the time between two
 /// requests from another node.
@@ -23,43 +27,71 @@ const LINGER: Duration = Duration::from_secs(5);
 /// How often a conversion checks whether it is still needed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long readers wait for the backlog to be converted.
+/// How long the backlog may take to convert before readers are let in.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 /// Opus is for real-time readers, which discard older audio. Skipping it lets the first reader start sooner.
 const OPUS_BACKLOG_MICROS: i64 = 500_000;
 
-/// Each thread converts about a hundred streams.
-const THREADS_MAX: usize = 32;
+/// A step takes milliseconds. After this time, a codec is assumed to be in an endless loop.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The codecs keep their working buffers on the stack.
+/// The codecs keep their working buffers on the stack. Only the pages that they touch take memory.
 const STACK_BYTES: usize = 8 << 20;
 
-/// Returns the thread for a new conversion.
-pub(super) fn thread() -> Option<&'static Handle> {
-    static THREADS: LazyLock<Vec<Handle>> = LazyLock::new(|| {
-        let count = std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
-        let started = (0..count).map(|_| spawn_thread());
-        started.filter_map(|thread| thread.inspect_err(|error| error!("cannot convert audio: {error}")).ok()).collect()
-    });
-    static NEXT: AtomicUsize = AtomicUsize::new(0);
-    THREADS.get(NEXT.fetch_add(1, Ordering::Relaxed).checked_rem(THREADS.len())?)
+/// Shows other threads how long a conversion has been in its current step.
+#[derive(Debug, Default)]
+pub(super) struct StepTimer(Mutex<Option<Instant>>);
+
+impl StepTimer {
+    pub(super) fn has_stalled(&self) -> bool {
+        self.0.lock().is_some_and(|began| began.elapsed() >= STALL_TIMEOUT)
+    }
+
+    /// Makes the current step count as stalled.
+    #[cfg(all(test, feature = "convert-audio"))]
+    pub(super) fn expire(&self) {
+        *self.0.lock() = Instant::now().checked_sub(STALL_TIMEOUT);
+    }
+
+    fn measure<T>(&self, step: impl FnOnce() -> T) -> T {
+        *self.0.lock() = Some(Instant::now());
+        let result = step();
+        *self.0.lock() = None;
+        result
+    }
 }
 
-fn spawn_thread() -> std::io::Result<Handle> {
-    let runtime = Builder::new_current_thread().enable_time().build()?;
-    let handle = runtime.handle().clone();
-    let thread = std::thread::Builder::new().name("audio".into()).stack_size(STACK_BYTES);
-    thread.spawn(move || runtime.block_on(std::future::pending::<()>()))?;
-    Ok(handle)
+/// Starts a conversion.
+pub(super) fn spawn(
+    conversions: Arc<Conversions>,
+    key: (StreamKey, AudioTarget),
+    derivation: Derivation,
+) -> std::io::Result<Conversion> {
+    let (progress, reached) = watch::channel(None);
+    let timer = Arc::<StepTimer>::default();
+    let conversion = Conversion {
+        output: derivation.output().clone(),
+        reached,
+        requested_micros: AtomicU64::default(),
+        timer: timer.clone(),
+        has_logged_stall: AtomicBool::default(),
+    };
+    std::thread::Builder::new().name("audio".into()).stack_size(STACK_BYTES).spawn(move || {
+        let runtime =
+            Builder::new_current_thread().enable_time().build().expect("a runtime without I/O needs no files");
+        runtime.block_on(run(&conversions, key, derivation, &progress, &timer));
+    })?;
+    Ok(conversion)
 }
 
 /// Converts until nobody has needed the result for a while.
-pub(super) async fn run(
-    conversions: Arc<Conversions>,
+async fn run(
+    conversions: &Arc<Conversions>,
     key: (StreamKey, AudioTarget),
     mut derivation: Derivation,
-    progress: watch::Sender<Option<Option<Position>>>,
+    progress: &watch::Sender<Option<Option<Position>>>,
+    timer: &StepTimer,
 ) {
     let (path, target) = (derivation.output().path().clone(), key.1);
     info!(%path, to = target.label(), "audio conversion started");
@@ -72,13 +104,15 @@ pub(super) async fn run(
         is_caught_up: false,
         has_warned: false,
     };
+    let mut turn = Some(conversions.turns.wait(CATCH_UP_MAX));
     let started = conversions.clock.now();
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     loop {
-        let has_more = derivation.step(conversions.clock.now(), &mut converter);
+        let has_more = timer.measure(|| derivation.step(conversions.clock.now(), &mut converter));
         // A publisher that sends faster than it can be converted must not keep readers waiting for ever.
         converter.is_caught_up |= !has_more || conversions.clock.now().since(started) > CATCH_UP_MAX;
         if converter.is_caught_up {
+            drop(turn.take());
             progress.send_replace(Some(derivation.reached()));
         }
         tokio::select! {
@@ -133,6 +167,9 @@ impl Transform for AudioConverter {
                         let (path, codec) = (&self.path, track.codec.label());
                         warn!(%path, codec, "audio that cannot be converted is replaced with silence: {error}");
                     }
+                }
+                if let Some(warning) = self.transcoder.take_warning() {
+                    warn!(path = %self.path, codec = track.codec.label(), "{warning}");
                 }
             }
         }

@@ -60,6 +60,16 @@ fn mpeg_audio_and_g726_become_opus() {
 }
 
 #[test]
+fn unusual_formats_become_opus() {
+    let originals = [
+        // ffmpeg describes this layout with a program config element.
+        ("program", "-af channelmap=channel_layout=5.1(side) -c:a aac -ar 48000", 6),
+        ("wide", "-c:a g726le -ar 16000 -code_size 4 -b:a 64k -strict unofficial", 1),
+    ];
+    check_originals(&originals, "opus");
+}
+
+#[test]
 fn other_codecs_become_aac() {
     let originals = [
         ("pcma", "-c:a pcm_alaw -ar 8000", 1),

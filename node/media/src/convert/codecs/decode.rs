@@ -1,9 +1,13 @@
 //! Decodes a publisher's audio to stereo samples. No decoder contains `unsafe` code.
+//!
+//! The fuzz targets include this file, so it uses nothing else of this crate.
 
 use std::f32::consts::FRAC_1_SQRT_2;
 use std::ops::RangeInclusive;
+use std::panic::catch_unwind;
 
 use oxideav_adpcm::g726;
+use rusty_aac::config::aot;
 use weft_proto::bitstream::g711;
 use weft_proto::bitstream::g722::{self, G722Decoder};
 use weft_proto::media::{AudioLayout, Codec, G711Law, LpcmConfig, OpaqueConfig};
@@ -21,6 +25,12 @@ const UNIT_BYTES_MAX: usize = 1 << 20;
 /// An Opus packet lasts at most 120 ms (RFC 6716 section 3.2.5).
 const OPUS_SAMPLES_MAX: usize = 5760;
 
+/// Opus frames are multiples of 2.5 ms.
+const OPUS_SAMPLES_MIN: usize = 120;
+
+/// The decoder has tables for AAC-LD and AAC-ELD from 48 kHz down to 22.05 kHz.
+const LOW_DELAY_RATE_INDICES: RangeInclusive<u8> = 3..=7;
+
 /// Decoded audio.
 pub(super) struct StereoSamples {
     pub(super) rate: u32,
@@ -31,31 +41,45 @@ pub(super) struct StereoSamples {
 }
 
 pub(super) enum AudioDecoder {
-    Aac(Box<rusty_aac::AacDecoder>),
+    Aac(Box<rusty_aac::decode::Decoder>),
     Opus(Box<opuscule::Decoder>),
     Mpeg(Box<nanomp3_core::Decoder>),
     G711(G711Law, AudioLayout),
     G722(Box<G722Decoder>),
-    G726(Box<g726::State>, g726::BitOrder),
+    G726(Box<g726::State>, g726::BitOrder, u32),
     Lpcm(LpcmConfig),
 }
 
 /// Whether the codec can be converted.
-pub(in super::super) fn is_decodable(codec: &Codec) -> bool {
-    match codec {
+pub(crate) fn is_decodable(codec: &Codec) -> bool {
+    let has_decoder = match codec {
         Codec::Aac(_) | Codec::MpegAudio(_) | Codec::G711(..) | Codec::Lpcm(_) => true,
         Codec::Opus(config) => config.channels <= 2,
         Codec::Opaque(config) => matches!(config.label, "G722" | "MPEG-4 Audio LATM") || g726_format(config).is_some(),
         _ => false,
+    };
+    has_decoder && unsupported_configuration(codec).is_none()
+}
+
+/// The reason why a codec that has a decoder cannot be converted with this configuration.
+pub(crate) fn unsupported_configuration(codec: &Codec) -> Option<String> {
+    match codec {
+        Codec::Aac(config) => check_aac(&config.asc).err(),
+        Codec::Opaque(config) if config.label == "MPEG-4 Audio LATM" => {
+            unsupported_configuration(&opaque::codec(config)?)
+        }
+        _ => None,
     }
 }
 
 impl AudioDecoder {
     pub(super) fn new(codec: &Codec) -> Result<Self, String> {
         Ok(match codec {
-            Codec::Aac(config) => Self::Aac(
-                rusty_aac::AacDecoder::with_config_bytes(&config.asc).map_err(|error| error.to_string())?.into(),
-            ),
+            Codec::Aac(config) => {
+                let parsed = rusty_aac::config::parse(&config.asc);
+                let decoder = parsed.and_then(rusty_aac::decode::Decoder::with_stream_config);
+                Self::Aac(decoder.map_err(|error| error.to_string())?.into())
+            }
             Codec::Opus(_) => {
                 Self::Opus(opuscule::Decoder::new(opuscule::SampleRate::Hz48000, opuscule::Channels::Stereo).into())
             }
@@ -64,7 +88,7 @@ impl AudioDecoder {
             Codec::Lpcm(config) => Self::Lpcm(*config),
             Codec::Opaque(config) if config.label == "G722" => Self::G722(Box::default()),
             Codec::Opaque(config) if let Some((rate, order)) = g726_format(config) => {
-                Self::G726(g726::State::new(rate).into(), order)
+                Self::G726(g726::State::new(rate).into(), order, g726_sample_rate(config))
             }
             Codec::Opaque(config) if let Some(aac) = opaque::codec(config) => Self::new(&aac)?,
             _ => return Err(format!("no decoder for {}", codec.label())),
@@ -77,10 +101,7 @@ impl AudioDecoder {
         }
         let linear = |sample: i16| f32::from(sample) / 32768.0;
         let (rate, channels, samples): (u32, usize, Vec<f32>) = match self {
-            Self::Aac(decoder) => {
-                let audio = decoder.decode(frame, None).map_err(|error| error.to_string())?;
-                (audio.sample_rate, audio.channels.into(), audio.samples)
-            }
+            Self::Aac(decoder) => return decode_aac(decoder, frame),
             Self::Opus(decoder) => {
                 let mut samples = vec![0.0; OPUS_SAMPLES_MAX * 2];
                 let count = decoder.decode(Some(frame), &mut samples, false).map_err(|error| error.to_string())?;
@@ -104,9 +125,9 @@ impl AudioDecoder {
             Self::G722(decoder) => {
                 (g722::SAMPLE_RATE, 1, frame.iter().flat_map(|byte| decoder.decode(*byte)).map(linear).collect())
             }
-            Self::G726(state, order) => {
+            Self::G726(state, order, rate) => {
                 let codes = g726::unpack_codes(frame, state.rate(), *order);
-                (8_000, 1, codes.into_iter().map(|code| linear(state.decode_i16(code))).collect())
+                (*rate, 1, codes.into_iter().map(|code| linear(state.decode_i16(code))).collect())
             }
             Self::Lpcm(config) => {
                 let samples =
@@ -118,17 +139,32 @@ impl AudioDecoder {
                 (config.sample_rate, config.channels.into(), samples.collect())
             }
         };
-        StereoSamples::mixed(rate, channels, &samples)
+        StereoSamples::mixed(rate, channels, wave_weights(channels), &samples)
+    }
+
+    /// Whether the frames are bare samples, whose rate is known only from the publisher's description.
+    pub(super) const fn has_bare_samples(&self) -> bool {
+        matches!(self, Self::G711(..) | Self::G722(_) | Self::G726(..) | Self::Lpcm(_))
+    }
+
+    /// Returns about `count` samples in place of lost frames, if the codec can conceal loss.
+    ///
+    /// The redundancy in the next Opus packet is not used: `opuscule` ignores it for a single lost frame.
+    pub(super) fn conceal(&mut self, count: usize) -> Option<StereoSamples> {
+        let Self::Opus(decoder) = self else { return None };
+        let count = (count + OPUS_SAMPLES_MIN / 2) / OPUS_SAMPLES_MIN * OPUS_SAMPLES_MIN;
+        let mut samples = vec![0.0; count * 2];
+        decoder.decode(None, &mut samples, false).ok()?;
+        StereoSamples::mixed(48_000, 2, wave_weights(2), &samples).ok()
     }
 }
 
 impl StereoSamples {
     /// Mixes any number of channels to two. Damaged frames can decode to any value, so the result is clamped.
-    fn mixed(rate: u32, channels: usize, samples: &[f32]) -> Result<Self, String> {
+    fn mixed(rate: u32, channels: usize, weights: &[[f32; 2]], samples: &[f32]) -> Result<Self, String> {
         if !RATES.contains(&rate) || channels == 0 || samples.len() > channels * rate as usize * UNIT_SECONDS_MAX {
             return Err(format!("{} samples in {channels} channels at {rate} Hz", samples.len()));
         }
-        let weights = mix_weights(channels);
         let scale = weights.iter().map(|[left, _]| left).sum::<f32>().recip();
         let mix = |frame: &[f32], side: usize| {
             let sum = frame.iter().zip(weights).map(|(sample, weights)| sample * weights[side]).sum::<f32>() * scale;
@@ -138,29 +174,69 @@ impl StereoSamples {
         Ok(Self { rate, channels, interleaved })
     }
 
+    /// The duration in ticks of 48 kHz.
+    pub(super) fn duration(&self) -> f64 {
+        (self.interleaved.len() / 2) as f64 * 48_000.0 / f64::from(self.rate)
+    }
+
     /// Whether the audio is more than speech or mono, and needs the higher bitrate.
     pub(super) const fn is_rich(&self) -> bool {
         self.channels > 1 && self.rate > 16_000
     }
 }
 
-/// The share of each channel in left and right (ITU-R BS.775), for channels in WAVE order. LFE is left out.
-const fn mix_weights(channels: usize) -> &'static [[f32; 2]] {
-    const FRONT_LEFT: [f32; 2] = [1.0, 0.0];
-    const FRONT_RIGHT: [f32; 2] = [0.0, 1.0];
-    const CENTRE: [f32; 2] = [FRAC_1_SQRT_2; 2];
-    const LFE: [f32; 2] = [0.0; 2];
-    const LEFT: [f32; 2] = [FRAC_1_SQRT_2, 0.0];
-    const RIGHT: [f32; 2] = [0.0, FRAC_1_SQRT_2];
+// The share of each channel in left and right (ITU-R BS.775).
+const FRONT_LEFT: [f32; 2] = [1.0, 0.0];
+const FRONT_RIGHT: [f32; 2] = [0.0, 1.0];
+const CENTRE: [f32; 2] = [FRAC_1_SQRT_2; 2];
+const LFE: [f32; 2] = [0.0; 2];
+const LEFT: [f32; 2] = [FRAC_1_SQRT_2, 0.0];
+const RIGHT: [f32; 2] = [0.0, FRAC_1_SQRT_2];
+const BACK: [f32; 2] = [0.5; 2];
+const QUADRAPHONIC: &[[f32; 2]] = &[FRONT_LEFT, FRONT_RIGHT, LEFT, RIGHT];
+
+/// The weights for channels in WAVE order.
+const fn wave_weights(channels: usize) -> &'static [[f32; 2]] {
     match channels {
         0 | 1 => &[[1.0; 2]],
         2 => &[FRONT_LEFT, FRONT_RIGHT],
         3 => &[FRONT_LEFT, FRONT_RIGHT, CENTRE],
-        4 => &[FRONT_LEFT, FRONT_RIGHT, CENTRE, [0.5; 2]],
+        4 => &[FRONT_LEFT, FRONT_RIGHT, CENTRE, BACK],
         5 => &[FRONT_LEFT, FRONT_RIGHT, CENTRE, LEFT, RIGHT],
         6 | 7 => &[FRONT_LEFT, FRONT_RIGHT, CENTRE, LFE, LEFT, RIGHT],
         _ => &[FRONT_LEFT, FRONT_RIGHT, CENTRE, LFE, LEFT, RIGHT, LEFT, RIGHT],
     }
+}
+
+fn decode_aac(decoder: &mut rusty_aac::decode::Decoder, frame: &[u8]) -> Result<StereoSamples, String> {
+    let audio = decoder.decode(frame, None).map_err(|error| error.to_string())?;
+    let channels = usize::from(audio.channels);
+    let has_centre = |program: &rusty_aac::config::Pce| program.front.iter().any(|element| !element.is_cpe);
+    let is_quadraphonic = channels == 4 && decoder.stream_config().pce.as_ref().is_some_and(|pce| !has_centre(pce));
+    let weights = if is_quadraphonic { QUADRAPHONIC } else { wave_weights(channels) };
+    StereoSamples::mixed(audio.sample_rate, channels, weights, &audio.samples)
+}
+
+/// Repeats the checks that the decoder makes when it starts, without the cost of building its tables.
+fn check_aac(asc: &[u8]) -> Result<(), String> {
+    let parsed = catch_unwind(|| rusty_aac::config::parse(asc)).map_err(|_| "the decoder panicked")?;
+    let config = parsed.map_err(|error| error.to_string())?;
+    if config.section_data_resilience || config.scalefactor_data_resilience || config.spectral_data_resilience {
+        return Err("the error resilience tools of AAC are not supported".into());
+    }
+    match config.object_type {
+        aot::AAC_MAIN | aot::AAC_LC | aot::AAC_SSR | aot::ER_AAC_LC | aot::ER_AAC_LTP => Ok(()),
+        aot::AAC_LTP if config.frame_length == 1024 => Ok(()),
+        aot::ER_AAC_LD | aot::ER_AAC_ELD if LOW_DELAY_RATE_INDICES.contains(&config.sf_index) => Ok(()),
+        aot::ER_AAC_LD | aot::ER_AAC_ELD => Err(format!("low-delay AAC at {} Hz is not supported", config.sample_rate)),
+        other => Err(format!("AAC of object type {other} is not supported")),
+    }
+}
+
+/// The sample rate of G.726. The standard has only 8 kHz, but cameras also send it at 16 kHz and declare that.
+fn g726_sample_rate(config: &OpaqueConfig) -> u32 {
+    let declared = config.rtpmap.as_deref().and_then(|map| map.split('/').nth(1)?.trim().parse().ok());
+    declared.filter(|rate| (8_000..=48_000).contains(rate)).unwrap_or(8_000)
 }
 
 /// The bit rate and packing of G.726. The prefix `AAL2-` reverses the order within a byte (RFC 3551 section 4.5.4).

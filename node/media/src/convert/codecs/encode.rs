@@ -1,16 +1,16 @@
 //! Encodes an unbroken sequence of stereo samples, and gives each frame the timestamp of the audio that it decodes to.
 
 use bytes::Bytes;
-use opus_rs::{Application, OpusEncoder};
 use weft_config::audio::AudioTarget;
 
 use super::OUTPUT_RATE;
+use super::libopus::LibopusEncoder;
 
 /// Samples per frame, and the encoder's delay in samples.
 const AAC_FRAME: usize = 1024;
 const AAC_DELAY: i64 = 1024;
 const OPUS_FRAME: usize = 960;
-const OPUS_DELAY: i64 = 120;
+const OPUS_DELAY: i64 = 312;
 
 /// The largest Opus packet with one frame (RFC 6716 section 3.2.1).
 const OPUS_BYTES_MAX: usize = 1276;
@@ -29,7 +29,7 @@ pub(super) struct AudioEncoder {
 
 enum EncoderCodec {
     Aac(Box<syom::Encoder>),
-    Opus(Box<OpusEncoder>),
+    Opus(LibopusEncoder),
 }
 
 impl AudioEncoder {
@@ -37,16 +37,12 @@ impl AudioEncoder {
     pub(super) fn new(target: AudioTarget, is_rich: bool, start: i64) -> Result<Self, String> {
         let (rate, bitrate) = (OUTPUT_RATE.hertz(), if is_rich { RICH_BITRATE } else { PLAIN_BITRATE });
         let (codec, delay) = match target {
-            AudioTarget::Aac => {
+            AudioTarget::Aac | AudioTarget::ResampledAac => {
                 let options = syom::EncodeOptions::raw().with_bitrate_bps(bitrate);
                 let encoder = syom::Encoder::new(rate, 2, &options).map_err(|error| error.to_string())?;
                 (EncoderCodec::Aac(encoder.into()), AAC_DELAY)
             }
-            AudioTarget::Opus => {
-                let mut encoder = Box::new(OpusEncoder::new(rate.cast_signed(), 2, Application::RestrictedLowDelay)?);
-                (encoder.bitrate_bps, encoder.complexity) = (bitrate.cast_signed(), 5);
-                (EncoderCodec::Opus(encoder), OPUS_DELAY)
-            }
+            AudioTarget::Opus => (EncoderCodec::Opus(LibopusEncoder::new(bitrate)?), OPUS_DELAY),
         };
         Ok(Self { codec, pending: Vec::new(), pts: start - delay })
     }
@@ -72,7 +68,7 @@ impl AudioEncoder {
                 }
                 EncoderCodec::Opus(encoder) => {
                     let mut packet = [0; OPUS_BYTES_MAX];
-                    let length = encoder.encode(frame, duration, &mut packet)?;
+                    let length = encoder.encode(frame, &mut packet)?;
                     emit(&packet[..length]);
                 }
             }

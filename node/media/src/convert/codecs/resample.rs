@@ -1,7 +1,4 @@
-//! Resamples to the output rate, and keeps the result in step with the timestamps of the input.
-//!
-//! Encoders take an unbroken sequence of samples. Missing input therefore becomes silence and overlapping input is
-//! dropped. Small differences, from jitter or a drifting clock, are absorbed by resampling slightly faster or slower.
+//! Turns frames into an unbroken sequence of samples at the output rate, as `timing` decides.
 
 use rubato::audioadapter_buffers::direct::InterleavedSlice;
 use rubato::{
@@ -11,90 +8,104 @@ use rubato::{
 
 use super::OUTPUT_RATE;
 use super::decode::StereoSamples;
-
-/// Output ticks per millisecond.
-const MILLISECOND: f64 = OUTPUT_RATE.hertz() as f64 / 1000.0;
-
-/// A longer gap is not filled, but remains one. Opus with DTX sends a packet every 400 ms.
-const GAP_MAX: f64 = 1000.0 * MILLISECOND;
-
-/// The bounds of the difference that counts as a gap or an overlap. Between them, it follows the input's jitter.
-const STEP_MIN: f64 = 8.0 * MILLISECOND;
-const STEP_MAX: f64 = 150.0 * MILLISECOND;
-
-/// The time in which a small difference is corrected.
-const SLEW_TIME: f64 = 2000.0 * MILLISECOND;
-
-/// The largest change of speed, which is a twelfth of a semitone.
-const SLEW_MAX: f64 = 0.005;
+use super::splice::Splicer;
+use super::timing::{STRETCH_MAX, SampleTimeline};
 
 /// The most input frames per call to the resampler.
 const CHUNK_FRAMES: usize = 1024;
 
 pub(super) struct TimedResampler {
+    pub(super) timeline: SampleTimeline,
     rate: u32,
     resampler: Async<f32>,
-    /// The timestamp of the next output sample.
-    next: i64,
-    /// How much later than expected the last input was, and the average of that.
-    lateness: f64,
-    mean_lateness: f64,
-    /// The average change of the lateness.
-    jitter: f64,
+    splicer: Splicer,
+    /// The time that the next input sample gets.
+    expected: f64,
+    /// The input that is still to be dropped, in output ticks.
+    surplus: f64,
     output: Vec<f32>,
 }
 
 impl TimedResampler {
     /// Creates a resampler for input at `rate` that starts at the timestamp `at`.
     pub(super) fn new(rate: u32, at: i64) -> Result<Self, String> {
-        let resampler = resampler(rate)?;
-        let next = at - resampler.output_delay() as i64;
-        Ok(Self { rate, resampler, next, lateness: 0.0, mean_lateness: 0.0, jitter: 0.0, output: Vec::new() })
+        Ok(Self {
+            timeline: SampleTimeline::default(),
+            rate,
+            resampler: resampler(rate)?,
+            splicer: Splicer::new(rate),
+            expected: at as f64,
+            surplus: 0.0,
+            output: Vec::new(),
+        })
     }
 
-    /// The timestamp of the next output sample.
-    pub(super) const fn next(&self) -> i64 {
-        self.next
+    /// How many ticks the output starts before the input.
+    pub(super) fn delay(&self) -> i64 {
+        self.resampler.output_delay() as i64
     }
 
-    /// Whether input with this timestamp is near enough to continue the output.
-    pub(super) fn reaches(&self, at: i64) -> bool {
-        self.lateness_of(at).abs() <= GAP_MAX
+    /// How much later than the next sample this timestamp is.
+    pub(super) fn lateness_of(&self, at: i64) -> f64 {
+        at as f64 - self.expected + self.surplus
     }
 
-    fn lateness_of(&self, at: i64) -> f64 {
-        at.saturating_sub(self.next) as f64 - self.resampler.output_delay() as f64
+    /// Adds a frame's samples.
+    pub(super) fn push(&mut self, samples: StereoSamples) -> Result<(), String> {
+        let duration = samples.duration();
+        let stretch = self.timeline.stretch();
+        self.add(samples, stretch)?;
+        self.timeline.advance(duration, stretch);
+        Ok(())
     }
 
-    /// Returns the output for samples that start at `at`. Without samples, it returns silence up to then.
-    pub(super) fn push(&mut self, at: i64, samples: Option<&StereoSamples>) -> Result<&[f32], String> {
-        if let Some(samples) = samples.filter(|samples| samples.rate != self.rate) {
-            (self.rate, self.resampler) = (samples.rate, resampler(samples.rate)?);
+    /// Adds the samples that a decoder has made up for a gap.
+    pub(super) fn push_concealed(&mut self, samples: StereoSamples) -> Result<(), String> {
+        self.add(samples, 1.0)?;
+        // The Opus decoder leaves a small step 2.5 ms into the next frame, which a crossfade hides.
+        self.splicer.fill(0);
+        Ok(())
+    }
+
+    /// Fills a gap of this many ticks.
+    pub(super) fn fill(&mut self, ticks: f64) -> Result<(), String> {
+        let filled = self.splicer.fill(self.samples_in(ticks));
+        self.resample(&filled, 1.0)
+    }
+
+    /// Drops this many ticks of the coming input.
+    pub(super) fn cut(&mut self, ticks: f64) {
+        self.surplus += ticks;
+        self.splicer.fill(0);
+    }
+
+    /// Returns the interleaved output since the last call.
+    pub(super) fn take_output(&mut self) -> Vec<f32> {
+        std::mem::take(&mut self.output)
+    }
+
+    fn add(&mut self, mut samples: StereoSamples, stretch: f64) -> Result<(), String> {
+        if samples.rate != self.rate {
+            let old_delay = self.delay();
+            self.rate = samples.rate;
+            self.resampler = resampler(samples.rate)?;
+            self.splicer = Splicer::new(samples.rate);
+            self.expected += (self.delay() - old_delay) as f64;
         }
-        self.output.clear();
-        let mut input = samples.map_or(&[][..], |samples| &samples.interleaved);
-        let mut lateness = self.lateness_of(at);
-        let is_step = samples.is_none() || lateness.abs() > (self.jitter * 4.0).clamp(STEP_MIN, STEP_MAX);
-        if samples.is_some() {
-            self.jitter += ((lateness - self.lateness).abs().min(STEP_MAX) - self.jitter) / 8.0;
-        }
-        if is_step {
-            let frames = (lateness.abs() * f64::from(self.rate) / f64::from(OUTPUT_RATE.hertz())) as usize;
-            match lateness > 0.0 {
-                true => self.resample(&vec![0.0; frames * 2])?,
-                false => input = input.get(frames * 2..).unwrap_or_default(),
-            }
-            lateness = 0.0;
-        }
-        self.lateness = lateness;
-        self.mean_lateness += (lateness - self.mean_lateness) / 16.0;
-        let slew = (self.mean_lateness / SLEW_TIME).clamp(-SLEW_MAX, SLEW_MAX);
-        self.resampler.set_resample_ratio_relative(1.0 + slew, false).map_err(|error| error.to_string())?;
-        self.resample(input)?;
-        Ok(&self.output)
+        let dropped = self.surplus.min(samples.duration());
+        self.surplus -= dropped;
+        let kept = samples.interleaved.get_mut(self.samples_in(dropped) * 2..).unwrap_or_default();
+        self.splicer.pass(kept);
+        self.resample(kept, stretch)
     }
 
-    fn resample(&mut self, input: &[f32]) -> Result<(), String> {
+    fn samples_in(&self, ticks: f64) -> usize {
+        (ticks * f64::from(self.rate) / f64::from(OUTPUT_RATE.hertz())).round() as usize
+    }
+
+    fn resample(&mut self, input: &[f32], stretch: f64) -> Result<(), String> {
+        self.resampler.set_resample_ratio_relative(stretch, false).map_err(|error| error.to_string())?;
+        self.expected += (input.len() / 2) as f64 * stretch * f64::from(OUTPUT_RATE.hertz()) / f64::from(self.rate);
         input
             .chunks(CHUNK_FRAMES * 2)
             .try_for_each(|chunk| self.resample_chunk(chunk).map_err(|error| error.to_string()))
@@ -108,7 +119,6 @@ impl TimedResampler {
         let mut output = InterleavedSlice::new_mut(&mut self.output[start..], 2, frames_max)?;
         let (_, written) = self.resampler.process_into_buffer(&input, &mut output, None)?;
         self.output.truncate(start + written * 2);
-        self.next += written as i64;
         Ok(())
     }
 }
@@ -122,6 +132,6 @@ fn resampler(rate: u32) -> Result<Async<f32>, String> {
         window: WindowFunction::Blackman,
     };
     let ratio = f64::from(OUTPUT_RATE.hertz()) / f64::from(rate);
-    Async::new_sinc(ratio, 1.0 + SLEW_MAX * 2.0, &parameters, CHUNK_FRAMES, 2, FixedAsync::Input)
+    Async::new_sinc(ratio, 1.0 + STRETCH_MAX * 2.0, &parameters, CHUNK_FRAMES, 2, FixedAsync::Input)
         .map_err(|error| error.to_string())
 }

@@ -7,6 +7,9 @@ use weft_proto::sdp::track_of;
 
 use super::*;
 
+mod format_tests;
+mod timing_tests;
+
 fn track(map: &str) -> Track {
     track_of(Kind::Audio, 96, map, None)
 }
@@ -66,7 +69,7 @@ fn clicks_keep_their_time() {
 }
 
 #[test]
-fn loss_becomes_silence_and_a_pause_stays() {
+fn loss_is_filled_and_a_pause_stays() {
     for target in AudioTarget::ALL {
         let kept = (0..5).chain(6..12).chain(30..40).chain(200..212);
         let frames = convert(target, kept.map(|n| packet(8_000, 1, f64::from(n) * 20.0, [7, 32, 205].contains(&n))));
@@ -83,21 +86,6 @@ fn format_changes_without_a_break() {
     let frames = convert(AudioTarget::Opus, packets);
     assert_clicks(AudioTarget::Opus, &frames, &[80.0, 280.0, 480.0], 5.0);
     assert!(is_unbroken(&frames));
-}
-
-#[test]
-fn drift_and_jitter_need_no_cuts() {
-    // The clock runs 0.2 % fast, and timestamps are up to 15 ms off.
-    let mut resampler = TimedResampler::new(8_000, 0).unwrap();
-    let (track, silence) = packet(8_000, 1, 0.0, false);
-    let frame = silence.payload.frames().next().unwrap().to_bytes();
-    let samples = AudioDecoder::new(&track.codec).unwrap().decode(&frame).unwrap();
-    for n in 0..600 {
-        let at = n * 960 * 1002 / 1000 + (n * 7 % 11 - 5) * 144;
-        let frames = resampler.push(at, Some(&samples)).unwrap().len() / 2;
-        assert!(n < 50 || frames.abs_diff(960) < 15, "packet {n} became {frames} samples");
-    }
-    assert!((resampler.next() - 600 * 960 * 1002 / 1000).abs() < 48 * 12, "{}", resampler.next());
 }
 
 #[test]
@@ -152,7 +140,7 @@ proptest! {
 
     #[test]
     fn noise_decodes_to_valid_samples(frames in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 3)) {
-        let maps = ["opus/48000/2", "MPA/90000", "G722/8000", "G726-24/8000", "AAL2-G726-40/8000", "L24/96000/6", "L8/1/1"];
+        let maps = ["opus/48000/2", "MPA/90000",  "G722/8000", "G726-24/8000", "AAL2-G726-40/8000", "L24/96000/6", "L8/1/1"];
         for track in maps.map(track).into_iter().chain([AudioTarget::Aac.track()]) {
             let mut decoder = AudioDecoder::new(&track.codec).unwrap();
             for samples in frames.iter().map_while(|frame| decoder.decode(frame).ok()) {
