@@ -347,6 +347,22 @@ fn every_crate_follows_the_workspace_lints() {
     }
 }
 
+#[test]
+fn fuzzed_decoders_are_the_linked_ones() {
+    let read = |file: &str| std::fs::read_to_string(root().join(file)).expect("a file of cargo");
+    let locked = |file: &str, name: &str| {
+        read(file)
+            .split("[[package]]\n")
+            .find(|entry| entry.starts_with(&format!("name = \"{name}\"\n")))
+            .and_then(|entry| entry.lines().nth(1).map(str::to_owned))
+    };
+    let decoders = "nanomp3-core opuscule oxideav-adpcm rusty_aac rusty_h264-decoder rusty_h265 zune-jpeg";
+    for name in decoders.split(' ') {
+        let linked = locked("Cargo.lock", name).unwrap_or_else(|| panic!("{name} is no longer linked"));
+        assert_eq!(locked("node/media/fuzz/Cargo.lock", name), Some(linked), "{name}");
+    }
+}
+
 /// The gate builds with the feature `testing`, so it would not notice code that compiles only with it.
 #[test]
 fn product_needs_no_test_support() {
