@@ -28,13 +28,13 @@ pub(super) struct Splicer {
     rate: usize,
     /// The most recent audio, oldest first. It starts as silence.
     history: Vec<SamplePair>,
-    continuation: Option<Continuation>,
+    continuation: Option<RepeatedPeriod>,
     /// The samples of the current crossfade that are done.
     crossfaded: usize,
 }
 
 /// Repeats one pitch period.
-struct Continuation {
+struct RepeatedPeriod {
     period: Vec<SamplePair>,
     position: usize,
     sustain: usize,
@@ -77,7 +77,7 @@ impl Splicer {
         self.remember(pairs);
     }
 
-    fn continue_history(&self) -> Continuation {
+    fn continue_history(&self) -> RepeatedPeriod {
         let start = self.history.len() - self.pitch_period();
         let mut period = self.history[start..].to_vec();
         // The period is shifted to start where it ends, so that it follows both the history and itself smoothly.
@@ -87,7 +87,7 @@ impl Splicer {
         for (index, pair) in period.iter_mut().take(decay).enumerate() {
             *pair = [0, 1].map(|side| pair[side] + (last[side] - before[side]) * fade(index, decay));
         }
-        Continuation { period, position: 0, sustain: self.samples(SUSTAIN), fade_out: self.samples(FADE_OUT) }
+        RepeatedPeriod { period, position: 0, sustain: self.samples(SUSTAIN), fade_out: self.samples(FADE_OUT) }
     }
 
     /// The distance at which the history is most like its end.
@@ -114,7 +114,7 @@ impl Splicer {
     }
 }
 
-impl Continuation {
+impl RepeatedPeriod {
     fn advance(&mut self) -> SamplePair {
         let gain = fade(self.position.saturating_sub(self.sustain), self.fade_out);
         let pair = self.period[self.position % self.period.len()];
