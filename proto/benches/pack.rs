@@ -83,6 +83,7 @@ fn benches(criterion: &mut Criterion) {
     group.bench_function("parse and unpack", |bencher| {
         let mut unpacker = Unpacker::new(&codec, ClockRate::VIDEO, &PayloadFormat::default());
         let mut timestamp = 0u32;
+        let mut held = 0;
         bencher.iter(|| {
             let mut units = 0;
             timestamp = timestamp.wrapping_add(3000);
@@ -93,7 +94,9 @@ fn benches(criterion: &mut Criterion) {
                 let pushed = unpacker.push(&ordered, i64::from(timestamp), &mut |_| units += 1);
                 pushed.expect("our own packets");
             }
-            assert_eq!(units, 1);
+            // The first frame waits for the second to confirm its marker.
+            held += 1 - units;
+            assert_eq!(held, i32::from(timestamp == 3000 && units == 0));
         });
     });
     group.finish();

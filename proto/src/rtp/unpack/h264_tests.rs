@@ -48,7 +48,7 @@ fn timestamp_ends_unit_without_marker() {
 
 #[test]
 fn marked_parameter_sets_join_frame() {
-    let mut feed = feed();
+    let mut feed = feed().with_trusted_marker(FIRST);
     feed.push(1, 0, true, SPS);
     feed.push(2, 0, true, PPS);
     feed.push(3, 0, true, FIRST);
@@ -66,8 +66,26 @@ fn adapts_to_marker_on_every_slice() {
         feed.push(sequence + 1, ticks, true, SECOND);
     }
     feed.push(7, 270, true, FIRST);
-    assert_eq!(feed.take(), [unit(0, &[FIRST]), unit(90, &[FIRST, SECOND]), unit(180, &[FIRST, SECOND])]);
-    assert_eq!((feed.unpacker.take_dropped(), feed.errors.len()), (1, 0));
+    assert_eq!(feed.take(), [0, 90, 180].map(|ticks| unit(ticks, &[FIRST, SECOND])));
+    assert_eq!((feed.unpacker.take_dropped(), feed.errors.len()), (0, 0));
+}
+
+#[test]
+fn only_first_marker_delays_its_unit() {
+    let mut feed = feed();
+    feed.push(1, 0, true, FIRST);
+    assert_eq!(feed.take(), []);
+    feed.push(2, 90, true, FIRST);
+    assert_eq!(feed.take(), [unit(0, &[FIRST]), unit(90, &[FIRST])]);
+}
+
+#[test]
+fn first_frame_with_a_lost_marked_slice_is_dropped() {
+    let mut feed = feed();
+    feed.push(1, 0, true, FIRST);
+    feed.push(3, 0, true, SECOND);
+    feed.push(4, 90, false, FIRST);
+    assert_eq!((feed.take(), feed.unpacker.take_dropped()), (vec![], 1));
 }
 
 #[test]
@@ -166,7 +184,7 @@ fn fragment_without_start_is_rejected() {
 #[test]
 fn aggregate_with_trailing_zeros_is_accepted() {
     for zeros in 0..5 {
-        let mut feed = feed();
+        let mut feed = feed().with_trusted_marker(FIRST);
         let stap = [&[0x78, 0, 3][..], SPS, &[0, 2], PPS, &[0, 3], FIRST, &[0; 4][..zeros]].concat();
         feed.push(1, 0, true, &stap);
         assert_eq!((feed.take(), feed.errors.len()), (vec![unit(0, &[SPS, PPS, FIRST])], 0));
@@ -192,7 +210,7 @@ fn invalid_packet_drops_its_unit() {
 
 #[test]
 fn annex_b_payload_is_accepted() {
-    let mut feed = feed();
+    let mut feed = feed().with_trusted_marker(FIRST);
     let start: &[u8] = &[0, 0, 0, 1];
     feed.push(1, 0, true, &[start, SPS, start, PPS, &start[1..], FIRST].concat());
     assert_eq!(feed.take(), [unit(0, &[SPS, PPS, FIRST])]);

@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(header(0x26, 1), [0x26, 1][..]);
         assert_eq!(header(0x7e, 7), [0x7e, 7][..]);
         assert_eq!(header(0x27, 9), [0x27, 9][..]);
-        let mut feed = feed();
+        let mut feed = feed().with_trusted_marker(FIRST);
         feed.push(1, 0, false, &[0x62, 1, 0x80 | 19, 0x80, 2]);
         feed.push(2, 0, true, &[0x62, 1, 0x40 | 19, 5]);
         assert_eq!(feed.take(), [(0, vec![vec![0x26, 1, 0x80, 2, 5]])]);
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn marked_parameter_sets_join_frame() {
-        let mut feed = feed();
+        let mut feed = feed().with_trusted_marker(FIRST);
         feed.push(1, 0, true, SPS);
         feed.push(2, 0, true, FIRST);
         assert_eq!(feed.take(), [(0, vec![SPS.to_vec(), FIRST.to_vec()])]);
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn annex_b_parameter_sets_are_split() {
         let stream = [&[0, 0, 0, 1][..], SPS, &[0, 0, 1], SPS].concat();
-        let mut feed = feed();
+        let mut feed = feed().with_trusted_marker(FIRST);
         feed.push(1, 0, false, &[&[0x62, 0, 0x80][..], &stream[2..6]].concat());
         feed.push(2, 0, false, &[&[0x62, 0, 0x40][..], &stream[6..]].concat());
         feed.push(3, 0, true, FIRST);

@@ -27,11 +27,16 @@ pub(super) struct NalAssembler {
     marks_slices: bool,
     /// Timestamp of the last unit that a marker ended.
     ended: Option<i64>,
+    /// The first unit that a marker ended. It waits for the next slice to show whether it was the whole frame.
+    unconfirmed: Option<Box<UnpackedUnit>>,
 }
 
 impl NalAssembler {
     /// Updates the state for a packet before its payload is added.
     pub(super) fn begin(&mut self, ordered: &OrderedPacket, ticks: i64, out: &mut impl FnMut(UnpackedUnit)) {
+        if let Some(unit) = self.unconfirmed.take_if(|unit| unit.ticks != ticks) {
+            out(*unit);
+        }
         if self.unit.in_fragments() && self.unit.ticks() != ticks {
             // There was no end flag or marker, so the sender abandoned the NAL unit.
             self.unit.break_unit();
@@ -67,10 +72,17 @@ impl NalAssembler {
     }
 
     /// Ends the unit if the marker is set and can be trusted.
+    ///
+    /// Some cameras mark every slice. Their first slice must not pass for a keyframe, which new readers and snapshots
+    /// would start from, so the first marker of a stream delays its unit until the next one begins.
     pub(super) fn finish(&mut self, marker: bool, out: &mut impl FnMut(UnpackedUnit)) {
+        if let Some(unit) = self.unconfirmed.take_if(|_| self.has_slice) {
+            out(*unit);
+        }
         if marker && !self.marks_slices && (self.has_slice || self.unit.is_broken()) {
-            self.ended = Some(self.unit.ticks());
-            self.unit.end(true, out);
+            let is_first = self.ended.replace(self.unit.ticks()).is_none();
+            self.unit.end(true, &mut |unit| if is_first { self.unconfirmed = Some(Box::new(unit)) } else { out(unit) });
+            self.has_slice = false;
         }
     }
 
@@ -90,11 +102,16 @@ impl NalAssembler {
         let NalKind::Slice { first } = nal else { return };
         if !first && !self.has_slice {
             // Without packet loss, assume the picture is complete: some encoders do not number slices from zero.
+            let begun = self.unconfirmed.take();
             if self.unit.lost_before() {
                 self.unit.break_unit();
             } else if self.ended == Some(self.unit.ticks()) {
                 self.marks_slices = true;
-                self.unit.break_unit();
+                match begun {
+                    // A unit that exceeds a limit is broken and counted by the assembler.
+                    Some(unit) => _ = unit.payload.frames().try_for_each(|nal| self.unit.push_frame(nal.to_bytes())),
+                    None => self.unit.break_unit(),
+                }
             }
         }
         self.has_slice = true;

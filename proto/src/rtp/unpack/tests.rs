@@ -21,6 +21,14 @@ impl UnpackerFixture {
         Self { unpacker, errors: Vec::new(), units: Vec::new(), next: None }
     }
 
+    /// Sends two frames of this slice first, so that a marker ends its unit at once.
+    pub(super) fn with_trusted_marker(mut self, slice: &[u8]) -> Self {
+        self.push(1, -180, true, slice);
+        self.push(2, -90, true, slice);
+        assert_eq!(self.take().len(), 2);
+        Self { next: None, ..self }
+    }
+
     /// Pushes a packet. Skipped sequence numbers count as lost packets.
     pub(super) fn push(&mut self, sequence: u16, ticks: i64, marker: bool, payload: &[u8]) {
         let lost_before = u32::from(sequence - self.next.unwrap_or(sequence));
