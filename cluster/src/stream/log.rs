@@ -75,6 +75,8 @@ pub struct Log {
     first: u64,
     bytes: usize,
     newest_group: Option<Group>,
+    /// The first entry of that group, for still images. It outlives the group, and is not counted in `bytes`.
+    newest_group_start: Option<Arc<Entry>>,
     /// The start of the previous group, if it is retained. HLS must start with a complete segment, and would have none
     /// when keyframes are rare.
     complete_group: Option<u64>,
@@ -119,6 +121,7 @@ impl Log {
             first: 0,
             bytes: 0,
             newest_group: None,
+            newest_group_start: None,
             complete_group: None,
             live_micros: i64::MIN,
             expected: None,
@@ -152,6 +155,7 @@ impl Log {
         if entry.group_start {
             let before = self.newest_group.filter(|group| !group.overgrown && !self.limits.keep.is_zero());
             self.complete_group = before.map(|group| group.index);
+            self.newest_group_start = Some(entry.clone());
             self.newest_group = Some(Group {
                 index: self.head(),
                 dts_micros: entry.dts_micros,
@@ -219,6 +223,12 @@ impl Log {
     pub fn entry_point(&self) -> Option<EntryPoint> {
         let group = self.newest_group.filter(|group| !group.overgrown && group.index >= self.first)?;
         Some(EntryPoint { index: group.index, dts_micros: group.dts_micros, bytes: group.bytes })
+    }
+
+    /// The first entry of the newest group. It remains after the group was trimmed, unless the video has stopped.
+    pub(super) fn newest_group_start(&self) -> Option<&Arc<Entry>> {
+        let is_flowing = || self.frame_forecast().is_some_and(|next| next.distance <= self.limits.group_age_max);
+        self.newest_group_start.as_ref().filter(|_| self.entry_point().is_some() || is_flowing())
     }
 
     /// Predicts the next video frame. Returns `None` before the first.
@@ -396,6 +406,14 @@ mod tests {
         assert!(log.is_overgrown());
         assert_eq!(log.entry_point(), None);
         assert!(log.head() - log.first() <= 4 * 25 + 1);
+    }
+
+    #[test]
+    fn keyframe_outlives_its_group_while_video_flows() {
+        let mut log = filled(limits(4), 25 * 25, 10_000, 1000);
+        assert!(log.first() > 0 && log.newest_group_start().is_some_and(|entry| entry.dts_micros == 0));
+        log.push(entry_on(1, 25 * 50, false, 10));
+        assert!(log.newest_group_start().is_none());
     }
 
     #[test]

@@ -7,14 +7,18 @@ use weft_proto::media::TrackId;
 use super::{Entry, Stream};
 
 impl Stream {
-    /// Returns the first entry of the newest group. If it is not retained, asks the publisher for a keyframe.
+    /// Returns the first entry of the newest group, however old. If there is none, asks the publisher for a keyframe.
     pub fn newest_group_start(&self) -> Option<Arc<Entry>> {
-        let log = self.log.read();
-        let entry = log.entry_point().and_then(|point| log.get(point.index)).cloned();
+        let entry = self.log.read().newest_group_start().cloned();
         if entry.is_none() {
-            self.want_keyframe();
+            self.request_keyframe();
         }
         entry
+    }
+
+    /// Asks the publisher for a keyframe. Only some protocols can pass that on.
+    pub fn request_keyframe(&self) {
+        self.want_keyframe();
     }
 
     /// Returns the latest publisher's retained entries of one track, oldest first.

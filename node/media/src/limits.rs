@@ -28,6 +28,12 @@ pub(crate) const SNAPSHOT_DECODE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Snapshots that are made at once, one thread each, and on no more than half of the cores. Further ones are queued.
 pub(crate) const SNAPSHOT_THREADS_MAX: usize = 4;
 
+/// Threads whose decoder has stalled, and which no longer count among those. Further ones keep their place.
+pub(crate) const SNAPSHOT_STALLED_THREADS_MAX: usize = 4;
+
+/// Concurrent requests to owners that have a `maxAge`, and may wait there for a keyframe. Further ones are queued.
+pub(crate) const SNAPSHOT_WAITING_QUERIES_MAX: usize = 64;
+
 /// Concurrent requests for snapshots from their paths' owners, with a response of up to 4 MB each. Further ones are
 /// queued.
 pub(crate) const SNAPSHOT_QUERIES_MAX: usize = 16;

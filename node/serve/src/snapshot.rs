@@ -3,10 +3,11 @@
 //! A snapshot needs the permission to read, but is no session: it is not listed, and counts neither towards
 //! `maxReaders` nor towards the node's capacity.
 
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, RETRY_AFTER};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, LAST_MODIFIED, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use weft_base::clock::from_unix_micros;
 use weft_cluster::path::{Identity, SessionInfo};
-use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat};
+use weft_media::snapshot::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest};
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
 
@@ -16,6 +17,12 @@ use super::session::permit::{Permit, Refusal};
 
 /// Only the client may cache a snapshot, and it must revalidate it.
 const CACHE: &str = "private, no-cache";
+
+/// The parameters of a snapshot, which mean nothing to a source.
+const PARAMETERS: [&str; 3] = ["width", "height", "maxAge"];
+
+/// The end of the year 9999, in Unix microseconds. HTTP has no later dates.
+const DATE_MICROS_MAX: i64 = 253_402_300_799_000_000;
 
 /// The file in a snapshot's URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,38 +59,40 @@ impl Services {
         file: SnapshotFile,
         if_none_match: Option<&str>,
     ) -> Result<Response<Body>, Refusal> {
+        let [width, height, max_age] = PARAMETERS.map(|name| parameter(query, name));
         let format = match file {
-            SnapshotFile::Jpeg => SnapshotFormat::jpeg(parameter(query, "width")),
+            SnapshotFile::Jpeg => SnapshotFormat::jpeg(width, height),
             SnapshotFile::Mp4 => Ok(SnapshotFormat::Mp4),
         };
-        let format = match format.and_then(|format| format.check_built().map(|()| format)) {
-            Ok(format) => format,
+        let request = match format.and_then(|format| SnapshotRequest::new(format, max_age)) {
+            Ok(request) => request,
             Err(error) => return Ok(failure(&error)),
         };
-        let snapshot = self.take_snapshot(&permit, format).await?;
-        Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, format, if_none_match)))
+        let snapshot = self.take_snapshot(&permit, request).await?;
+        Ok(snapshot.map_or_else(|error| failure(&error), |snapshot| success(snapshot, request.format, if_none_match)))
     }
 
     async fn take_snapshot(
         &self,
         permit: &Permit,
-        format: SnapshotFormat,
+        request: SnapshotRequest,
     ) -> Result<Result<Snapshot, SnapshotError>, Refusal> {
         let Permit { path, query, user, .. } = permit;
         if !self.is_on_demand(path) {
-            match self.snapshots.of_live_path(&self.fabric, path, format).await {
+            match self.snapshots.of_live_path(&self.fabric, path, request).await {
                 // A relay also works with an older owner, over a detour, and for any size.
                 Err(SnapshotError::OwnerUnavailable) => {}
                 result => return Ok(result),
             }
         }
         // An on-demand source gets the same query from a poster as from its player.
-        let others: Vec<&str> = query.split('&').filter(|pair| !pair.starts_with("width=")).collect();
+        let is_own = |pair: &str| pair.split_once('=').is_some_and(|(name, _)| PARAMETERS.contains(&name));
+        let others: Vec<&str> = query.split('&').filter(|pair| !is_own(pair)).collect();
         let _demand = self.hooks.demand(path, &others.join("&"), user);
         let identity = Identity { user: user.clone(), address: None };
         let info = SessionInfo { kind: "hidden", id: uuid::Uuid::new_v4().to_string(), identity };
         let handle = self.fabric.demand(path.clone(), info).await?;
-        Ok(self.snapshots.of_stream(handle.stream(), format).await)
+        Ok(self.snapshots.of_stream(&self.fabric, handle.stream(), request).await)
     }
 
     fn is_on_demand(&self, path: &PathName) -> bool {
@@ -101,6 +110,10 @@ pub fn success(snapshot: Snapshot, format: SnapshotFormat, if_none_match: Option
         respond(StatusCode::OK, format.media_type(), snapshot.body.into())
     };
     response.headers_mut().extend(HeaderValue::from_str(&snapshot.etag).map(|etag| (ETAG, etag)));
+    if let Some(arrived) = snapshot.arrived {
+        let date = httpdate::fmt_http_date(from_unix_micros(arrived.unix_micros().min(DATE_MICROS_MAX)));
+        response.headers_mut().extend(HeaderValue::from_str(&date).map(|date| (LAST_MODIFIED, date)));
+    }
     response
 }
 

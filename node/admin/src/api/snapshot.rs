@@ -8,7 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use serde::Deserialize;
 use weft_cluster::Fabric;
-use weft_media::snapshot::{SnapshotError, SnapshotFormat, Snapshots};
+use weft_media::snapshot::{SnapshotError, SnapshotFormat, SnapshotRequest, Snapshots};
 use weft_proto::id::PathName;
 use weft_serve::snapshot::{if_none_match, success};
 
@@ -16,13 +16,18 @@ use super::openapi::{Routes, Schema, get};
 use super::{ApiError, failure};
 
 #[derive(Deserialize)]
-struct WidthQuery {
+#[serde(rename_all = "camelCase")]
+struct SnapshotParameters {
     width: Option<String>,
+    height: Option<String>,
+    max_age: Option<String>,
 }
 
 pub(super) fn routes<S>(fabric: Fabric, snapshots: Arc<Snapshots>) -> Routes<S> {
     let operation = get("/cluster/snapshot/{*path}", "The newest keyframe of a live path as an image")
         .query("width", "integer", "The greatest width in pixels, from 16 to 8192")
+        .query("height", "integer", "The greatest height in pixels, from 16 to 8192")
+        .query("maxAge", "number", "The greatest age of the keyframe in seconds; 0 waits for the next one")
         .returns(Schema::Jpeg);
     Routes::default().route(operation, snapshot).with_state((fabric, snapshots))
 }
@@ -30,13 +35,14 @@ pub(super) fn routes<S>(fabric: Fabric, snapshots: Arc<Snapshots>) -> Routes<S> 
 async fn snapshot(
     State((fabric, snapshots)): State<(Fabric, Arc<Snapshots>)>,
     Path(path): Path<String>,
-    Query(query): Query<WidthQuery>,
+    Query(query): Query<SnapshotParameters>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let path = PathName::new(&path).map_err(|error| ApiError::BadRequest(error.to_string()))?;
     let response = async {
-        let format = SnapshotFormat::jpeg(query.width.as_deref())?;
-        let snapshot = snapshots.of_live_path(&fabric, &path, format).await?;
+        let format = SnapshotFormat::jpeg(query.width.as_deref(), query.height.as_deref())?;
+        let request = SnapshotRequest::new(format, query.max_age.as_deref())?;
+        let snapshot = snapshots.of_live_path(&fabric, &path, request).await?;
         Ok(success(snapshot, format, if_none_match(&headers).as_deref()).into_response())
     };
     Ok(response.await.unwrap_or_else(|error: SnapshotError| failure(error.status(), &error.to_string())))

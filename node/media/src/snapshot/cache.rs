@@ -12,7 +12,7 @@ use super::keyframe::KeyframeId;
 use super::{Snapshot, SnapshotError, SnapshotFormat};
 use crate::limits::SNAPSHOT_CACHE_BYTES_MAX;
 
-/// How long an unused item is kept. By default, a keyframe is served for at most 20 s (`groupMaxAge`).
+/// How long an unused item is kept.
 const UNUSED_MAX: Duration = Duration::from_secs(20);
 
 /// How long a snapshot from the path's owner is served without asking again.

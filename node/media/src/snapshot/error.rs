@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use super::WIDTH_MIN;
+use super::request::SIDE_MIN;
 use crate::limits::{SNAPSHOT_PIXELS_MAX, SNAPSHOT_SIDE_MAX};
 
 /// Why there is no snapshot. Owners send it to other nodes as JSON.
@@ -11,8 +11,14 @@ use crate::limits::{SNAPSHOT_PIXELS_MAX, SNAPSHOT_SIDE_MAX};
 #[serde(rename_all = "camelCase")]
 pub enum SnapshotError {
     /// The `width` parameter is invalid.
-    #[error("`width` expects a number from {WIDTH_MIN} to {SNAPSHOT_SIDE_MAX}")]
+    #[error("`width` expects a number from {SIDE_MIN} to {SNAPSHOT_SIDE_MAX}")]
     BadWidth,
+    /// The `height` parameter is invalid.
+    #[error("`height` expects a number from {SIDE_MIN} to {SNAPSHOT_SIDE_MAX}")]
+    BadHeight,
+    /// The `maxAge` parameter is invalid.
+    #[error("`maxAge` expects a number of seconds, such as 0 or 2.5")]
+    BadMaxAge,
     /// The path is not live.
     #[error("no one is publishing to this path")]
     NoStream,
@@ -33,7 +39,7 @@ pub enum SnapshotError {
     /// The feature `snapshot-jpeg` is off.
     #[error("this build has no JPEG snapshots (cargo feature `snapshot-jpeg`): use snapshot.mp4")]
     NotBuilt,
-    /// The log has no keyframe, and none arrived in time.
+    /// There is no keyframe that is new enough, and none arrived in time.
     #[error("the stream has no recent keyframe: try again later")]
     NoKeyframe,
     /// The queue is full, or the request waited too long.
@@ -48,12 +54,21 @@ impl SnapshotError {
     /// The HTTP status.
     pub const fn status(&self) -> StatusCode {
         match self {
-            Self::BadWidth => StatusCode::BAD_REQUEST,
+            Self::BadWidth | Self::BadHeight | Self::BadMaxAge => StatusCode::BAD_REQUEST,
             Self::NoStream | Self::NoVideo => StatusCode::NOT_FOUND,
             Self::TooLarge(..) | Self::NoDecoder(_) | Self::Undecodable(_) => StatusCode::UNPROCESSABLE_ENTITY,
             Self::NotBuilt => StatusCode::NOT_IMPLEMENTED,
             Self::NoKeyframe | Self::Busy | Self::OwnerUnavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
+    }
+
+    /// Slices of the keyframe are missing. This is no variant of its own, because older nodes must understand it.
+    pub(super) fn incomplete() -> Self {
+        Self::undecodable("it has no complete frame")
+    }
+
+    pub(super) fn panicked() -> Self {
+        Self::undecodable("the decoder panicked")
     }
 
     pub(super) fn undecodable(why: impl std::fmt::Display) -> Self {

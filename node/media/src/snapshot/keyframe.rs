@@ -3,17 +3,19 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use weft_cluster::Clock;
 use weft_cluster::stream::{Entry, Stream, StreamKey};
 use weft_proto::id::Position;
 use weft_proto::media::{Kind, Track, Unit};
 use weft_proto::opaque::newest_keyframe;
+use weft_proto::time::WallClock;
 
 use super::SnapshotError;
 
 /// x264 sends a keyframe every 10 s by default.
 const WAIT: Duration = Duration::from_secs(11);
 
-/// Polling is enough, because the log lacks a keyframe only when a stream starts or its groups are too long.
+/// Polling is enough, because a request waits for seconds if it waits at all.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Identifies a keyframe on this node. Later ones compare greater, also after the path was recreated.
@@ -23,31 +25,72 @@ pub(super) type KeyframeId = (StreamKey, Position);
 #[derive(Clone, Debug)]
 pub(super) struct Keyframe {
     pub(super) id: KeyframeId,
+    /// When it reached the cluster.
+    pub(super) arrived: WallClock,
     pub(super) track: Track,
     pub(super) unit: Unit,
 }
 
-/// Returns the newest keyframe, waiting for one if the log has none.
-pub(super) async fn wait(stream: &Stream) -> Result<Keyframe, SnapshotError> {
-    let deadline = Instant::now() + WAIT;
-    while Instant::now() < deadline {
-        if let Some(keyframe) = newest(stream)? {
-            return Ok(keyframe);
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-    Err(SnapshotError::NoKeyframe)
+/// Finds a keyframe for one request.
+pub(super) struct KeyframeSearch<'a> {
+    pub(super) stream: &'a Stream,
+    pub(super) clock: Clock,
+    /// Keyframes that arrived earlier are too old.
+    not_before: WallClock,
+    /// This keyframe and earlier ones are of no use.
+    pub(super) rejected: Option<KeyframeId>,
+    deadline: Instant,
 }
 
-/// Returns the newest keyframe in the log, if there is one.
-pub(super) fn newest(stream: &Stream) -> Result<Option<Keyframe>, SnapshotError> {
+impl<'a> KeyframeSearch<'a> {
+    pub(super) fn new(stream: &'a Stream, clock: Clock, max_age: Option<Duration>) -> Self {
+        let max_age = max_age.and_then(|age| i64::try_from(age.as_micros()).ok()).unwrap_or(i64::MAX);
+        let not_before = WallClock::from_unix_micros(clock.wall().unix_micros().saturating_sub(max_age));
+        Self { stream, clock, not_before, rejected: None, deadline: Instant::now() + WAIT }
+    }
+
+    /// Returns the newest keyframe, if it will do.
+    pub(super) fn find(&self) -> Result<Option<Keyframe>, SnapshotError> {
+        let is_usable = |keyframe: &Keyframe| keyframe.arrived >= self.not_before && Some(keyframe.id) > self.rejected;
+        Ok(newest(self.stream, self.clock)?.filter(is_usable))
+    }
+
+    /// Waits for a keyframe that will do.
+    pub(super) async fn wait(&self) -> Result<Keyframe, SnapshotError> {
+        self.stream.request_keyframe();
+        while Instant::now() < self.deadline {
+            sleep(POLL_INTERVAL).await;
+            if let Some(keyframe) = self.find()? {
+                return Ok(keyframe);
+            }
+        }
+        Err(SnapshotError::NoKeyframe)
+    }
+}
+
+/// When an entry reached the cluster.
+fn arrival(stream: &Stream, entry: &Entry, clock: Clock) -> WallClock {
+    let age = clock.now().since(entry.arrived).as_micros() as i64;
+    let here = clock.wall().unix_micros() - age;
+    // A new relay receives the cached group long after its owner did.
+    let by_timestamp = stream.born_wall().unix_micros().saturating_add(entry.dts_micros);
+    WallClock::from_unix_micros(if entry.is_relayed { here.min(by_timestamp) } else { here })
+}
+
+/// Returns the stream's newest keyframe, if it has one.
+pub(super) fn newest(stream: &Stream, clock: Clock) -> Result<Option<Keyframe>, SnapshotError> {
     let tracks = stream.tracks().ok_or(SnapshotError::NoStream)?;
-    let id = |entry: &Entry| (stream.key(), entry.position);
+    let keyframe = |entry: &Entry, track, unit| Keyframe {
+        id: (stream.key(), entry.position),
+        arrived: arrival(stream, entry, clock),
+        track,
+        unit,
+    };
     if tracks.leading().is_some() {
         // The group may still be that of an earlier publisher with other tracks.
         return Ok(stream.newest_group_start().and_then(|entry| {
             let track = entry.tracks.get(entry.unit.track).filter(|track| track.codec.has_dependent_units())?;
-            Some(Keyframe { id: id(&entry), track: track.clone(), unit: entry.unit.clone() })
+            Some(keyframe(&entry, track.clone(), entry.unit.clone()))
         }));
     }
     let (video, track) = tracks.iter().find(|(_, track)| track.kind() == Kind::Video).ok_or(SnapshotError::NoVideo)?;
@@ -56,5 +99,5 @@ pub(super) fn newest(stream: &Stream) -> Result<Option<Keyframe>, SnapshotError>
     }
     let entries = stream.retained(video);
     let found = newest_keyframe(track, &entries.iter().map(|entry| &entry.unit).collect::<Vec<_>>());
-    Ok(found.map(|found| Keyframe { id: id(&entries[found.index]), track: found.track, unit: found.unit }))
+    Ok(found.map(|found| keyframe(&entries[found.index], found.track, found.unit)))
 }

@@ -1,4 +1,4 @@
-//! Still images of a stream, made from the newest keyframe in its log.
+//! Still images of a stream, made from its newest keyframe.
 //!
 //! `keyframe` finds the frame, `jpeg` decodes and converts it, and `cache` keeps the results. A node that does not
 //! have the stream asks the owner for the finished image (`owner`), so a snapshot needs no relay. Requests for one path
@@ -11,6 +11,8 @@ mod jpeg;
 mod keyframe;
 mod owner;
 mod render;
+mod request;
+mod threads;
 
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
@@ -22,36 +24,26 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use tokio::sync::{OwnedMutexGuard, Semaphore, oneshot};
+use tokio::sync::{OwnedMutexGuard, Semaphore};
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
 use weft_cluster::stream::Stream;
 use weft_proto::id::PathName;
+use weft_proto::time::WallClock;
 
 use self::cache::SnapshotCache;
 pub use self::error::SnapshotError;
+use self::keyframe::{Keyframe, KeyframeSearch};
 pub use self::owner::SnapshotQuery;
-use crate::limits::{SNAPSHOT_QUERIES_MAX, SNAPSHOT_SIDE_MAX, SNAPSHOT_THREADS_MAX, SNAPSHOT_WAITING_MAX};
+pub use self::request::{SnapshotFormat, SnapshotRequest};
+use self::threads::DecoderThreads;
+use crate::limits::{SNAPSHOT_QUERIES_MAX, SNAPSHOT_THREADS_MAX, SNAPSHOT_WAITING_MAX, SNAPSHOT_WAITING_QUERIES_MAX};
 
 /// How long a request may wait in total. It leaves time to decode a keyframe that arrives late.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Interval between sweeps of the cache.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The smallest `width`.
-const WIDTH_MIN: usize = 16;
-
-/// The kind of snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum SnapshotFormat {
-    /// A JPEG image, no wider than this many pixels.
-    Jpeg(u16),
-    /// The keyframe itself, in an MP4 file.
-    Mp4,
-}
 
 /// A finished snapshot.
 #[derive(Clone, Debug)]
@@ -60,45 +52,25 @@ pub struct Snapshot {
     pub body: Bytes,
     /// A quoted hash of the file, so it is the same on every node.
     pub etag: Arc<str>,
+    /// When the keyframe arrived. An owner of an older release does not report it.
+    pub arrived: Option<WallClock>,
 }
 
 /// Makes and caches the snapshots of a node.
 pub struct Snapshots {
     cache: Mutex<SnapshotCache>,
     turns: Mutex<HashMap<PathName, Weak<tokio::sync::Mutex<()>>>>,
-    threads: Arc<Semaphore>,
+    threads: DecoderThreads,
     queries: Semaphore,
+    waiting_queries: Semaphore,
     waiting: Semaphore,
     cluster: OnceLock<Cluster>,
 }
 
-impl SnapshotFormat {
-    /// The JPEG format for the value of a `width` parameter, if there is one.
-    pub fn jpeg(width: Option<&str>) -> Result<Self, SnapshotError> {
-        match width.map_or(Ok(SNAPSHOT_SIDE_MAX), str::parse) {
-            Ok(width @ WIDTH_MIN..=SNAPSHOT_SIDE_MAX) => Ok(Self::Jpeg(width as u16)),
-            _ => Err(SnapshotError::BadWidth),
-        }
-    }
-
-    /// Fails if this build cannot produce the format.
-    pub const fn check_built(self) -> Result<(), SnapshotError> {
-        if matches!(self, Self::Mp4) || cfg!(feature = "snapshot-jpeg") { Ok(()) } else { Err(SnapshotError::NotBuilt) }
-    }
-
-    /// The value for `Content-Type`.
-    pub const fn media_type(self) -> &'static str {
-        match self {
-            Self::Jpeg(_) => "image/jpeg",
-            Self::Mp4 => "video/mp4",
-        }
-    }
-}
-
 impl Snapshot {
-    fn new(body: Bytes) -> Self {
+    fn new(body: Bytes, arrived: Option<WallClock>) -> Self {
         let hash = digest::digest(&digest::SHA256, &body);
-        Self { etag: format!("\"{}\"", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..15])).into(), body }
+        Self { etag: format!("\"{}\"", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..15])).into(), body, arrived }
     }
 }
 
@@ -108,7 +80,8 @@ impl Default for Snapshots {
         Self {
             cache: Mutex::default(),
             turns: Mutex::default(),
-            threads: Arc::new(Semaphore::new((cores / 2).clamp(1, SNAPSHOT_THREADS_MAX))),
+            threads: DecoderThreads::new((cores / 2).clamp(1, SNAPSHOT_THREADS_MAX)),
+            waiting_queries: Semaphore::new(SNAPSHOT_WAITING_QUERIES_MAX),
             queries: Semaphore::new(SNAPSHOT_QUERIES_MAX),
             waiting: Semaphore::new(SNAPSHOT_WAITING_MAX),
             cluster: OnceLock::new(),
@@ -134,48 +107,109 @@ impl Snapshots {
         self: &Arc<Self>,
         fabric: &Fabric,
         path: &PathName,
-        format: SnapshotFormat,
+        request: SnapshotRequest,
     ) -> Result<Snapshot, SnapshotError> {
-        format.check_built()?;
         match fabric.available_stream(path) {
-            Some(stream) => self.of_stream(&stream, format).await,
-            None => self.queue(self.ask_owner(path, format)).await,
+            Some(stream) => self.of_stream(fabric, &stream, request).await,
+            None => self.queue(self.ask_owner(path, request)).await,
         }
     }
 
-    /// Takes a snapshot of a stream on this node. Waits for a keyframe if the log has none.
+    /// Takes a snapshot of a stream that this node owns or relays.
     pub async fn of_stream(
         self: &Arc<Self>,
+        fabric: &Fabric,
         stream: &Stream,
+        request: SnapshotRequest,
+    ) -> Result<Snapshot, SnapshotError> {
+        let search = KeyframeSearch::new(stream, fabric.clock(), request.max_age);
+        if keyframe::newest(stream, search.clock)?.is_none() {
+            // A relay that started in a long group never gets its keyframe, but the owner has kept it.
+            let either = async {
+                tokio::select! {
+                    keyframe = search.wait() => keyframe.map(|_| None),
+                    Ok(snapshot) = self.ask_owner(stream.path(), request) => Ok(Some(snapshot)),
+                }
+            };
+            if let Some(snapshot) = self.queue(either).await? {
+                return Ok(snapshot);
+            }
+        }
+        self.of_search(search, request.format).await
+    }
+
+    /// Takes a snapshot from this node's own keyframes. Waits for the next if the newest is too old or incomplete.
+    async fn of_search(
+        self: &Arc<Self>,
+        mut search: KeyframeSearch<'_>,
         format: SnapshotFormat,
     ) -> Result<Snapshot, SnapshotError> {
-        let path = stream.path();
-        let cached = |oldest| self.cache.lock().of_keyframe(path, format, oldest, Instant::now());
-        let oldest = match keyframe::newest(stream)?.map(|keyframe| keyframe.id) {
-            Some(id) => id,
-            None => self.queue(keyframe::wait(stream)).await?.id,
-        };
-        if let Some(result) = cached(oldest) {
-            return result;
+        if let Some(keyframe) = search.find()?
+            && let Some(Ok(snapshot)) = self.cached(search.stream.path(), &keyframe, format)
+        {
+            return Ok(snapshot);
         }
         self.queue(async {
-            let turn = self.turn(path).await;
-            if let Some(result) = cached(oldest) {
-                return result;
+            loop {
+                let keyframe = match search.find()? {
+                    Some(keyframe) => keyframe,
+                    None if search.rejected.is_some() => {
+                        search.wait().await.map_err(|_| SnapshotError::incomplete())?
+                    }
+                    None => search.wait().await?,
+                };
+                let id = keyframe.id;
+                match self.of_keyframe(&search, keyframe, format).await {
+                    Err(error) if error == SnapshotError::incomplete() => search.rejected = Some(id),
+                    result => return result,
+                }
             }
-            let thread = self.threads.clone().acquire_owned().await.map_err(|_| SnapshotError::Busy)?;
-            // The newest keyframe also satisfies all requests that have queued up meanwhile.
-            let keyframe = keyframe::newest(stream)?.ok_or(SnapshotError::NoKeyframe)?;
-            let (this, path, (sender, receiver)) = (self.clone(), path.clone(), oneshot::channel());
-            // The thread owns the turn and the permit, because it continues if the client disconnects.
-            let work = move || {
-                let _ = sender.send(render::into_cache(&this.cache, &path, &keyframe, format));
-                drop((turn, thread));
-            };
-            std::thread::Builder::new().name("snapshot".into()).spawn(work).map_err(|_| SnapshotError::Busy)?;
-            receiver.await.unwrap_or(Err(SnapshotError::Busy))
         })
         .await
+    }
+
+    /// Makes a snapshot of this keyframe or a later one.
+    async fn of_keyframe(
+        self: &Arc<Self>,
+        search: &KeyframeSearch<'_>,
+        keyframe: Keyframe,
+        format: SnapshotFormat,
+    ) -> Result<Snapshot, SnapshotError> {
+        let path = search.stream.path();
+        if let Some(result) = self.cached(path, &keyframe, format) {
+            return result;
+        }
+        let render = {
+            let this = self.clone();
+            let path = path.clone();
+            move |keyframe| render::into_cache(&this.cache, &path, &keyframe, format)
+        };
+        if format == SnapshotFormat::Mp4 {
+            // Nothing is decoded, so it waits for no decoder.
+            return tokio::task::spawn_blocking(move || render(keyframe)).await.unwrap_or(Err(SnapshotError::Busy));
+        }
+        let turn = self.turn(path).await;
+        if let Some(result) = self.cached(path, &keyframe, format) {
+            return result;
+        }
+        let slot = self.threads.reserve().await?;
+        // The newest keyframe also satisfies all requests that have queued up meanwhile.
+        let keyframe = search.find()?.unwrap_or(keyframe);
+        // The thread owns the turn, so a path whose decoder has stalled starts no further thread.
+        let work = move || {
+            let _turn = turn;
+            render(keyframe)
+        };
+        slot.run(path.clone(), work).await?
+    }
+
+    fn cached(
+        &self,
+        path: &PathName,
+        oldest: &Keyframe,
+        format: SnapshotFormat,
+    ) -> Option<Result<Snapshot, SnapshotError>> {
+        self.cache.lock().of_keyframe(path, format, oldest.id, Instant::now())
     }
 
     /// Bounds the number and the duration of waiting requests.
@@ -199,15 +233,6 @@ impl Snapshots {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn width_must_be_in_range() {
-        assert_eq!(SnapshotFormat::jpeg(Some("320")), Ok(SnapshotFormat::Jpeg(320)));
-        assert_eq!(SnapshotFormat::jpeg(None), Ok(SnapshotFormat::Jpeg(8192)));
-        for bad in ["", "0", "15", "8193", "-320", "3.5", "wide", "65856", "99999999999999999999"] {
-            assert_eq!(SnapshotFormat::jpeg(Some(bad)), Err(SnapshotError::BadWidth), "{bad}");
-        }
-    }
 
     #[tokio::test(start_paused = true)]
     async fn queue_is_bounded() {

@@ -5,12 +5,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 use weft_cluster::Fabric;
 use weft_cluster::limits::QUERY_RESPONSE_BYTES_MAX;
 use weft_proto::id::PathName;
+use weft_proto::time::WallClock;
 
 use super::cache::ItemOrigin;
-use super::{Snapshot, SnapshotError, SnapshotFormat, Snapshots};
+use super::keyframe::KeyframeSearch;
+use super::{Snapshot, SnapshotError, SnapshotFormat, SnapshotRequest, Snapshots};
+use crate::limits::SNAPSHOT_SIDE_MAX;
 
 /// Longer than the owner waits for a keyframe, and shorter than a request may wait.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(13);
@@ -18,6 +22,12 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(13);
 /// The first byte of a response. The file follows, or the error as JSON.
 const FILE: u8 = 0;
 const ERROR: u8 = 1;
+
+/// The response to a query with options: the arrival time in Unix microseconds, as 8 big-endian bytes, then the file.
+const DATED_FILE: u8 = 2;
+
+/// The height of a request that does not limit it.
+const ANY_HEIGHT: u16 = SNAPSHOT_SIDE_MAX as u16;
 
 /// A query to a path's owner.
 #[derive(Debug, Serialize, Deserialize)]
@@ -28,43 +38,102 @@ pub enum SnapshotQuery {
         /// The path.
         path: String,
         /// The kind of snapshot.
-        format: SnapshotFormat,
+        format: QueryFormat,
+        /// An older node neither sends nor reads these.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        options: Option<QueryOptions>,
     },
+}
+
+/// The kind of snapshot, as all releases know it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum QueryFormat {
+    /// A JPEG image of at most this width.
+    Jpeg(u16),
+    /// An MP4 file.
+    Mp4,
+}
+
+/// The rest of a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct QueryOptions {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    height: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_age_millis: Option<u64>,
 }
 
 impl Snapshots {
     /// Answers another node's query. It is never passed on, so nodes that disagree about the owner cannot form a loop.
     pub async fn answer(self: Arc<Self>, fabric: Fabric, query: SnapshotQuery) -> Option<Vec<u8>> {
-        let SnapshotQuery::Snapshot { path, format } = query;
-        encode(match fabric.available_stream(&PathName::new(&path).ok()?) {
-            Some(stream) => self.of_stream(&stream, format).await,
+        let SnapshotQuery::Snapshot { path, format, options } = query;
+        let SnapshotRequest { format, max_age } = join(format, options.unwrap_or_default());
+        let result = match fabric.available_stream(&PathName::new(&path).ok()?) {
+            Some(stream) => self.of_search(KeyframeSearch::new(&stream, fabric.clock(), max_age), format).await,
             None => Err(SnapshotError::NoStream),
-        })
+        };
+        encode(result, options.is_some())
     }
 
-    pub(super) async fn ask_owner(&self, path: &PathName, format: SnapshotFormat) -> Result<Snapshot, SnapshotError> {
+    pub(super) async fn ask_owner(&self, path: &PathName, request: SnapshotRequest) -> Result<Snapshot, SnapshotError> {
         let (cluster, asked) = (self.cluster.get().ok_or(SnapshotError::NoStream)?, Instant::now());
         let owner = cluster.state().read().paths().get(path).and_then(|record| record.owner_node());
         let owner = owner.filter(|owner| *owner != cluster.id()).ok_or(SnapshotError::NoStream)?;
-        let _turn = self.turn(path).await;
-        if let Some(result) = self.cache.lock().of_owner(path, format, asked) {
+        let ask = async |slots: &Semaphore| {
+            let _slot = slots.acquire().await.map_err(|_| SnapshotError::Busy)?;
+            let (format, options) = split(request);
+            let query = SnapshotQuery::Snapshot { path: path.to_string(), format, options: Some(options) };
+            let query = serde_json::to_vec(&query).unwrap_or_default();
+            let mut responses = cluster.query_client().query_slowly(vec![(owner, query)], QUERY_TIMEOUT).await;
+            decode(&responses.parts.pop().map(|part| part.answer).unwrap_or_default(), options)
+        };
+        let remember = |result: &_| {
+            self.cache.lock().insert_snapshot(path, request.format, ItemOrigin::Owner(Instant::now()), result);
+        };
+        if request.max_age.is_some() {
+            // Only the owner can judge the age. It may wait for seconds, which must not delay other requests.
+            let result = Ok(ask(&self.waiting_queries).await?);
+            remember(&result);
             return result;
         }
-        let _slot = self.queries.acquire().await.map_err(|_| SnapshotError::Busy)?;
-        let query = serde_json::to_vec(&SnapshotQuery::Snapshot { path: path.to_string(), format }).unwrap_or_default();
-        let mut responses = cluster.query_client().query_slowly(vec![(owner, query)], QUERY_TIMEOUT).await;
-        let result = decode(&responses.parts.pop().map(|part| part.answer).unwrap_or_default());
-        self.cache.lock().insert_snapshot(path, format, ItemOrigin::Owner(Instant::now()), &result);
+        let _turn = self.turn(path).await;
+        if let Some(result) = self.cache.lock().of_owner(path, request.format, asked) {
+            return result;
+        }
+        let result = ask(&self.queries).await;
+        remember(&result);
         result
     }
 }
 
-fn encode(result: Result<Snapshot, SnapshotError>) -> Option<Vec<u8>> {
+fn split(request: SnapshotRequest) -> (QueryFormat, QueryOptions) {
+    let (format, height) = match request.format {
+        SnapshotFormat::Jpeg { width, height } => (QueryFormat::Jpeg(width), (height != ANY_HEIGHT).then_some(height)),
+        SnapshotFormat::Mp4 => (QueryFormat::Mp4, None),
+    };
+    let max_age_millis = request.max_age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+    (format, QueryOptions { height, max_age_millis })
+}
+
+fn join(format: QueryFormat, options: QueryOptions) -> SnapshotRequest {
+    let format = match format {
+        QueryFormat::Jpeg(width) => SnapshotFormat::Jpeg { width, height: options.height.unwrap_or(ANY_HEIGHT) },
+        QueryFormat::Mp4 => SnapshotFormat::Mp4,
+    };
+    SnapshotRequest { format, max_age: options.max_age_millis.map(Duration::from_millis) }
+}
+
+fn encode(result: Result<Snapshot, SnapshotError>, has_options: bool) -> Option<Vec<u8>> {
     /// Space for the envelope of the response.
     const MARGIN_BYTES: usize = 1024;
     let error = match result {
-        Ok(Snapshot { body, .. }) if body.len() + MARGIN_BYTES <= QUERY_RESPONSE_BYTES_MAX => {
-            return Some([&[FILE][..], &body].concat());
+        Ok(Snapshot { body, arrived, .. }) if body.len() + MARGIN_BYTES <= QUERY_RESPONSE_BYTES_MAX => {
+            return Some(match arrived.filter(|_| has_options) {
+                Some(arrived) => [&[DATED_FILE][..], &arrived.unix_micros().to_be_bytes(), &body].concat(),
+                None => [&[FILE][..], &body].concat(),
+            });
         }
         Ok(_) => SnapshotError::OwnerUnavailable,
         Err(error) => error,
@@ -72,11 +141,15 @@ fn encode(result: Result<Snapshot, SnapshotError>) -> Option<Vec<u8>> {
     Some([vec![ERROR], serde_json::to_vec(&error).ok()?].concat())
 }
 
-fn decode(response: &Bytes) -> Result<Snapshot, SnapshotError> {
+fn decode(response: &Bytes, options: QueryOptions) -> Result<Snapshot, SnapshotError> {
     /// The cache does not count the size of an error.
     const ERROR_BYTES_MAX: usize = 1024;
     match response.split_first() {
-        Some((&FILE, _)) => Ok(Snapshot::new(response.slice(1..))),
+        // An owner that sends no date has ignored the options.
+        Some((&FILE, _)) if options == QueryOptions::default() => Ok(Snapshot::new(response.slice(1..), None)),
+        Some((&DATED_FILE, rest)) if let Some(micros) = rest.first_chunk() => {
+            Ok(Snapshot::new(response.slice(9..), Some(WallClock::from_unix_micros(i64::from_be_bytes(*micros)))))
+        }
         Some((&ERROR, json)) if json.len() <= ERROR_BYTES_MAX => {
             Err(serde_json::from_slice(json).unwrap_or(SnapshotError::OwnerUnavailable))
         }
@@ -88,9 +161,13 @@ fn decode(response: &Bytes) -> Result<Snapshot, SnapshotError> {
 mod tests {
     use super::*;
 
+    const ARRIVED: Option<WallClock> = Some(WallClock::from_unix_micros(7));
+
     fn transmit(result: Result<Vec<u8>, SnapshotError>) -> Result<Vec<u8>, SnapshotError> {
-        let response = encode(result.map(|body| Snapshot::new(body.into()))).unwrap();
-        decode(&response.into()).map(|snapshot| snapshot.body.into())
+        let response = encode(result.map(|body| Snapshot::new(body.into(), ARRIVED)), true).unwrap();
+        let snapshot = decode(&response.into(), QueryOptions::default())?;
+        assert_eq!(snapshot.arrived, ARRIVED);
+        Ok(snapshot.body.into())
     }
 
     #[test]
@@ -103,14 +180,34 @@ mod tests {
 
     #[test]
     fn unknown_response_means_unavailable() {
-        for response in [&b""[..], b"\x07", b"\x01\"newer\""] {
-            assert_eq!(decode(&response.into()).unwrap_err(), SnapshotError::OwnerUnavailable);
+        for response in [&b""[..], b"\x07", b"\x02short", b"\x01\"newer\""] {
+            assert_eq!(decode(&response.into(), QueryOptions::default()).unwrap_err(), SnapshotError::OwnerUnavailable);
         }
     }
 
     #[test]
     fn query_format_is_stable() {
-        let query = SnapshotQuery::Snapshot { path: "cam".into(), format: SnapshotFormat::Jpeg(320) };
-        assert_eq!(serde_json::to_string(&query).unwrap(), r#"{"snapshot":{"path":"cam","format":{"jpeg":320}}}"#);
+        let older = r#"{"snapshot":{"path":"cam","format":{"jpeg":320}}}"#;
+        let SnapshotQuery::Snapshot { format, options: None, .. } = serde_json::from_str(older).unwrap() else {
+            panic!("an older node sends no options");
+        };
+        assert_eq!(join(format, QueryOptions::default()).format, SnapshotFormat::Jpeg { width: 320, height: 8192 });
+
+        let format = SnapshotFormat::Jpeg { width: 320, height: 90 };
+        let request = SnapshotRequest { format, max_age: Some(Duration::ZERO) };
+        let (format, options) = split(request);
+        assert_eq!(join(format, options), request);
+        let query = SnapshotQuery::Snapshot { path: "cam".into(), format, options: Some(options) };
+        let newer = r#"{"snapshot":{"path":"cam","format":{"jpeg":320},"options":{"height":90,"maxAgeMillis":0}}}"#;
+        assert_eq!(serde_json::to_string(&query).unwrap(), newer);
+    }
+
+    #[test]
+    fn older_node_gets_and_sends_no_date() {
+        let response = Bytes::from(encode(Ok(Snapshot::new(vec![9].into(), ARRIVED)), false).unwrap());
+        assert_eq!(response, [FILE, 9][..]);
+        assert_eq!(decode(&response, QueryOptions::default()).unwrap().arrived, None);
+        let fresh = QueryOptions { height: None, max_age_millis: Some(0) };
+        assert_eq!(decode(&response, fresh).unwrap_err(), SnapshotError::OwnerUnavailable);
     }
 }

@@ -1,4 +1,4 @@
-//! Turns a keyframe into a snapshot. This blocks, so it runs on a thread of its own.
+//! Turns a keyframe into a snapshot. This blocks, so it runs on another thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -17,7 +17,8 @@ pub(super) fn into_cache(
     keyframe: &Keyframe,
     format: SnapshotFormat,
 ) -> Result<Snapshot, SnapshotError> {
-    let result = catch_panic(|| file(cache, path, keyframe, format)).map(Snapshot::new);
+    let result =
+        catch_panic(|| file(cache, path, keyframe, format)).map(|body| Snapshot::new(body, Some(keyframe.arrived)));
     cache.lock().insert_snapshot(path, format, ItemOrigin::Keyframe(keyframe.id), &result);
     result
 }
@@ -33,15 +34,17 @@ fn file(
         SnapshotFormat::Mp4 => weft_proto::mp4::still(&keyframe.track, &keyframe.unit)
             .ok_or_else(|| SnapshotError::undecodable("its parameters are missing or invalid")),
         #[cfg(feature = "snapshot-jpeg")]
-        SnapshotFormat::Jpeg(width) => super::jpeg::render(cache, path, keyframe, width.into()),
+        SnapshotFormat::Jpeg { width, height } => {
+            super::jpeg::render(cache, path, keyframe, [width, height].map(usize::from))
+        }
         #[cfg(not(feature = "snapshot-jpeg"))]
-        SnapshotFormat::Jpeg(_) => Err(SnapshotError::NotBuilt),
+        SnapshotFormat::Jpeg { .. } => Err(SnapshotError::NotBuilt),
     }
 }
 
 /// Reports a decoder's panic as a failure of this keyframe.
 pub(super) fn catch_panic<T>(work: impl FnOnce() -> Result<T, SnapshotError>) -> Result<T, SnapshotError> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(SnapshotError::undecodable("the decoder panicked")))
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(SnapshotError::panicked()))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod access;
 mod browser;
+mod freshness;
 mod images;
 mod speed;
 

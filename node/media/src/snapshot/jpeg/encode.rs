@@ -29,13 +29,13 @@ struct ColourTransform {
     chroma: [[f32; 3]; 2],
 }
 
-/// Encodes the frame at its display size, or scaled down to `width_max`.
-pub(super) fn encode(frame: &DecodedFrame, width_max: usize) -> Result<Bytes, SnapshotError> {
+/// Encodes the frame at its display size, or scaled down to fit a width and a height.
+pub(super) fn encode(frame: &DecodedFrame, bounds: [usize; 2]) -> Result<Bytes, SnapshotError> {
     let [luma, cb, cr] = &frame.planes;
     if frame.planes.iter().any(|plane| plane.samples.is_empty()) {
         return Err(incomplete());
     }
-    let (width, height) = output_size(luma.width, luma.height, frame.format.aspect, width_max);
+    let (width, height) = output_size(luma.width, luma.height, frame.format.aspect, bounds);
     let chroma = |plane| scale(plane, width.div_ceil(2), height.div_ceil(2));
     let planes = [scale(luma, width, height), chroma(cb), chroma(cr)];
     let mut file = Vec::new();
@@ -48,12 +48,16 @@ pub(super) fn encode(frame: &DecodedFrame, width_max: usize) -> Result<Bytes, Sn
 }
 
 /// Makes the pixels square by changing the width, and then scales down if necessary.
-fn output_size(width: usize, height: usize, aspect: Option<(u16, u16)>, width_max: usize) -> (usize, usize) {
+fn output_size(width: usize, height: usize, aspect: Option<(u16, u16)>, bounds: [usize; 2]) -> (usize, usize) {
+    let [width_max, height_max] = bounds;
     // No real format is outside this range.
     let ratio = aspect.map(|(a, b)| f64::from(a) / f64::from(b)).filter(|ratio| (0.25..=4.0).contains(ratio));
     let display = ((width as f64 * ratio.unwrap_or(1.0)).round() as usize).max(1);
     let output = if check_size(display, height).is_ok() { display } else { width }.min(width_max);
-    (output, ((height * output + display / 2) / display).max(1))
+    match (height * output + display / 2) / display {
+        scaled if scaled <= height_max => (output, scaled.max(1)),
+        _ => (((display * height_max + height / 2) / height).clamp(1, output), height_max),
+    }
 }
 
 impl ColourTransform {
@@ -118,16 +122,24 @@ mod tests {
 
     #[test]
     fn output_has_square_pixels() {
-        assert_eq!(output_size(1920, 1080, None, 8192), (1920, 1080));
-        assert_eq!(output_size(1920, 1080, Some((1, 1)), 320), (320, 180));
-        assert_eq!(output_size(720, 576, Some((64, 45)), 8192), (1024, 576));
-        assert_eq!(output_size(704, 480, Some((10, 11)), 320), (320, 240));
+        assert_eq!(output_size(1920, 1080, None, [8192, 8192]), (1920, 1080));
+        assert_eq!(output_size(1920, 1080, Some((1, 1)), [320, 8192]), (320, 180));
+        assert_eq!(output_size(720, 576, Some((64, 45)), [8192, 8192]), (1024, 576));
+        assert_eq!(output_size(704, 480, Some((10, 11)), [320, 8192]), (320, 240));
+    }
+
+    #[test]
+    fn output_fits_both_bounds() {
+        assert_eq!(output_size(1920, 1080, None, [8192, 180]), (320, 180));
+        assert_eq!(output_size(1920, 1080, None, [160, 180]), (160, 90));
+        assert_eq!(output_size(720, 576, Some((64, 45)), [640, 288]), (512, 288));
+        assert_eq!(output_size(16, 4096, None, [8192, 16]), (1, 16));
     }
 
     #[test]
     fn extreme_shapes_stay_bounded() {
-        assert_eq!(output_size(640, 480, Some((65535, 1)), 8192), (640, 480));
-        assert_eq!(output_size(4096, 4096, Some((4, 1)), 8192), (4096, 1024));
-        assert_eq!(output_size(8192, 2, None, 16), (16, 1));
+        assert_eq!(output_size(640, 480, Some((65535, 1)), [8192, 8192]), (640, 480));
+        assert_eq!(output_size(4096, 4096, Some((4, 1)), [8192, 8192]), (4096, 1024));
+        assert_eq!(output_size(8192, 2, None, [16, 8192]), (16, 1));
     }
 }

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use rusty_h264_decoder::Decoder;
-use weft_proto::bits::BitReader;
+use weft_proto::bits::{BitReader, EndOfBits};
 use weft_proto::bitstream::PixelFormat;
 use weft_proto::bitstream::h264::{Sps, nal, nal_type};
-use weft_proto::bitstream::nal::unescape;
+use weft_proto::bitstream::nal::{escape, unescape};
 
 use super::{DecodedFrame, SamplePlane, SnapshotError, check_size, incomplete, not_intra};
 
@@ -17,6 +17,10 @@ struct FrameLayout {
     format: PixelFormat,
     /// The bytes of the placeholder frames that the decoder may allocate before a frame that is not IDR.
     placeholder_bytes: usize,
+    /// The profile is Baseline, Main or Extended, whose PPS has no extension.
+    is_before_high: bool,
+    /// A constraint flag confirms that.
+    is_constrained: bool,
 }
 
 /// Allows 16 placeholders of 1080p.
@@ -25,7 +29,8 @@ const PLACEHOLDER_BYTES_MAX: usize = 64 << 20;
 pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame, SnapshotError> {
     let (mut decoder, mut layouts) = (Decoder::new(), [const { None }; 32]);
     let (mut sps_of_pps, mut layout_id) = ([0; 256], 0);
-    for unit in units {
+    let mut has_begun = false;
+    for mut unit in units {
         let Some((header, body)) = unit.split_first() else { continue };
         match nal_type(*header) {
             nal::SPS => {
@@ -35,13 +40,20 @@ pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame,
             nal::PPS => {
                 let [id, sps] = leading_numbers(body)?;
                 *sps_of_pps.get_mut(id).ok_or_else(incomplete)? = sps;
+                if let Some(Some(layout)) = layouts.get(sps) {
+                    unit = layout.trim_pps(&unit).unwrap_or(unit);
+                }
             }
             kind @ (nal::IDR | nal::SLICE) => {
-                let [_first_macroblock, slice_type, pps] = leading_numbers(body)?;
+                let [first_macroblock, slice_type, pps] = leading_numbers(body)?;
                 layout_id = *sps_of_pps.get(pps).ok_or_else(incomplete)?;
                 let layout = layouts.get(layout_id).and_then(Option::as_ref).ok_or_else(incomplete)?;
                 if slice_type % 5 != 2 {
                     return Err(not_intra());
+                }
+                has_begun |= first_macroblock == 0;
+                if !has_begun {
+                    return Err(incomplete());
                 }
                 if kind == nal::SLICE && layout.placeholder_bytes > PLACEHOLDER_BYTES_MAX {
                     return Err(SnapshotError::undecodable("it needs too many reference frames"));
@@ -77,9 +89,36 @@ impl FrameLayout {
             top: sps.frame_crop_top as usize * sps.crop_unit_y(),
             format: own.pixels,
             placeholder_bytes: placeholders.saturating_mul(padded_pixels * 3 / 2),
+            is_before_high: matches!(unit.get(1), Some(66 | 77 | 88)),
+            is_constrained: unit.get(2).is_some_and(|flags| flags & 0xe0 != 0),
         };
         Ok((sps.seq_parameter_set_id as usize, layout))
     }
+
+    /// Removes the bytes that some cameras append to a PPS, which the decoder would take for the fields of the High
+    /// profile. Returns `None` if they may be such fields.
+    fn trim_pps(&self, unit: &[u8]) -> Option<Bytes> {
+        let mut raw = unescape(&unit[1..]);
+        if !self.is_before_high || !self.is_constrained && rusty_h264_decoder::Pps::parse(&raw).is_ok() {
+            return None;
+        }
+        let bits = basic_pps_bits(&raw).ok()?;
+        raw.resize(bits / 8 + 1, 0);
+        let stop_bit = 0x80 >> (bits % 8);
+        raw[bits / 8] = raw[bits / 8] & !(stop_bit - 1) | stop_bit;
+        Some([&unit[..1], &escape(&raw)].concat().into())
+    }
+}
+
+/// The length of a PPS without slice groups, up to `redundant_pic_cnt_present_flag` (ITU-T H.264 section 7.3.2.2).
+fn basic_pps_bits(raw: &[u8]) -> Result<usize, EndOfBits> {
+    let mut bits = BitReader::new(raw);
+    // Each run of Exp-Golomb numbers is followed by flags.
+    for (numbers, flags) in [(2, 2), (3, 3), (3, 3)] {
+        (0..numbers).try_for_each(|_| bits.ue().map(drop))?;
+        bits.skip(flags)?;
+    }
+    Ok(raw.len() * 8 - bits.remaining())
 }
 
 /// Reads the Exp-Golomb numbers at the start of a PPS or a slice header.

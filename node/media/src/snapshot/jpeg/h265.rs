@@ -34,6 +34,7 @@ pub(super) fn decode(units: impl Iterator<Item = Bytes>) -> Result<DecodedFrame,
             // The decoder would keep every further frame in memory.
             ..=nal::SLICE_LAST if is_first_slice && format.is_some() => break,
             nal::IRAP_FIRST..=nal::CRA if is_first_slice => format = Some(sets.check_first_slice(&header, &unit)?),
+            nal::IRAP_FIRST..=nal::CRA if format.is_none() => return Err(incomplete()),
             nal::IRAP_FIRST..=nal::CRA => {}
             ..=nal::SLICE_LAST => return Err(not_intra()),
             _ => continue,

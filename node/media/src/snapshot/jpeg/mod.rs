@@ -45,16 +45,17 @@ struct SamplePlane {
     samples: Vec<u8>,
 }
 
-/// Converts a keyframe to a JPEG image that is at most `width` pixels wide.
+/// Converts a keyframe to a JPEG image of at most this width and height.
 pub(super) fn render(
     cache: &Mutex<SnapshotCache>,
     path: &PathName,
     keyframe: &Keyframe,
-    width: usize,
+    [width, height]: [usize; 2],
 ) -> Result<Bytes, SnapshotError> {
     if let Codec::Opaque(config) = &keyframe.track.codec
         && opaque::is_jpeg(config)
-        && opaque::picture(config).is_some_and(|image| usize::from(image.width) <= width)
+        && opaque::picture(config)
+            .is_some_and(|image| usize::from(image.width) <= width && usize::from(image.height) <= height)
     {
         return Ok(mjpeg::image(&keyframe.unit));
     }
@@ -72,13 +73,13 @@ pub(super) fn render(
         cache.lock().insert(path, None, ItemOrigin::Keyframe(keyframe.id), result.clone(), bytes, Instant::now());
         result
     })?;
-    encode::encode(&frame, width)
+    encode::encode(&frame, [width, height])
 }
 
 fn decode(codec: &Codec, unit: &Unit) -> Result<DecodedFrame, SnapshotError> {
     match codec {
-        Codec::H264(_) => h264::decode(nal_units(unit)),
-        Codec::H265(_) => h265::decode(nal_units(unit)),
+        Codec::H264(_) => h264::decode(nal_units(unit)).and_then(check_coverage),
+        Codec::H265(_) => h265::decode(nal_units(unit)).and_then(check_coverage),
         Codec::Opaque(config) if opaque::is_jpeg(config) => mjpeg::decode(&mjpeg::image(unit)),
         other => Err(SnapshotError::NoDecoder(other.label().into())),
     }
@@ -92,6 +93,17 @@ fn nal_units(unit: &Unit) -> impl Iterator<Item = Bytes> {
     all.take_while(move |_| Instant::now() < deadline)
 }
 
+/// Refuses a frame that its slices do not cover. Neither decoder reports that, but both leave such blocks at zero in
+/// all three planes, which is a green that no camera produces.
+fn check_coverage(frame: DecodedFrame) -> Result<DecodedFrame, SnapshotError> {
+    /// In luma samples. The deblocking filter changes only three at each edge of a missing block of 16.
+    const CELL: usize = 4;
+    let [luma, cb, cr] = &frame.planes;
+    let is_missing = |x, y| cb.is_zero(x, y, CELL / 2) && cr.is_zero(x, y, CELL / 2) && luma.is_zero(x, y, CELL);
+    let has_hole = (0..luma.height / CELL).any(|y| (0..luma.width / CELL).any(|x| is_missing(x, y)));
+    if has_hole { Err(incomplete()) } else { Ok(frame) }
+}
+
 const fn check_size(width: usize, height: usize) -> Result<(), SnapshotError> {
     if width > SNAPSHOT_SIDE_MAX || height > SNAPSHOT_SIDE_MAX || width * height > SNAPSHOT_PIXELS_MAX {
         return Err(SnapshotError::TooLarge(width, height));
@@ -100,7 +112,7 @@ const fn check_size(width: usize, height: usize) -> Result<(), SnapshotError> {
 }
 
 fn incomplete() -> SnapshotError {
-    SnapshotError::undecodable("it has no complete frame")
+    SnapshotError::incomplete()
 }
 
 /// Streams with intra refresh have recovery points instead of keyframes.
@@ -109,6 +121,12 @@ fn not_intra() -> SnapshotError {
 }
 
 impl SamplePlane {
+    /// Whether a cell of a grid of squares holds only zeros.
+    fn is_zero(&self, column: usize, row: usize, side: usize) -> bool {
+        let line = |y: usize| self.samples.get(y * self.width + column * side..)?.get(..side);
+        (row * side..(row + 1) * side).all(|y| line(y).is_some_and(|line| line.iter().all(|sample| *sample == 0)))
+    }
+
     /// Copies a rectangle, given as left, top, width and height, from rows that are `stride` samples apart.
     fn crop<T: Copy>(source: &[T], stride: usize, rectangle: [usize; 4], to_byte: impl Fn(T) -> u8) -> Self {
         let [left, top, width, height] = rectangle;

@@ -10,6 +10,8 @@ use super::*;
 
 const H264: &[u8] = include_bytes!("testdata/high.h264");
 const H265: &[u8] = include_bytes!("testdata/main.h265");
+const H264_SLICES: &[u8] = include_bytes!("testdata/slices.h264");
+const H265_SLICES: &[u8] = include_bytes!("testdata/slices.h265");
 
 /// Decodes a unit with a single frame, which holds the start codes.
 fn decode_bytes(is_h264: bool, stream: &[u8]) -> Result<DecodedFrame, SnapshotError> {
@@ -105,6 +107,29 @@ fn references_are_never_allocated() {
 }
 
 #[test]
+fn frame_with_a_missing_slice_is_refused() {
+    for (is_h264, stream) in [(true, H264_SLICES), (false, H265_SLICES)] {
+        let all = units(stream);
+        assert!(decode_bytes(is_h264, stream).is_ok());
+        // The last four units are the slices.
+        for missing in all.len() - 4..all.len() {
+            let rest = [&all[..missing], &all[missing + 1..]].concat();
+            assert_eq!(decode_bytes(is_h264, &join(&rest)).err(), Some(incomplete()), "{is_h264}: {missing}");
+        }
+    }
+}
+
+#[test]
+fn bytes_after_a_main_pps_are_ignored() {
+    let wanted = decode_bytes(true, H264_SLICES).unwrap().planes;
+    for extra in [&[0x80][..], &[0xff, 0xff], &[0, 1], &[0x12, 0x34, 0x56, 0x78]] {
+        let mut all = units(H264_SLICES);
+        all[1] = [&all[1], extra].concat().into();
+        assert_eq!(decode_bytes(true, &join(&all)).unwrap().planes, wanted, "{extra:?}");
+    }
+}
+
+#[test]
 fn only_first_frame_is_decoded() {
     for (is_h264, stream, garbage) in
         [(true, H264, [0, 0, 1, 0x65, 0x80, 0x80]), (false, H265, [0, 0, 1, 0x26, 1, 0x80])]
@@ -123,7 +148,7 @@ fn damage_gives_an_image_or_an_error() {
             // Half of the changes hit the parameter sets.
             let (random, span) = (hasher.finish() as usize, if round.is_multiple_of(2) { 100 } else { stream.len() });
             damaged[(random >> 8) % span] = random as u8;
-            catch_panic(|| decode_bytes(is_h264, &damaged)).map(|frame| encode::encode(&frame, 64).unwrap())
+            catch_panic(|| decode_bytes(is_h264, &damaged)).map(|frame| encode::encode(&frame, [64, 64]).unwrap())
         });
         let (images, errors): (Vec<_>, Vec<_>) = outcomes.partition(Result::is_ok);
         assert!(!images.is_empty() && !errors.is_empty());
