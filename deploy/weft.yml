@@ -386,6 +386,8 @@ srt: yes
 srtAddress: :8890
 # Ports that each serve one path, for devices that send no stream id. `action` is `publish` (default) or `read`.
 srtPathPorts: []
+# What a caller does whose stream id is only a path.
+srtDefaultAction: read
 
 ###############################################
 # MoQ
@@ -581,6 +583,8 @@ pathDefaults:
   srtReadPassphrase: ''
   # Minimum time for repairing loss. A peer may ask for more.
   srtLatency: 120ms
+  # Percentage by which an SRT sender may exceed the stream's rate.
+  srtOverhead: 25
   # How long an SRT peer may be silent; 0 uses `readTimeout`.
   srtIdleTimeout: 0s
 

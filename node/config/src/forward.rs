@@ -11,7 +11,7 @@ use super::json::REDACTED;
 use super::key_set::KeySet;
 use super::layers::Layers;
 use super::model::Config;
-use super::protocols::sections;
+use super::protocols::{sections, srt};
 use super::rules::report;
 use super::section::Violation;
 use super::source_url;
@@ -104,6 +104,11 @@ impl Destination {
         if let Err(error) = parse_template(&self.template) {
             return Some(format!("the URL in `dest` is invalid: {error}"));
         }
+        if self.scheme() == Some("srt")
+            && let Some(mistake) = srt::destination_mistake(&self.template)
+        {
+            return Some(mistake);
+        }
         if !self.fingerprint.is_empty() && fingerprint(&self.fingerprint).is_none() {
             return Some("`destFingerprint` expects the 64 hexadecimal digits of a SHA-256".into());
         }
@@ -151,13 +156,21 @@ mod tests {
             (json!({"dest": "http://h/hidden"}), "`rtmp://`"),
             (json!({"dest": "rtmp://h:port/live#hidden"}), "invalid port number"),
             (json!({"dest": "srt://:9000"}), "invalid"),
+            (json!({"dest": "srt://$G1:1?streamid=hidden&latency=2000000"}), "OBS count microseconds"),
+            (json!({"dest": "srt://h:1?maxbw=6M"}), "bytes per second"),
+            (json!({"dest": "srt://h:1?mode=listener"}), "cannot listen"),
             (json!({"dest": "rtsps://h/a", "destFingerprint": "00"}), "64 hexadecimal digits"),
             (json!({"dest": "rtmp://h/live#hidden"}), "the same `dest`"),
         ] {
             let mistake = Destination::of(&record).find_mistake(&earlier).unwrap();
             assert!(mistake.contains(part) && !mistake.contains("hidden"), "{mistake}");
         }
-        for url in ["rtmp://h/live#other", "rtsp://$G1:$G2/$MTX_PATH", "srt://h:1?streamid=#!::r=a,m=publish"] {
+        for url in [
+            "rtmp://h/live#other",
+            "rtsp://$G1:$G2/$MTX_PATH",
+            "srt://h:1?streamid=#!::r=a,m=publish",
+            "srt://h:$G1?passphrase=$G2",
+        ] {
             assert_eq!(destination(url).find_mistake(&earlier), None, "{url}");
         }
     }

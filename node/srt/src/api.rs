@@ -84,10 +84,10 @@ fn connection(record: &SessionRecord<LinkDetails>) -> Value {
         "mbpsReceiveRate": receiving.mbps,
         "packetsSendLossRate": sending.loss_percent,
         "packetsReceivedLossRate": receiving.loss_percent,
-        // Weft neither estimates nor limits the bandwidth.
-        "usPacketsSendPeriod": 0.0,
-        "mbpsLinkCapacity": 0.0,
-        "mbpsMaxBW": -1.0,
+        "usPacketsSendPeriod": sent.send_period.as_micros() as f64,
+        "mbpsLinkCapacity": megabits(report.stats.capacity),
+        // A receiver has no limit, which MediaMTX shows as -1.
+        "mbpsMaxBW": if sent.rate_limit > 0 { megabits(sent.rate_limit) } else { -1.0 },
     });
     for (name, PacketTally { packets, bytes }) in tallies(&sent, &received) {
         row[format!("packets{name}")] = packets.into();
@@ -114,14 +114,19 @@ fn connection(record: &SessionRecord<LinkDetails>) -> Value {
         ("msReceiveBuf", millis(received.buffered_span)),
         ("msSendTsbPdDelay", millis(sent.latency)),
         ("msReceiveTsbPdDelay", millis(received.latency)),
-        ("usSndDuration", 0),
+        ("usSndDuration", sent.busy.as_micros() as u64),
+        // A gap is reported at once.
         ("packetsReorderTolerance", 0),
-        ("packetsReceivedAvgBelatedTime", 0),
+        ("packetsReceivedAvgBelatedTime", millis(received.belated_by) / received.belated.packets.max(1)),
         ("outboundFramesDiscarded", counters.outbound_discarded),
     ] {
         row[name] = count.into();
     }
     row
+}
+
+fn megabits(bytes: u64) -> f64 {
+    bytes as f64 * 8.0 / 1e6
 }
 
 /// The figures that have a field for packets and one for bytes.

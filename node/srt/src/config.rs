@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use weft_config::KeySet;
-use weft_proto::srt::{LinkOptions, SrtDirection};
+use weft_proto::srt::{BandwidthOptions, LinkOptions, SrtDirection};
 
 /// The shortest idle timeout. Peers send a keep-alive once a second.
 const IDLE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
@@ -16,6 +16,14 @@ pub(super) fn link_options(keys: &KeySet, direction: SrtDirection, datagram_byte
         latency: keys.duration("srtLatency"),
         passphrase: keys.text(passphrase),
         datagram_bytes_max,
+    }
+}
+
+/// A sender's rate: the options of its URL or stream id, with the path's overhead as the default.
+pub(super) fn bandwidth(keys: &KeySet, given: BandwidthOptions) -> BandwidthOptions {
+    BandwidthOptions {
+        overhead_percent: given.overhead_percent.or_else(|| keys.int("srtOverhead").try_into().ok()),
+        ..given
     }
 }
 

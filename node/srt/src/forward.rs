@@ -10,7 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use weft_cluster::Subscription;
 use weft_media::egress::ts::TsReader;
 use weft_proto::media::Codec;
-use weft_proto::srt::{Caller, CallerOptions, SrtConnection, SrtDirection, SrtUrlOptions};
+use weft_proto::srt::{BandwidthOptions, Caller, CallerOptions, SrtConnection, SrtDirection, SrtUrlOptions};
 use weft_proto::time::Now;
 use weft_proto::ts::carries;
 use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd};
@@ -64,6 +64,7 @@ async fn run(
     let mut sender = SrtSender {
         forward,
         idle_timeout: config::idle_timeout(keys, forward.config.read_timeout),
+        bandwidth: config::bandwidth(keys, url.bandwidth),
         muxed: server.egresses.reader(subscription.stream()),
         reading: Reading::new(subscription, &forward.worker),
     };
@@ -82,6 +83,7 @@ async fn run(
 struct SrtSender<'a> {
     forward: &'a ForwardContext,
     idle_timeout: Duration,
+    bandwidth: BandwidthOptions,
     muxed: TsReader,
     reading: Reading,
 }
@@ -119,6 +121,7 @@ impl SrtSender<'_> {
             let mut dialer = self.forward.dialer();
             dialer.timeout = limit;
             let mut link = dialer.step(NO_HANDSHAKE, self.call(&mut socket, options)).await?;
+            link.set_bandwidth(self.bandwidth);
             let ended = self.send(&mut socket, &mut link).await;
             socket.outlet.close(&mut link, self.forward.clock.now());
             ended
@@ -162,8 +165,9 @@ impl SrtSender<'_> {
             tokio::select! {
                 () = socket.receive(forward, link.next_timeout()) => {}
                 batch = forward.next_batch(&mut self.reading), if !link.is_backlogged() => {
-                    for packets in batch?.iter().filter_map(|delivery| self.muxed.packets(delivery)) {
-                        link.send(&packets);
+                    for delivery in &batch? {
+                        let Some(packets) = self.muxed.packets(delivery) else { continue };
+                        link.send(&packets, delivery.entry.dts_micros, clock.now());
                         self.reading.subscription.count_sent(packets.len());
                     }
                 }

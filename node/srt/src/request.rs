@@ -4,11 +4,12 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use tracing::info;
+use weft_cluster::stream::{Join, Times};
 use weft_cluster::{PublishError, SubscribeError, Subscription};
 use weft_config::KeySet;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_media::ingress::ts::TsIngress;
-use weft_proto::srt::{Rejection, SrtDirection, SrtStreamId};
+use weft_proto::srt::{BandwidthOptions, Rejection, SrtDirection, SrtStreamId};
 use weft_proto::ts::carries;
 use weft_serve::auth::{AuthError, Credentials};
 use weft_serve::session::SessionEnd;
@@ -24,8 +25,9 @@ use super::session::{Activity, Player, Publisher, Session};
 /// A reader whose stream is still starting is accepted after this time, because callers give up after 3 s.
 const ACCEPT_ANYWAY_AFTER: Duration = Duration::from_millis(1_500);
 
-/// The rate of the initial burst, as for RTSP over UDP.
-const BURST_BYTES_PER_SECOND: u32 = 8 << 20;
+/// A cached group up to this age is sent whole, and the end of an older one is left out. A group of two seconds can
+/// look older than that, because audio arrives ahead of video.
+const WHOLE_GROUP_MAX: Duration = Duration::from_millis(2_500);
 
 impl Session {
     /// Requests the permit that the stream id needs.
@@ -67,6 +69,11 @@ impl Session {
         self.idle_timeout = config::idle_timeout(&path.protocol_keys, config.read_timeout);
         self.record.grant(&permit);
         if is_reader {
+            let given = BandwidthOptions::parse(&permit.query);
+            let given = given.map_err(|error| self.reject(Rejection::BAD_REQUEST, error))?;
+            if let Some(link) = &mut self.link {
+                link.set_bandwidth(config::bandwidth(&path.protocol_keys, given));
+            }
             self.subscribe(permit);
             return Ok(());
         }
@@ -86,8 +93,7 @@ impl Session {
     }
 
     fn subscribe(&mut self, permit: Permit) {
-        // SRT clients do not name their library. Most use libavformat, and none expects compressed timestamps.
-        let join = ClientLibrary::Libavformat.join(&permit.query, Some(BURST_BYTES_PER_SECOND));
+        let join = reader_join(&permit.query);
         let (services, info, worker) = (self.flow.services.clone(), self.record.info(), self.worker.clone());
         let subscription = async move {
             services.check_capacity()?;
@@ -136,6 +142,16 @@ impl Session {
     }
 }
 
+/// How a reader starts. The cursor does not pace the cached group, because the connection does.
+fn reader_join(query: &str) -> Join {
+    // SRT clients do not name their library. Most use libavformat, and none expects compressed timestamps.
+    let mut join = ClientLibrary::Libavformat.join(query, None);
+    if let Times::Replayed(replay) = &mut join.times {
+        replay.whole = replay.whole.max(WHOLE_GROUP_MAX);
+    }
+    join
+}
+
 const fn rejection_of(refusal: &Refusal) -> Rejection {
     match refusal {
         Refusal::Malformed(_) => Rejection::BAD_REQUEST,
@@ -150,5 +166,69 @@ const fn rejection_of(refusal: &Refusal) -> Rejection {
         | Refusal::Subscribe(SubscribeError::NoStream | SubscribeError::NotConfigured) => Rejection::NOT_FOUND,
         Refusal::Unsupported(_) | Refusal::Publish(PublishError::NoRandomAccess(_)) => Rejection::UNSUPPORTED_MEDIA,
         Refusal::Auth(_) | Refusal::Publish(_) | Refusal::Subscribe(_) => Rejection::UNAVAILABLE,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use weft_cluster::stream::{Cursor, Entry, Log, LogLimits, StartLimits};
+    use weft_proto::id::{Epoch, Position};
+    use weft_proto::media::{Codec, H264Config, OpusConfig, Payload, Track, TrackId, Tracks, Unit};
+    use weft_proto::time::{ClockRate, Now};
+
+    use super::*;
+
+    /// Appends a video frame of 40 ms, and audio that is 100 ms ahead of it. A group has 50 frames.
+    fn push_frame(log: &mut Log, tracks: &Tracks, frame: u64) {
+        for (track, lead_micros) in [(0, 0), (1, 100_000)] {
+            let dts_micros = frame as i64 * 40_000 + lead_micros;
+            let dts = ClockRate::VIDEO.from_micros(dts_micros);
+            let group_start = track == 0 && frame.is_multiple_of(50);
+            let unit = Unit {
+                track: TrackId(track),
+                pts: dts,
+                dts,
+                captured: None,
+                random_access: group_start || track == 1,
+                discardable: false,
+                marker: false,
+                payload: Payload::single(vec![0].into()),
+            };
+            log.push(Arc::new(Entry {
+                position: Position { epoch: Epoch(1), seq: log.head() },
+                unit,
+                dts_micros,
+                arrived: Now::from_micros(frame * 40_000),
+                marks: None,
+                group_start,
+                group: frame / 50 * 100,
+                generation: 0,
+                publication: 0,
+                missed: false,
+                is_relayed: false,
+                tracks: tracks.clone(),
+            }));
+        }
+    }
+
+    #[test]
+    fn joining_late_in_a_group_loses_no_frame() {
+        let codecs = [Codec::H264(H264Config::default()), Codec::Opus(OpusConfig { channels: 2 })];
+        let tracks = Tracks::new(codecs.map(|codec| Track { codec, clock_rate: ClockRate::VIDEO }).into()).unwrap();
+        let mut log = Log::new(LogLimits::default());
+        let mut cursor = Cursor::new(reader_join(""), StartLimits::default());
+        let mut delivered = Vec::new();
+        for frame in 0..60 {
+            push_frame(&mut log, &tracks, frame);
+            let mut has_more = frame >= 49;
+            while has_more {
+                let mut batch = Vec::new();
+                has_more = cursor.read(&log, Now::from_micros(frame * 40_000), None, &mut batch).more;
+                delivered.append(&mut batch);
+            }
+        }
+        assert_eq!(delivered.iter().filter(|delivery| delivery.is_dependent()).count(), 60);
     }
 }

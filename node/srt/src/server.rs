@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicUsize;
 use arc_swap::ArcSwap;
 use futures_util::future::LocalBoxFuture;
 use weft_config::Config;
-use weft_config::protocols::srt::{ADDRESS, PATH_PORTS, SECTION, path_ports};
+use weft_config::protocols::srt::{ADDRESS, DEFAULT_ACTION, PATH_PORTS, SECTION, path_ports};
 use weft_config::section::ProtocolSection;
 use weft_media::egress::ts::TsEgresses;
 use weft_proto::srt::{IncomingCall, ListenerInput, Rejection, SrtStreamId, SrtUrlOptions};
@@ -141,7 +141,8 @@ impl SrtServer {
         if let Err(rejection) = call.check() {
             return refuse(rejection, &rejection);
         }
-        let stream_id = match (SrtStreamId::parse(call.stream_id()), port_id) {
+        let bare_publishes = self.services.config.load().protocol_keys.text(DEFAULT_ACTION) == "publish";
+        let stream_id = match (SrtStreamId::parse_with(call.stream_id(), bare_publishes), port_id) {
             (sent, Some(own)) => SrtStreamId { credentials: sent.ok().and_then(|id| id.credentials), ..own.clone() },
             (Ok(sent), None) => sent,
             (Err(error), None) => return refuse(Rejection::BAD_REQUEST, &error),

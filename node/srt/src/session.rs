@@ -179,7 +179,7 @@ impl DatagramSession for Session {
             SessionCounters::add(&self.record.counters.outbound_bytes, std::mem::take(&mut self.outlet.sent_bytes));
         }
         ready!(sent)?;
-        if let (Activity::Playing(player), false) = (&mut self.activity, link.is_backlogged()) {
+        if let (Activity::Playing(player), false) = (&mut self.activity, link.has_queued()) {
             player.reading.note_written();
         }
         Poll::Ready(Ok(()))
@@ -201,8 +201,13 @@ impl DatagramSession for Session {
             return Poll::Pending;
         }
         let batch = player.reading.read();
-        let units = batch.iter().filter_map(|delivery| player.muxed.packets(delivery));
-        let bytes = units.inspect(|packets| link.send(packets)).map(|packets| packets.len()).sum();
+        let now = self.flow.now();
+        let mut bytes = 0;
+        for delivery in &batch {
+            let Some(packets) = player.muxed.packets(delivery) else { continue };
+            link.send(&packets, delivery.entry.dts_micros, now);
+            bytes += packets.len();
+        }
         player.reading.recycle(batch);
         player.reading.subscription.count_sent(bytes);
         Poll::Ready(Ok(()))

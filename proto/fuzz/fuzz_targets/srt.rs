@@ -80,7 +80,7 @@ fuzz_target!(|input: (bool, &str, Vec<Step>)| {
             }
         }
         ends[side].handle_datagram(&datagram, now);
-        ends[0].send(&vec![0; usize::from(flags >> 4) * 400].into());
+        ends[0].send(&vec![0; usize::from(flags >> 4) * 400].into(), now.micros() as i64, now);
         for side in 0..2 {
             while ends[side].poll_payload(now).is_some() {}
             let (mut out, mut count) = (Vec::new(), 0);

@@ -103,6 +103,9 @@ impl Caller {
 
     fn connect(&mut self, response: &SrtHandshake, timestamp: u32, now: Now) -> Result<SrtConnection, Rejection> {
         let latencies = self.options.link.negotiate(Agreement::check(response)?);
+        if !response.filter.is_empty() {
+            return Err(Rejection::FILTER);
+        }
         // A listener that has the passphrase echoes the key material. Others send a status word.
         match (&self.request.key_material, &response.key_material) {
             (sent, echoed) if sent == echoed => {}
@@ -117,6 +120,7 @@ impl Caller {
             mtu: self.request.mtu.min(response.mtu),
             peer_window: response.flow_window,
             latencies,
+            has_fec: false,
             started: self.started,
             peer_clock: (timestamp, now),
         };

@@ -9,7 +9,7 @@ use super::keys::SrtKeys;
 use super::packet::{Envelope, HEADER_BYTES, IP_UDP_BYTES, Numbering, SrtHeader, SrtPacketKind, control};
 use super::receiver::SrtReceiver;
 use super::sender::SrtSender;
-use super::{DATAGRAM_BYTES_MAX, Rejection, SrtStats};
+use super::{BandwidthOptions, DATAGRAM_BYTES_MAX, Rejection, SrtStats};
 use crate::time::Now;
 use crate::ts::PACKET_BYTES;
 
@@ -61,6 +61,8 @@ pub(super) struct Agreement {
     pub(super) mtu: u32,
     pub(super) peer_window: u32,
     pub(super) latencies: Latencies,
+    /// The peer adds FEC packets to its data.
+    pub(super) has_fec: bool,
     /// The origin of this side's timestamps.
     pub(super) started: Now,
     /// A timestamp of the peer, and when it arrived.
@@ -90,6 +92,7 @@ pub struct SrtConnection {
     socket_id: u32,
     peer_socket_id: u32,
     mtu: u32,
+    has_fec: bool,
     started: Now,
     sent_at: Now,
     heard_at: Now,
@@ -119,6 +122,7 @@ impl SrtConnection {
             socket_id: agreement.socket_id,
             peer_socket_id: agreement.peer_socket_id,
             mtu: agreement.mtu,
+            has_fec: agreement.has_fec,
             started: agreement.started,
             sent_at: now,
             heard_at: now,
@@ -150,6 +154,8 @@ impl SrtConnection {
         }
         self.heard_at = now;
         match (header.kind, &mut self.half) {
+            // An FEC packet has the message number 0, and the sequence number of a data packet.
+            (SrtPacketKind::Data { message: 0, .. }, _) if self.has_fec => {}
             (SrtPacketKind::Data { sequence, key, is_retransmitted, .. }, Half::Receiver(receiver)) => {
                 // Not from a shared chunk: a few held payloads could pin much memory.
                 let mut payload = body.to_vec();
@@ -177,7 +183,7 @@ impl SrtConnection {
                 self.key_response = is_valid.then(|| body.to_vec());
             }
             (SrtPacketKind::Control { kind, subtype, info }, Half::Sender(sender)) => match (kind, subtype) {
-                (control::ACK, _) => sender.handle_ack(info, body),
+                (control::ACK, _) => sender.handle_ack(info, body, now),
                 (control::NAK, _) => sender.handle_nak(body, now),
                 (control::EXTENSION, KMRSP) => sender.handle_key_response(body),
                 _ => {}
@@ -190,19 +196,32 @@ impl SrtConnection {
         }
     }
 
-    /// Queues transport stream packets, split into as many payloads as necessary. Their bytes are shared, not copied.
-    /// The queue has no limit of its own: add to it only while [`Self::is_backlogged`] is false.
-    pub fn send(&mut self, packets: &Bytes) {
+    /// Queues the transport stream packets of a unit, split into as many payloads as necessary. Their bytes are shared,
+    /// not copied. The unit's original decoding time, `dts_micros`, serves to measure the stream's rate.
+    ///
+    /// The queue refuses nothing: add to it only while [`Self::is_backlogged`] is false.
+    pub fn send(&mut self, packets: &Bytes, dts_micros: i64, now: Now) {
         let Half::Sender(sender) = &mut self.half else { return };
         let payload_bytes = (self.mtu as usize - IP_UDP_BYTES - HEADER_BYTES) / PACKET_BYTES * PACKET_BYTES;
-        for start in (0..packets.len()).step_by(payload_bytes) {
-            sender.push(packets.slice(start..packets.len().min(start + payload_bytes)));
-        }
+        let payload = |start: usize| packets.slice(start..packets.len().min(start + payload_bytes));
+        sender.pacer.push((0..packets.len()).step_by(payload_bytes).map(payload), dts_micros, now);
     }
 
-    /// Whether queued payloads wait for pacing or for the peer's window.
+    /// Whether the queue is full, because the link or the peer is too slow for the stream.
     pub fn is_backlogged(&self) -> bool {
         matches!(&self.half, Half::Sender(sender) if sender.is_backlogged())
+    }
+
+    /// Whether any payload waits for pacing or for the peer's window.
+    pub fn has_queued(&self) -> bool {
+        matches!(&self.half, Half::Sender(sender) if sender.pacer.has_queued())
+    }
+
+    /// Sets the rate of a sender.
+    pub const fn set_bandwidth(&mut self, options: BandwidthOptions) {
+        if let Half::Sender(sender) = &mut self.half {
+            sender.pacer.options = options;
+        }
     }
 
     /// The next payload whose delivery time has come. Once the connection is closed, all are due.

@@ -48,6 +48,8 @@ pub(super) struct SrtHandshake {
     pub(super) latencies: Option<Latencies>,
     pub(super) key_material: Option<Vec<u8>>,
     pub(super) stream_id: String,
+    /// The configuration of a packet filter; empty for none.
+    pub(super) filter: String,
     /// The peer needs a feature that is not supported.
     pub(super) unsupported: Option<Rejection>,
 }
@@ -99,7 +101,7 @@ impl SrtHandshake {
             STREAM_ID if content.len() > SRT_STREAM_ID_BYTES_MAX => return Err(Rejection::ROGUE),
             STREAM_ID => self.stream_id = read_text(content),
             CONGESTION if read_text(content) != "live" => return Err(Rejection::CONGESTION),
-            FILTER => return Err(Rejection::FILTER),
+            FILTER => self.filter = accept_fec(&read_text(content)).ok_or(Rejection::FILTER)?,
             GROUP => return Err(Rejection::GROUP),
             // Vendors add their own, such as Blackmagic's 0xBD01.
             _ => {}
@@ -113,7 +115,7 @@ impl SrtHandshake {
         envelope.header(SrtPacketKind::Control { kind: control::HANDSHAKE, subtype: 0, info: 0 }, &mut out);
         let flags = u16::from(self.latencies.is_some())
             | u16::from(self.key_material.is_some()) << 1
-            | u16::from(!self.stream_id.is_empty()) << 2;
+            | u16::from(!self.stream_id.is_empty() || !self.filter.is_empty()) << 2;
         let fields = u32::from(self.encryption) << 16 | u32::from(self.extension | flags);
         let Self { version, initial_sequence, mtu, flow_window, kind, socket_id, cookie, .. } = *self;
         put_words(&[version, fields, initial_sequence, mtu, flow_window, kind, socket_id, cookie], &mut out);
@@ -130,6 +132,9 @@ impl SrtHandshake {
         if !self.stream_id.is_empty() {
             put_extension(STREAM_ID, &swap_words(self.stream_id.as_bytes()), &mut out);
         }
+        if !self.filter.is_empty() {
+            put_extension(FILTER, &swap_words(self.filter.as_bytes()), &mut out);
+        }
         if let Some(material) = &self.key_material {
             put_extension(if is_request { KMREQ } else { KMRSP }, material, &mut out);
         }
@@ -141,6 +146,19 @@ impl SrtHandshake {
         // The types of the later phases are negative.
         self.kind.checked_sub(REJECTION_BASE).filter(|_| self.kind as i32 > 0).map(Rejection)
     }
+}
+
+/// The response to an offer of FEC; `None` for another filter, or one without the mandatory `cols`.
+///
+/// libsrt ends a call if the listener omits the filter, and takes the listener's parameters over its own. With
+/// `arq:always` it reports each loss at once, instead of waiting for FEC packets that never come.
+fn accept_fec(offer: &str) -> Option<String> {
+    let parameters = offer.strip_prefix("fec,")?;
+    let value = |name| parameters.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix(':'));
+    let columns: u16 = value("cols")?.parse().ok().filter(|columns| *columns >= 2)?;
+    let rows: i16 = value("rows").unwrap_or("1").parse().ok()?;
+    let layout = if value("layout") == Some("even") { "even" } else { "staircase" };
+    Some(format!("fec,cols:{columns},rows:{rows},layout:{layout},arq:always"))
 }
 
 fn put_extension(kind: u16, content: &[u8], out: &mut Vec<u8>) {

@@ -100,6 +100,7 @@ impl IncomingCall {
             mtu,
             latencies: Some(latencies),
             key_material: self.request.key_material.clone(),
+            filter: self.request.filter.clone(),
             ..self.response(CONCLUSION)
         };
         let agreement = Agreement {
@@ -110,6 +111,7 @@ impl IncomingCall {
             mtu,
             peer_window: self.request.flow_window,
             latencies,
+            has_fec: !self.request.filter.is_empty(),
             started: now,
             peer_clock: (self.timestamp, self.arrived),
         };

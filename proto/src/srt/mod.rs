@@ -4,13 +4,19 @@
 //! authorization. A [`Caller`] runs the other side. Both yield an [`SrtConnection`], which sends or receives payloads.
 //! The ciphers and random numbers come from the [`SrtCrypto`] that the user of this module supplies.
 //!
-//! Rendezvous, groups, packet filters, file mode and the handshake of versions before 1.3 are not supported.
+//! Rendezvous, groups, file mode and the handshake of versions before 1.3 are not supported. A caller may offer FEC,
+//! but loss is repaired only by retransmission.
 
+mod arrivals;
 mod caller;
+mod congestion;
 mod connection;
 mod handshake;
 mod keys;
 mod listener;
+mod pacer;
+#[cfg(test)]
+mod pacing_tests;
 mod packet;
 mod receiver;
 mod rejection;
@@ -31,4 +37,4 @@ pub use self::packet::DATAGRAM_BYTES_MAX;
 pub use self::rejection::Rejection;
 pub use self::stats::{PacketTally, SrtStats};
 pub use self::stream_id::{SrtStreamId, SrtStreamIdError};
-pub use self::url::{DEFAULT_LATENCY, SrtUrlError, SrtUrlOptions};
+pub use self::url::{BandwidthOptions, DEFAULT_LATENCY, SrtUrlError, SrtUrlOptions};

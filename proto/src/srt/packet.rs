@@ -11,6 +11,14 @@ pub const DATAGRAM_BYTES_MAX: usize = 1472;
 /// Size of the IPv4 and UDP headers, which SRT counts in its MTU.
 pub(super) const IP_UDP_BYTES: usize = 28;
 
+/// The size on the wire of a packet with seven transport stream packets.
+pub(super) const FULL_PACKET_BYTES: u64 = wire_bytes(1316);
+
+/// The size of a data packet with all its headers, which is what SRT's rates count.
+pub(super) const fn wire_bytes(payload_bytes: usize) -> u64 {
+    (IP_UDP_BYTES + HEADER_BYTES + payload_bytes) as u64
+}
+
 /// The types of control packets.
 pub(super) mod control {
     pub(in crate::srt) const HANDSHAKE: u16 = 0;

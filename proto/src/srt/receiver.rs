@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::SrtStats;
+use super::arrivals::ArrivalMeter;
 use super::connection::Agreement;
 use super::packet::{Envelope, HEADER_BYTES, IP_UDP_BYTES, Numbering, control, leading_words};
 use crate::limits::SRT_WINDOW_PACKETS_MAX;
@@ -26,9 +27,15 @@ const DRIFT_WINDOW: Duration = Duration::from_secs(1);
 /// The largest delay added per [`DRIFT_WINDOW`], in microseconds. Congestion thus barely moves the delivery times.
 const DRIFT_STEP_MICROS: i32 = 2_000;
 
+/// The capacity in packets per second that is reported until one is measured, as by libsrt. At 0, encoders that adapt
+/// would drop to their lowest bitrate.
+const CAPACITY_ASSUMED: u64 = 1_000;
+
 pub(super) struct SrtReceiver {
     numbering: Numbering,
     clock: PeerClock,
+    arrivals: ArrivalMeter,
+    mtu: u64,
     /// The next index to deliver.
     next: i64,
     /// One past the highest index seen.
@@ -77,6 +84,8 @@ impl SrtReceiver {
         Self {
             numbering: agreement.numbering(),
             clock: PeerClock { offset, window_start: arrived, least_delay: i32::MAX },
+            arrivals: ArrivalMeter::default(),
+            mtu: agreement.mtu.into(),
             next: 0,
             end: 0,
             held: BTreeMap::new(),
@@ -97,10 +106,12 @@ impl SrtReceiver {
     pub(super) fn handle_data(&mut self, sequence: u32, timestamp: u32, is_repeat: bool, payload: Bytes, now: Now) {
         let (index, bytes) = (self.numbering.index(sequence, self.end), payload.len());
         self.stats.total.add(bytes);
+        self.arrivals.add(sequence, timestamp, is_repeat, bytes, now);
         if is_repeat {
             self.stats.retransmitted.add(bytes);
         }
         if index < self.next {
+            self.stats.belated_by += self.clock.delay(timestamp, now).saturating_sub(self.stats.latency);
             return self.stats.belated.add(bytes);
         }
         if index - self.next >= SRT_WINDOW_PACKETS_MAX as i64 {
@@ -231,8 +242,11 @@ impl SrtReceiver {
         self.unconfirmed.push_back((self.ack_number, now));
         self.stats.acks += 1;
         let [round_trip, variance] = [self.stats.round_trip, self.variance].map(|time| time.as_micros() as u32);
-        // The last three words estimate rates, which only the congestion control of file mode uses.
-        let body = [self.numbering.sequence(index), round_trip, variance, space as u32, 0, 0, 0];
+        let capacity = Some(self.arrivals.capacity().div_ceil(self.mtu)).filter(|packets| *packets > 0);
+        let [packets, capacity, bytes] =
+            [self.arrivals.packet_rate, capacity.unwrap_or(CAPACITY_ASSUMED), self.arrivals.byte_rate]
+                .map(|rate| rate.min(i32::MAX as u64) as u32);
+        let body = [self.numbering.sequence(index), round_trip, variance, space as u32, packets, capacity, bytes];
         envelope.control(control::ACK, self.ack_number, &body, out);
     }
 
@@ -243,7 +257,7 @@ impl SrtReceiver {
     }
 
     pub(super) fn stats(&self) -> SrtStats {
-        let mut stats = SrtStats { window: self.progress().1 as u64, ..self.stats };
+        let mut stats = SrtStats { window: self.progress().1 as u64, capacity: self.arrivals.capacity(), ..self.stats };
         self.held.values().for_each(|held| stats.buffered.add(held.payload.len()));
         if let Some(((_, first), (_, last))) = self.held.first_key_value().zip(self.held.last_key_value()) {
             stats.buffered_span = last.due.since(first.due);

@@ -23,7 +23,7 @@ impl Rejection {
     pub const MESSAGE_API: Self = Self(12);
     /// The peer wants another congestion controller.
     pub const CONGESTION: Self = Self(13);
-    /// The peer wants a packet filter.
+    /// The peer wants a packet filter that cannot be accepted.
     pub const FILTER: Self = Self(14);
     /// The peer wants a socket group.
     pub const GROUP: Self = Self(15);
@@ -55,7 +55,7 @@ impl Rejection {
             Self::BAD_SECRET => "wrong passphrase",
             Self::UNSECURE => "only one side has a passphrase",
             Self::MESSAGE_API | Self::CONGESTION => "only live mode is supported",
-            Self::FILTER => "packet filters such as FEC are not supported",
+            Self::FILTER => "the packet filter is not supported: only a caller may offer one, as `fec,cols:N`",
             Self::GROUP => "socket groups are not supported",
             Self::CIPHER => "only AES-CTR is supported",
             Self::BAD_REQUEST => "malformed stream id",

@@ -1,4 +1,4 @@
-//! The sending half: pacing, retransmission, dropping of late packets and key refresh (sections 4.6, 4.8 and 6.1.6).
+//! The sending half: retransmission, dropping of late packets and key refresh (sections 4.6, 4.8 and 6.1.6).
 //!
 //! It keeps references to the payloads. Headers and encryption are produced at each transmission.
 
@@ -12,14 +12,10 @@ use super::SrtStats;
 use super::connection::Agreement;
 use super::handshake::KMREQ;
 use super::keys::{REFRESH_PACKETS, SrtKeys};
+use super::pacer::{CAPACITY_KEPT, Pacer};
 use super::packet::{Envelope, Numbering, SrtPacketKind, control, leading_words};
 use crate::limits::SRT_WINDOW_PACKETS_MAX;
 use crate::time::Now;
-
-/// Packets of one burst, unless a long queue needs more. 42 KB fit into a default socket buffer.
-const BURST_PACKETS: usize = 32;
-
-const BURST_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Minimum time between two retransmissions of one packet.
 const RESEND_INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -36,12 +32,13 @@ const KEEP_MIN: Duration = Duration::from_secs(1);
 /// The largest round trip that a receiver is believed.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(10);
 
-/// Queue capacity that is kept after a burst.
-const CAPACITY_KEPT: usize = 128;
+/// The part of the latency that is always left for repairs, unless [`REPAIR_ROUND_TRIPS`] need more.
+const REPAIR_TIME_MIN: Duration = Duration::from_secs(1);
+const REPAIR_ROUND_TRIPS: u32 = 4;
 
 pub(super) struct SrtSender {
     numbering: Numbering,
-    queued: VecDeque<Bytes>,
+    pub(super) pacer: Pacer,
     /// Sent and not acknowledged, starting at the index `first`.
     flight: VecDeque<FlightPacket>,
     first: i64,
@@ -53,8 +50,10 @@ pub(super) struct SrtSender {
     gone: Option<Range<i64>>,
     ackack: Option<u32>,
     window: usize,
-    burst_left: usize,
-    next_burst_at: Now,
+    /// The time in the newest packet's timestamp.
+    stamped_at: Now,
+    /// The last poll, if packets were in flight then.
+    busy_since: Option<Now>,
     /// When to repeat the last packet, whose loss no later packet would reveal.
     probe_at: Option<Now>,
     /// The end of [`EARLY_PERIOD`].
@@ -91,7 +90,7 @@ impl SrtSender {
         let (latency, round_trip) = (agreement.latencies.sending, Duration::from_millis(100));
         Self {
             numbering: agreement.numbering(),
-            queued: VecDeque::new(),
+            pacer: Pacer::new(),
             flight: VecDeque::new(),
             first: 0,
             requested: VecDeque::new(),
@@ -99,23 +98,19 @@ impl SrtSender {
             gone: None,
             ackack: None,
             window: (agreement.peer_window as usize).min(SRT_WINDOW_PACKETS_MAX),
-            burst_left: 0,
-            next_burst_at: Now::default(),
+            stamped_at: Now::default(),
+            busy_since: None,
             probe_at: None,
             early_until: agreement.peer_clock.1.after(EARLY_PERIOD),
             repeat_early_at: None,
             variance: round_trip / 2,
             refresh: KeyRefresh { slot: key_slot, lifetime: REFRESH_PACKETS, since: 0, pending: None },
-            stats: SrtStats { latency, round_trip, ..SrtStats::default() },
+            stats: SrtStats { latency, round_trip, mtu: agreement.mtu, ..SrtStats::default() },
         }
     }
 
-    pub(super) fn push(&mut self, payload: Bytes) {
-        self.queued.push_back(payload);
-    }
-
     pub(super) fn is_backlogged(&self) -> bool {
-        !self.queued.is_empty()
+        self.pacer.is_full(self.stats.latency)
     }
 
     pub(super) const fn set_key_lifetime(&mut self, packets: i64) {
@@ -127,18 +122,25 @@ impl SrtSender {
         self.first + self.flight.len() as i64
     }
 
-    pub(super) fn handle_ack(&mut self, number: u32, body: &[u8]) {
+    pub(super) fn handle_ack(&mut self, number: u32, body: &[u8], now: Now) {
         let Some([sequence]) = leading_words(body) else { return };
         let index = self.numbering.index(sequence, self.first);
         if index > self.end() {
             return;
         }
         self.stats.acks += 1;
-        self.flight.drain(..(index - self.first).max(0) as usize);
+        for packet in self.flight.drain(..(index - self.first).max(0) as usize) {
+            let age = now.since(packet.first_sent);
+            self.pacer.congestion.note_round_trip(age);
+            // The receiver has passed over a packet that it still asked for.
+            if packet.is_requested && age >= self.stats.latency {
+                self.stats.dropped.add(packet.payload.len());
+            }
+        }
         self.first = self.first.max(index);
-        if self.flight.is_empty() && self.queued.is_empty() {
+        self.pacer.handle_ack(self.flight.len());
+        if self.flight.is_empty() && !self.pacer.has_queued() {
             self.flight.shrink_to(CAPACITY_KEPT);
-            self.queued.shrink_to(CAPACITY_KEPT);
         }
         // A light acknowledgement has only the sequence number, and is not confirmed.
         let Some([_, round_trip, variance, space]) = leading_words(body) else { return };
@@ -147,6 +149,10 @@ impl SrtSender {
         // One packet may always be in flight, so that a lost window update cannot stall the connection.
         self.window = (space as usize).clamp(1, SRT_WINDOW_PACKETS_MAX);
         self.ackack = Some(number);
+        let Some([.., capacity, received]) = leading_words::<7>(body) else { return };
+        self.stats.capacity = u64::from(capacity) * u64::from(self.stats.mtu);
+        let wanted = self.pacer.wanted_rate();
+        self.pacer.congestion.handle_report(self.stats.round_trip, received.into(), wanted, now);
     }
 
     pub(super) fn handle_nak(&mut self, body: &[u8], now: Now) {
@@ -219,6 +225,8 @@ impl SrtSender {
         now: Now,
         out: &mut Vec<u8>,
     ) {
+        self.stats.busy += self.busy_since.map_or(Duration::ZERO, |since| now.since(since));
+        self.busy_since = (!self.flight.is_empty()).then_some(now);
         if let Some(number) = self.ackack.take() {
             return envelope.control(control::ACKACK, number, &[], out);
         }
@@ -282,22 +290,25 @@ impl SrtSender {
         if self.repeat_early_at.is_some_and(|at| at <= now) {
             self.repeat_early_packets(now);
         }
-        if !self.has_sendable() {
-            return None;
-        }
-        if self.next_burst_at <= now {
-            self.burst_left = BURST_PACKETS.max((self.queued.len() + self.requested.len()) / 8);
-            self.next_burst_at = now.after(BURST_INTERVAL);
-        }
-        self.burst_left = self.burst_left.checked_sub(1)?;
-        while let Some(index) = self.requested.pop_front() {
-            let Ok(at) = usize::try_from(index - self.first) else { continue };
+        while let Some(index) = self.requested.front() {
+            let Ok(at) = usize::try_from(index - self.first) else {
+                self.requested.pop_front();
+                continue;
+            };
             let packet = &mut self.flight[at];
+            if !self.pacer.admit_retransmission(packet.payload.len(), now) {
+                return None;
+            }
+            self.requested.pop_front();
             (packet.is_requested, packet.last_sent, packet.resends) = (false, now, packet.resends.saturating_add(1));
             self.stats.retransmitted.add(packet.payload.len());
             return Some(at);
         }
-        let payload = self.queued.pop_front_if(|_| self.flight.len() < self.window)?;
+        if self.flight.len() >= self.window {
+            return None;
+        }
+        let (payload, queued_at) = self.pacer.pop(now)?;
+        let timestamp = timestamp.wrapping_sub(self.backdate(queued_at, now).as_micros() as u32);
         self.stats.unique.add(payload.len());
         self.probe_at = Some(now.after(self.stats.round_trip + self.variance * 4 + PROBE_MARGIN));
         let (first_sent, last_sent, key_slot) = (now, now, self.refresh.slot as u8);
@@ -307,24 +318,35 @@ impl SrtSender {
         Some(self.flight.len() - 1)
     }
 
-    fn has_sendable(&self) -> bool {
-        !self.requested.is_empty() || !self.queued.is_empty() && self.flight.len() < self.window
+    /// How much earlier than `now` a new packet is stamped.
+    ///
+    /// A packet is stamped as it leaves, or its time in the queue would be missing for repairs. Only latency that
+    /// repairs do not need hides that time. The receiver then plays on while an outage is being repaired.
+    fn backdate(&mut self, queued_at: Now, now: Now) -> Duration {
+        let spare = self.stats.latency.saturating_sub(REPAIR_TIME_MIN.max(self.stats.round_trip * REPAIR_ROUND_TRIPS));
+        let by = now.since(queued_at.max(self.stamped_at)).min(spare);
+        self.stamped_at = Now::from_micros(now.micros() - by.as_micros() as u64);
+        by
     }
 
     pub(super) fn next_timeout(&self) -> Option<Now> {
-        let burst = self.has_sendable().then_some(self.next_burst_at);
+        let data = if self.requested.is_empty() {
+            self.pacer.next_payload_at().filter(|_| self.flight.len() < self.window)
+        } else {
+            Some(self.pacer.next_retransmission_at())
+        };
         let probe = self.probe_at.filter(|_| !self.flight.is_empty());
         let key = self.refresh.pending.as_ref().map(|(_, at)| *at);
-        [burst, probe, self.repeat_early_at, key, self.drop_at()].into_iter().flatten().min()
+        [data, probe, self.repeat_early_at, key, self.drop_at()].into_iter().flatten().min()
     }
 
     pub(super) fn stats(&self) -> SrtStats {
         let mut stats = SrtStats { in_flight: self.flight.len() as u64, window: self.window as u64, ..self.stats };
-        let payloads = self.flight.iter().map(|packet| &packet.payload).chain(&self.queued);
-        payloads.for_each(|payload| stats.buffered.add(payload.len()));
-        if let Some((first, last)) = self.flight.front().zip(self.flight.back()) {
-            stats.buffered_span = last.first_sent.since(first.first_sent);
-        }
+        self.flight.iter().for_each(|packet| stats.buffered.add(packet.payload.len()));
+        self.pacer.report(&mut stats);
+        let in_flight = self.flight.front().zip(self.flight.back());
+        let flight_span = in_flight.map_or(Duration::ZERO, |(first, last)| last.first_sent.since(first.first_sent));
+        stats.buffered_span = flight_span + stats.queued_span;
         stats
     }
 }

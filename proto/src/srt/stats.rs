@@ -34,7 +34,7 @@ pub struct SrtStats {
     pub retransmitted: PacketTally,
     /// Packets that were missing at the receiver, whether or not they were repaired.
     pub lost: PacketTally,
-    /// Packets given up because they would be too late.
+    /// Packets given up because they would be too late. A sender does not learn of all that the receiver gives up.
     pub dropped: PacketTally,
     /// Packets that arrived after their turn.
     pub belated: PacketTally,
@@ -42,8 +42,20 @@ pub struct SrtStats {
     pub undecrypted: PacketTally,
     /// Packets that wait for their delivery time, or for an acknowledgement.
     pub buffered: PacketTally,
-    /// The time that the buffered packets span.
+    /// The time that the buffered packets span. For a sender, this includes `queued_span`.
     pub buffered_span: Duration,
+    /// The time needed to send the packets that have not left yet.
+    pub queued_span: Duration,
+    /// The total time during which packets were in flight.
+    pub busy: Duration,
+    /// The sum of the times by which the belated packets missed their turn.
+    pub belated_by: Duration,
+    /// The rate at which a sender is paced, in bytes per second with all headers.
+    pub rate_limit: u64,
+    /// The time that a full packet takes at that rate.
+    pub send_period: Duration,
+    /// The receiver's estimate of the link's capacity, in bytes per second with all headers; 0 if unknown.
+    pub capacity: u64,
     /// Packets sent and not acknowledged.
     pub in_flight: u64,
     /// Packets for which the receiver has space.

@@ -1,4 +1,4 @@
-//! Stream ids, in MediaMTX's form and in the standard one (appendix B).
+//! Stream ids, in MediaMTX's form, in the standard one (appendix B), or as a bare path.
 
 use crate::credentials::ClientCredentials;
 
@@ -21,20 +21,26 @@ pub enum SrtStreamIdError {
     /// There is none.
     #[error("no stream id: send `publish:PATH` or `read:PATH`, or give the path a port in `srtPathPorts`")]
     Missing,
-    /// It has neither form.
+    /// It has none of the forms.
     #[error("malformed stream id: use `publish:PATH[:USER:PASSWORD][:QUERY]`, `read:…` or `#!::m=publish,r=PATH`")]
     Malformed,
 }
 
 impl SrtStreamId {
-    /// Parses `ACTION:PATH[:USER:PASSWORD][:QUERY]` or `#!::m=MODE,r=PATH[?QUERY],u=USER,s=PASSWORD`.
+    /// Like [`Self::parse_with`], for a listener at which a bare path reads.
     pub fn parse(text: &str) -> Result<Self, SrtStreamIdError> {
+        Self::parse_with(text, false)
+    }
+
+    /// Parses `ACTION:PATH[:USER:PASSWORD][:QUERY]`, `#!::m=MODE,r=PATH[?QUERY],u=USER,s=PASSWORD` or `PATH[?QUERY]`.
+    /// The last form names no action, so `bare_publishes` decides.
+    pub fn parse_with(text: &str, bare_publishes: bool) -> Result<Self, SrtStreamIdError> {
         // One phone app appends this, and VLC leaves the `#` of the prefix escaped.
         let text = text.strip_suffix("#feedbackplay").unwrap_or(text);
         let parsed = match ["#!::", "%23!::"].iter().find_map(|prefix| text.strip_prefix(prefix)) {
             Some(pairs) => Self::standard(pairs),
             None if text.is_empty() => return Err(SrtStreamIdError::Missing),
-            None => Self::positional(text),
+            None => Self::bare(text, bare_publishes).or_else(|| Self::positional(text)),
         };
         parsed.filter(|id| !id.path.is_empty()).ok_or(SrtStreamIdError::Malformed)
     }
@@ -49,6 +55,11 @@ impl SrtStreamId {
         let resource = value("r")?;
         let (path, query) = resource.split_once('?').unwrap_or((resource, ""));
         Some(Self::new(is_publisher, path, query, value("u").unwrap_or_default(), value("s").unwrap_or_default()))
+    }
+
+    fn bare(text: &str, is_publisher: bool) -> Option<Self> {
+        let (path, query) = text.split_once('?').unwrap_or((text, ""));
+        (!path.contains([':', '#'])).then(|| Self::new(is_publisher, path, query, "", ""))
     }
 
     fn positional(text: &str) -> Option<Self> {
@@ -94,6 +105,15 @@ mod tests {
     }
 
     #[test]
+    fn bare_path_takes_the_default_action() {
+        assert_eq!(SrtStreamId::parse("live/cam"), Ok(SrtStreamId::new(false, "live/cam", "", "", "")));
+        assert_eq!(SrtStreamId::parse_with("cam?t=1:2", true), Ok(SrtStreamId::new(true, "cam", "t=1:2", "", "")));
+        for explicit in ["read:cam", "#!::r=cam"] {
+            assert!(!SrtStreamId::parse_with(explicit, true).unwrap().is_publisher, "{explicit}");
+        }
+    }
+
+    #[test]
     fn device_variants() {
         for text in ["#!::bmd_uuid=1-2,bmd_name=A B,r=x,m=publish", "%23!::m=publish,r=x", "publish:x#feedbackplay"] {
             assert_eq!(SrtStreamId::parse(text), Ok(SrtStreamId::new(true, "x", "", "", "")), "{text}");
@@ -103,7 +123,7 @@ mod tests {
     #[test]
     fn unusable_ids() {
         assert_eq!(SrtStreamId::parse(""), Err(SrtStreamIdError::Missing));
-        for text in ["cam", "read", "read:", "play:cam", "#!::m=publish", "#!::m=bidirectional,r=a"] {
+        for text in ["?a=1", "#!r=cam", "read:", "play:cam", "#!::m=publish", "#!::m=bidirectional,r=a"] {
             assert_eq!(SrtStreamId::parse(text), Err(SrtStreamIdError::Malformed), "{text}");
         }
     }

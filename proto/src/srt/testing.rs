@@ -1,11 +1,10 @@
 //! A stand-in cipher and a simulated link for tests. Real AES is tested against libsrt in the whole-system tests.
 
 use core::net::{IpAddr, Ipv4Addr};
+use core::ops::Range;
 use core::sync::atomic::{AtomicU8, Ordering};
 use core::time::Duration;
 use std::collections::VecDeque;
-
-use bytes::Bytes;
 
 use super::*;
 use crate::time::Now;
@@ -88,10 +87,15 @@ pub(super) struct SimulatedLink {
     pub(super) loss_percent: u64,
     /// How much faster the sender's clock runs, in parts per million.
     pub(super) skew_ppm: i64,
+    /// The slowest hop towards the receiver, in bytes per second, and the length of its queue.
+    pub(super) bottleneck: Option<(u64, Duration)>,
+    /// The bytes that the sender has put on the link, with all headers.
+    pub(super) offered: u64,
     pub(super) sent: u32,
     /// The numbers delivered, with their times.
     pub(super) delivered: Vec<(u32, Now)>,
     in_transit: [VecDeque<(Now, Vec<u8>)>; 2],
+    bottleneck_free_at: Now,
     random: u64,
 }
 
@@ -109,6 +113,9 @@ impl SimulatedLink {
             delay: Duration::ZERO,
             loss_percent: 0,
             skew_ppm: 0,
+            bottleneck: None,
+            offered: 0,
+            bottleneck_free_at: now,
             sent: 0,
             delivered: Vec::new(),
             in_transit: Default::default(),
@@ -120,12 +127,11 @@ impl SimulatedLink {
     pub(super) fn run(&mut self, millis: u64, interval: u64) {
         for step in 0..millis {
             if step.checked_rem(interval) == Some(0) {
-                self.ends[0].send(&Bytes::copy_from_slice(&self.sent.to_be_bytes()));
-                self.sent += 1;
+                self.send(4, self.now.micros() as i64);
             }
             (0..2).for_each(|side| self.serve(side));
             while let Some(payload) = self.ends[1].poll_payload(self.now) {
-                self.delivered.push((u32::from_be_bytes(payload[..].try_into().unwrap()), self.now));
+                self.delivered.push((u32::from_be_bytes(payload[..4].try_into().unwrap()), self.now));
             }
             self.serve(1);
             assert!(self.ends[1].next_timeout() > self.now, "the receiver would spin");
@@ -133,18 +139,43 @@ impl SimulatedLink {
         }
     }
 
+    /// Queues a unit, and returns the numbers of its payloads.
+    pub(super) fn send(&mut self, bytes: usize, dts_micros: i64) -> Range<u32> {
+        let (first, mut unit) = (self.sent, vec![0; bytes]);
+        for payload in unit.chunks_mut(1_316) {
+            payload[..4].copy_from_slice(&self.sent.to_be_bytes());
+            self.sent += 1;
+        }
+        self.ends[0].send(&unit.into(), dts_micros, self.now);
+        first..self.sent
+    }
+
+    /// When a datagram has passed the bottleneck; `None` if the queue there is full.
+    fn pass_bottleneck(&mut self, datagram_bytes: usize) -> Option<Now> {
+        let bytes = datagram_bytes as u64 + 28;
+        self.offered += bytes;
+        let Some((rate, queue)) = self.bottleneck else { return Some(self.now) };
+        (self.bottleneck_free_at.since(self.now) <= queue).then(|| {
+            let takes = Duration::from_micros(bytes * 1_000_000 / rate);
+            self.bottleneck_free_at = self.bottleneck_free_at.max(self.now).after(takes);
+            self.bottleneck_free_at
+        })
+    }
+
     fn serve(&mut self, side: usize) {
         let skew = if side == 0 { self.now.micros() as i64 * self.skew_ppm / 1_000_000 } else { 0 };
         let own_now = Now::from_micros(self.now.micros().saturating_add_signed(skew));
-        while let Some((_, datagram)) = self.in_transit[side].pop_front_if(|(at, _)| *at <= self.now) {
-            self.ends[side].handle_datagram(&datagram, own_now);
+        while let Some((at, datagram)) = self.in_transit[side].pop_front_if(|(at, _)| *at <= self.now) {
+            self.ends[side].handle_datagram(&datagram, if side == 0 { own_now } else { at });
         }
         let datagrams = transmit(&mut self.ends[side], own_now);
         assert!(side == 1 || self.ends[0].next_timeout() > own_now, "the sender would spin");
         for datagram in datagrams {
+            let passed = if side == 0 { self.pass_bottleneck(datagram.len()) } else { Some(self.now) };
+            let Some(passed) = passed else { continue };
             self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             if (self.random >> 33) % 100 >= self.loss_percent {
-                self.in_transit[1 - side].push_back((self.now.after(self.delay), datagram));
+                self.in_transit[1 - side].push_back((passed.after(self.delay), datagram));
             }
         }
     }

@@ -140,7 +140,7 @@ fn key_refresh_under_loss() {
 #[test]
 fn plain_packet_is_refused_under_encryption() {
     let mut link = SimulatedLink::new(120, "0123456789");
-    link.ends[0].send(&Bytes::from_static(b"data"));
+    link.ends[0].send(&Bytes::from_static(b"data"), 0, link.now);
     let mut packet = transmit(&mut link.ends[0], link.now).remove(0);
     assert_ne!(&packet[16..], b"data");
     packet[4] &= !0x18;
@@ -162,15 +162,34 @@ fn follows_drift_and_timestamp_wrap() {
 }
 
 #[test]
-fn bursts_are_paced_and_bounded_by_the_window() {
+fn window_bounds_the_packets_in_flight() {
     let mut link = SimulatedLink::new(5_000, "");
-    link.ends[0].send(&vec![0; 1_316 * 100].into());
-    let burst = transmit(&mut link.ends[0], link.now);
-    assert!(burst.len() == 32 && burst.iter().all(|packet| packet.len() == 1_332));
-    (0..20_000).for_each(|_| link.ends[0].send(&Bytes::from_static(b"x")));
+    (0..40_000).for_each(|_| _ = link.send(4, 0));
     (1..500).for_each(|step| drop(transmit(&mut link.ends[0], link.now.after(millis(step)))));
     assert_eq!(link.ends[0].stats().in_flight, crate::limits::SRT_WINDOW_PACKETS_MAX as u64);
     assert!(link.ends[0].is_backlogged());
+}
+
+#[test]
+fn fec_offer_is_answered_and_its_packets_are_ignored() {
+    let (_, conclusion) = induce(options(Send, 120, ""));
+    let mut offer = *b"fec,cols:10,arq:never\0\0\0";
+    offer.chunks_mut(4).for_each(<[u8]>::reverse);
+    let call = call_of(&[&conclusion[..], &[0, 7, 0, 6], &offer].concat());
+    let now = Now::default();
+    let mut receiver = call.accept(&options(Receive, 120, ""), 9, &XorCrypto, now).unwrap();
+    receiver.respond(now);
+    let response = handshake::SrtHandshake::parse(&transmit(&mut receiver, now)[0][16..]).unwrap();
+    assert_eq!(response.extension & 4, 4, "libsrt looks for the filter only with this flag");
+    assert!(
+        transmit(&mut receiver, now).is_empty()
+            && response.filter.ends_with("cols:10,rows:1,layout:staircase,arq:always")
+    );
+    for (message, payload) in [(0, b"fec "), (1, b"data")] {
+        let header = [response.initial_sequence, 0xc000_0000 | message, 0, 9].map(u32::to_be_bytes).concat();
+        receiver.handle_datagram(&[&header[..], payload].concat(), now);
+    }
+    assert_eq!(receiver.poll_payload(now.after(millis(120))).unwrap(), &b"data"[..]);
 }
 
 #[test]
@@ -187,7 +206,7 @@ fn shutdown_releases_held_payloads() {
 #[test]
 fn stale_nak_requests_no_drop() {
     let mut link = SimulatedLink::new(400, "");
-    link.ends[0].send(&vec![0; 1_316 * 2].into());
+    link.send(1_316 * 2, 0);
     let packets = transmit(&mut link.ends[0], link.now);
     link.ends[1].handle_datagram(&packets[1], link.now);
     let nak = transmit(&mut link.ends[1], link.now).remove(0);
@@ -204,7 +223,7 @@ fn stale_nak_requests_no_drop() {
 fn early_loss_is_repaired_without_a_second_request() {
     let mut link = SimulatedLink::new(400, "");
     let ([sender, receiver], start) = (&mut link.ends, link.now);
-    sender.send(&vec![0; 1_316 * 5].into());
+    sender.send(&vec![0; 1_316 * 5].into(), 0, start);
     let packets = transmit(sender, start);
     for arrived in [0, 2, 4] {
         receiver.handle_datagram(&packets[arrived], start.after(millis(50)));

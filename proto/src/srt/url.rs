@@ -9,6 +9,24 @@ use crate::query::query_value;
 /// The latency of SRT implementations unless configured.
 pub const DEFAULT_LATENCY: Duration = Duration::from_millis(120);
 
+/// libsrt's default for `oheadbw`.
+pub(super) const DEFAULT_OVERHEAD_PERCENT: u32 = 25;
+
+/// The highest sending rate, in bytes per second: 1 Gbit/s, as in libsrt.
+pub(super) const BANDWIDTH_MAX: u32 = 125_000_000;
+
+/// The lowest `maxbw`: 100 kbit/s. A lower one was meant in another unit.
+const BANDWIDTH_MIN: i64 = 12_500;
+
+/// How fast a sender may send, including retransmissions and headers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BandwidthOptions {
+    /// `maxbw`: a fixed rate in bytes per second. Without it, the rate follows that of the stream.
+    pub max: Option<u32>,
+    /// `oheadbw`: the percentage that is added to the stream's rate.
+    pub overhead_percent: Option<u32>,
+}
+
 /// A parsed URL.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SrtUrlOptions {
@@ -26,12 +44,32 @@ pub struct SrtUrlOptions {
     pub key_bytes: usize,
     /// `latency` or `rcvlatency`, in milliseconds.
     pub latency: Option<Duration>,
+    /// `maxbw` and `oheadbw`.
+    pub bandwidth: BandwidthOptions,
 }
 
 /// An invalid URL. The message states the expected form, and quotes no part of the URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid SRT URL: {0}")]
 pub struct SrtUrlError(&'static str);
+
+impl BandwidthOptions {
+    /// Reads the options in a query. A `maxbw` of 0 or -1 sets no fixed rate.
+    pub fn parse(query: &str) -> Result<Self, SrtUrlError> {
+        let number = |name| query_value(query, name).map(|text| text.parse::<i64>());
+        let max = match number("maxbw") {
+            None | Some(Ok(-1 | 0)) => None,
+            Some(Ok(rate @ BANDWIDTH_MIN..)) => Some(rate.min(BANDWIDTH_MAX.into()) as u32),
+            Some(_) => return Err(SrtUrlError("`maxbw` must be in bytes per second, at least 12500")),
+        };
+        let overhead_percent = match number("oheadbw") {
+            None => None,
+            Some(Ok(percent @ 5..=1_000)) => Some(percent as u32),
+            Some(_) => return Err(SrtUrlError("`oheadbw` must be a percentage from 5 to 1000")),
+        };
+        Ok(Self { max, overhead_percent })
+    }
+}
 
 impl SrtUrlOptions {
     /// Parses a URL. A `#` starts no fragment, because standard stream ids begin with one. Other options are ignored.
@@ -57,7 +95,9 @@ impl SrtUrlOptions {
             Some(_) => return Err(SrtUrlError("`pbkeylen` must be 16, 24 or 32")),
         };
         let millis = value("rcvlatency").or_else(|| value("latency")).map(|text| text.parse::<u16>()).transpose();
-        let millis = millis.map_err(|_| SrtUrlError("`latency` must be in milliseconds, at most 65535"))?;
+        let millis = millis.map_err(|_| {
+            SrtUrlError("`latency` must be in milliseconds, at most 65535; ffmpeg and OBS count microseconds")
+        })?;
         let (stream_id, passphrase) = (value("streamid").unwrap_or_default(), value("passphrase").unwrap_or_default());
         if stream_id.len() > SRT_STREAM_ID_BYTES_MAX {
             return Err(SrtUrlError("`streamid` may have 512 bytes at most"));
@@ -66,7 +106,8 @@ impl SrtUrlOptions {
             return Err(SrtUrlError("`passphrase` must have 10 to 79 characters"));
         }
         let latency = millis.map(|millis| Duration::from_millis(millis.into()));
-        Ok(Self { host: host.to_owned(), port, is_listener, stream_id, passphrase, key_bytes, latency })
+        let bandwidth = BandwidthOptions::parse(&query)?;
+        Ok(Self { host: host.to_owned(), port, is_listener, stream_id, passphrase, key_bytes, latency, bandwidth })
     }
 }
 
@@ -81,6 +122,20 @@ mod tests {
         assert_eq!((&*url.host, url.port, url.is_listener, url.key_bytes), ("::1", 9000, false, 24));
         assert_eq!((&*url.stream_id, &*url.passphrase), ("#!::r=a,m=request", "a+b&cdefghi"));
         assert_eq!(url.latency, Some(Duration::from_millis(400)));
+    }
+
+    #[test]
+    fn bandwidth_options() {
+        let parse = |query| SrtUrlOptions::parse(&format!("srt://h:1?{query}")).map(|url| url.bandwidth);
+        let both = BandwidthOptions { max: Some(750_000), overhead_percent: Some(50) };
+        assert_eq!(parse("maxbw=750000&oheadbw=50"), Ok(both));
+        assert_eq!(parse("maxbw=99999999999").unwrap().max, Some(BANDWIDTH_MAX));
+        for automatic in ["", "maxbw=0", "maxbw=-1"] {
+            assert_eq!(parse(automatic), Ok(BandwidthOptions::default()), "{automatic}");
+        }
+        for invalid in ["maxbw=6", "maxbw=6M", "maxbw=-2", "oheadbw=4", "oheadbw=25%25"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
+        }
     }
 
     #[test]

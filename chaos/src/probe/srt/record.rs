@@ -5,7 +5,7 @@ use std::thread;
 
 use bytes::Bytes;
 use weft_proto::media::{self, AacConfig, Codec, H264Config, Payload, Track, TrackId};
-use weft_proto::srt::SrtDirection;
+use weft_proto::srt::{BandwidthOptions, SrtDirection};
 use weft_proto::time::ClockRate;
 use weft_proto::ts::TsMuxer;
 
@@ -16,6 +16,9 @@ use crate::probe::{ProbeError, aac};
 
 const VIDEO: TrackId = TrackId(0);
 const AUDIO: TrackId = TrackId(1);
+
+/// A fixed rate of 128 Mbit/s, so that the measured latency includes no pacing by the publisher.
+const BANDWIDTH: BandwidthOptions = BandwidthOptions { max: Some(16_000_000), overhead_percent: None };
 
 /// A publisher's connection.
 pub struct SrtSink {
@@ -30,7 +33,9 @@ pub fn record(url: &Url, offer: StreamParams<'_>) -> Result<SrtSink, ProbeError>
     let audio = Track { codec: Codec::Aac(config), clock_rate: const { ClockRate::new(aac::RATE).unwrap() } };
     let tracks = [(VIDEO, &video)].into_iter().chain(offer.audio.then_some((AUDIO, &audio)));
     let muxer = TsMuxer::new(tracks).unwrap_or_else(|| unreachable!("MPEG-TS carries H.264"));
-    Ok(SrtSink { call: SrtCall::open(url, SrtDirection::Send)?, muxer })
+    let mut call = SrtCall::open(url, SrtDirection::Send)?;
+    call.link.set_bandwidth(BANDWIDTH);
+    Ok(SrtSink { call, muxer })
 }
 
 impl SrtSink {
@@ -51,7 +56,8 @@ impl SrtSink {
             payload,
         };
         self.muxer.unit(&unit, &mut packets);
-        self.call.link.send(&packets.into());
+        let now = now();
+        self.call.link.send(&packets.into(), now.micros() as i64, now);
         self.exchange()
     }
 
@@ -63,7 +69,7 @@ impl SrtSink {
                 Ok(count) => self.call.link.handle_datagram(&buffer[..count], now()),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.call.transmit(now())?;
-                    if !self.call.link.is_backlogged() {
+                    if !self.call.link.has_queued() {
                         return Ok(());
                     }
                     thread::sleep(self.call.link.next_timeout().since(now()));

@@ -1,9 +1,9 @@
 //! The keys of the SRT server, and their rules.
 
 use weft_proto::id::PathName;
-use weft_proto::srt::SrtStreamId;
+use weft_proto::srt::{SrtStreamId, SrtUrlOptions};
 
-use crate::keys::Kind::{self, Bool, Records, Secret};
+use crate::keys::Kind::{self, Bool, Choice, Int, Records, Secret};
 use crate::keys::{DAY, Key, key};
 use crate::section::{Declaration, ProtocolSection, SourceKind, ViewerUrl, Violation, no_rules};
 use crate::value::Address;
@@ -27,6 +27,9 @@ pub const ADDRESS: &str = "srtAddress";
 /// The key of the listeners that serve one path each.
 pub const PATH_PORTS: &str = "srtPathPorts";
 
+/// The key that decides what a caller does whose stream id is only a path.
+pub const DEFAULT_ACTION: &str = "srtDefaultAction";
+
 static KEYS: &[Key] = &[
     key("srt", Bool, "yes", "The SRT server.").since("0.2.0"),
     key(ADDRESS, Kind::Address, ":8890", "SRT over UDP. If the default port is taken, the node runs without it.")
@@ -38,6 +41,8 @@ static KEYS: &[Key] = &[
         "Ports that each serve one path, for devices that send no stream id. `action` is `publish` (default) or `read`.",
     )
     .since("0.2.0"),
+    key(DEFAULT_ACTION, Choice(&["read", "publish"]), "read", "What a caller does whose stream id is only a path.")
+        .since("0.2.0"),
 ];
 
 static PATH_KEYS: &[Key] = &[
@@ -46,6 +51,9 @@ static PATH_KEYS: &[Key] = &[
         .since("0.2.0"),
     key("srtReadPassphrase", Secret, "", "Passphrase for SRT readers; 10 to 79 characters.").shared().since("0.2.0"),
     key("srtLatency", Kind::Duration(0, 65_535), "120ms", "Minimum time for repairing loss. A peer may ask for more.")
+        .shared()
+        .since("0.2.0"),
+    key("srtOverhead", Int(5, 1_000), "25", "Percentage by which an SRT sender may exceed the stream's rate.")
         .shared()
         .since("0.2.0"),
     key("srtIdleTimeout", Kind::Duration(0, DAY), "0s", "How long an SRT peer may be silent; 0 uses `readTimeout`.")
@@ -82,6 +90,17 @@ impl PathPort {
             _ => return Err("an `action` of `publish` or `read`"),
         };
         Ok(Self { address, stream_id: SrtStreamId { is_publisher, path, query: text("query"), credentials: None } })
+    }
+}
+
+/// Why the `srt://` URL of a forward cannot work. Options with variables are checked only when the forward starts.
+pub(crate) fn destination_mistake(template: &str) -> Option<String> {
+    let (address, query) = template.split_once('?').unwrap_or((template, ""));
+    let address = if address.contains('$') { "srt://host:1" } else { address };
+    let options: Vec<&str> = query.split('&').filter(|pair| !pair.contains('$')).collect();
+    match SrtUrlOptions::parse(&format!("{address}?{}", options.join("&"))) {
+        Ok(url) => url.is_listener.then(|| format!("a forward cannot listen: remove `mode`, or use `{PATH_PORTS}`")),
+        Err(error) => Some(error.to_string()),
     }
 }
 

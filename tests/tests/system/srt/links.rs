@@ -10,7 +10,7 @@ use weft_tests::server::Server;
 use weft_tests::srt::{SlowLink, SrtClient, transmit, url};
 use weft_tests::{ports, tools, wait};
 
-use super::{H264_AAC, assert_intact, connections, wait_connection};
+use super::{H264_AAC, RECORDED_SECONDS, assert_intact, connections, wait_connection};
 
 /// The round trip makes the caller repeat its conclusion, and the outage is longer than libsrt's own idle timeout.
 #[test]
@@ -31,6 +31,29 @@ fn mobile_link_with_an_outage() {
     let after = wait_connection(&server, "the publisher", |row| row["state"] == "publish");
     assert!(after["id"] == before["id"] && after["packetsReceivedLoss"].as_u64() > Some(100), "{after}");
     assert_eq!(server.process.log().matches("publisher joined").count(), 1);
+}
+
+#[test]
+fn fec_callers_with_a_bare_stream_id() {
+    let (_limit, server) = (Deadline::seconds(60), Server::with("srtDefaultAction: publish"));
+    let with_fec = |id: &str| url(server.ports().srt, &format!("{id}&packetfilter=fec,cols:4,rows:2"));
+    let _publisher = SrtClient::Transmit.publish(&with_fec("live/cam"), H264_AAC);
+    server.wait_ready("live/cam");
+    let reader = SrtClient::Transmit.capture(&with_fec("read:live/cam"), H264_AAC);
+    assert_intact(H264_AAC, &reader.finish(RECORDED_SECONDS));
+}
+
+#[test]
+fn statistics_show_rate_limit_and_capacity() {
+    let (_limit, server) = (Deadline::seconds(60), Server::start());
+    let _publisher = SrtClient::Ffmpeg.publish(&url(server.ports().srt, "publish:live/cam"), H264_AAC);
+    server.wait_ready("live/cam");
+    let _reader = SrtClient::Transmit.capture(&url(server.ports().srt, "read:live/cam:maxbw=1000000"), H264_AAC);
+    let has_capacity = |row: &serde_json::Value| row["mbpsLinkCapacity"].as_f64() > Some(0.0);
+    wait_connection(&server, "the publisher's estimate", |row| row["state"] == "publish" && has_capacity(row));
+    let reader = wait_connection(&server, "the reader's estimate", |row| row["state"] == "read" && has_capacity(row));
+    assert_eq!((&reader["mbpsMaxBW"], &reader["usPacketsSendPeriod"]), (&8.0.into(), &1360.0.into()), "{reader}");
+    assert!(reader["usSndDuration"].as_u64() > Some(0), "{reader}");
 }
 
 #[test]
