@@ -11,7 +11,7 @@ use super::json::REDACTED;
 use super::key_set::KeySet;
 use super::layers::Layers;
 use super::model::Config;
-use super::protocols::{sections, srt};
+use super::protocols::sections;
 use super::rules::report;
 use super::section::Violation;
 use super::source_url;
@@ -104,9 +104,9 @@ impl Destination {
         if let Err(error) = parse_template(&self.template) {
             return Some(format!("the URL in `dest` is invalid: {error}"));
         }
-        if self.scheme() == Some("srt")
-            && let Some(mistake) = srt::destination_mistake(&self.template)
-        {
+        let section =
+            sections().find(|section| self.scheme().is_some_and(|own| section.forward_schemes.contains(&own)));
+        if let Some(mistake) = section.and_then(|section| (section.destination_mistake)(&self.template)) {
             return Some(mistake);
         }
         if !self.fingerprint.is_empty() && fingerprint(&self.fingerprint).is_none() {

@@ -30,6 +30,8 @@ pub struct ProtocolSection {
     pub source: Option<SourceKind>,
     /// The schemes of the destinations that its client forwards to.
     pub forward_schemes: &'static [&'static str],
+    /// Why the URL of such a destination, which may have variables, cannot work.
+    pub destination_mistake: fn(&str) -> Option<String>,
     /// The URLs at which viewers read a path.
     pub viewer_urls: &'static [ViewerUrl],
 }

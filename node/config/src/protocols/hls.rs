@@ -19,6 +19,7 @@ pub static SECTION: ProtocolSection = ProtocolSection {
     check,
     source: Some(SourceKind { name: "hlsSource", schemes: &["http", "https"], has_cuts: true, check: no_rules }),
     forward_schemes: &[],
+    destination_mistake: |_| None,
     viewer_urls: &[ViewerUrl { name: "hls", key: "hlsAddress", scheme: "http", target: "/{path}/index.m3u8" }],
 };
 

@@ -14,6 +14,7 @@ pub static SECTION: ProtocolSection = ProtocolSection {
     check: no_rules,
     source: Some(SourceKind { name: "rtmpSource", schemes: &["rtmp", "rtmps"], has_cuts: false, check: no_rules }),
     forward_schemes: &["rtmp", "rtmps"],
+    destination_mistake: |_| None,
     viewer_urls: &[
         ViewerUrl { name: "rtmp", key: "rtmpAddress", scheme: "rtmp", target: "/{path}" },
         ViewerUrl { name: "rtmps", key: "rtmpsAddress", scheme: "rtmp", target: "/{path}" },

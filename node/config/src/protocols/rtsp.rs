@@ -15,6 +15,7 @@ pub static SECTION: ProtocolSection = ProtocolSection {
     check,
     source: Some(rtsp_source::KIND),
     forward_schemes: &["rtsp", "rtsps"],
+    destination_mistake: |_| None,
     viewer_urls: &[
         ViewerUrl { name: "rtsp", key: "rtspAddress", scheme: "rtsp", target: "/{path}" },
         ViewerUrl { name: "rtsps", key: "rtspsAddress", scheme: "rtsp", target: "/{path}" },

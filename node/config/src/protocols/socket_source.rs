@@ -22,6 +22,7 @@ pub const MPEGTS: ProtocolSection = ProtocolSection {
         check: no_rules,
     }),
     forward_schemes: &[],
+    destination_mistake: |_| None,
     viewer_urls: &[],
 };
 

@@ -18,6 +18,7 @@ pub static SECTION: ProtocolSection = ProtocolSection {
     check,
     source: Some(SourceKind { name: "srtSource", schemes: &["srt"], has_cuts: false, check: no_rules }),
     forward_schemes: &["srt"],
+    destination_mistake,
     viewer_urls: &[ViewerUrl { name: "srt", key: ADDRESS, scheme: "srt", target: "?streamid=read:{path}" }],
 };
 
@@ -94,7 +95,7 @@ impl PathPort {
 }
 
 /// Why the `srt://` URL of a forward cannot work. Options with variables are checked only when the forward starts.
-pub(crate) fn destination_mistake(template: &str) -> Option<String> {
+fn destination_mistake(template: &str) -> Option<String> {
     let (address, query) = template.split_once('?').unwrap_or((template, ""));
     let address = if address.contains('$') { "srt://host:1" } else { address };
     let options: Vec<&str> = query.split('&').filter(|pair| !pair.contains('$')).collect();

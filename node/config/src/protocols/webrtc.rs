@@ -14,6 +14,7 @@ pub static SECTION: ProtocolSection = ProtocolSection {
     check: no_rules,
     source: Some(SourceKind { name: "webRTCSource", schemes: &["whep", "wheps"], has_cuts: false, check: no_rules }),
     forward_schemes: &["whip", "whips"],
+    destination_mistake: |_| None,
     viewer_urls: &[ViewerUrl { name: "whep", key: "webrtcAddress", scheme: "http", target: "/{path}/whep" }],
 };
 
