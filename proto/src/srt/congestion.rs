@@ -18,9 +18,11 @@ const QUEUE_DELAY_MIN: Duration = Duration::from_millis(20);
 const ENTER_PERCENT: u64 = 15;
 const LOWER_PERCENT: u64 = 3;
 
-/// The limit as a percentage of the receiver's rate, and its growth in each period without congestion.
+/// The limit as a percentage of the receiver's rate.
 const BACK_OFF_PERCENT: u64 = 90;
-const GROWTH_PERCENT: u64 = 102;
+
+/// The limit's first increase. Each further one is a percentage point larger, so that a recovered link is soon used.
+const GROWTH_PERCENT: u64 = 2;
 
 /// The rate never falls below the wanted one divided by this.
 const REDUCTION_MAX: u64 = 4;
@@ -29,6 +31,10 @@ const REDUCTION_MAX: u64 = 4;
 pub(super) struct Congestion {
     /// In bytes per second.
     limit: Option<u64>,
+    /// The last period was congested. One alone sets no limit, because it may have been a brief disturbance.
+    was_congested: bool,
+    /// The increases since the limit was last lowered.
+    increases: u64,
     round_trip_min: Option<Duration>,
     period_start: Option<Now>,
     sent_bytes: u64,
@@ -63,13 +69,18 @@ impl Congestion {
         let percent = if self.limit.is_some() { LOWER_PERCENT } else { ENTER_PERCENT };
         let is_lossy = self.retransmitted_bytes * 100 > self.sent_bytes * percent;
         let has_queue = self.round_trip_min.is_some_and(|shortest| round_trip >= shortest + QUEUE_DELAY_MIN);
-        self.limit = if is_lossy && has_queue {
+        let is_congested = is_lossy && has_queue;
+        if is_congested && (self.was_congested || self.limit.is_some()) {
             // libsrt measures only the last 16 packets, so its figure can be far off.
             let sent = self.sent_bytes * 1_000 / elapsed.as_millis() as u64;
-            Some(received.max(sent / 2).min(self.limit(wanted)) * BACK_OFF_PERCENT / 100)
-        } else {
-            self.limit.map(|limit| limit * GROWTH_PERCENT / 100).filter(|limit| *limit < wanted)
-        };
+            self.limit = Some(received.max(sent / 2).min(self.limit(wanted)) * BACK_OFF_PERCENT / 100);
+            self.increases = 0;
+        } else if self.limit.is_some() {
+            let grown = self.limit(wanted) * (100 + GROWTH_PERCENT + self.increases) / 100;
+            self.limit = Some(grown).filter(|grown| *grown < wanted);
+            self.increases += 1;
+        }
+        self.was_congested = is_congested;
         (self.period_start, self.sent_bytes, self.retransmitted_bytes) = (Some(now), 0, 0);
     }
 }

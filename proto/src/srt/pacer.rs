@@ -42,6 +42,9 @@ const SLOT_MICROS: u64 = 250_000;
 /// The first keyframe is taken to be the media of this long.
 const MEASURED_MICROS_MIN: u64 = 1_000_000;
 
+/// How far media time and real time may be apart before the one that lags is moved up.
+const CLOCK_LAG_MICROS_MAX: u64 = 1_000_000;
+
 /// Tokens per byte. A rate in bytes per second is then one in tokens per microsecond.
 const TOKENS_PER_BYTE: i64 = 1_000_000;
 
@@ -51,7 +54,7 @@ pub(super) const CAPACITY_KEPT: usize = 128;
 pub(super) struct Pacer {
     pub(super) options: BandwidthOptions,
     pub(super) congestion: Congestion,
-    meter: StreamMeter,
+    meter: Box<StreamMeter>,
     queue: VecDeque<QueuedPayload>,
     /// Including headers, as all sizes and rates here.
     queued_bytes: u64,
@@ -71,12 +74,15 @@ struct QueuedPayload {
     stream_rate: u32,
 }
 
-/// Measures a stream's rate in media time, because a cached group arrives all at once.
+/// Measures a stream's rate over media time or real time, whichever is ahead: a cached group arrives all at once, and
+/// some encoders' timestamps barely advance.
 #[derive(Default)]
 struct StreamMeter {
     slots: [u64; SLOTS],
-    elapsed_micros: u64,
-    newest_dts: Option<i64>,
+    media_micros: u64,
+    real_micros: u64,
+    /// The newest decoding time, and when the last unit was added.
+    newest: Option<(i64, Now)>,
     bytes_per_second: u32,
 }
 
@@ -85,7 +91,7 @@ impl Pacer {
         Self {
             options: BandwidthOptions::default(),
             congestion: Congestion::default(),
-            meter: StreamMeter::default(),
+            meter: Box::default(),
             queue: VecDeque::new(),
             queued_bytes: 0,
             join_bytes: 0,
@@ -101,7 +107,7 @@ impl Pacer {
         let first = self.queue.len();
         self.queue.extend(payloads.map(|payload| QueuedPayload { payload, queued_at: now, stream_rate: 0 }));
         let bytes = self.queue.range(first..).map(|queued| wire_bytes(queued.payload.len())).sum();
-        self.meter.add(bytes, dts_micros);
+        self.meter.add(bytes, dts_micros, now);
         self.queue.range_mut(first..).for_each(|queued| queued.stream_rate = self.meter.bytes_per_second);
         self.queued_bytes += bytes;
         if now < *self.join_until.get_or_insert(now.after(JOIN_PERIOD)) {
@@ -211,24 +217,31 @@ impl Pacer {
 }
 
 impl StreamMeter {
-    fn add(&mut self, bytes: u64, dts_micros: i64) {
-        let step = self.newest_dts.map_or(0, |newest| dts_micros.saturating_sub(newest));
-        // A track may lag the others by seconds, but not by more.
-        if self.newest_dts.is_none() || !(-10_000_000..0).contains(&step) {
-            self.newest_dts = Some(dts_micros);
-        }
-        // A gap, as after skipped frames, says nothing about the rate.
-        let before = self.slot();
-        self.elapsed_micros += step.clamp(0, SLOT_MICROS as i64).cast_unsigned();
-        let slot = self.slot();
-        self.slots[slot] = bytes + if slot == before { self.slots[slot] } else { 0 };
-        let window = (SLOTS as u64 - 1) * SLOT_MICROS + self.elapsed_micros % SLOT_MICROS;
-        let micros = self.elapsed_micros.clamp(MEASURED_MICROS_MIN, window);
-        let rate = self.slots.iter().sum::<u64>().saturating_mul(1_000_000) / micros;
+    fn add(&mut self, bytes: u64, dts_micros: i64, now: Now) {
+        let before = self.elapsed_micros() / SLOT_MICROS;
+        self.advance(dts_micros, now);
+        let elapsed = self.elapsed_micros();
+        let slot = &mut self.slots[(elapsed / SLOT_MICROS) as usize % SLOTS];
+        *slot = bytes + if elapsed / SLOT_MICROS == before { *slot } else { 0 };
+        let window = (SLOTS as u64 - 1) * SLOT_MICROS + elapsed % SLOT_MICROS;
+        let rate =
+            self.slots.iter().sum::<u64>().saturating_mul(1_000_000) / elapsed.clamp(MEASURED_MICROS_MIN, window);
         self.bytes_per_second = u32::try_from(rate).unwrap_or(u32::MAX);
     }
 
-    const fn slot(&self) -> usize {
-        (self.elapsed_micros / SLOT_MICROS % SLOTS as u64) as usize
+    /// Advances by one slot at most. A gap, as after skipped frames, says nothing about the rate.
+    fn advance(&mut self, dts_micros: i64, now: Now) {
+        let (newest_dts, added_at) = self.newest.unwrap_or((dts_micros, now));
+        let step = dts_micros.saturating_sub(newest_dts);
+        // A track may lag the others by seconds. A larger step back is a new timeline.
+        let is_lagging = (-10_000_000..0).contains(&step);
+        self.newest = Some((if is_lagging { newest_dts } else { dts_micros }, now));
+        let earliest = self.elapsed_micros().saturating_sub(CLOCK_LAG_MICROS_MAX);
+        self.media_micros = self.media_micros.max(earliest) + step.clamp(0, SLOT_MICROS as i64).cast_unsigned();
+        self.real_micros = self.real_micros.max(earliest) + (now.since(added_at).as_micros() as u64).min(SLOT_MICROS);
+    }
+
+    fn elapsed_micros(&self) -> u64 {
+        self.media_micros.max(self.real_micros)
     }
 }

@@ -22,6 +22,8 @@ const fn millis(count: u64) -> Duration {
 struct Feed {
     link: SimulatedLink,
     next_frame: u64,
+    /// The step of the timestamps.
+    frame_micros: u64,
     /// The payloads of each frame that was queued, and when it was.
     frames: Vec<(Range<u32>, Now)>,
 }
@@ -32,13 +34,13 @@ impl Feed {
         let mut link = SimulatedLink::new(latency_millis, "");
         link.delay = millis(delay_millis);
         link.bottleneck = Some((STREAM_RATE * percent / 100, millis(50)));
-        Self { link, next_frame: 0, frames: Vec::new() }
+        Self { link, next_frame: 0, frame_micros: FRAME_MILLIS * 1_000, frames: Vec::new() }
     }
 
     fn queue_frame(&mut self) {
         let packets = if self.next_frame.is_multiple_of(GROUP_FRAMES) { 92 } else { 8 };
         if !self.link.ends[0].is_backlogged() {
-            let payloads = self.link.send(packets * 1_316, (self.next_frame * FRAME_MILLIS * 1_000) as i64);
+            let payloads = self.link.send(packets * 1_316, (self.next_frame * self.frame_micros) as i64);
             self.frames.push((payloads, self.link.now));
         }
         self.next_frame += 1;
@@ -82,6 +84,14 @@ fn keyframes_pass_a_narrow_link() {
         assert!(feed.finish().iter().all(Option::is_some) && feed.skipped() == 0, "{delay} ms");
         assert_eq!(feed.stats()[1].lost.packets, 0, "{delay} ms");
     }
+}
+
+#[test]
+fn stalled_timestamps_do_not_lift_the_rate() {
+    let mut feed = Feed { frame_micros: 11, ..Feed::new(120, 5, 200) };
+    feed.run(16);
+    assert!(feed.finish().iter().all(Option::is_some) && feed.skipped() == 0);
+    assert_eq!(feed.stats()[1].lost.packets, 0);
 }
 
 #[test]
@@ -172,10 +182,21 @@ fn rate_recovers_with_the_link() {
     let mut feed = Feed::new(400, 20, 60);
     feed.run(10);
     feed.link.bottleneck = None;
-    feed.run(60);
+    feed.run(15);
     let skipped = feed.skipped();
     feed.run(10);
     assert!(feed.skipped() == skipped && !feed.link.ends[0].has_queued());
+}
+
+#[test]
+fn brief_congestion_skips_nothing() {
+    let mut feed = Feed::new(400, 20, 200);
+    feed.run(4);
+    let wide = feed.link.bottleneck.replace((STREAM_RATE / 2, millis(50)));
+    feed.run(1);
+    feed.link.bottleneck = wide;
+    feed.run(20);
+    assert_eq!(feed.skipped(), 0);
 }
 
 #[test]

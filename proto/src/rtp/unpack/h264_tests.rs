@@ -189,7 +189,7 @@ fn aggregate_with_trailing_zeros_is_accepted() {
         feed.push(1, 0, true, &stap);
         assert_eq!((feed.take(), feed.errors.len()), (vec![unit(0, &[SPS, PPS, FIRST])], 0));
     }
-    let mut feed = feed();
+    let mut feed = feed().with_trusted_marker(FIRST);
     feed.push(1, 0, true, &[&[0x79, 9, 9, 0, 3][..], FIRST].concat());
     assert_eq!(feed.take(), [unit(0, &[FIRST])], "STAP-B");
 }
