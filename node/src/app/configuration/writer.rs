@@ -54,6 +54,9 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a response waits for this node to apply the revision. Checking 100,000 paths takes a few seconds.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A change waits for this many attempts to import the first configuration. Each may take a whole `claimTimeout`.
+const IMPORT_ATTEMPTS: u32 = 3;
+
 /// How often to check for the cluster's first configuration.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -186,7 +189,7 @@ impl ConfigManager {
                 return Ok(PlanBasis::new(config, self.is_whole(), &self.cluster.state().read(), ids));
             }
             // The cluster has just formed, and one node's file is about to be imported.
-            if begun.elapsed() > self.claim_timeout() {
+            if begun.elapsed() > self.claim_timeout() * IMPORT_ATTEMPTS {
                 Err(ConfigError::Unavailable("the cluster has no configuration yet: try again".into()))?;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
