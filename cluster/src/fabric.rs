@@ -26,8 +26,8 @@ use crate::membership::OwnershipEvents;
 use crate::ownership::OwnershipClient;
 use crate::path::{
     Assignment, Assignments, CancelTake, CompleteTake, Directory, EndReason, Identity, Policy, PublishError,
-    PublishRequest, PublisherObserver, PublisherOrigin, ReaderRole, Reconfigured, RegistryHandle, SessionInfo,
-    SubscribeError, TakeSource,
+    PublishRequest, PublisherObserver, PublisherOrigin, PulledSource, ReaderRole, Reconfigured, RegistryHandle,
+    SessionInfo, SubscribeError, TakeSource,
 };
 use crate::publication::Publication;
 use crate::relay::Relays;
@@ -305,6 +305,11 @@ impl Fabric {
             self.inner.registry.notify(TakeSource { path: path.clone() });
         }
         has_source
+    }
+
+    /// Returns a path's source if this node may pull it.
+    pub fn permitted_source(&self, path: &PathName) -> Option<PulledSource> {
+        self.inner.directory.source_for_here(path)
     }
 
     /// Completes [`Self::take_source`] without waiting for media.

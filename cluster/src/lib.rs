@@ -50,6 +50,7 @@ mod subscription;
 pub mod sys;
 pub mod topology;
 pub mod trace;
+mod track_watch;
 
 pub use clock::Clock;
 pub use fabric::{
@@ -63,7 +64,8 @@ pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
 }
 
 pub use storage::{DiskFault, DiskFaultLease, DiskFaults, DiskReserve, NodeState, Storage};
-pub use subscription::{ReaderHandle, Subscription, map_tracks};
+pub use subscription::{ReaderHandle, Subscription};
+pub use track_watch::{TrackTolerance, map_tracks};
 
 /// The released name of [`ReaderHandle`].
 #[deprecated(note = "renamed to `ReaderHandle`")]

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{Codec, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
+use weft_proto::wire::FLEET_LEVEL;
 
 use crate::path::{
     AcceptedPublisher, PathShared, PublishError, PublishRequest, PublisherEvent, PublisherSlot, RegistryHandle,
@@ -132,8 +133,21 @@ impl Publication {
 
     /// Updates a track's codec parameters mid-stream. Staged units are first flushed with the old parameters.
     pub fn set_codec(&mut self, track: TrackId, codec: Codec) -> Result<(), Replaced> {
+        self.set_tracks(self.tracks.with_codec(track, codec))
+    }
+
+    /// Whether [`Self::set_tracks`] may do more than change parameters. Readers on nodes of earlier releases would not
+    /// notice, so the publisher must otherwise publish again.
+    pub fn can_change_tracks(&self) -> bool {
+        self.registry.all_support(FLEET_LEVEL)
+    }
+
+    /// Adds, removes or replaces tracks mid-stream. The others continue with their timestamps, even if their ids change.
+    /// Staged units are first flushed with the old tracks.
+    pub fn set_tracks(&mut self, tracks: Tracks) -> Result<(), Replaced> {
         self.flush()?;
-        self.tracks = self.tracks.with_codec(track, codec);
+        self.arrivals.reset_tracks(&tracks);
+        self.tracks = tracks;
         let target = self.slot.target.lock();
         target.stream.set_tracks(target.generation, self.tracks.clone())
     }

@@ -6,9 +6,10 @@
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use weft_proto::id::PathName;
-use weft_proto::media::{Kind, Track, TrackId, Tracks};
+use weft_proto::id::{PathName, Position};
+use weft_proto::media::{TrackId, Tracks};
 
 use crate::metrics::{LatencySample, METRICS, SAMPLE_EVERY};
 use crate::path::{
@@ -16,9 +17,10 @@ use crate::path::{
     SubscribeRequest,
 };
 use crate::stream::{
-    Bookmark, Cursor, Delivery, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker,
+    Bookmark, Cursor, Delivery, Entry, Join, ReadState, Start, StartLimits, Stream, StreamKey, Times, WorkerWaker,
 };
 use crate::trace::{FirstFrame, SpanKey, TraceSpan};
+use crate::track_watch::{TrackTolerance, TrackWatch};
 
 /// A registration as a reader of a path. Dropping it unregisters the reader.
 #[derive(Debug)]
@@ -104,11 +106,7 @@ pub struct Subscription {
     waker: Arc<WorkerWaker>,
     cursor: Cursor,
     bookmark: Bookmark,
-    joined: Tracks,
-    /// The tracks in `joined` that the reader has set up.
-    relied: Vec<TrackId>,
-    /// The publisher generation whose tracks were last checked.
-    generation: u32,
+    tracks: TrackWatch,
     /// Batches until the next one is measured.
     until_sample: u8,
     latency_sample: Option<LatencySample>,
@@ -123,12 +121,10 @@ impl Subscription {
             stream: handle.stream().clone(),
             bookmark: handle.stream().bookmark(),
             derivation_guard: None,
+            tracks: TrackWatch::new(joined, newest(handle.stream(), &handle)),
             handle,
             waker: waker.clone(),
             cursor,
-            joined,
-            relied: Vec::new(),
-            generation: 0,
             until_sample: 0,
             latency_sample: None,
             first_frame,
@@ -152,22 +148,22 @@ impl Subscription {
         derived.wakers().add(&self.waker);
         self.bookmark = derived.bookmark();
         std::mem::replace(&mut self.stream, derived).wakers().remove(&self.waker);
-        self.joined = tracks;
+        self.tracks = TrackWatch::new(tracks, newest(&self.stream, &self.handle));
         self.derivation_guard = Some(Box::new(guard));
         self
     }
 
     /// The tracks as they were when the subscription began.
     pub const fn tracks(&self) -> &Tracks {
-        &self.joined
+        &self.tracks.joined
     }
 
-    /// Declares the tracks that the reader has set up. If a new publisher replaces one of them with an incompatible
-    /// track, the subscription ends with [`EndReason::TracksChanged`], so that the client reconnects and learns the new
+    /// Declares the tracks that the reader has set up. If one of them is replaced with a track that it cannot
+    /// follow, the subscription ends with [`EndReason::TracksChanged`], so that the client reconnects and learns the new
     /// tracks. It does not end if the track is merely absent, or if a programme is spliced into a source.
     #[must_use]
     pub fn relying_on(mut self, tracks: impl IntoIterator<Item = TrackId>) -> Self {
-        self.relied = tracks.into_iter().collect();
+        self.tracks.relied = tracks.into_iter().collect();
         self
     }
 
@@ -178,15 +174,35 @@ impl Subscription {
         self.handle.slot.tolerates_delay.store(true, Ordering::Relaxed);
     }
 
-    /// Checks whether the publisher has changed and, if so, whether its tracks are compatible.
+    /// Declares which changes of a publisher's tracks the reader can follow.
+    #[must_use]
+    pub const fn tolerating(mut self, tolerance: TrackTolerance) -> Self {
+        self.tracks.tolerance = tolerance;
+        self
+    }
+
+    /// Makes the log keep this reader's units for `backlog_max`. If it falls further behind, it skips video only.
+    #[must_use]
+    pub fn holding_backlog(mut self, backlog_max: Duration) -> Self {
+        self.cursor.hold_backlog(backlog_max);
+        // The reader notices its lag only when it has sent its last batch.
+        self.bookmark = self.stream.holding_bookmark(backlog_max.saturating_mul(3));
+        self
+    }
+
+    /// Whether a unit is older than the subscription, so that its tracks may be older than [`Self::tracks`].
+    pub fn is_before_join(&self, entry: &Entry) -> bool {
+        self.tracks.is_before_join(entry)
+    }
+
+    /// Ends the subscription if the tracks have changed in a way that the reader cannot follow.
     fn compare(&mut self, out: &[Delivery]) {
-        let Some(entry) = out.last().map(|last| &last.entry).filter(|entry| entry.generation != self.generation) else {
-            return;
-        };
-        self.generation = entry.generation;
-        if self.relied.iter().any(|track| is_replaced(&self.joined, &entry.tracks, *track))
-            && !self.handle.shared.policy().life.has_cuts
-        {
+        let Some(Delivery { entry, .. }) = out.last() else { return };
+        if entry.is_relayed && self.tracks.joined_at.is_none() {
+            // A relay that has just started learns the live edge after its first reader has joined.
+            self.tracks.joined_at = newest(&self.stream, &self.handle);
+        }
+        if self.tracks.is_broken_by(entry) && !self.handle.shared.policy().life.has_cuts {
             // If the reader has already ended, keep the original reason.
             let _ = self.handle.slot.ended.set(EndReason::TracksChanged);
         }
@@ -290,9 +306,9 @@ impl Subscription {
         self.handle.count_sent(bytes);
     }
 
-    /// Maps each track in `current` to the track that the reader joined with; see [`map_tracks`].
+    /// Maps each track in `current` to the track that the reader joined with, as far as it can follow.
     pub fn map_tracks(&self, current: &Tracks) -> Vec<Option<TrackId>> {
-        map_tracks(&self.joined, current)
+        self.tracks.tolerance.map(&self.tracks.joined, current)
     }
 }
 
@@ -302,63 +318,7 @@ impl Drop for Subscription {
     }
 }
 
-/// Maps each track in `current` to the track in `old` that it continues. Tracks are matched by kind, codec, clock rate
-/// and channels, and then by order. Each old track is matched at most once.
-pub fn map_tracks(old: &Tracks, current: &Tracks) -> Vec<Option<TrackId>> {
-    let mut taken = vec![false; old.len()];
-    current
-        .iter()
-        .map(|(_, track)| {
-            let (id, _) = old.iter().find(|(id, known)| !taken[usize::from(id.0)] && track.continues(known))?;
-            taken[usize::from(id.0)] = true;
-            Some(id)
-        })
-        .collect()
-}
-
-/// Whether `current` replaces this track of `old`: no track continues it, and there is an unmatched new track of the
-/// same kind. Data tracks are never replaced.
-fn is_replaced(old: &Tracks, current: &Tracks, track: TrackId) -> bool {
-    let Some(kind) = old.get(track).map(Track::kind).filter(|kind| *kind != Kind::Data) else { return false };
-    let map = map_tracks(old, current);
-    let is_new =
-        |((_, new), continued): ((TrackId, &Track), &Option<TrackId>)| continued.is_none() && new.kind() == kind;
-    !map.contains(&Some(track)) && current.iter().zip(&map).any(is_new)
-}
-
-#[cfg(test)]
-mod tests {
-    use weft_proto::media::{Codec, H265Config, OpusConfig, Track};
-    use weft_proto::time::ClockRate;
-
-    use super::*;
-    use crate::stream::testing::tracks;
-
-    #[test]
-    fn tracks_match_by_codec_then_by_order() {
-        let old = tracks();
-        let (video, audio) = (old.get(TrackId(0)).unwrap().clone(), old.get(TrackId(1)).unwrap().clone());
-        let swapped = Tracks::new(vec![audio.clone(), video, audio]).unwrap();
-        assert_eq!(map_tracks(&old, &swapped), [Some(TrackId(1)), Some(TrackId(0)), None]);
-        let hevc = Track { codec: Codec::H265(H265Config::default()), clock_rate: ClockRate::VIDEO };
-        assert_eq!(map_tracks(&old, &Tracks::new(vec![hevc]).unwrap()), [None]);
-    }
-
-    #[test]
-    fn only_same_kind_replaces_track() {
-        let (video_id, audio_id) = (TrackId(0), TrackId(1));
-        let old = tracks();
-        let (video, audio) = (old.get(video_id).unwrap().clone(), old.get(audio_id).unwrap().clone());
-        let hevc = Track { codec: Codec::H265(H265Config::default()), ..video };
-        let mono = Track { codec: Codec::Opus(OpusConfig { channels: 1 }), ..audio };
-        let replaced = |new: &[&Track]| {
-            let new = Tracks::new(new.iter().copied().cloned().collect()).unwrap();
-            [video_id, audio_id].map(|track| is_replaced(&old, &new, track))
-        };
-        assert_eq!(replaced(&[&audio, &video]), [false, false]);
-        assert_eq!(replaced(&[&hevc, &audio]), [true, false]);
-        assert_eq!(replaced(&[&video, &mono]), [false, true]);
-        assert_eq!(replaced(&[&video]), [false, false], "audio removed");
-        assert_eq!(replaced(&[&hevc, &video, &audio]), [false, false], "video track added");
-    }
+/// The newest unit of a stream, including those still in transit from another node.
+fn newest(stream: &Stream, handle: &ReaderHandle) -> Option<Position> {
+    stream.live(handle.registry.now()).map(|live| live.newest)
 }

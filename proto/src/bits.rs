@@ -1,4 +1,4 @@
-//! A bit reader for the parameter sets of video codecs (ITU-T H.264 sections 7.2 and 9.1).
+//! A bit reader and writer for the parameters of codecs (ITU-T H.264 sections 7.2 and 9.1).
 
 /// The input ended in the middle of a syntax element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,6 +68,32 @@ impl<'a> BitReader<'a> {
     pub fn se(&mut self) -> Result<i32, EndOfBits> {
         let k = self.ue()? as i64;
         Ok(if k % 2 == 1 { (k + 1) / 2 } else { -(k / 2) } as i32)
+    }
+}
+
+/// Writes bits, most significant first.
+#[derive(Default)]
+pub(crate) struct BitWriter {
+    pub(crate) bytes: Vec<u8>,
+    used: u32,
+}
+
+impl BitWriter {
+    pub(crate) fn put(&mut self, value: u32, count: u32) {
+        for bit in (0..count).rev() {
+            if self.used.is_multiple_of(8) {
+                self.bytes.push(0);
+            }
+            if let Some(last) = self.bytes.last_mut() {
+                *last |= ((value >> bit & 1) as u8) << (7 - self.used % 8);
+            }
+            self.used += 1;
+        }
+    }
+
+    /// Leaves the rest of the current byte zero.
+    pub(crate) const fn align(&mut self) {
+        self.used = self.used.next_multiple_of(8);
     }
 }
 

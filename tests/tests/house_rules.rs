@@ -238,7 +238,7 @@ fn cluster_modules_use_only_lower_layers() {
     let layers = [
         "clock congestion failpoints limits message_log metrics sys trace",
         "identity ownership stream topology",
-        "liveness mesh path placement",
+        "liveness mesh path placement track_watch",
         "publication raft subscription",
         "query relay storage",
         "membership",

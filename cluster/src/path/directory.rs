@@ -101,6 +101,9 @@ pub(crate) trait RelayControl: Send + Sync {
 
     /// Stops relaying a path that is no longer needed here.
     fn forget(&self, path: &PathName);
+
+    /// Whether all members support a protocol level.
+    fn all_support(&self, level: u32) -> bool;
 }
 
 /// The live paths by name. Only the registry writes to it.

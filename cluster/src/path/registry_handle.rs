@@ -64,6 +64,11 @@ impl RegistryHandle {
         self.directory.find(path).map_or_else(Vec::new, |shared| shared.relay_subscribers())
     }
 
+    /// Whether all members support a protocol level.
+    pub(crate) fn all_support(&self, level: u32) -> bool {
+        self.directory.relays.get().is_none_or(|relays| relays.all_support(level))
+    }
+
     pub(crate) fn now(&self) -> Now {
         self.directory.clock.now()
     }

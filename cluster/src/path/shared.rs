@@ -54,7 +54,7 @@ impl EndReason {
             Self::Kicked => "kicked by an operator",
             Self::NotConfigured => "the configuration no longer allows the path",
             Self::Replaced => "replaced by another publisher",
-            Self::TracksChanged => "the publisher came back with a different codec: reconnect",
+            Self::TracksChanged => "the stream has changed to a different codec or format: reconnect",
             Self::Drained => "the node was drained",
             Self::Shutdown => "the node is shutting down",
         }

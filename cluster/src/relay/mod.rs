@@ -342,6 +342,10 @@ impl RelayControl for Relays {
         let shard = shards.assignment.forget(path);
         shards.tell(shard, Job::Forget(path.clone()));
     }
+
+    fn all_support(&self, level: u32) -> bool {
+        Self::all_support(self, level)
+    }
 }
 
 impl std::fmt::Debug for Relays {

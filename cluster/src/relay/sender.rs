@@ -158,6 +158,34 @@ impl RelaySender {
     }
 }
 
+impl ChildSubscription {
+    /// Gives each track a sender.
+    fn follow_tracks(&mut self, id: u64, now: Now) {
+        let stream = self.handle.stream();
+        let Some(current) = stream.tracks() else { return };
+        let mut longest = current.clone();
+        if self.senders.is_empty() {
+            // The first units may have tracks that have left since.
+            stream.look(self.from, |entry| {
+                if entry.tracks.len() > longest.len() {
+                    longest = entry.tracks.clone();
+                }
+                true
+            });
+        } else if current.len() > self.senders.len() {
+            // A new track has no units in the trimmed part of the log, so the child misses none.
+            self.from = self.from.max(stream.bounds().0);
+        }
+        for (track, known) in &longest {
+            let kind = current.get(track).unwrap_or(known).kind();
+            self.senders
+                .entry(track)
+                .or_insert_with(|| TrackSender::new(id, track, kind, self.from, now))
+                .set_kind(kind);
+        }
+    }
+}
+
 impl Inner {
     /// Schedules all track senders of a subscription to check the log.
     fn wake(&mut self, id: u64, (now, wait_max): (Now, Duration)) {
@@ -166,11 +194,7 @@ impl Inner {
             // If the child is not reading its messages, it has to detect the end by itself.
             let _ = subscription.messages.try_send(ToChild::Ended(()));
         }
-        let tracks = subscription.handle.stream().tracks();
-        for (track, kind) in tracks.iter().flatten().map(|(id, track)| (id, track.kind())) {
-            let from = subscription.from;
-            subscription.senders.entry(track).or_insert_with(|| TrackSender::new(id, track, kind, from, now));
-        }
+        subscription.follow_tracks(id, now);
         for (track, sender) in &subscription.senders {
             match self.scheduler.class_of((id, *track)) {
                 None => self.scheduler.wait((id, *track), sender.class()),

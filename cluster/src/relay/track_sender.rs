@@ -107,6 +107,11 @@ impl TrackSender {
         }
     }
 
+    /// Follows a change of the track list, in which another track may have got this id.
+    pub(super) fn set_kind(&mut self, kind: Kind) {
+        self.is_audio = kind != Kind::Video;
+    }
+
     /// Returns the sender's priority while it is not late.
     pub(super) fn class(&self) -> SendPriority {
         match self.next_unit() {
@@ -377,6 +382,7 @@ fn key_of(entry: &Entry) -> GroupKey {
 struct PredecessorTracker {
     /// The epoch of the last unit on any track.
     epoch: Option<Epoch>,
+    publication: Option<u32>,
     /// The group of the last unit on the sender's own track.
     key: Option<GroupKey>,
     /// Each track's last sequence number in that epoch, and whether it has been announced on the current stream.
@@ -391,6 +397,10 @@ impl PredecessorTracker {
         if self.epoch.replace(key.0).is_some_and(|before| before != key.0) {
             self.last.clear();
         }
+        if self.publication.replace(key.1) != Some(key.1) {
+            // Nodes of earlier releases refuse a predecessor on a track that the publisher does not have.
+            self.last.truncate(entry.tracks.len());
+        }
         if is_own && self.key != Some(key) {
             // The first unit of a stream names its predecessors on all tracks.
             self.last.iter_mut().flatten().for_each(|(_, told)| *told = false);
@@ -404,6 +414,10 @@ impl PredecessorTracker {
             });
             untold.collect()
         });
+        if is_own {
+            // A track that has left is named once.
+            self.last.truncate(entry.tracks.len());
+        }
         let index = usize::from(entry.unit.track.0);
         if self.last.len() <= index {
             self.last.resize(index + 1, None);
@@ -478,5 +492,20 @@ mod tests {
         assert_eq!(after[0], says(&[(video, 0)]));
         assert_eq!(after[2], says(&[(video, 0)]), "the first audio unit of the second epoch");
         assert_eq!(after[3], says(&[(video, 2)]));
+    }
+
+    #[test]
+    fn track_that_left_is_named_at_most_once() {
+        let video_only =
+            weft_proto::media::Tracks::new(vec![at(1, 0, 0).tracks.get(TrackId(0)).unwrap().clone()]).unwrap();
+        for (publication, expected) in [(0, [1, 0]), (1, [0, 0])] {
+            let mut passed = PredecessorTracker::default();
+            passed.pass(&at(1, 1, 0), TrackId(0));
+            let names_audio = |n| {
+                let entry = Entry { publication, group: n, tracks: video_only.clone(), ..at(1, 0, n) };
+                passed.pass(&entry, TrackId(0)).unwrap().iter().filter(|(track, _)| track.0 == 1).count()
+            };
+            assert_eq!([1, 2].map(names_audio), expected);
+        }
     }
 }

@@ -24,6 +24,11 @@ impl ArrivalEstimator {
         Self { latest: Now::from_micros(0), offsets: SmallVec::from_elem([i64::MAX; 2], tracks.len()) }
     }
 
+    /// Forgets what was measured for the previous tracks.
+    pub(crate) fn reset_tracks(&mut self, tracks: &Tracks) {
+        *self = Self { latest: self.latest, ..Self::new(tracks) };
+    }
+
     /// Records an arrival time that is known.
     pub(crate) const fn note(&mut self, at: Now) {
         self.latest = at;

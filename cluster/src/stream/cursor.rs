@@ -6,7 +6,6 @@ mod skip;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_proto::media::TrackId;
 use weft_proto::time::{ClockRate, Now};
 
 use self::replay::Replay;
@@ -72,6 +71,8 @@ const PACE_BURST_BYTES: u64 = 32 << 10;
 pub struct Cursor {
     join: Join,
     limits: StartLimits,
+    /// How far a reader with true timestamps may fall behind before it skips.
+    backlog_max: Option<Duration>,
     begun: bool,
     next: u64,
     /// Independent units were delivered up to this index. It is ahead of `next` while video waits for bandwidth.
@@ -104,6 +105,7 @@ impl Cursor {
         Self {
             join: if is_open { join.beginning(limits.beginning) } else { join },
             limits,
+            backlog_max: None,
             begun: false,
             next: 0,
             ahead: 0,
@@ -120,6 +122,11 @@ impl Cursor {
             tokens: PACE_BURST_BYTES,
             paced_at: Now::from_micros(0),
         }
+    }
+
+    /// Lets the reader fall behind by this much before it skips video.
+    pub(crate) const fn hold_backlog(&mut self, backlog_max: Duration) {
+        self.backlog_max = Some(backlog_max);
     }
 
     /// Returns the number of units skipped since the last call.
@@ -271,7 +278,7 @@ impl Cursor {
         self.begin_burst(log, now);
         let Some(first) = log.get(self.next) else { return };
         // Only the entry point's own track can start immediately.
-        self.waiting = dependent_tracks(first) & !bit(first.unit.track);
+        self.waiting = dependent_tracks(first) & !bit(first);
         if first.unit.random_access {
             self.generation = first.generation;
         }
@@ -308,12 +315,11 @@ impl Cursor {
             self.waiting = 0;
             self.squeeze = self.squeeze.filter(|squeeze| squeeze.covers(entry.dts_micros));
         }
-        let track = bit(entry.unit.track);
-        if self.waiting & track != 0 {
+        if self.waiting != 0 && self.waiting & bit(entry) != 0 {
             if !entry.unit.random_access {
                 return false;
             }
-            self.waiting &= !track;
+            self.waiting &= !bit(entry);
         }
         if !entry.is_dependent() && self.is_before_burst(entry) {
             return false;
@@ -352,14 +358,19 @@ impl Cursor {
     }
 }
 
-const fn bit(track: TrackId) -> u32 {
-    1u32 << (track.0 & 31)
+/// The bit of an entry's track, or 0 if its units are independent. Only dependent tracks are counted, so that the bits
+/// stay when audio tracks come and go.
+fn bit(entry: &Entry) -> u32 {
+    let earlier = entry.tracks.iter().take(entry.unit.track.0.into());
+    u32::from(entry.is_dependent()) << earlier.filter(|(_, track)| track.codec.has_dependent_units()).count()
 }
 
 /// Returns one bit for each track with dependent units.
 fn dependent_tracks(entry: &Entry) -> u32 {
-    entry.tracks.iter().filter(|(_, track)| track.codec.has_dependent_units()).fold(0, |bits, (id, _)| bits | bit(id))
+    entry.tracks.iter().filter(|(_, track)| track.codec.has_dependent_units()).fold(0, |bits, _| bits << 1 | 1)
 }
 
+#[cfg(test)]
+mod backlog_tests;
 #[cfg(test)]
 mod tests;

@@ -70,6 +70,9 @@ pub struct Log {
     limits: LogLimits,
     history: History,
     bookmarks: Bookmarks,
+    /// The readers whose unread entries are kept for `hold`.
+    holders: Bookmarks,
+    hold: Duration,
     entries: VecDeque<Arc<Entry>>,
     /// Index of the first entry kept.
     first: u64,
@@ -117,6 +120,8 @@ impl Log {
             limits,
             history: History::Everything,
             bookmarks: Bookmarks::new(),
+            holders: Bookmarks::new(),
+            hold: Duration::ZERO,
             entries: VecDeque::new(),
             first: 0,
             bytes: 0,
@@ -142,6 +147,12 @@ impl Log {
     /// Registers a reader.
     pub(super) fn bookmark(&mut self) -> Bookmark {
         self.bookmarks.add()
+    }
+
+    /// Registers a reader whose unread entries are kept for `hold`, within the size limit.
+    pub(super) fn holding_bookmark(&mut self, hold: Duration) -> Bookmark {
+        self.hold = hold;
+        self.holders.add()
     }
 
     /// The retention limits.
@@ -274,8 +285,10 @@ impl Log {
 
     fn trim(&mut self, now: Now) {
         let pinned = self.entry_point().map_or(u64::MAX, |point| self.complete_group.unwrap_or(point.index));
+        let held_from = self.holders.oldest();
         while let Some(first) = self.entries.front() {
-            let old = now.since(first.arrived) > self.limits.keep || self.bytes > self.bytes_max();
+            let keep = if self.first < held_from { self.limits.keep } else { self.limits.keep.max(self.hold) };
+            let old = now.since(first.arrived) > keep || self.bytes > self.bytes_max();
             if !old || self.first >= pinned || self.entries.len() == 1 {
                 break;
             }
@@ -296,7 +309,7 @@ impl Log {
             };
             is_before_start && now.since(entry.arrived) > HISTORY_MIN
         };
-        let unread = LazyCell::new(|| self.bookmarks.oldest());
+        let unread = LazyCell::new(|| self.bookmarks.oldest().min(self.holders.oldest()));
         let unneeded = (self.first..).zip(&self.entries).take_while(is_unneeded);
         for _ in 0..unneeded.take_while(|(index, _)| *index < *unread).count() {
             self.drop_first();

@@ -271,6 +271,11 @@ impl Stream {
         self.log.write().bookmark()
     }
 
+    /// Like [`Self::bookmark`], and keeps unread entries for `hold`, even if the log's own time limit is shorter.
+    pub(crate) fn holding_bookmark(&self, hold: Duration) -> Bookmark {
+        self.log.write().holding_bookmark(hold)
+    }
+
     /// The budget for the stream's log and all output derived from it.
     pub const fn budget(&self) -> &Arc<Budget> {
         &self.budget
@@ -299,7 +304,7 @@ impl Stream {
         generation
     }
 
-    /// Changes parameters of the running publisher's tracks.
+    /// Changes the running publisher's tracks.
     pub(crate) fn set_tracks(&self, generation: u32, tracks: Tracks) -> Result<(), Replaced> {
         let mut writer = self.writer.lock();
         if writer.generation() != generation {

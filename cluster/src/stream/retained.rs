@@ -24,8 +24,10 @@ impl Stream {
     /// Returns the latest publisher's retained entries of one track, oldest first.
     pub fn retained(&self, track: TrackId) -> Vec<Arc<Entry>> {
         let log = self.log.read();
-        let generation = log.get(log.head().saturating_sub(1)).map(|entry| entry.generation);
-        let is_wanted = |entry: &&Arc<Entry>| entry.unit.track == track && Some(entry.generation) == generation;
+        // Ids may have moved when a track came or left.
+        let source = |entry: &Arc<Entry>| (entry.generation, entry.tracks.get(track).map(|track| track.codec.label()));
+        let latest = log.get(log.head().saturating_sub(1)).map(source);
+        let is_wanted = |entry: &&Arc<Entry>| entry.unit.track == track && Some(source(entry)) == latest;
         log.from(0).filter(is_wanted).cloned().collect()
     }
 }

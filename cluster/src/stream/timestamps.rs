@@ -5,7 +5,7 @@
 //! placed at its arrival time.
 
 use smallvec::SmallVec;
-use weft_proto::media::Unit;
+use weft_proto::media::{TrackId, Unit};
 use weft_proto::time::{ClockRate, Now};
 
 /// A timestamp has jumped if both its step and its difference from the elapsed time exceed this. Both are needed
@@ -14,6 +14,9 @@ const LEAP_MICROS: i64 = 10_000_000;
 
 /// A track that steps back by more than this has jumped too. Reordered frames of an unparsed codec step back by less.
 const STEP_BACK_MICROS: i64 = 1_000_000;
+
+/// Audio that skips ahead of the elapsed time by more than this is believed only when its next unit agrees.
+const AUDIO_SKIP_MICROS: i64 = 500_000;
 
 /// A track that jumps to within this distance of another track's jump adopts its offset, since they share a clock.
 const TOGETHER_MICROS: i64 = 2_000_000;
@@ -42,6 +45,8 @@ struct TrackOffset {
     last_dts: Option<i64>,
     /// The size of the last step forward that was too small to be a jump, until the track returns from it.
     ahead_micros: i64,
+    /// Whether the last unit was audio that skipped ahead.
+    has_skipped: bool,
 }
 
 /// A unit's publisher time, path time and arrival time.
@@ -87,6 +92,12 @@ impl TimestampMapper {
         self.offset_micros.is_some()
     }
 
+    /// Changes the tracks. `continued` has the old track that each new one continues.
+    pub(super) fn rearrange(&mut self, continued: &[Option<TrackId>]) {
+        let state = |old: &Option<TrackId>| old.and_then(|old| self.tracks.get(usize::from(old.0))).copied();
+        self.tracks = continued.iter().map(|old| state(old).unwrap_or_default()).collect();
+    }
+
     /// Returns the number of outlier timestamps since the last call.
     pub(super) const fn take_strays(&mut self) -> u32 {
         core::mem::replace(&mut self.strays, 0)
@@ -98,7 +109,13 @@ impl TimestampMapper {
     }
 
     /// Rewrites a unit's timestamps to path time. `first` gives the path time of the publisher's first unit.
-    pub(super) fn place(&mut self, unit: &mut Unit, rate: ClockRate, now: Now, first: impl FnOnce() -> i64) {
+    pub(super) fn place(
+        &mut self,
+        unit: &mut Unit,
+        (rate, is_audio): (ClockRate, bool),
+        now: Now,
+        first: impl FnOnce() -> i64,
+    ) {
         let micros = rate.to_micros(unit.dts);
         let offset = *self.offset_micros.get_or_insert_with(|| first().saturating_sub(micros));
         let last = self.last;
@@ -107,6 +124,9 @@ impl TimestampMapper {
             track.set(offset, rate);
         }
         let shift = unit.pts.saturating_sub(unit.dts);
+        if let Some(arrived) = track.doubts_skip(micros, now).filter(|_| is_audio) {
+            return track.give(unit, rate.from_micros(arrived), shift);
+        }
         let steps_back = track.steps_back(micros, now);
         let before = track.last.or(last).filter(|before| steps_back || before.leaps_to(micros, now));
         let dts = match before {
@@ -143,6 +163,18 @@ impl TimestampMapper {
 impl TrackOffset {
     const fn set(&mut self, offset_micros: i64, rate: ClockRate) {
         (self.offset_micros, self.offset_ticks) = (offset_micros, rate.from_micros(offset_micros));
+    }
+
+    /// Returns the arrival in path time of the first unit that skips ahead. If its timestamp were a stray one, it would
+    /// hold back all others until they have reached it.
+    fn doubts_skip(&mut self, micros: i64, now: Now) -> Option<i64> {
+        let skips = |last: &TimeSample| {
+            let ahead = micros.saturating_sub(last.micros).saturating_sub(last.passed_micros(now));
+            ahead > AUDIO_SKIP_MICROS && !last.leaps_to(micros, now)
+        };
+        let last = self.last.filter(skips).filter(|_| !self.has_skipped);
+        self.has_skipped = last.is_some();
+        last.map(|last| last.path_micros_at(now).max(last.path_micros + 1_000))
     }
 
     /// Whether the track's clock was set back. Returning from a step forward does not count, because remapping the
@@ -182,7 +214,7 @@ mod tests {
     /// Returns the path time of a unit, with the first unit at 0. All values are in microseconds.
     fn place(timestamps: &mut TimestampMapper, track: u8, timestamp: i64, arrives: i64) -> i64 {
         let mut unit = unit(track, rate(track).from_micros(timestamp), true, 1);
-        timestamps.place(&mut unit, rate(track), Now::from_micros((SECOND + arrives) as u64), || 0);
+        timestamps.place(&mut unit, (rate(track), track == 1), Now::from_micros((SECOND + arrives) as u64), || 0);
         rate(track).to_micros(unit.dts)
     }
 
@@ -249,6 +281,17 @@ mod tests {
                 let placed = place(&mut timestamps, 0, if n == 200 { at + outlier } else { at }, at);
                 assert!((200..325).contains(&n) || placed == at, "frame {n} at {placed}");
             }
+        }
+    }
+
+    #[test]
+    fn stray_audio_holds_nothing_back() {
+        let mut timestamps = TimestampMapper::new(2);
+        for n in 0..400 {
+            // One unit is 5 s ahead, and later 3 s are really missing.
+            let (at, gap) = (n * 20_000, if n < 300 { 0 } else { 3 * SECOND });
+            let placed = place(&mut timestamps, 1, at + if n == 100 { 5 * SECOND } else { gap }, at);
+            assert_eq!(placed, if n == 300 { at } else { at + gap }, "unit {n}");
         }
     }
 

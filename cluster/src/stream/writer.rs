@@ -5,7 +5,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use weft_proto::id::{Epoch, Position};
 use weft_proto::media::marks::{Cadence, Lead, Numbers, Stamper, Zero};
-use weft_proto::media::{Marks, TrackId, Tracks, Unit};
+use weft_proto::media::{Kind, Marks, Track, TrackId, Tracks, Unit};
 use weft_proto::time::Now;
 use weft_proto::wire::relay::PathProgress;
 
@@ -229,14 +229,18 @@ impl Writer {
         self.group = self.next_seq;
     }
 
-    /// Changes the parameters of the running publisher's tracks.
+    /// Changes the running publisher's tracks. Those that continue keep their state, and new ones share their clock.
     pub fn set_tracks(&mut self, tracks: Tracks) {
-        if let Some(session) = self.session.as_mut().filter(|session| session.tracks.len() == tracks.len()) {
-            if session.tracks != tracks {
-                self.stamper.parameters_changed();
-            }
-            session.tracks = tracks;
+        let Some(session) = &mut self.session else { return };
+        if session.tracks.iter().ne(&tracks) {
+            self.stamper.parameters_changed();
         }
+        let continued = tracks.predecessors_if(&session.tracks, Track::continues);
+        session.started =
+            continued.iter().map(|old| old.is_some_and(|old| session.started[usize::from(old.0)])).collect();
+        session.timestamps.rearrange(&continued);
+        session.leading = tracks.leading();
+        session.tracks = tracks;
     }
 
     /// Sets the difference between the wall clock and the monotonic clock, which dates the units.
@@ -276,7 +280,7 @@ impl Writer {
         session.started[index] = true;
         if !session.waits {
             let (origin, latest) = (self.origin, self.latest_micros);
-            session.timestamps.place(&mut unit, track.clock_rate, now, || {
+            session.timestamps.place(&mut unit, (track.clock_rate, track.kind() == Kind::Audio), now, || {
                 let age = i64::try_from(origin.age(now).as_micros()).unwrap_or(i64::MAX);
                 latest.map_or(age, |latest| age.max(latest + SPLICE_GAP_MICROS))
             });
@@ -494,6 +498,20 @@ mod tests {
         assert!(next.marks.unwrap().segment.unwrap().discontinuity);
         writer.set_tracks(changed);
         assert_eq!(writer.admit(unit(0, 7200, true, 10), at(2)).unwrap().marks, None, "nothing changed");
+    }
+
+    #[test]
+    fn other_tracks_flow_through_a_change() {
+        let mut writer = writer();
+        let (video, stereo) = (tracks().get(TrackId(0)).unwrap().clone(), tracks().get(TrackId(1)).unwrap().clone());
+        let first = writer.admit(unit(0, 90_000, true, 10), at(0)).unwrap();
+        writer.admit(unit(1, 48_000, true, 10), at(0)).unwrap();
+        let slower = Track { clock_rate: weft_proto::time::ClockRate::new(8_000).unwrap(), ..stereo };
+        writer.set_tracks(Tracks::new(vec![slower, video]).unwrap());
+        let frame = writer.admit(unit(1, 93_600, false, 10), at(1)).unwrap();
+        let audio = writer.admit(unit(0, 8_320, true, 10), at(1)).unwrap();
+        assert_eq!([frame.dts_micros, audio.dts_micros], [first.dts_micros + 40_000; 2]);
+        assert_eq!(frame.generation, first.generation);
     }
 
     #[test]

@@ -19,9 +19,6 @@ pub enum AudioTarget {
     Aac,
     /// Opus.
     Opus,
-    /// AAC-LC from AAC of another rate or with more channels, for receivers that take only common formats. It is used
-    /// only on request.
-    ResampledAac,
 }
 
 /// The audio that a reader asks for.
@@ -48,21 +45,13 @@ pub struct AudioConfig {
 }
 
 impl AudioTarget {
-    /// One target for each codec, in order of preference.
+    /// All targets, in order of preference.
     pub const ALL: [Self; 2] = [Self::Aac, Self::Opus];
-
-    /// The member of [`Self::ALL`] that has the same track.
-    pub const fn codec(self) -> Self {
-        match self {
-            Self::Aac | Self::ResampledAac => Self::Aac,
-            Self::Opus => Self::Opus,
-        }
-    }
 
     /// The converted track.
     pub const fn track(self) -> Track {
         let codec = match self {
-            Self::Aac | Self::ResampledAac => {
+            Self::Aac => {
                 let asc = Bytes::from_static(AAC_CONFIG);
                 Codec::Aac(AacConfig { asc, sample_rate: OUTPUT_RATE.hertz(), channels: 2 })
             }

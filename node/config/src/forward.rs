@@ -5,6 +5,7 @@
 use std::fmt;
 
 use serde_json::Value as Json;
+use weft_proto::media::Language;
 
 use super::forward_url::{parse_template, redacted};
 use super::json::REDACTED;
@@ -36,8 +37,23 @@ pub struct Destination {
     pub fingerprint: String,
     /// `whipBearerToken`.
     pub bearer_token: String,
+    /// `audioTrack`, as written.
+    pub audio_track: String,
+    /// `disabled`.
+    pub is_disabled: bool,
     /// Why the entry cannot be used. It quotes no secret.
     pub mistake: Option<String>,
+}
+
+/// The value of `audioTrack`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AudioSelector {
+    /// By position among the audio tracks, from 0.
+    Index(u8),
+    /// The first in this language.
+    Language(Language),
+    /// The first audio description.
+    Description,
 }
 
 impl ForwardConfig {
@@ -66,6 +82,21 @@ impl Destination {
         source_url::with_path(&self.template, name, groups)
     }
 
+    /// Whether the entry is usable and switched on.
+    pub const fn is_active(&self) -> bool {
+        self.mistake.is_none() && !self.is_disabled
+    }
+
+    /// The audio track that the entry names, if any.
+    pub fn audio_selector(&self) -> Option<AudioSelector> {
+        let name = self.audio_track.as_str();
+        match name.parse::<u8>() {
+            Ok(number) => number.checked_sub(1).map(AudioSelector::Index),
+            Err(_) if name.eq_ignore_ascii_case("description") => Some(AudioSelector::Description),
+            Err(_) => Language::named(name).map(AudioSelector::Language),
+        }
+    }
+
     /// `dest` without its secrets.
     pub fn shown_url(&self) -> String {
         redacted(&self.template).shown
@@ -89,6 +120,9 @@ impl Destination {
             template: text("dest"),
             fingerprint: text("destFingerprint"),
             bearer_token: text("whipBearerToken"),
+            audio_track: text("audioTrack"),
+            // A value that is no boolean must not start a broadcast.
+            is_disabled: !matches!(record["disabled"], Json::Null | Json::Bool(false)),
             mistake: None,
         }
     }
@@ -112,8 +146,12 @@ impl Destination {
         if !self.fingerprint.is_empty() && fingerprint(&self.fingerprint).is_none() {
             return Some("`destFingerprint` expects the 64 hexadecimal digits of a SHA-256".into());
         }
+        if self.audio_selector().is_none() && !self.audio_track.is_empty() {
+            return Some("`audioTrack` expects a number from 1, a language such as `fra`, or `description`".into());
+        }
         let is_same = |other: &Self| (&other.template, &other.bearer_token) == (&self.template, &self.bearer_token);
-        earlier.iter().any(is_same).then(|| "an earlier entry has the same `dest`".into())
+        let is_twin = !self.is_disabled && earlier.iter().filter(|other| !other.is_disabled).any(is_same);
+        is_twin.then(|| "an earlier entry has the same `dest`".into())
     }
 }
 
@@ -160,6 +198,9 @@ mod tests {
             (json!({"dest": "srt://h:1?maxbw=6M"}), "bytes per second"),
             (json!({"dest": "srt://h:1?mode=listener"}), "cannot listen"),
             (json!({"dest": "rtsps://h/a", "destFingerprint": "00"}), "64 hexadecimal digits"),
+            (json!({"dest": "rtmp://h/a", "audioTrack": "0"}), "a number from 1"),
+            (json!({"dest": "udp://238.0.0.1"}), "a port"),
+            (json!({"dest": "udp://238.0.0.1:1?ttl=300"}), "`ttl`"),
             (json!({"dest": "rtmp://h/live#hidden"}), "the same `dest`"),
         ] {
             let mistake = Destination::of(&record).find_mistake(&earlier).unwrap();

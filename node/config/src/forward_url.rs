@@ -29,6 +29,10 @@ pub(super) fn redacted(url: &str) -> RedactedUrl {
         out.shown = without_secret_options(url).unwrap_or_else(|| url.to_owned());
         return out;
     }
+    if matches!(scheme, "udp" | "udp+mpegts") && !rest.contains('@') {
+        out.shown = url.to_owned();
+        return out;
+    }
     let (rest, fragment) = split(rest, '#');
     let (rest, query) = split(rest, '?');
     let (authority, path) = split(rest, '/');
@@ -45,6 +49,8 @@ pub(super) fn redacted(url: &str) -> RedactedUrl {
         let (name, value) = pair.split_at(pair.find('=').map_or(0, |at| at + 1));
         out.shown.push_str(name);
         out.hide(value);
+        // In `live2?backup=1/KEY`, a server quotes the key alone.
+        out.secrets.extend(value.split_once('/').map(|(_, key)| key.to_owned()));
     }
     if let Some(key) = fragment {
         out.shown.push('#');

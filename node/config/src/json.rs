@@ -61,7 +61,7 @@ fn field(name: &str, value: &Json) -> Json {
         }
         ("ips" | "permissions" | "events", Json::Null) => Json::Array(Vec::new()),
         ("sampleRate" | "channelCount", Json::Null) => 0.into(),
-        ("muLaw" | "clientOnly", Json::Null) => false.into(),
+        ("muLaw" | "clientOnly" | "disabled", Json::Null) => false.into(),
         (_, Json::Null) => "".into(),
         (_, Json::String(text)) => without_password(text).unwrap_or_else(|| text.clone()).into(),
         (_, value) => value.clone(),
@@ -73,6 +73,10 @@ fn without_password(text: &str) -> Option<String> {
     let (scheme, rest) = text.split_once("://")?;
     if scheme == "srt" {
         return without_secret_options(text);
+    }
+    if matches!(scheme, "rtmp" | "rtmps") && text.contains(['?', '#']) {
+        // The stream key and tokens are secrets too.
+        return Some(super::forward_url::redacted(text).shown).filter(|shown| shown != text);
     }
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
@@ -116,14 +120,30 @@ pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> O
             return Some(record.clone());
         }
         if record.get("dest").is_some() {
-            // Destinations that differ only in their stream key are told apart by their order, so none may be missing.
-            let count = |records: &[Json]| records.iter().filter(|other| *other == record).count();
-            let is_complete = before.iter().filter(looks).count() == count(records);
-            return before.iter().filter(looks).nth(count(&records[..index])).filter(|_| is_complete).cloned();
+            return with_secrets_of_destination(records, index, before);
         }
         before.iter().find(looks).cloned().or_else(|| with_password_of_user(record, before))
     };
     records.iter().enumerate().map(known).collect::<Option<_>>().map(Json::Array)
+}
+
+/// Destinations that differ only in their stream key are told apart by their order, so none may be missing. They may be
+/// switched off or get another audio track.
+fn with_secrets_of_destination(records: &[Json], index: usize, before: &[Json]) -> Option<Json> {
+    let identity =
+        |record: &Json| ["dest", "destFingerprint", "whipBearerToken"].map(|name| field(name, &record[name]));
+    let similar =
+        |all: &[Json]| all.iter().filter(|other| identity(other) == identity(&records[index])).cloned().collect();
+    let [old, new, earlier]: [Vec<Json>; 3] = [before, records, &records[..index]].map(similar);
+    let mut record = old.get(earlier.len()).filter(|_| old.len() == new.len())?.as_object()?.clone();
+    for name in ["audioTrack", "disabled"] {
+        // Defaults are left out, because earlier releases do not know these fields.
+        match &records[index][name] {
+            value if field(name, value) == field(name, &Json::Null) => record.remove(name),
+            value => record.insert(name.to_owned(), value.clone()),
+        };
+    }
+    Some(Json::Object(record))
 }
 
 /// A user whose other fields have changed keeps the password, if the name had only one.
@@ -170,6 +190,10 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
         YamlValue::Map(entries) => {
             let field = |entry: &YamlEntry| (entry.key.clone(), typed(&entry.key, of_node(&entry.value)));
             let mut fields: Vec<_> = entries.iter().filter(|entry| !entry.value.is_empty()).map(field).collect();
+            // The API shows these defaults of a destination, and clients write them back. Earlier releases refuse them.
+            fields.retain(|(name, value)| {
+                !(name == "disabled" && *value == false || name == "audioTrack" && *value == "")
+            });
             fields.sort_by(|(a, _), (b, _)| a.cmp(b));
             Json::Object(Map::from_iter(fields))
         }
@@ -181,7 +205,7 @@ fn typed(field: &str, value: Json) -> Json {
     let Json::String(text) = &value else { return value };
     match field {
         "sampleRate" | "channelCount" => text.parse::<i64>().map_or(value, Json::from),
-        "muLaw" | "clientOnly" => super::value::parse_bool(text).map_or(value, Json::from),
+        "muLaw" | "clientOnly" | "disabled" => super::value::parse_bool(text).map_or(value, Json::from),
         _ => value,
     }
 }
@@ -302,5 +326,23 @@ mod tests {
         let added = with_secrets(&kind, &json!([new, seen[0], seen[1]]), Some(&kept));
         assert_eq!(added, Some(json!([new, one, two])));
         assert_eq!(with_secrets(&kind, &json!([seen[1]]), Some(&kept)), None, "either could have been removed");
+    }
+
+    #[test]
+    fn destination_is_switched_off_without_its_key() {
+        let kind = Kind::Records(&["dest", "audioTrack", "disabled"]);
+        let old = json!([{"dest": "rtmp://h/live#one", "disabled": true}, {"dest": "rtmp://h/live#two"}]);
+        let mut written = shown(&kind, &old);
+        written[0]["disabled"] = false.into();
+        written[1]["disabled"] = true.into();
+        let expected = json!([{"dest": "rtmp://h/live#one"}, {"dest": "rtmp://h/live#two", "disabled": true}]);
+        assert_eq!(with_secrets(&kind, &written, Some(&old)), Some(expected));
+    }
+
+    #[test]
+    fn key_of_an_rtmp_source_is_redacted() {
+        let shown = |url: &str| shown(&Kind::Text, &url.into());
+        assert_eq!(shown("rtmp://h/live?token=a#b"), "rtmp://h/live?token=<redacted>#<redacted>");
+        assert_eq!(shown("rtmp://h/live/cam"), "rtmp://h/live/cam");
     }
 }

@@ -35,3 +35,6 @@ pub(crate) const HLS_AHEAD_MAX: Duration = Duration::from_secs(30);
 
 /// Bytes read ahead across all renditions: 30 s at 8 Mbit/s. Higher bitrates get a shorter read-ahead.
 pub(crate) const HLS_AHEAD_BYTES_MAX: usize = 32 << 20;
+
+/// Media held back while a container's other tracks are awaited. Beyond it, the known tracks are published.
+pub(crate) const TRACK_GATE_BYTES_MAX: usize = 4 << 20;

@@ -6,8 +6,8 @@ use std::time::Duration;
 /// Units buffered while a publisher's tracks are being aligned. 3.5 s of 60 fps video with audio is 400 units.
 pub(crate) const ALIGN_UNITS_MAX: usize = 512;
 
-/// Media held back while a container's other tracks are awaited. Beyond it, the known tracks are published.
-pub(crate) const TRACK_GATE_BYTES_MAX: usize = 4 << 20;
+/// Media held back while a transport stream's other tracks are awaited. Beyond it, the known tracks are published.
+pub(crate) const TS_WAITING_BYTES_MAX: usize = 4 << 20;
 
 /// MPEG-TS media buffered while its path is being claimed: 5 s at 50 Mbit/s. More ends the publisher.
 pub(crate) const TS_QUEUE_BYTES_MAX: usize = 32 << 20;

@@ -154,6 +154,11 @@ impl Client {
         }
     }
 
+    /// Queues the commands that end a published stream.
+    pub(super) fn unpublish(&mut self) {
+        self.machine.unpublish().into_iter().for_each(|message| self.send(message, CHUNK_BYTES));
+    }
+
     fn send(&mut self, message: OutboundMessage, chunk_bytes: u32) {
         self.write_queue.push(chunked(message, 0, chunk_bytes));
     }

@@ -11,6 +11,8 @@ mod chunks_test;
 mod client;
 mod colors;
 mod forward;
+mod forward_writer;
+mod interleave;
 mod login;
 mod parse_errors;
 mod play;

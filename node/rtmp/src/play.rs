@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use weft_cluster::Subscription;
 use weft_cluster::stream::Delivery;
+use weft_cluster::{Subscription, TrackTolerance};
 use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::tag::{TagFormat, codec_support, on_metadata, write_config, write_metadata};
@@ -22,14 +22,13 @@ use super::colors::ColorRegistry;
 pub(super) struct Player {
     pub(super) reading: Reading,
     egress: Arc<ChunkEgress>,
-    stream_id: u32,
+    pub(super) stream_id: u32,
     /// Indexed by joined track; `None` for tracks that the client does not support.
     outputs: Vec<Option<FlvTrack>>,
     /// Maps each current track to its joined track.
     map: Vec<Option<TrackId>>,
     /// The track list from which `map` and the configurations were derived.
     current: Option<Tracks>,
-    generation: u32,
     /// Path time of the first unit sent, in milliseconds.
     zero_millis: Option<i64>,
     arena: BytesMut,
@@ -41,7 +40,6 @@ pub(super) struct Player {
 #[derive(Debug)]
 pub(super) struct FlvTrack {
     form: TagFormat,
-    rate: ClockRate,
     /// The codec configuration last sent to the client.
     sent_codec: Option<Codec>,
     /// The track list has changed since the configuration was last checked.
@@ -62,16 +60,14 @@ pub(super) fn choose(tracks: &Tracks, capabilities: &ClientCapabilities) -> Vec<
             number => (TagFormat::Numbered(number), capabilities.takes_numbered(codec_support)),
         };
         *count += u8::from(takes);
-        takes.then_some(FlvTrack { form, rate: track.clock_rate, sent_codec: None, needs_check: true })
+        takes.then_some(FlvTrack { form, sent_codec: None, needs_check: true })
     };
     tracks.iter().map(output).collect()
 }
 
 impl FlvTrack {
     /// The output of a stream's only video or audio track.
-    pub(super) const fn first(track: &Track) -> Self {
-        Self { form: TagFormat::First, rate: track.clock_rate, sent_codec: None, needs_check: true }
-    }
+    pub(super) const FIRST: Self = Self { form: TagFormat::First, sent_codec: None, needs_check: true };
 }
 
 impl Player {
@@ -85,13 +81,13 @@ impl Player {
         let taken = subscription.tracks().clone();
         let taken = taken.iter().zip(&outputs).filter_map(|((id, _), output)| output.as_ref().map(|_| id));
         Self {
-            reading: Reading::new(subscription.relying_on(taken), worker),
+            // A sequence header announces new parameters.
+            reading: Reading::new(subscription.relying_on(taken).tolerating(TrackTolerance::Parameters), worker),
             egress,
             stream_id,
             outputs,
             map: Vec::new(),
             current: None,
-            generation: 0,
             zero_millis: None,
             arena: BytesMut::new(),
             colors: None,
@@ -126,18 +122,27 @@ impl Player {
         ((micros + 500).div_euclid(1_000) - self.zero_millis.unwrap_or_default()).max(0) as u32
     }
 
-    /// Sends each track's configuration again before its next unit, because the client has received another one.
-    pub(super) fn resend_configs(&mut self) {
-        self.outputs.iter_mut().flatten().for_each(|output| (output.sent_codec, output.needs_check) = (None, true));
+    /// The first of these tracks that has this kind and is sent.
+    pub(super) fn sent_track<'a>(&mut self, tracks: &'a Tracks, kind: Kind) -> Option<(TrackId, &'a Track)> {
+        self.follow(tracks);
+        tracks.iter().find(|(id, track)| track.kind() == kind && self.output_of(*id).is_some())
+    }
+
+    /// Sends the configuration of these tracks again before their next units, because the client no longer has it.
+    pub(super) fn resend_configs(&mut self, kind: Kind) {
+        for output in self.outputs.iter_mut().flatten() {
+            output.needs_check |= output.sent_codec.take_if(|codec| codec.kind() == kind).is_some();
+        }
     }
 
     /// Sends one unit. Returns the bytes sent.
     pub(super) fn send(&mut self, delivery: &Delivery, write_queue: &mut WriteQueue) -> usize {
         let entry = &delivery.entry;
-        self.follow(&entry.tracks, entry.generation);
+        self.follow(&entry.tracks);
         let Some(output) = self.output_of(entry.unit.track) else { return 0 };
-        let (rate, form) = (output.rate, output.form);
+        let form = output.form;
         let Some(track) = entry.tracks.get(entry.unit.track) else { return 0 };
+        let rate = track.clock_rate;
         let dts_millis = millis(rate, delivery.dts(rate));
         let zero = *self.zero_millis.get_or_insert(dts_millis);
         // Wraps after 49 days, as RTMP does.
@@ -155,15 +160,12 @@ impl Player {
         sent + packed.send(timestamp, self.stream_id, composition, &mut self.arena, |bytes| write_queue.push(bytes))
     }
 
-    /// Handles a new track list, which results from a parameter change or a new publisher.
-    fn follow(&mut self, tracks: &Tracks, generation: u32) {
+    /// Handles a new track list, from the same publisher or a new one.
+    fn follow(&mut self, tracks: &Tracks) {
         if self.current.as_ref().is_some_and(|current| current.is_same_list(tracks)) {
             return;
         }
-        if self.generation != generation {
-            self.generation = generation;
-            self.map = self.reading.subscription.map_tracks(tracks);
-        }
+        self.map = self.reading.subscription.map_tracks(tracks);
         self.current = Some(tracks.clone());
         self.outputs.iter_mut().flatten().for_each(|output| output.needs_check = true);
     }

@@ -7,6 +7,7 @@ use weft_base::rate::note_input;
 use weft_cluster::path::SessionInfo;
 use weft_cluster::stream::Replaced;
 use weft_cluster::{Fabric, Publication, PublishError};
+use weft_media::ingress::change_limit::ChangeLimit;
 use weft_proto::id::PathName;
 use weft_proto::media::Tracks;
 use weft_proto::rtmp::{MediaMessage, Receiver};
@@ -14,9 +15,6 @@ use weft_proto::time::Now;
 
 use super::colors::{ColorRegistration, ColorRegistry};
 use super::parse_errors::{ParseErrorSummary, ParseErrorThrottle};
-
-/// Maximum number of track changes. A publisher that exceeds it is considered broken.
-const RESTARTS_MAX: u32 = 16;
 
 /// The state of a publishing connection.
 pub(super) struct Publisher {
@@ -33,7 +31,7 @@ pub(super) struct Publisher {
     colors: Arc<ColorRegistry>,
     kept: Option<ColorRegistration>,
     begun_at: Now,
-    restarts: u32,
+    changes: ChangeLimit,
 }
 
 /// The reason publishing ended.
@@ -72,7 +70,7 @@ impl Publisher {
             colors,
             kept: None,
             begun_at: now,
-            restarts: 0,
+            changes: ChangeLimit::default(),
         }
     }
 
@@ -143,7 +141,7 @@ impl Publisher {
     /// Publishes the units that are ready. Returns the tracks once they are known; the caller must then call
     /// [`Self::claim`] and [`Self::begin`] before calling this again.
     pub(super) fn advance(&mut self, now: Now) -> Result<Option<Tracks>, PublishFailure> {
-        if let Some(publication) = &mut self.publication {
+        while let Some(publication) = &mut self.publication {
             // A standby's color metadata only applies once it becomes active.
             if publication.is_active()
                 && let Some(described) = self.receiver.take_metadata()
@@ -165,12 +163,15 @@ impl Publisher {
             if !self.receiver.take_stale() {
                 return Ok(None);
             }
-            // The tracks changed, so end this publication. Readers wait for the next one.
-            self.restarts += 1;
-            if self.restarts > RESTARTS_MAX {
+            if !self.changes.admit(now) {
                 return Err(PublishFailure::TooManyTrackChanges);
             }
-            (self.publication, self.kept) = (None, None);
+            self.kept = None;
+            match publication.can_change_tracks().then(|| self.receiver.begin()).flatten() {
+                Some(tracks) => publication.set_tracks(tracks)?,
+                // Readers wait for the next publication.
+                None => self.publication = None,
+            }
         }
         Ok(if self.receiver.is_ready(now) { self.receiver.begin() } else { None })
     }

@@ -21,6 +21,8 @@ pub(super) struct Silence {
     pub(super) frame: Bytes,
     /// The path time of the next frame, in samples.
     next: Option<i64>,
+    /// The path time of the video that it has followed last.
+    until_micros: i64,
 }
 
 impl Silence {
@@ -47,12 +49,17 @@ impl Silence {
         write_config(&codec, TagFormat::First, &mut header);
         write_unit(&codec, TagFormat::First, &unit, 0, &mut frame)?;
         let track = Track { codec, clock_rate: ClockRate::new(hertz)? };
-        Some(Self { track, header: header.freeze(), frame: frame.freeze(), next: None })
+        Some(Self { track, header: header.freeze(), frame: frame.freeze(), next: None, until_micros: 0 })
     }
 
     /// Whether it has produced frames since it was created or stopped.
     pub(super) const fn is_running(&self) -> bool {
         self.next.is_some()
+    }
+
+    /// Whether it has followed the video up to this path time.
+    pub(super) const fn has_covered(&self, micros: i64) -> bool {
+        self.is_running() && self.until_micros >= micros
     }
 
     /// Makes the next frame start at the time that is given then.
@@ -62,6 +69,7 @@ impl Silence {
 
     /// Returns the path time of the next frame, if it is due by `micros`.
     pub(super) fn next_due(&mut self, micros: i64) -> Option<i64> {
+        self.until_micros = micros;
         let rate = self.track.clock_rate;
         let until = rate.from_micros(micros);
         let next = self.next.filter(|next| rate.to_micros(until - next) <= GAP_MICROS_MAX).unwrap_or(until);

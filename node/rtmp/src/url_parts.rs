@@ -35,11 +35,25 @@ impl UrlParts {
     /// Parses a forward's destination. Keys are pasted from a platform's page, so the one after `#` is sent unchanged.
     pub(super) fn of_destination(text: &str) -> Option<(Url, Self)> {
         let url = Url::parse(text).ok()?;
+        // In YouTube's `rtmp://host/live2?backup=1/KEY`, the query belongs to the app.
+        let after_query = text.split_once('?').and_then(|(_, query)| query.split_once('/'));
+        if let Some((_, key)) = after_query.filter(|_| !text.contains('#') && url.path().matches('/').count() == 1) {
+            return Self::of_destination(&format!("{}#{key}", &text[..text.len() - key.len() - 1]));
+        }
         let mut parts = Self::of(&url)?;
         if let Some((_, key)) = text.split_once('#') {
             key.clone_into(&mut parts.key);
         }
         Some((url, parts))
+    }
+
+    /// Returns the URL and parts for the same key at another `tcUrl`, which may be relative. Never gives up TLS.
+    pub(super) fn moved(&self, url: &Url, tc_url: &str) -> Option<(Url, Self)> {
+        let mut next =
+            url.join(tc_url).ok().filter(|next| next.scheme() == "rtmps" || next.scheme() == url.scheme())?;
+        next.set_fragment(Some("key"));
+        let parts = Self { key: self.key.clone(), ..Self::of(&next)? };
+        Some((next, parts))
     }
 
     /// Returns a copy with `more` appended to the query of the app and `tcUrl`.
@@ -88,6 +102,21 @@ mod tests {
         );
         let both = expected("live?x=1&user=me", "rtmp://h/live?x=1&user=me", "cam");
         assert_eq!(of("rtmp://h/live?x=1#cam").with_query("user=me"), both);
+    }
+
+    #[test]
+    fn query_before_the_key_belongs_to_the_app() {
+        let of = |url| UrlParts::of_destination(url).unwrap().1;
+        assert_eq!(of("rtmp://b/live2?backup=1/KEY"), expected("live2?backup=1", "rtmp://b/live2?backup=1", "KEY"));
+        assert_eq!(of("rtmp://h/live/cam?token=a/b"), expected("live", "rtmp://h/live", "cam?token=a/b"));
+    }
+
+    #[test]
+    fn move_keeps_the_key_and_tls() {
+        let (url, parts) = UrlParts::of_destination("rtmps://me:pw@a/live#key").unwrap();
+        let (next, moved) = parts.moved(&url, "//b:444/other").unwrap();
+        assert_eq!((next.password(), moved), (None, expected("other", "rtmps://b:444/other", "key")));
+        assert!(parts.moved(&url, "rtmp://b/live").is_none() && parts.moved(&url, "https://b/live").is_none());
     }
 
     #[test]

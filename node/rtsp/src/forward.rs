@@ -86,7 +86,9 @@ async fn record(
     tracks: &Tracks,
 ) -> Result<Vec<(TrackId, u8)>, ForwardEnd> {
     let delivery = WriteDelivery::Unicast(Ipv4Addr::UNSPECIFIED.into());
-    let announce = client.machine.announce(sdp::write(&WriteParams { title: "", tracks, delivery }));
+    let description =
+        sdp::write_some(&WriteParams { title: "", tracks, delivery }, |id| forward.tracks.contains(&id), |_| None);
+    let announce = client.machine.announce(description);
     ask(forward, client, "no answer to ANNOUNCE", announce).await?;
     let mut channels = Vec::new();
     for id in &forward.tracks {

@@ -1,14 +1,18 @@
 //! Sources that listen for MPEG-TS or RTP on a UDP port or a Unix socket. There is no server and no handshake.
 //!
 //! Start with `receive`, which runs the source. `address` parses the URL, `socket` opens it, and `payload` converts what
-//! arrives.
+//! arrives. `forward` is the other direction: it sends MPEG-TS to a UDP destination, at the pace of `pacer`.
 
 mod address;
+mod forward;
 mod limits;
+mod pacer;
 mod payload;
 mod receive;
+mod senders;
 mod socket;
 
+use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,6 +21,7 @@ use futures_util::future::LocalBoxFuture;
 use weft_config::Config;
 use weft_config::protocols::socket_source::{MPEGTS, RTP};
 use weft_config::section::ProtocolSection;
+use weft_serve::forward::ForwardClient;
 use weft_serve::io::worker::Worker;
 use weft_serve::pull::{PullContext, SourceEnd};
 use weft_serve::server::{Listeners, ProtocolClient, ProtocolServer, ServerError, Sockets};
@@ -24,6 +29,7 @@ use weft_serve::session::Services;
 use weft_serve::session::registry::Collection;
 
 use self::address::ListenAddress;
+use self::forward::UdpForwarder;
 use self::payload::{RtpInput, TsInput};
 
 /// The client for `udp://`, `udp+mpegts://` and `unix+mpegts://`.
@@ -35,6 +41,7 @@ pub type RtpSource = SocketSource<true>;
 /// The client for one of the two kinds of source.
 pub struct SocketSource<const IS_RTP: bool> {
     services: Arc<Services>,
+    forwarder: Arc<UdpForwarder>,
 }
 
 impl<const IS_RTP: bool> ProtocolServer for SocketSource<IS_RTP> {
@@ -47,7 +54,7 @@ impl<const IS_RTP: bool> ProtocolServer for SocketSource<IS_RTP> {
     }
 
     fn new(services: Arc<Services>, (): ()) -> Result<Self, ServerError> {
-        Ok(Self { services })
+        Ok(Self { services, forwarder: Arc::default() })
     }
 
     fn commit(&self, (): ()) {}
@@ -61,6 +68,10 @@ impl<const IS_RTP: bool> ProtocolServer for SocketSource<IS_RTP> {
     fn client(self: Arc<Self>) -> Option<Arc<dyn ProtocolClient>> {
         Some(self)
     }
+
+    fn forward_client(self: Arc<Self>) -> Option<Arc<dyn ForwardClient>> {
+        Some(self.forwarder.clone())
+    }
 }
 
 impl<const IS_RTP: bool> ProtocolClient for SocketSource<IS_RTP> {
@@ -73,6 +84,17 @@ impl<const IS_RTP: bool> ProtocolClient for SocketSource<IS_RTP> {
 
     fn local_address(&self, url: &str) -> Option<IpAddr> {
         ListenAddress::parse(url).ok()?.unicast()
+    }
+
+    fn detect_sender(&self, url: &str) -> Option<LocalBoxFuture<'static, io::Result<()>>> {
+        let address = ListenAddress::parse(url)
+            .ok()
+            .filter(|it| matches!(it, ListenAddress::Udp(_)) && it.unicast().is_none())?;
+        Some(Box::pin(async move {
+            let mut socket = socket::SourceSocket::open(&address, None).await.map_err(io::Error::other)?;
+            while socket.read().await?.0 == 0 {}
+            Ok(())
+        }))
     }
 }
 

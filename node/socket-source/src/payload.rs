@@ -1,10 +1,14 @@
 //! Converts what a source's socket receives into units: MPEG-TS, or RTP as `rtpSDP` describes it.
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
+use tracing::warn;
 use weft_cluster::Publication;
 use weft_config::protocols::socket_source::described;
 use weft_media::ingress::rtp::{REORDER_WAIT, RtpIngress, TrackSpec};
 use weft_media::ingress::ts::{TsIngress, TsIngressError};
+use weft_proto::id::PathName;
 use weft_proto::limits::REORDER_PACKETS_MAX;
 use weft_proto::media::{TrackId, Tracks};
 use weft_proto::rtp::header::{is_rtcp, payload_start};
@@ -14,55 +18,73 @@ use weft_proto::time::Now;
 use weft_proto::ts::PACKET_BYTES;
 use weft_serve::pull::{PullContext, SourceEnd};
 
+use super::senders::SenderFilter;
 use crate::limits::RTP_SOURCE_EARLY_BYTES_MAX;
 
 /// A payload format. The methods work like those of [`TsIngress`].
 pub(super) trait SocketInput {
-    fn push(&mut self, bytes: &[u8], now: Now);
+    fn push(&mut self, bytes: &[u8], sender: Option<SocketAddr>, now: Now);
     fn advance(&mut self, now: Now) -> Result<Option<Tracks>, SourceEnd>;
     fn begin(&mut self, publication: Publication, now: Now);
     fn finish(&mut self, now: Now);
     fn publication(&mut self) -> Option<&mut Publication>;
     fn next_timeout(&self) -> Option<Now>;
     fn last_media(&self) -> Now;
+    fn is_scrambled(&self) -> bool {
+        false
+    }
 }
 
 /// MPEG-TS, bare or with RTP headers.
-pub(super) struct TsInput(TsIngress);
+pub(super) struct TsInput {
+    ingress: TsIngress,
+    senders: SenderFilter,
+    path: PathName,
+}
 
 impl TsInput {
     pub(super) fn new(pull: &PullContext) -> Self {
-        Self(TsIngress::new(pull.path.clone(), &pull.config.protocol_keys, pull.fabric.clock().now()))
+        let ingress = TsIngress::new(pull.path.clone(), &pull.config.protocol_keys, pull.fabric.clock().now());
+        Self { ingress, senders: SenderFilter::default(), path: pull.path.clone() }
     }
 }
 
 impl SocketInput for TsInput {
-    fn push(&mut self, bytes: &[u8], now: Now) {
-        self.0.push(without_rtp_header(bytes).unwrap_or(bytes), now);
+    fn push(&mut self, bytes: &[u8], sender: Option<SocketAddr>, now: Now) {
+        if sender.is_none_or(|sender| self.senders.admits(sender, now)) {
+            self.ingress.push(without_rtp_header(bytes).unwrap_or(bytes), now);
+        }
+        if let Some((kept, ignored)) = self.senders.take_conflict() {
+            warn!(path = %self.path, %kept, %ignored, "two senders use the source's port; give each its own");
+        }
     }
 
     fn advance(&mut self, now: Now) -> Result<Option<Tracks>, SourceEnd> {
-        Ok(self.0.advance(now)?)
+        Ok(self.ingress.advance(now)?)
     }
 
     fn begin(&mut self, publication: Publication, _: Now) {
-        self.0.begin(publication);
+        self.ingress.begin(publication);
     }
 
     fn finish(&mut self, now: Now) {
-        self.0.finish(now);
+        self.ingress.finish(now);
     }
 
     fn publication(&mut self) -> Option<&mut Publication> {
-        self.0.publication()
+        self.ingress.publication()
     }
 
     fn next_timeout(&self) -> Option<Now> {
-        self.0.next_timeout()
+        self.ingress.next_timeout()
     }
 
     fn last_media(&self) -> Now {
-        self.0.last_media()
+        self.ingress.last_media()
+    }
+
+    fn is_scrambled(&self) -> bool {
+        self.ingress.is_scrambled()
     }
 }
 
@@ -149,7 +171,7 @@ fn has_source(ingress: &RtpIngress, track: TrackId) -> bool {
 }
 
 impl SocketInput for RtpInput {
-    fn push(&mut self, mut bytes: &[u8], now: Now) {
+    fn push(&mut self, mut bytes: &[u8], _: Option<SocketAddr>, now: Now) {
         if self.splitter.is_none() {
             return self.packet(Bytes::copy_from_slice(bytes), now);
         }

@@ -14,6 +14,7 @@ use super::socket::SourceSocket;
 /// Publishes what arrives, and returns the reason it ended.
 pub(super) async fn run(pull: &PullContext, mut socket: SourceSocket, mut input: impl SocketInput) -> SourceEnd {
     let Err(end) = receive(pull, &mut socket, &mut input).await;
+    pull.record.set_has_sender(false);
     input.finish(pull.fabric.clock().now());
     end
 }
@@ -33,11 +34,10 @@ async fn receive(
         }
         let silent_at = input.last_media().after(pull.read_timeout);
         if silent_at <= now {
-            let is_unusable = has_data && input.publication().is_none();
-            return Err(SourceEnd::TimedOut(if is_unusable {
-                "the data is not in the expected format"
-            } else {
-                "no media"
+            return Err(SourceEnd::Silent(match () {
+                () if input.is_scrambled() => "the program is scrambled",
+                () if has_data && input.publication().is_none() => "the data is not in the expected format",
+                () => "no media",
             }));
         }
         let due = Instant::from_std(clock.instant(input.next_timeout().map_or(silent_at, |at| at.min(silent_at))));
@@ -51,12 +51,13 @@ async fn receive(
             end = publication_end(input.publication()) => return Err(end),
             claimed = &mut claim => input.begin(claimed?, clock.now()),
             () = &mut timer => {}
-            length = socket.read() => {
+            received = socket.read() => {
                 let now = clock.now();
-                socket.drain(length?, |bytes| {
+                socket.drain(received?, |bytes, sender| {
                     has_data = true;
-                    input.push(bytes, now);
+                    input.push(bytes, sender, now);
                 });
+                pull.record.set_has_sender(has_data);
             }
         }
     }

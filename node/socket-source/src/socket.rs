@@ -22,6 +22,9 @@ const STREAM_READ_BYTES: usize = 256 << 10;
 /// Datagrams per batch, so that the worker's other sessions get their turn.
 const BATCH_MAX: usize = 32;
 
+/// The length of what was read, and the sender of a datagram.
+pub(super) type Received = (usize, Option<SocketAddr>);
+
 /// A listening source's socket and its read buffer.
 pub(super) struct SourceSocket {
     endpoint: SourceEndpoint,
@@ -63,38 +66,39 @@ impl SourceSocket {
         }
     }
 
-    /// Waits for data and returns its length, which is zero if something else happened. Cancel-safe.
-    pub(super) async fn read(&mut self) -> io::Result<usize> {
+    /// Waits for data. Its length is zero if something else happened. Cancel-safe.
+    pub(super) async fn read(&mut self) -> io::Result<Received> {
         match &mut self.endpoint {
             SourceEndpoint::Udp { socket, sender } => Ok(accepted(socket.recv_from(&mut self.buffer).await?, *sender)),
             SourceEndpoint::Unix { listener, stream } => {
                 let Some(open) = stream else {
                     *stream = Some(listener.accept().await?);
-                    return Ok(0);
+                    return Ok((0, None));
                 };
                 let length = open.read(&mut self.buffer).await.unwrap_or(0);
                 // The sender may reconnect and continue, as it could over UDP.
                 stream.take_if(|_| length == 0);
-                Ok(length)
+                Ok((length, None))
             }
         }
     }
 
     /// Passes the result of [`Self::read`] to `take`, and then the datagrams that are already waiting.
-    pub(super) fn drain(&mut self, length: usize, mut take: impl FnMut(&[u8])) {
-        let mut take = |bytes: &[u8]| (!bytes.is_empty()).then(|| take(bytes));
-        take(&self.buffer[..length]);
+    pub(super) fn drain(&mut self, first: Received, mut take: impl FnMut(&[u8], Option<SocketAddr>)) {
+        let mut take = |buffer: &[u8], (length, from): Received| (length > 0).then(|| take(&buffer[..length], from));
+        take(&self.buffer, first);
         let SourceEndpoint::Udp { socket, sender } = &self.endpoint else { return };
         for _ in 0..BATCH_MAX {
             let Ok(received) = socket.try_recv_from(&mut self.buffer) else { break };
-            take(&self.buffer[..accepted(received, *sender)]);
+            take(&self.buffer, accepted(received, *sender));
         }
     }
 }
 
-/// A datagram's length, or zero if it is not from the wanted sender.
-fn accepted((length, from): (usize, SocketAddr), sender: Option<IpAddr>) -> usize {
-    if sender.is_none_or(|sender| sender.to_canonical() == from.ip().to_canonical()) { length } else { 0 }
+/// Makes a datagram's length zero if it is not from the wanted sender.
+fn accepted((length, from): (usize, SocketAddr), sender: Option<IpAddr>) -> Received {
+    let is_wanted = sender.is_none_or(|sender| sender.to_canonical() == from.ip().to_canonical());
+    (if is_wanted { length } else { 0 }, Some(from))
 }
 
 fn bind(udp: &UdpAddress, buffer_bytes: usize) -> io::Result<std::net::UdpSocket> {
@@ -154,7 +158,7 @@ fn join(socket: &Socket, group: IpAddr, interface: Option<(IpAddr, u32)>, sender
 }
 
 /// Returns an interface's address in the family of `host`, and its index.
-fn find_interface(name: &str, host: IpAddr) -> io::Result<(IpAddr, u32)> {
+pub(super) fn find_interface(name: &str, host: IpAddr) -> io::Result<(IpAddr, u32)> {
     let interfaces = if_addrs::get_if_addrs()?;
     let found = interfaces.iter().find(|found| found.name == name && found.ip().is_ipv4() == host.is_ipv4());
     let family = if host.is_ipv4() { "IPv4" } else { "IPv6" };

@@ -14,9 +14,8 @@ use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_cluster::ownership::NodeId;
 use weft_cluster::{Fabric, PathDescription, Policy as _, SessionDescription, StandbyDescription};
 use weft_config::PathSource;
-use weft_config::audio::AudioTarget;
 use weft_config::policy::ConfigPolicy;
-use weft_media::convert::source_track;
+use weft_media::convert::{ConversionSpec, ConversionStatus, source_track};
 use weft_proto::bitstream::{CodecProp, codec_props};
 use weft_proto::id::PathName;
 use weft_proto::media::Codec;
@@ -102,17 +101,16 @@ impl NodeApi {
 
     fn conversions_of(&self, path: &PathName) -> Vec<ConversionInfo> {
         let Some(stream) = self.fabric.stream(path) else { return Vec::new() };
-        let info = |target: AudioTarget| {
-            let status = self.services.conversions.status_of(&stream, target)?;
+        let info = |(spec, status): (ConversionSpec, ConversionStatus)| {
             Some(ConversionInfo {
-                from: source_track(target, &stream.tracks()?)?.1.codec.label(),
-                to: target.label(),
+                from: source_track(spec, &stream.tracks()?)?.1.codec.label(),
+                to: spec.target.label(),
                 node: self.fabric.node().to_owned(),
                 converting: status.is_running,
                 readers: status.readers,
             })
         };
-        AudioTarget::ALL.into_iter().chain([AudioTarget::ResampledAac]).filter_map(info).collect()
+        self.services.conversions.status_of(&stream).into_iter().filter_map(info).collect()
     }
 
     fn path_info(&self, path: &PathDescription) -> PathInfo {

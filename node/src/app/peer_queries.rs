@@ -59,6 +59,7 @@ impl PeerQuery {
             Self::Offer(OfferRequest::OfferSource { path, .. } | OfferRequest::SourceAttempts { path })
             | Self::Move(MoveQuery::SuspendSource { path } | MoveQuery::ResumeSource { path })
             | Self::Snapshot(SnapshotQuery::Snapshot { path, .. }) => edge.scope.contains(path),
+            Self::Offer(OfferRequest::ListenForSources { paths }) => paths.iter().all(|path| edge.scope.contains(path)),
             Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => false,
         };
         match self {

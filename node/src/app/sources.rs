@@ -20,7 +20,7 @@ use weft_serve::server::ProtocolClient;
 use weft_serve::session::Services;
 
 /// The protocol clients, by source kind.
-type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;
+pub(super) type ProtocolClients = BTreeMap<&'static str, Arc<dyn ProtocolClient>>;
 
 /// How long a source waits for its predecessor on the same path to close its connection.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_millis(500);

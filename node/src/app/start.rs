@@ -99,8 +99,9 @@ impl Node {
             .map(|(protocol, sockets)| protocol.start(&services, sockets, &cluster, &pool));
         let servers = servers.collect::<Result<Vec<_>, _>>()?;
         let (registry, clients) =
-            (SourceRegistry::default(), servers.iter().filter_map(RunningServer::client).collect());
-        let sources = sources::SourceManager::start(config, &services, &pool, clients, registry.clone());
+            (SourceRegistry::default(), || servers.iter().filter_map(RunningServer::client).collect());
+        let sources = sources::SourceManager::start(config, &services, &pool, clients(), registry.clone());
+        let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone(), clients());
         let (forwards, clients) =
             (ForwardRegistry::new(fabric.node()), servers.iter().flat_map(RunningServer::forward_clients).collect());
         let forwarder = Forwarder::start(services.clone(), &pool, clients, forwards.clone(), host.isolation());
@@ -119,7 +120,6 @@ impl Node {
 
         let collections = servers.iter().flat_map(RunningServer::collections);
         let collections = collections.chain(hooks::collections(&services.hooks)).chain([forwards.by_path()]).collect();
-        let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone());
         let moves =
             moves::SourceMoves::new(cluster.clone(), fabric.clone(), registry.clone(), policy.clone(), offers.clone());
         let api = Arc::new(api::NodeApi::new(

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use weft_cluster::Subscription;
+use weft_cluster::{Subscription, TrackTolerance};
 use weft_media::egress::ts::TsReader;
 use weft_proto::media::Codec;
-use weft_proto::srt::{BandwidthOptions, Caller, CallerOptions, SrtConnection, SrtDirection, SrtUrlOptions};
+use weft_proto::srt::{BandwidthOptions, Caller, CallerOptions, SrtConnection, SrtDirection, SrtStats, SrtUrlOptions};
 use weft_proto::time::Now;
 use weft_proto::ts::carries;
-use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd};
+use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd, LinkReport};
 use weft_serve::io::worker::udp::{Datagram, UdpInbox, canonical};
 use weft_serve::session::reading::Reading;
 
@@ -25,6 +25,9 @@ use super::source::{ADDRESS_TIMEOUT, open, resolve};
 
 const NO_HANDSHAKE: &str = "no response to the SRT handshake";
 
+/// How often the statistics reach the API.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
 impl ForwardClient for SrtServer {
     fn accepts_audio(&self, codec: &Codec) -> bool {
         carries(codec)
@@ -32,6 +35,10 @@ impl ForwardClient for SrtServer {
 
     fn accepts_other(&self, codec: &Codec) -> bool {
         carries(codec)
+    }
+
+    fn tolerance(&self) -> TrackTolerance {
+        TrackTolerance::Codec
     }
 
     fn is_multitrack(&self) -> bool {
@@ -65,7 +72,7 @@ async fn run(
         forward,
         idle_timeout: config::idle_timeout(keys, forward.config.read_timeout),
         bandwidth: config::bandwidth(keys, url.bandwidth),
-        muxed: server.egresses.reader(subscription.stream()),
+        muxed: forward.ts_reader(&server.egresses, &subscription),
         reading: Reading::new(subscription, &forward.worker),
     };
     let mut addresses = forward.dialer().step("resolving the host", resolve(&url)).await?.into_iter().peekable();
@@ -151,7 +158,17 @@ impl SrtSender<'_> {
 
     async fn send(&mut self, socket: &mut CallSocket<'_>, link: &mut SrtConnection) -> Result<Infallible, ForwardEnd> {
         let (forward, clock) = (self.forward, self.forward.clock);
+        let mut report_at = clock.now();
         loop {
+            if clock.now() >= report_at {
+                let SrtStats { lost, dropped, queued_span, .. } = link.stats();
+                forward.report_link(LinkReport {
+                    packets_lost: lost.packets,
+                    packets_dropped: dropped.packets,
+                    queued: queued_span,
+                });
+                report_at = clock.now().after(REPORT_INTERVAL);
+            }
             socket.received.drain(..).for_each(|datagram| link.handle_datagram(&datagram.bytes, clock.now()));
             if link.is_closed() {
                 return Err(ForwardEnd::Closed);

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use tracing::info;
-use weft_cluster::stream::{Join, Times};
-use weft_cluster::{PublishError, SubscribeError, Subscription};
+use weft_cluster::stream::Join;
+use weft_cluster::{PublishError, SubscribeError, Subscription, TrackTolerance};
 use weft_config::KeySet;
 use weft_media::egress::reader_start::ClientLibrary;
 use weft_media::ingress::ts::TsIngress;
@@ -24,10 +24,6 @@ use super::session::{Activity, Player, Publisher, Session};
 
 /// A reader whose stream is still starting is accepted after this time, because callers give up after 3 s.
 const ACCEPT_ANYWAY_AFTER: Duration = Duration::from_millis(1_500);
-
-/// A cached group up to this age is sent whole, and the end of an older one is left out. A group of two seconds can
-/// look older than that, because audio arrives ahead of video.
-const WHOLE_GROUP_MAX: Duration = Duration::from_millis(2_500);
 
 impl Session {
     /// Requests the permit that the stream id needs.
@@ -123,7 +119,8 @@ impl Session {
             info!(%path, %session, %peer, tracks = left_out, "skipping tracks that the reader cannot receive");
         }
         let muxed = self.server.egresses.reader(subscription.stream());
-        let reading = Reading::new(subscription.relying_on(taken.iter().map(|(id, _)| *id)), &self.worker);
+        let subscription = subscription.relying_on(taken.iter().map(|(id, _)| *id));
+        let reading = Reading::new(subscription.tolerating(TrackTolerance::Codec), &self.worker);
         self.activity = Activity::Playing(Box::new(Player { reading, muxed }));
         self.record.set_role(Some(Role::Reader));
         self.accept();
@@ -145,11 +142,7 @@ impl Session {
 /// How a reader starts. The cursor does not pace the cached group, because the connection does.
 fn reader_join(query: &str) -> Join {
     // SRT clients do not name their library. Most use libavformat, and none expects compressed timestamps.
-    let mut join = ClientLibrary::Libavformat.join(query, None);
-    if let Times::Replayed(replay) = &mut join.times {
-        replay.whole = replay.whole.max(WHOLE_GROUP_MAX);
-    }
-    join
+    ClientLibrary::Libavformat.join(query, None)
 }
 
 const fn rejection_of(refusal: &Refusal) -> Rejection {

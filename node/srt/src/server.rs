@@ -107,6 +107,13 @@ impl ProtocolClient for SrtServer {
         let url = SrtUrlOptions::parse(url).ok().filter(|url| url.is_listener)?;
         url.host.parse().ok().filter(|address: &IpAddr| !address.is_unspecified())
     }
+
+    fn detect_sender(&self, url: &str) -> Option<LocalBoxFuture<'static, std::io::Result<()>>> {
+        let is_anywhere =
+            |url: &SrtUrlOptions| url.host.is_empty() || url.host.parse().is_ok_and(|it: IpAddr| it.is_unspecified());
+        let url = SrtUrlOptions::parse(url).ok().filter(|url| url.is_listener && is_anywhere(url))?;
+        Some(Box::pin(super::source::detect_caller(url)))
+    }
 }
 
 impl SrtServer {

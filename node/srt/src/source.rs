@@ -92,6 +92,17 @@ async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Inf
     Err(failure)
 }
 
+/// Listens until a datagram arrives. A caller repeats its handshake for seconds, so this one needs no response.
+pub(super) async fn detect_caller(url: SrtUrlOptions) -> io::Result<()> {
+    let addresses = resolve(&url).await.map_err(io::Error::other)?;
+    let port = addresses.into_iter().find_map(|address| open("SRT source", address, None).ok());
+    let (port, heard) = (port.ok_or(io::ErrorKind::AddrInUse)?, tokio::sync::Notify::new());
+    tokio::select! {
+        () = port.receive(|_, _, _| heard.notify_one()) => Err(io::ErrorKind::BrokenPipe.into()),
+        () = heard.notified() => Ok(()),
+    }
+}
+
 pub(super) async fn resolve(url: &SrtUrlOptions) -> Result<Vec<SocketAddr>, SourceEnd> {
     if url.host.is_empty() {
         return Ok(vec![(Ipv6Addr::UNSPECIFIED, url.port).into(), (Ipv4Addr::UNSPECIFIED, url.port).into()]);

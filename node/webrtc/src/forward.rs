@@ -29,7 +29,7 @@ use weft_proto::media::{Codec, Kind, Track, TrackId};
 use weft_proto::rtp::{RtcpItem, rtcp};
 use weft_proto::webrtc::description::RemoteDescription;
 use weft_proto::webrtc::negotiate;
-use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd};
+use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd, LinkReport};
 use weft_serve::pull::Dialer;
 use weft_serve::session::reading::Reading;
 
@@ -106,6 +106,8 @@ struct WhipTrack {
     ssrc: u32,
     payload_type: u8,
     local: Arc<dyn TrackLocal>,
+    /// The packets that the server last reported as lost.
+    lost: u64,
 }
 
 impl<'a> WhipSender<'a> {
@@ -130,7 +132,13 @@ impl<'a> WhipSender<'a> {
             let encodings = vec![RTCRtpEncodingParameters { rtp_coding_parameters, codec, ..Default::default() }];
             let name = format!("track{}", id.0);
             let track = MediaStreamTrack::new(CNAME.to_owned(), name.clone(), name, kind, encodings);
-            tracks.push(WhipTrack { id, ssrc, payload_type, local: Arc::new(TrackLocalStaticRTP::new(track)) });
+            tracks.push(WhipTrack {
+                id,
+                ssrc,
+                payload_type,
+                local: Arc::new(TrackLocalStaticRTP::new(track)),
+                lost: 0,
+            });
         }
         Ok((Self { forward, reading: Reading::new(subscription, &forward.worker), reader, tracks }, codecs))
     }
@@ -138,6 +146,12 @@ impl<'a> WhipSender<'a> {
     /// Keeps the tracks that the server has accepted, with its payload types.
     fn accept(&mut self, answer: &RemoteDescription) -> Result<(), ForwardEnd> {
         let accepted = negotiate::reading(answer, self.reading.subscription.tracks()).negotiated;
+        let is_refused = |track: &&WhipTrack| accepted.iter().all(|accepted| accepted.track != track.id);
+        let refused =
+            self.tracks.iter().filter(is_refused).filter_map(|it| self.reading.subscription.tracks().get(it.id));
+        refused
+            .filter(|track| track.kind() == Kind::Audio)
+            .try_for_each(|track| self.forward.refuse_audio(&track.codec))?;
         self.tracks.retain_mut(|track| {
             let accepted = accepted.iter().find(|accepted| accepted.track == track.id);
             accepted.map(|accepted| track.payload_type = accepted.format.payload_type).is_some()
@@ -152,23 +166,23 @@ impl<'a> WhipSender<'a> {
         let (forward, mut report_at, mut received) = (self.forward, None, Vec::<Bytes>::new());
         loop {
             tokio::select! {
-                           is_open = peer.receive(&mut received) => {
-                               if !is_open {
-            return Err(ForwardEnd::Server("the server closed the connection or stopped responding".into()));
-                               }
-                               received.drain(..).for_each(|packet| self.handle_rtcp(&packet));
-                           }
-                           () = sleep_until(report_at.unwrap_or_else(Instant::now)), if report_at.is_some() => {
-                               self.send_reports().await;
-                               report_at = Some(Instant::now() + REPORT_INTERVAL);
-                           }
-                           batch = forward.next_batch(&mut self.reading) => {
-                               for delivery in &batch? {
-                                   self.send_unit(delivery, report_at.is_none()).await?;
-                                   report_at.get_or_insert_with(|| Instant::now() + REPORT_INTERVAL);
-                               }
-                           }
-                       }
+                is_open = peer.receive(&mut received) => {
+                    if !is_open {
+                        return Err(ForwardEnd::Server("the server closed the connection or stopped responding".into()));
+                    }
+                    received.drain(..).for_each(|packet| self.handle_rtcp(&packet));
+                }
+                () = sleep_until(report_at.unwrap_or_else(Instant::now)), if report_at.is_some() => {
+                    self.send_reports().await;
+                    report_at = Some(Instant::now() + REPORT_INTERVAL);
+                }
+                batch = forward.next_batch(&mut self.reading) => {
+                    for delivery in &batch? {
+                        self.send_unit(delivery, report_at.is_none()).await?;
+                        report_at.get_or_insert_with(|| Instant::now() + REPORT_INTERVAL);
+                    }
+                }
+            }
         }
     }
 
@@ -204,11 +218,22 @@ impl<'a> WhipSender<'a> {
         }
     }
 
-    fn handle_rtcp(&self, packet: &[u8]) {
-        if rtcp::parse(packet)
-            .any(|item| matches!(item, RtcpItem::PictureLoss { .. } | RtcpItem::FullIntraRequest { .. }))
-        {
-            self.reading.subscription.want_keyframe();
+    fn handle_rtcp(&mut self, packet: &[u8]) {
+        for item in rtcp::parse(packet) {
+            match item {
+                RtcpItem::PictureLoss { .. } | RtcpItem::FullIntraRequest { .. } => {
+                    self.reading.subscription.want_keyframe();
+                }
+                RtcpItem::ReceiverReport { reports, .. } => {
+                    for report in reports.iter() {
+                        let tracks = self.tracks.iter_mut().filter(|track| track.ssrc == report.ssrc);
+                        tracks.for_each(|track| track.lost = track.lost.max(u64::try_from(report.lost).unwrap_or(0)));
+                    }
+                    let packets_lost = self.tracks.iter().map(|track| track.lost).sum();
+                    self.forward.report_link(LinkReport { packets_lost, ..LinkReport::default() });
+                }
+                _ => {}
+            }
         }
     }
 }

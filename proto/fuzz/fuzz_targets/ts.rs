@@ -9,7 +9,7 @@ fuzz_target!(|input: (u16, bool, &[u8])| {
     let starts: Vec<_> = bytes.as_chunks().0.iter().filter_map(PesStart::parse).collect();
     assert!(starts.iter().all(|start| start.micros_after(starts[0]) >= -60_000_000));
     assert!(seek_points(bytes.as_chunks().0).all(|index| index >= leading_tables(bytes.as_chunks().0).len()));
-    let mut demuxer = TsDemuxer::for_program((chunk_size % 3 == 0).then_some(1));
+    let mut demuxer = TsDemuxer::for_program((chunk_size % 3 == 0).then_some(1)).splicing();
     // Valid tables that list every stream type save the fuzzer from having to guess CRCs.
     if tables {
         demuxer.push(include_bytes!("../seeds/ts_tables.ts"));
@@ -21,8 +21,8 @@ fuzz_target!(|input: (u16, bool, &[u8])| {
     }
     demuxer.flush();
     output_bytes += drain(&mut demuxer);
-    // Parameter sets may be repeated before each frame.
-    assert!(output_bytes <= bytes.len() + 64 * 4096 * bytes.len().div_ceil(PACKET_BYTES));
+    // Parameter sets may be repeated before each frame, which takes at least five bytes.
+    assert!(output_bytes <= bytes.len() + 64 * 4096 * bytes.len().div_ceil(5));
     let mut packed = PackedAudioDemuxer::new();
     for chunk in bytes.chunks(usize::from(chunk_size).max(1)) {
         packed.push(chunk);

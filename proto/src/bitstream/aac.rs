@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use super::BitstreamError;
-use crate::bits::BitReader;
+use super::{BitstreamError, aac_program};
+use crate::bits::{BitReader, BitWriter};
 use crate::limits::PARAMETER_SET_BYTES_MAX;
 use crate::media::AacConfig;
 
@@ -72,7 +72,7 @@ impl AudioSpecificConfig {
     }
 
     /// Reads the fields common to all object types, and also returns `channelConfiguration`.
-    fn read_head(bits: &mut BitReader<'_>) -> Result<(Self, u8), BitstreamError> {
+    pub(super) fn read_head(bits: &mut BitReader<'_>) -> Result<(Self, u8), BitstreamError> {
         let mut object_type = read_object_type(bits)?;
         let sample_rate = read_rate(bits)?;
         let channel_config = bits.bits(4)? as u8;
@@ -111,7 +111,7 @@ impl AudioSpecificConfig {
         }
         let extension = bits.flag()?;
         if channel_config == 0 {
-            self.channels = read_program_channels(bits)?;
+            self.channels = aac_program::copy(bits, &mut BitWriter::default())?;
         }
         if matches!(self.object_type, 6 | 20) {
             bits.skip(3)?;
@@ -197,30 +197,6 @@ fn channels(config: u8) -> Result<u8, BitstreamError> {
         11 => 7,
         _ => return Err(BitstreamError::Bad("channelConfiguration")),
     })
-}
-
-/// Reads the channel count from a `program_config_element` (section 4.4.1.1).
-fn read_program_channels(bits: &mut BitReader<'_>) -> Result<u8, BitstreamError> {
-    bits.skip(4 + 2 + 4)?;
-    let (front, side, back) = (bits.bits(4)?, bits.bits(4)?, bits.bits(4)?);
-    let low_frequency = bits.bits(2)?;
-    let (data, coupling) = (bits.bits(3)?, bits.bits(4)?);
-    // Mono, stereo and matrix mixdown.
-    for width in [4, 4, 3] {
-        let present = bits.flag()?;
-        bits.skip(if present { width } else { 0 })?;
-    }
-    let mut channels = low_frequency as u8;
-    for _ in 0..front + side + back {
-        channels += if bits.flag()? { 2 } else { 1 };
-        bits.skip(4)?;
-    }
-    bits.skip((4 * low_frequency + 4 * data + 5 * coupling) as usize)?;
-    let padding = bits.remaining() % 8;
-    bits.skip(padding)?;
-    let comment = bits.bits(8)?;
-    bits.skip(8 * comment as usize)?;
-    Ok(channels)
 }
 
 /// An ADTS header.

@@ -4,6 +4,7 @@
 //! transport has none, and [`codec_props`] describes a track for the API. No pixels or samples are decoded.
 
 pub mod aac;
+pub(crate) mod aac_program;
 pub mod ac3;
 pub mod av1;
 mod captions;
@@ -37,6 +38,7 @@ pub use inspect::{InspectedUnit, Inspector};
 pub use props::{CodecProp, codec_props};
 
 use crate::bits::{BitReader, EndOfBits};
+use crate::media::Codec;
 
 /// An error while parsing a bitstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,6 +71,15 @@ impl FrameRate {
     /// `num / den` frames per second; `None` when a part is zero.
     pub const fn new(num: u32, den: u32) -> Option<Self> {
         if num == 0 || den == 0 { None } else { Some(Self { num, den }) }
+    }
+}
+
+/// The frame rate that a codec's parameter sets declare.
+pub fn declared_frame_rate(codec: &Codec) -> Option<FrameRate> {
+    match codec {
+        Codec::H264(config) => h264::Sps::parse(config.sps.first()?).ok()?.frame_rate,
+        Codec::H265(config) => h265::Sps::parse(config.sps.first()?).ok()?.frame_rate,
+        _ => None,
     }
 }
 

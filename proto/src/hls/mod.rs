@@ -30,6 +30,7 @@ mod read;
 mod rendition;
 mod segmenter;
 mod template;
+mod track_change;
 mod window;
 
 pub use browser::{BrowserRequest, browser_playlist};
@@ -54,5 +55,7 @@ mod cut_off_tests;
 mod player_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod track_change_tests;
 #[cfg(test)]
 mod window_tests;

@@ -4,7 +4,7 @@ use super::rendition::{Rendition, Variant};
 use super::template::PlaylistTemplate;
 use super::window::{Segment, Window};
 use crate::bitstream::{Captions, DynamicRange, FrameRate, av1, h264, h265};
-use crate::media::{Codec, Kind, Tracks};
+use crate::media::{AudioRole, Codec, Kind, TrackTags, Tracks};
 use crate::mp4::rfc6381;
 use crate::opaque;
 
@@ -21,6 +21,8 @@ pub struct RenditionInfo {
     pub video: Option<VideoAttributes>,
     /// Number of audio channels.
     pub channels: Option<u8>,
+    /// The language and purpose of the audio.
+    pub tags: TrackTags,
 }
 
 /// The attributes of a video track.
@@ -35,6 +37,7 @@ pub struct VideoAttributes {
 }
 
 /// One of several audio renditions.
+#[derive(Clone, Copy)]
 struct AudioAlternative<'a> {
     rendition: Rendition,
     info: &'a RenditionInfo,
@@ -66,11 +69,12 @@ impl RenditionInfo {
         let micros = listed.iter().map(|(_, micros)| micros).sum();
         let tracks: Option<&Tracks> = window.listed().rev().find_map(|segment| segment.tracks.as_ref());
         let mut info = Self { bandwidth, average_bandwidth: rate(bytes, micros), ..Self::default() };
-        for (_, track) in tracks.into_iter().flat_map(|tracks| rendition.tracks(variant, tracks)) {
+        let Some(tracks) = tracks else { return info };
+        for (id, track) in rendition.tracks(variant, tracks) {
             info.codecs.extend(rfc6381(&track.codec));
             match track.kind() {
                 Kind::Video => info.video = Some(VideoAttributes::of(&track.codec)),
-                Kind::Audio => info.channels = channels(&track.codec),
+                Kind::Audio => (info.channels, info.tags) = (channels(&track.codec), tracks.tags(id)),
                 Kind::Data => {}
             }
         }
@@ -94,6 +98,9 @@ impl RenditionInfo {
 
 /// The codec family that every player supports.
 const AAC: &str = "mp4a";
+
+/// The group ID of audio that is muxed with the video.
+const MUXED: &str = "muxed";
 
 /// The group ID of closed captions.
 const CAPTIONS: &str = "captions";
@@ -133,6 +140,14 @@ fn render(window: &Window, renditions: &[Rendition], variant: Variant, offers_aa
     for group in &groups {
         put_audio_group(&mut text, group, audio.iter().filter(|alternative| alternative.info.family() == Some(group)));
     }
+    let muxed = all().find(|one| {
+        matches!(one.rendition, Rendition::Main | Rendition::Converted) && one.info.tags != TrackTags::default()
+    });
+    if let Some(AudioAlternative { rendition, info }) = muxed {
+        // Without a URI, the audio is in the variant's own segments.
+        let names = audio_names(rendition, info.tags);
+        text.line(format_args!("#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{MUXED}\",{names},DEFAULT=YES,AUTOSELECT=YES"));
+    }
     let captions = CaptionChannel::all(window.captions());
     for CaptionChannel { id, name } in &captions {
         text.line(format_args!(
@@ -155,7 +170,8 @@ fn render(window: &Window, renditions: &[Rendition], variant: Variant, offers_aa
         });
     }
     if choices.is_empty() || has_video && !groups.contains(&AAC) && !offers_aac {
-        choices.push(VariantStream { rendition: first.rendition, info: first.info, audio: None });
+        let audio = muxed.map(|_| (MUXED, Vec::new()));
+        choices.push(VariantStream { rendition: first.rendition, info: first.info, audio });
     }
     if offers_aac {
         choices.push(VariantStream { rendition: Rendition::Converted, info: &converted, audio: None });
@@ -195,14 +211,30 @@ fn put_audio_group<'a>(
     for (index, AudioAlternative { rendition, info }) in audio.enumerate() {
         let default = if index == 0 { "YES" } else { "NO" };
         let channels = info.channels.map_or_else(String::new, |channels| format!("CHANNELS=\"{channels}\","));
+        let names = audio_names(*rendition, info.tags);
         text.tag(
             format_args!(
-                "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{group}\",NAME=\"{rendition}\",DEFAULT={default},AUTOSELECT=YES,{channels}"
+                "#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID=\"{group}\",{names},DEFAULT={default},AUTOSELECT=YES,{channels}"
             ),
             format_args!("{rendition}_stream.m3u8"),
             "",
         );
     }
+}
+
+/// The attributes by which viewers and players choose. A name must be unique, so it keeps the rendition's.
+fn audio_names(rendition: Rendition, TrackTags { language, role, .. }: TrackTags) -> String {
+    let (purpose, characteristic) = match role {
+        AudioRole::Main => ("", None),
+        AudioRole::CleanEffects => (" without speech", None),
+        AudioRole::HearingImpaired => (" clear speech", Some("enhances-speech-intelligibility")),
+        AudioRole::Description => (" description", Some("describes-video")),
+    };
+    let code = language.map(|language| format!(" {language}")).unwrap_or_default();
+    let mut names = format!("NAME=\"{rendition}{code}{purpose}\"");
+    names.extend(language.map(|language| format!(",LANGUAGE=\"{}\"", language.shortest())));
+    names.extend(characteristic.map(|name| format!(",CHARACTERISTICS=\"public.accessibility.{name}\"")));
+    names
 }
 
 fn put_video_attributes(line: &mut String, video: &VideoAttributes, measured: Option<f64>) {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::rendition::{Rendition, Variant};
+use super::track_change::{LastTimes, TrackChange};
 use crate::bitstream::Captions;
 use crate::id::Epoch;
 use crate::limits::HLS_PARTS_MAX;
@@ -95,6 +96,10 @@ struct OpenSegment {
     /// Whether the segment follows a discontinuity.
     discontinuity: bool,
     tracks: Tracks,
+    /// Set once the stream has other tracks than the segment.
+    change: Option<TrackChange>,
+    /// The last decode time of each track in this segment.
+    last_dts: LastTimes,
     start_micros: i64,
     part: PartMark,
     part_start_micros: i64,
@@ -189,21 +194,19 @@ impl Segmenter {
         if open.discontinuity && piece.dts_micros < open.start_micros - PAUSE_MICROS_MIN {
             return;
         }
-        open.bytes += piece.unit.payload.len();
-        open.leading_units += u32::from(leads(&open.tracks, piece.unit.track));
-        if let Some(track) = open.tracks.get(piece.unit.track) {
-            open.captions = open.captions.and(Captions::of(&track.codec, piece.unit));
+        if piece.tracks.is_same_list(&open.tracks) {
+            open.add(piece.unit.clone());
+        } else {
+            let mut change = open.change.take().unwrap_or_else(|| TrackChange::new(&open.tracks));
+            let units = change.adapt(piece.unit, piece.tracks, open.start_micros, &open.last_dts);
+            units.into_iter().for_each(|unit| open.add(unit));
+            open.change = Some(change);
         }
         if open.bytes > self.segment_bytes_max || open.parts >= HLS_PARTS_MAX {
             open.broken = true;
             open.units = Vec::new();
             open.part_from = 0;
             out.push(SegmenterEvent::TooLarge);
-            return;
-        }
-        match open.assemblers.get_mut(usize::from(piece.unit.track.0)).and_then(Option::as_mut) {
-            Some(assembler) => assembler.push(piece.unit, |unit| open.units.push(unit)),
-            None => open.units.push(piece.unit.clone()),
         }
     }
 
@@ -268,6 +271,8 @@ impl Segmenter {
             discontinuities: mark.discontinuities,
             discontinuity: mark.discontinuity,
             assemblers,
+            change: None,
+            last_dts: LastTimes::from_elem(None, tracks.len()),
             tracks,
             start_micros,
             part,
@@ -336,7 +341,8 @@ impl Segmenter {
             Variant::Mpegts if !open.broken => {
                 let make = |rendition: &Rendition| {
                     let tracks = rendition.tracks(self.variant, &open.tracks);
-                    ts::segment(tracks, &open.units).map(Bytes::from)
+                    let muxer = ts::TsMuxer::tagged(tracks, |id| open.tracks.tags(id))?;
+                    Some(Bytes::from(ts::segment(muxer, &open.units)))
                 };
                 self.renditions.iter().map(make).collect()
             }
@@ -349,6 +355,18 @@ impl Segmenter {
 }
 
 impl OpenSegment {
+    fn add(&mut self, unit: Unit) {
+        let (index, Some(track)) = (usize::from(unit.track.0), self.tracks.get(unit.track)) else { return };
+        self.bytes += unit.payload.len();
+        self.leading_units += u32::from(leads(&self.tracks, unit.track));
+        self.captions = self.captions.and(Captions::of(&track.codec, &unit));
+        self.last_dts[index] = Some(unit.dts);
+        match self.assemblers.get_mut(index).and_then(Option::as_mut) {
+            Some(assembler) => assembler.push(&unit, |unit| self.units.push(unit)),
+            None => self.units.push(unit),
+        }
+    }
+
     /// Drops audio that resumed before the video at `resumes_micros`; it would stretch the last part over the pause.
     fn end_at_pause(&mut self, resumes_micros: i64) {
         let end_micros = end_of(&self.tracks, &self.units[self.part_from..], self.part_start_micros);

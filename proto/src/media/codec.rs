@@ -250,13 +250,13 @@ impl Codec {
         matches!(self, Self::H264(_) | Self::H265(_) | Self::Av1(_) | Self::Vp8(_) | Self::Vp9(_))
     }
 
-    /// Whether two tracks can continue one another when a path's publisher changes: same kind, codec and channels.
+    /// Whether two tracks can continue one another: same kind, codec and channels. AC-3 may change its
+    /// channels with any frame, and does at advertising breaks.
     pub fn continues(&self, other: &Self) -> bool {
         core::mem::discriminant(self) == core::mem::discriminant(other)
             && match (self, other) {
                 (Self::Aac(a), Self::Aac(b)) => a.channels == b.channels,
                 (Self::Opus(a), Self::Opus(b)) => a.channels == b.channels,
-                (Self::Ac3(a), Self::Ac3(b)) => a.channels == b.channels,
                 (Self::Flac(a), Self::Flac(b)) => a.channels == b.channels && a.bit_depth == b.bit_depth,
                 (Self::G711(law_a, a), Self::G711(law_b, b)) => law_a == law_b && a.channels == b.channels,
                 (Self::Lpcm(a), Self::Lpcm(b)) => a.channels == b.channels && a.bit_depth == b.bit_depth,

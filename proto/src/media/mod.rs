@@ -5,6 +5,8 @@ mod codec;
 pub mod marks;
 pub(crate) mod pause;
 mod payload;
+mod succession;
+mod tags;
 mod track;
 mod unit;
 
@@ -15,5 +17,6 @@ pub use codec::{
 };
 pub use marks::{Marks, PartMark, SegmentMark};
 pub use payload::{Frame, Payload, PayloadBuilder};
+pub use tags::{AudioRole, Language, TrackTags};
 pub use track::{Track, TrackId, Tracks, TracksError};
 pub use unit::Unit;

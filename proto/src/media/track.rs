@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Codec, Kind};
+use super::{Codec, Kind, TrackTags};
 use crate::limits::TRACKS_MAX;
 use crate::time::ClockRate;
 
@@ -25,15 +25,20 @@ impl Track {
         self.codec.kind()
     }
 
-    /// Whether `self` can continue `old` when a path's publisher changes.
+    /// Whether a decoder that was set up for `old` can decode this track.
     pub fn continues(&self, old: &Track) -> bool {
         self.clock_rate == old.clock_rate && self.codec.continues(&old.codec)
+    }
+
+    /// Whether both have the same codec, with any parameters.
+    pub fn has_codec_of(&self, other: &Track) -> bool {
+        self.continues(other) || !matches!(self.codec, Codec::Opaque(_)) && self.codec.label() == other.codec.label()
     }
 }
 
 /// The tracks of a stream, shared and immutable; a change makes a new list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tracks(Arc<[Track]>);
+pub struct Tracks(Arc<[(Track, TrackTags)]>);
 
 /// The reason a track list is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,6 +55,12 @@ pub enum TracksError {
 impl Tracks {
     /// Creates a list of one to [`TRACKS_MAX`] tracks.
     pub fn new(tracks: Vec<Track>) -> Result<Self, TracksError> {
+        Self::tagged(tracks.into_iter().map(|track| (track, TrackTags::default())))
+    }
+
+    /// Like [`Self::new`], with each track's language and purpose.
+    pub fn tagged(tracks: impl IntoIterator<Item = (Track, TrackTags)>) -> Result<Self, TracksError> {
+        let tracks: Vec<_> = tracks.into_iter().collect();
         match tracks.len() {
             0 => Err(TracksError::Empty),
             1..=TRACKS_MAX => Ok(Self(tracks.into())),
@@ -64,12 +75,17 @@ impl Tracks {
 
     /// The track with this id.
     pub fn get(&self, id: TrackId) -> Option<&Track> {
-        self.0.get(usize::from(id.0))
+        self.0.get(usize::from(id.0)).map(|(track, _)| track)
+    }
+
+    /// The language and purpose of the track with this id.
+    pub fn tags(&self, id: TrackId) -> TrackTags {
+        self.0.get(usize::from(id.0)).map(|(_, tags)| *tags).unwrap_or_default()
     }
 
     /// Ids and tracks in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (TrackId, &Track)> {
-        self.0.iter().enumerate().map(|(i, track)| (TrackId(i as u8), track))
+        self.into_iter()
     }
 
     /// Number of tracks, never zero.
@@ -87,8 +103,18 @@ impl Tracks {
     #[must_use]
     pub fn with_codec(&self, id: TrackId, codec: Codec) -> Self {
         let mut tracks = self.0.to_vec();
-        if let Some(track) = tracks.get_mut(usize::from(id.0)) {
+        if let Some((track, _)) = tracks.get_mut(usize::from(id.0)) {
             track.codec = codec;
+        }
+        Self(tracks.into())
+    }
+
+    /// Returns a copy of the list with one track replaced. Its tags stay.
+    #[must_use]
+    pub fn with_track(&self, id: TrackId, new: Track) -> Self {
+        let mut tracks = self.0.to_vec();
+        if let Some((track, _)) = tracks.get_mut(usize::from(id.0)) {
+            *track = new;
         }
         Self(tracks.into())
     }
@@ -96,10 +122,12 @@ impl Tracks {
 
 impl<'a> IntoIterator for &'a Tracks {
     type Item = (TrackId, &'a Track);
-    type IntoIter =
-        core::iter::Map<core::iter::Enumerate<core::slice::Iter<'a, Track>>, fn((usize, &'a Track)) -> Self::Item>;
+    type IntoIter = core::iter::Map<
+        core::iter::Enumerate<core::slice::Iter<'a, (Track, TrackTags)>>,
+        fn((usize, &'a (Track, TrackTags))) -> Self::Item,
+    >;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.0.iter().enumerate().map(|(i, track)| (TrackId(i as u8), track))
+        self.0.iter().enumerate().map(|(i, (track, _))| (TrackId(i as u8), track))
     }
 }

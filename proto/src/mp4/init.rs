@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes};
 
 use super::boxes::{put_box, put_full};
 use super::entry;
-use crate::media::{Kind, Track};
+use crate::media::{AudioRole, Kind, Language, Track, TrackTags};
 use crate::time::ClockRate;
 
 /// A track's description in `moov`, independent of its codec.
@@ -18,6 +18,8 @@ pub struct TrackEntry {
     pub(super) size: (u16, u16),
     /// The whole box in `stsd`.
     pub(super) sample_entry: Vec<u8>,
+    /// Its language and purpose.
+    pub(super) tags: TrackTags,
 }
 
 /// The parts of `trak` that a plain file fills in and a fragmented file leaves empty.
@@ -42,6 +44,12 @@ const BRANDS: &[u8] = b"iso6\0\0\0\x01iso6cmfcmp41";
 /// The same for a file that may have several tracks, which CMAF does not allow.
 pub(super) const MUXED_BRANDS: &[u8] = b"iso6\0\0\0\x01iso6isommp41";
 
+/// The content of a track's `kind` box for a role (ISO/IEC 23009-1 section 5.8.5.5).
+pub(super) const ROLE_KINDS: [(AudioRole, &[u8]); 2] = [
+    (AudioRole::Description, b"urn:mpeg:dash:role:2011\0description\0"),
+    (AudioRole::HearingImpaired, b"urn:mpeg:dash:role:2011\0enhanced-audio-intelligibility\0"),
+];
+
 /// The identity matrix of `mvhd` and `tkhd`.
 const MATRIX: [u32; 9] = [0x1_0000, 0, 0, 0, 0x1_0000, 0, 0, 0, 0x4000_0000];
 
@@ -51,7 +59,19 @@ impl TrackEntry {
         let mut sample_entry = Vec::new();
         entry::put(&mut sample_entry, &track.codec)?;
         let size = entry::size(&track.codec).unwrap_or_default();
-        Some(Self { rate: track.clock_rate, is_video: track.kind() == Kind::Video, size, sample_entry })
+        Some(Self {
+            rate: track.clock_rate,
+            is_video: track.kind() == Kind::Video,
+            size,
+            sample_entry,
+            tags: TrackTags::default(),
+        })
+    }
+
+    /// Sets the language and purpose.
+    #[must_use]
+    pub fn with_tags(self, tags: TrackTags) -> Self {
+        Self { tags, ..self }
     }
 
     /// Whether the samples of `other` can be decoded with this description. That holds across new parameters for the
@@ -59,7 +79,8 @@ impl TrackEntry {
     pub fn describes(&self, other: &Self) -> bool {
         const SELF_DESCRIBING: [&[u8]; 7] = [b"avc1", b"avc3", b"hvc1", b"hev1", b"av01", b"vp08", b"vp09"];
         let kind = self.sample_entry.get(4..8).filter(|kind| SELF_DESCRIBING.contains(kind));
-        self == other || (self.rate == other.rate && kind.is_some() && kind == other.sample_entry.get(4..8))
+        let has_same_kind = kind.is_some() && kind == other.sample_entry.get(4..8);
+        self.rate == other.rate && (self.sample_entry == other.sample_entry || has_same_kind)
     }
 }
 
@@ -149,7 +170,7 @@ pub(super) fn put_track(out: &mut Vec<u8>, number: u32, track: &TrackEntry, tabl
         });
         out.put_slice(&tables.edits);
         put_box(out, b"mdia", |out| {
-            put_media_header(out, track.rate, tables.media_duration);
+            put_media_header(out, track, tables.media_duration);
             put_full(out, b"hdlr", 0, 0, |out| {
                 out.put_u32(0);
                 out.put_slice(if track.is_video { b"vide" } else { b"soun" });
@@ -158,18 +179,21 @@ pub(super) fn put_track(out: &mut Vec<u8>, number: u32, track: &TrackEntry, tabl
             });
             put_box(out, b"minf", |out| put_information(out, track, &tables.samples));
         });
+        if let Some((_, kind)) = ROLE_KINDS.iter().find(|(role, _)| *role == track.tags.role) {
+            put_box(out, b"udta", |out| put_full(out, b"kind", 0, 0, |out| out.put_slice(kind)));
+        }
     });
 }
 
-fn put_media_header(out: &mut Vec<u8>, rate: ClockRate, duration: u64) {
+fn put_media_header(out: &mut Vec<u8>, track: &TrackEntry, duration: u64) {
     // At 90 kHz, 32 bits last for 13 hours.
     let (version, bytes) = if duration > u32::MAX.into() { (1, 8) } else { (0, 4) };
     put_full(out, b"mdhd", version, 0, |out| {
         out.put_bytes(0, 2 * bytes);
-        out.put_u32(rate.hertz());
+        out.put_u32(track.rate.hertz());
         out.put_uint(duration, bytes);
-        // No language: "und".
-        out.put_u16(0x55c4);
+        let letters = track.tags.language.map_or(*b"und", Language::code);
+        out.put_u16(letters.iter().fold(0, |packed, letter| packed << 5 | u16::from(letter & 0x1f)));
         out.put_u16(0);
     });
 }

@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 use super::RecordingFormat;
-use crate::media::{Codec, Kind, Track, Unit};
+use crate::media::{Codec, Kind, Track, TrackTags, Unit};
 use crate::mp4::TrackEntry;
 use crate::opaque::{self, OpaqueAssembler};
 
@@ -12,7 +12,9 @@ use crate::opaque::{self, OpaqueAssembler};
 pub(super) struct TrackInput {
     /// The track as the stream describes it.
     pub(super) track: Track,
-    /// The track for the file header. `None` if the format cannot carry it or its parameters are not known yet.
+    pub(super) tags: TrackTags,
+    /// The track for the file header. `None` if the format cannot carry it, its parameters are not known yet, or it has
+    /// left the stream.
     pub(super) described: Option<Track>,
     /// The time of the last accepted frame, or `None` while waiting for a random access point.
     pub(super) last_micros: Option<i64>,
@@ -31,6 +33,7 @@ impl TrackInput {
         let described = describe(format, track.clone());
         Self {
             track: track.clone(),
+            tags: TrackTags::default(),
             described,
             last_micros: None,
             seen_micros: None,
@@ -46,6 +49,11 @@ impl TrackInput {
             let Self { last_micros, seen_micros, part_micros, .. } = *self;
             *self = Self { last_micros, seen_micros, part_micros, ..Self::new(self.format, track) };
         }
+    }
+
+    /// The track and its tags for the file header.
+    pub(super) fn header(&self) -> Option<(Track, TrackTags)> {
+        Some((self.described.clone()?, self.tags))
     }
 
     /// Returns the frames that this unit completes. Returns none if the track cannot be written.

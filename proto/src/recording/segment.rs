@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::RecordingEvent;
 use crate::bitstream::latm;
-use crate::media::{Codec, Track, TrackId, Unit};
+use crate::media::{Codec, Track, TrackId, TrackTags, Unit};
 use crate::mp4::{self, SegmentLink, TrackEntry, TrackRun};
 use crate::time::WallClock;
 use crate::ts::{self, TsMuxer};
@@ -44,8 +44,8 @@ impl RecordingFormat {
 pub(super) struct SegmentMuxer {
     /// Its time zero, in path time.
     pub(super) start_micros: i64,
-    /// Indexed by the stream's track ids. `None` for tracks that the segment omits.
-    pub(super) tracks: Vec<Option<Track>>,
+    /// Indexed like the segmenter's inputs. `None` for tracks that the segment omits.
+    pub(super) tracks: Vec<Option<(Track, TrackTags)>>,
     format: RecordingFormat,
     link: SegmentLink,
     /// The wall clock at zero of path time.
@@ -61,7 +61,7 @@ impl SegmentMuxer {
     pub(super) const fn new(
         format: RecordingFormat,
         (stream, number): ([u8; 16], u64),
-        tracks: Vec<Option<Track>>,
+        tracks: Vec<Option<(Track, TrackTags)>>,
         start_micros: i64,
         zero: WallClock,
     ) -> Self {
@@ -74,9 +74,15 @@ impl SegmentMuxer {
         self.parts > 0
     }
 
+    /// The description of an input's track, if the segment has it.
+    pub(super) fn track(&self, index: usize) -> Option<&Track> {
+        self.tracks.get(index)?.as_ref().map(|(track, _)| track)
+    }
+
     /// Writes these frames as one part. `next` is the following frame, if known.
     pub(super) fn write_part(&mut self, frames: &[Unit], next: Option<&Unit>, out: &mut Vec<RecordingEvent>) {
-        let tracks = || (0..).map(TrackId).zip(&self.tracks).filter_map(|(id, track)| Some((id, track.as_ref()?)));
+        let tracks = || (0..).map(TrackId).zip(&self.tracks).filter_map(|(id, track)| Some((id, &track.as_ref()?.0)));
+        let tags = |id: TrackId| self.tracks[usize::from(id.0)].as_ref().map(|(_, tags)| *tags).unwrap_or_default();
         let timed = |(id, track): (TrackId, &Track)| {
             let own: Vec<&Unit> = frames.iter().filter(|frame| frame.track == id).collect();
             let durations = mp4::durations(track, &own, next.filter(|next| next.track == id).map(|next| next.dts));
@@ -92,12 +98,14 @@ impl SegmentMuxer {
             let start = self.zero.unix_micros().saturating_add(self.start_micros);
             let header = match self.format {
                 RecordingFormat::Fmp4 => {
-                    let entries: Vec<_> = tracks().filter_map(|(_, track)| TrackEntry::of(track)).collect();
+                    let entry = |(id, track)| TrackEntry::of(track).map(|entry| entry.with_tags(tags(id)));
+                    let entries: Vec<_> = tracks().filter_map(entry).collect();
                     let link = SegmentLink { dts_micros: self.start_micros, wall_micros: start, ..self.link };
                     mp4::segment_header(&entries, &link)
                 }
                 RecordingFormat::Mpegts => {
-                    let previous = core::mem::replace(&mut self.ts_muxer, TsMuxer::new(tracks()));
+                    let muxer = TsMuxer::tagged(tracks(), tags).map(TsMuxer::for_file);
+                    let previous = core::mem::replace(&mut self.ts_muxer, muxer);
                     if let Some((muxer, previous)) = self.ts_muxer.as_mut().zip(previous) {
                         muxer.continue_from(&previous);
                     }

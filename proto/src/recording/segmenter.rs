@@ -12,7 +12,7 @@ use super::TRACK_LAG_MICROS_MAX;
 use super::input::TrackInput;
 use super::segment::{RecordingFormat, SegmentMuxer};
 use crate::limits::{MP4_SAMPLES_MAX, RECORDING_PART_BYTES_MAX};
-use crate::media::{Kind, Track, Tracks, Unit};
+use crate::media::{Kind, Track, TrackId, Tracks, Unit};
 use crate::time::WallClock;
 
 /// The format and the sizes of segments and parts.
@@ -60,7 +60,10 @@ pub struct RecordingSegmenter {
     is_aligned: bool,
     next_number: u64,
     tracks: Option<Tracks>,
+    /// A track keeps its input when others come and go.
     inputs: Vec<TrackInput>,
+    /// The index of each current track's input.
+    input_of: Vec<usize>,
     open: Option<SegmentMuxer>,
     /// The segment after `open`, while the cut waits for late tracks.
     next: Option<SegmentMuxer>,
@@ -101,6 +104,7 @@ impl RecordingSegmenter {
             next_number: 0,
             tracks: None,
             inputs: Vec::new(),
+            input_of: Vec::new(),
             open: None,
             next: None,
             pending: Vec::new(),
@@ -123,9 +127,9 @@ impl RecordingSegmenter {
         if !self.tracks.as_ref().is_some_and(|known| known.is_same_list(tracks)) {
             self.set_tracks(tracks, out);
         }
-        let Some(input) = self.inputs.get_mut(usize::from(unit.track.0)) else { return };
-        for frame in input.frames(unit) {
-            self.push_frame(frame, zero, out);
+        let Some(&index) = self.input_of.get(usize::from(unit.track.0)) else { return };
+        for frame in self.inputs[index].frames(unit) {
+            self.push_frame(Unit { track: TrackId(index as u8), ..frame }, zero, out);
         }
     }
 
@@ -161,19 +165,36 @@ impl RecordingSegmenter {
         }
     }
 
-    /// New parameters start a segment at the next random access point. A different track list starts one immediately.
+    /// A change starts a segment at the next random access point. Until then, the other tracks continue in the open one.
     fn set_tracks(&mut self, tracks: &Tracks, out: &mut Vec<RecordingEvent>) {
-        let new = || tracks.iter().map(|(_, track)| track);
-        let is_alike = |(track, input): (&Track, &TrackInput)| {
-            track.clock_rate == input.track.clock_rate && track.codec.label() == input.track.codec.label()
-        };
-        if tracks.len() == self.inputs.len() && new().zip(&self.inputs).all(is_alike) {
-            self.inputs.iter_mut().zip(new()).for_each(|(input, track)| input.update(track));
-        } else {
-            self.finish(out);
-            self.inputs = new().map(|track| TrackInput::new(self.options.format, track)).collect();
+        let old = self.tracks.replace(tracks.clone());
+        let before = old.map_or_else(|| vec![None; tracks.len()], |old| tracks.predecessors(&old));
+        let kept: Vec<Option<usize>> = before.iter().map(|id| id.map(|id| self.input_of[usize::from(id.0)])).collect();
+        let mut free = (0..).filter(|index| !kept.contains(&Some(*index)));
+        self.input_of = kept.iter().filter_map(|index| index.or_else(|| free.next())).collect();
+        for index in (0..self.inputs.len()).filter(|index| !self.input_of.contains(index)) {
+            self.inputs[index].described = None;
+            self.inputs[index].last_micros = None;
         }
-        self.tracks = Some(tracks.clone());
+        for ((id, track), kept) in tracks.iter().zip(kept) {
+            let index = self.input_of[usize::from(id.0)];
+            match self.inputs.get_mut(index) {
+                Some(input) if kept.is_some() && track.continues(&input.track) => input.update(track),
+                Some(_) => self.replace_input(index, track, out),
+                None => self.inputs.push(TrackInput::new(self.options.format, track)),
+            }
+            self.inputs[index].tags = tracks.tags(id);
+        }
+        for segment in self.open.iter_mut().chain(&mut self.next) {
+            segment.tracks.resize(self.inputs.len(), None);
+        }
+    }
+
+    /// The pending frames of the old track are timed by its clock, so they must leave first.
+    fn replace_input(&mut self, index: usize, track: &Track, out: &mut Vec<RecordingEvent>) {
+        self.flush(out);
+        self.pending.retain(|frame| usize::from(frame.track.0) != index);
+        self.inputs[index] = TrackInput::new(self.options.format, track);
     }
 
     fn push_frame(&mut self, frame: Unit, zero: WallClock, out: &mut Vec<RecordingEvent>) {
@@ -214,7 +235,9 @@ impl RecordingSegmenter {
                 self.end_part(Some(&frame), out);
             }
         }
-        self.hold(frame);
+        if self.has_header_for(index, micros) {
+            self.hold(frame);
+        }
         if self.next.as_ref().is_some_and(|next| self.have_all_passed(next.start_micros, micros)) {
             self.switch_segments(out);
         }
@@ -226,7 +249,7 @@ impl RecordingSegmenter {
         let input = &self.inputs[index];
         if !open.is_begun() {
             if input.last_micros.is_none() {
-                open.tracks[index].clone_from(&input.described);
+                open.tracks[index] = input.header();
             }
             // A later segment begins exactly where the one before it ends.
             if self.next_number == 1 {
@@ -235,6 +258,13 @@ impl RecordingSegmenter {
         }
         // MP4 has no times before the start of the file. MPEG-TS has absolute timestamps.
         micros >= open.start_micros || self.options.format == RecordingFormat::Mpegts
+    }
+
+    /// Whether the segment for this time describes the input's track. That of a new track may still be to come.
+    fn has_header_for(&self, index: usize, micros: i64) -> bool {
+        let segment = self.next.as_ref().filter(|next| micros >= next.start_micros).or(self.open.as_ref());
+        let tracks = segment.and_then(|segment| segment.track(index)).zip(self.inputs[index].described.as_ref());
+        tracks.is_some_and(|(in_header, current)| current.continues(in_header))
     }
 
     fn leading(&self) -> Option<usize> {
@@ -250,7 +280,8 @@ impl RecordingSegmenter {
     fn is_segment_over(&self, micros: i64, zero: WallClock, is_entry_point: bool) -> bool {
         let Some(open) = &self.open else { return false };
         let (elapsed, wanted) = (micros - open.start_micros, as_micros(self.options.segment_duration));
-        let is_outdated = || !open.tracks.iter().eq(self.inputs.iter().map(|input| &input.described));
+        let is_outdated =
+            || (0..).zip(&self.inputs).any(|(index, input)| open.track(index) != input.described.as_ref());
         let slot = |micros: i64| micros.div_euclid(wanted.max(1));
         let is_long = if self.is_aligned { slot(micros) > slot(open.start_micros) } else { elapsed >= wanted };
         let is_due = is_entry_point && elapsed > 0 && (is_long || self.needs_keyframe(zero) || is_outdated());
@@ -279,7 +310,7 @@ impl RecordingSegmenter {
     }
 
     fn new_segment(&mut self, start_micros: i64, zero: WallClock) -> SegmentMuxer {
-        let tracks = self.inputs.iter().map(|input| input.described.clone()).collect();
+        let tracks = self.inputs.iter().map(TrackInput::header).collect();
         self.next_number += 1;
         self.is_cut_requested = false;
         SegmentMuxer::new(self.options.format, (self.stream, self.next_number - 1), tracks, start_micros, zero)

@@ -16,6 +16,7 @@ use crate::ts::TsDemuxer;
 mod chunks;
 mod timeline;
 mod timing;
+mod track_changes;
 
 const ZERO: WallClock = WallClock::from_unix_micros(1_800_000_000_000_000);
 

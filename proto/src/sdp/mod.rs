@@ -12,7 +12,7 @@ mod write;
 
 pub(crate) use names::label_named;
 pub use parse::{SdpError, parse};
-pub use write::{WriteDelivery, WriteParams, is_described, payload_type, write, write_secure};
+pub use write::{WriteDelivery, WriteParams, is_described, payload_type, write, write_secure, write_some};
 
 use crate::media::{Kind, Track};
 

@@ -43,7 +43,16 @@ pub fn write(params: &WriteParams<'_>) -> String {
 }
 
 /// Like [`write()`], but offers SRTP for each track for which `mikey` returns a message in Base64.
-pub fn write_secure(params: &WriteParams<'_>, mut mikey: impl FnMut(TrackId) -> Option<String>) -> String {
+pub fn write_secure(params: &WriteParams<'_>, mikey: impl FnMut(TrackId) -> Option<String>) -> String {
+    write_some(params, |_| true, mikey)
+}
+
+/// Like [`write_secure`], for the tracks that `is_wanted` accepts. They keep their control numbers.
+pub fn write_some(
+    params: &WriteParams<'_>,
+    is_wanted: impl Fn(TrackId) -> bool,
+    mut mikey: impl FnMut(TrackId) -> Option<String>,
+) -> String {
     let (address, ttl, ports) = match params.delivery {
         WriteDelivery::Unicast(address) => (address, None, &[][..]),
         WriteDelivery::Multicast { address, ttl, ports } => (address, Some(ttl), ports),
@@ -59,7 +68,7 @@ pub fn write_secure(params: &WriteParams<'_>, mut mikey: impl FnMut(TrackId) -> 
     session.medias = params
         .tracks
         .iter()
-        .filter(|(_, track)| is_described(&track.codec))
+        .filter(|(id, track)| is_wanted(*id) && is_described(&track.codec))
         .map(|(id, track)| media(id, track, ports.get(usize::from(id.0)).copied().unwrap_or(0), mikey(id)))
         .collect();
     let mut out = Vec::new();

@@ -5,8 +5,9 @@ use bytes::Bytes;
 use super::latm;
 use super::tables::registration;
 use crate::bitstream::aac::{Adts, AudioSpecificConfig};
+use crate::bitstream::aac_program::AdtsLayout;
 use crate::bitstream::latm::LABEL;
-use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
+use crate::media::{AudioRole, Codec, Language, OpaqueConfig, Payload, Track, TrackTags, Unit};
 use crate::opaque::{self, PayloadCollector, config, put_frame};
 
 /// How a track is identified in the PMT and in its PES packets.
@@ -20,14 +21,29 @@ pub(super) struct StreamMapping {
 const VIDEO: u8 = 0xe0;
 const AUDIO: u8 = 0xc0;
 const PRIVATE: u8 = 0xbd;
+const METADATA: u8 = 0xfc;
 
 /// Returns a codec's MPEG-TS mapping, or `None` if it is unsupported.
-pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
+pub(super) fn mapping(codec: &Codec, tags: TrackTags) -> Option<StreamMapping> {
+    let mut mapping = untagged_mapping(codec)?;
+    if tags.is_synchronous {
+        // MISB ST 1402: a metadata descriptor that names KLV, and one without limits for the decoder's buffer.
+        let descriptors = [&[0x26, 9, 1, 0, 0xff][..], b"KLVA", &[0, 0x0f, 0x27, 9], &[0xc0, 0, 0].repeat(3)].concat();
+        mapping = StreamMapping { stream_type: 0x15, stream_id: METADATA, descriptors };
+    }
+    if tags.language.is_some() || tags.role != AudioRole::Main {
+        let [a, b, c] = tags.language.map_or(*b"und", Language::code);
+        mapping.descriptors.extend([0x0a, 4, a, b, c, tags.role as u8]);
+    }
+    Some(mapping)
+}
+
+fn untagged_mapping(codec: &Codec) -> Option<StreamMapping> {
     let plain = |stream_type, stream_id| StreamMapping { stream_type, stream_id, descriptors: Vec::new() };
     Some(match codec {
         Codec::H264(_) => plain(0x1b, VIDEO),
         Codec::H265(_) => StreamMapping { descriptors: registration(b"HEVC"), ..plain(0x24, VIDEO) },
-        Codec::Aac(aac) if fits_adts(&aac.asc) => plain(0x0f, AUDIO),
+        Codec::Aac(aac) if AdtsLayout::of(&aac.asc).is_some() => plain(0x0f, AUDIO),
         Codec::Aac(_) => plain(0x11, AUDIO),
         // MPEG-2 halves the rates of MPEG-1 (ISO/IEC 13818-3).
         Codec::MpegAudio(audio) => plain(if matches!(audio.sample_rate, 1..=31_999) { 0x04 } else { 0x03 }, AUDIO),
@@ -51,27 +67,26 @@ pub(super) fn kind(codec: &Codec) -> Option<StreamMapping> {
     })
 }
 
-/// Whether ADTS can describe the stream. It has only two bits for the object type.
-fn fits_adts(asc: &[u8]) -> bool {
-    AudioSpecificConfig::parse(asc).is_ok_and(|parsed| (1..=4).contains(&parsed.object_type))
-}
-
 /// Writes access units into a buffer, reassembling RTP payloads where necessary.
 #[derive(Clone, Debug)]
 pub(super) struct AccessUnitWriter {
     collector: PayloadCollector,
     /// For LATM tracks, the assembler that extracts AAC, and its AudioSpecificConfig.
     latm: Option<(opaque::OpaqueAssembler, Bytes)>,
+    adts: Option<AdtsLayout>,
+    /// For synchronous metadata, the sequence number of the next cell.
+    cell: Option<u8>,
 }
 
 impl AccessUnitWriter {
-    pub(super) fn new(track: &Track) -> Self {
+    pub(super) fn new(track: &Track, tags: TrackTags) -> Self {
         let latm = || {
             let Codec::Opaque(config) = &track.codec else { return None };
             let Codec::Aac(aac) = opaque::codec(config)? else { return None };
             Some((opaque::OpaqueAssembler::new(track)?, aac.asc))
         };
-        Self { collector: PayloadCollector::default(), latm: latm() }
+        let adts = if let Codec::Aac(aac) = &track.codec { AdtsLayout::of(&aac.asc) } else { None };
+        Self { collector: PayloadCollector::default(), latm: latm(), adts, cell: tags.is_synchronous.then_some(0) }
     }
 
     /// Writes the access unit that ends with `unit` into `out`. Returns whether anything was written.
@@ -79,7 +94,7 @@ impl AccessUnitWriter {
         match codec {
             Codec::H264(_) => annex_b(&[0, 0, 0, 1, 9, 0xf0], unit, out),
             Codec::H265(_) => annex_b(&[0, 0, 0, 1, 0x46, 1, 0x50], unit, out),
-            Codec::Aac(aac) => return put_aac(aac.asc.as_ref(), unit, out),
+            Codec::Aac(aac) => return put_aac(&aac.asc, self.adts.as_ref(), unit, out).is_some(),
             Codec::Opus(_) => put_opus(unit, out),
             Codec::MpegAudio(_) | Codec::Ac3(_) => put_plain(&unit.payload, out),
             Codec::Opaque(opaque) => return self.collect(opaque, unit, out),
@@ -96,6 +111,11 @@ impl AccessUnitWriter {
         }
         let Some(payloads) = self.collector.push(unit) else { return false };
         put_frame(opaque, &payloads, out);
+        if let Some(number) = &mut self.cell {
+            // Section 2.12.4: service 0, and a whole access unit at which decoding can start.
+            let [high, low] = ((out.len() - start) as u16).to_be_bytes();
+            out.splice(start..start, [0, core::mem::replace(number, number.wrapping_add(1)), 0xdf, high, low]);
+        }
         if opaque.label == "MPEG-4 Video" && is_intra_without_config(&out[start..]) {
             out.splice(start..start, config(opaque).unwrap_or_default());
         }
@@ -116,19 +136,22 @@ fn annex_b(delimiter: &[u8], unit: &Unit, out: &mut Vec<u8>) {
     }
 }
 
-fn put_aac(asc: &[u8], unit: &Unit, out: &mut Vec<u8>) -> bool {
-    let Ok(config) = AudioSpecificConfig::parse(asc) else { return false };
-    match Adts::build(config.object_type, config.sample_rate, config.channels, unit.payload.len()) {
-        Some(header) => {
+/// Writes an ADTS frame, or a LOAS element if ADTS cannot describe the stream.
+fn put_aac(asc: &[u8], layout: Option<&AdtsLayout>, unit: &Unit, out: &mut Vec<u8>) -> Option<()> {
+    let config = AudioSpecificConfig::parse(asc).ok()?;
+    let adts = layout.and_then(|AdtsLayout { channels, element }| {
+        let length = element.len() + unit.payload.len();
+        Some((Adts::build(config.object_type, config.sample_rate, *channels, length)?, element))
+    });
+    match adts {
+        Some((header, element)) => {
             out.extend_from_slice(&header);
+            out.extend_from_slice(element);
             put_plain(&unit.payload, out);
         }
-        None => {
-            let Some(element) = put_latm(asc, unit) else { return false };
-            out.extend_from_slice(&element);
-        }
+        None => out.extend_from_slice(&put_latm(asc, unit)?),
     }
-    true
+    Some(())
 }
 
 fn put_latm(asc: &[u8], unit: &Unit) -> Option<Vec<u8>> {

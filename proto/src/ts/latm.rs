@@ -1,25 +1,6 @@
 //! Writes AAC as LOAS/LATM (ISO/IEC 14496-3 sections 1.7.2 and 1.7.3), for configurations that ADTS cannot express.
 
-/// Writes bits, most significant first.
-#[derive(Default)]
-struct BitWriter {
-    bytes: Vec<u8>,
-    used: u32,
-}
-
-impl BitWriter {
-    fn put(&mut self, value: u32, count: u32) {
-        for bit in (0..count).rev() {
-            if self.used.is_multiple_of(8) {
-                self.bytes.push(0);
-            }
-            if let Some(last) = self.bytes.last_mut() {
-                *last |= ((value >> bit & 1) as u8) << (7 - self.used % 8);
-            }
-            self.used += 1;
-        }
-    }
-}
+use crate::bits::BitWriter;
 
 /// Largest `audioMuxLengthBytes`.
 const ELEMENT_BYTES_MAX: usize = (1 << 13) - 1;

@@ -10,12 +10,13 @@ mod access;
 mod demux;
 mod latm;
 mod packet;
+mod pcr;
 mod renumber;
 mod start;
 mod tables;
 mod writer;
 
-pub use demux::{DemuxedUnit, PackedAudioDemuxer, TsDemuxer};
+pub use demux::{DemuxedUnit, ListedStream, PackedAudioDemuxer, TsDemuxer};
 pub use packet::PACKET_BYTES;
 pub use renumber::TsRenumberer;
 pub use start::{PesStart, leading_tables, seek_points, tables_checksum};

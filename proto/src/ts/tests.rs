@@ -194,8 +194,8 @@ proptest! {
                 .collect();
             sent += units.len();
             let tracks = tracks(aac(2));
-            let written = segment(&tracks, &units).unwrap();
-            prop_assert_eq!(&written, &segment(&tracks, &units).unwrap());
+            let written = segment(TsMuxer::new(&tracks).unwrap(), &units);
+            prop_assert_eq!(&written, &segment(TsMuxer::new(&tracks).unwrap(), &units));
             found.read(&written);
         }
         prop_assert_eq!(found.of(0x100).len() + found.of(0x101).len(), sent);

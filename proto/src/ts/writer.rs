@@ -1,24 +1,22 @@
 //! Muxes tracks into a single-program transport stream.
 
-use super::access::{self, AccessUnitWriter};
+use super::access::{self, AccessUnitWriter, StreamMapping};
 use super::packet::{AdaptationField, PACKET_BYTES, PidWriter};
+use super::pcr::{FILE_LEAD, LEAD_MIN, ProgramClock};
 use super::tables::{FIRST_PID, PmtStream, PsiTables};
-use crate::media::{Codec, Track, TrackId, Unit};
+use crate::media::{Codec, Kind, Track, TrackId, TrackTags, Tracks, Unit};
 use crate::time::ClockRate;
 
 /// Offset added to all timestamps, in 90 kHz ticks. The first timestamps may be slightly negative, and the PCR is
 /// earlier still.
 const TIMESTAMP_OFFSET: i64 = 10 * 90_000;
 
-/// How far the PCR precedes a unit's DTS, which leaves time for its packets to arrive.
-const CLOCK_LEAD: i64 = 90_000 / 10;
-
 /// Timestamps have 33 bits.
 const TIME_MASK: i64 = (1 << 33) - 1;
 
 /// Whether a transport stream can carry the codec.
 pub fn carries(codec: &Codec) -> bool {
-    access::kind(codec).is_some()
+    access::mapping(codec, TrackTags::default()).is_some()
 }
 
 /// Writes a transport stream with one program.
@@ -27,7 +25,8 @@ pub struct TsMuxer {
     tables: PsiTables,
     streams: Vec<MuxerStream>,
     /// The track whose packets carry the PCR.
-    clock: TrackId,
+    pcr_track: TrackId,
+    clock: ProgramClock,
     scratch: Vec<u8>,
 }
 
@@ -37,6 +36,7 @@ pub struct TsMuxer {
 pub struct TsContinuity {
     tables: [u8; 3],
     track: u8,
+    pcr_lead: u32,
 }
 
 impl TsContinuity {
@@ -52,32 +52,40 @@ impl TsContinuity {
 struct MuxerStream {
     id: TrackId,
     packets: PidWriter,
-    codec: Codec,
-    rate: ClockRate,
-    stream_id: u8,
+    track: Track,
+    tags: TrackTags,
+    mapping: StreamMapping,
     assembler: AccessUnitWriter,
 }
 
 impl TsMuxer {
     /// Creates a program with the supported tracks of `wanted`. Returns `None` if there are none.
     pub fn new<'a>(wanted: impl IntoIterator<Item = (TrackId, &'a Track)>) -> Option<Self> {
-        let (mut streams, mut map) = (Vec::new(), Vec::new());
+        Self::tagged(wanted, |_| TrackTags::default())
+    }
+
+    /// Like [`Self::new`], with each track's language and purpose.
+    pub fn tagged<'a>(
+        wanted: impl IntoIterator<Item = (TrackId, &'a Track)>,
+        tags_of: impl Fn(TrackId) -> TrackTags,
+    ) -> Option<Self> {
+        let mut streams = Vec::new();
         for (id, track) in wanted {
-            let Some(kind) = access::kind(&track.codec) else { continue };
-            let pid = FIRST_PID + streams.len() as u16;
-            map.push(PmtStream { pid, stream_type: kind.stream_type, descriptors: kind.descriptors });
-            streams.push(MuxerStream {
-                id,
-                packets: PidWriter::new(pid),
-                codec: track.codec.clone(),
-                rate: track.clock_rate,
-                stream_id: kind.stream_id,
-                assembler: AccessUnitWriter::new(track),
-            });
+            let tags = tags_of(id);
+            let Some(mapping) = access::mapping(&track.codec, tags) else { continue };
+            let (packets, assembler) =
+                (PidWriter::new(FIRST_PID + streams.len() as u16), AccessUnitWriter::new(track, tags));
+            streams.push(MuxerStream { id, packets, track: track.clone(), tags, mapping, assembler });
         }
-        let clock = streams.iter().find(|stream| stream.codec.has_dependent_units()).or(streams.first())?;
-        let (clock, pid) = (clock.id, clock.packets.pid);
-        Some(Self { tables: PsiTables::new(&map, pid), streams, clock, scratch: Vec::new() })
+        let pcr_track = streams.iter().find(|stream| stream.track.codec.has_dependent_units()).or(streams.first())?.id;
+        let clock = clock_of(&streams, pcr_track, LEAD_MIN);
+        Some(Self { tables: tables_of(&streams, pcr_track), streams, pcr_track, clock, scratch: Vec::new() })
+    }
+
+    /// Sets the PCR far enough back for audio that lags, since a file's player need not wait for it.
+    #[must_use]
+    pub fn for_file(self) -> Self {
+        Self { clock: clock_of(&self.streams, self.pcr_track, FILE_LEAD), ..self }
     }
 
     /// Writes the PAT and PMT. Call at the start, and about every 100 ms if readers can join at any time.
@@ -93,35 +101,58 @@ impl TsMuxer {
     /// The state before the next unit of `track`; `None` if the track is not in the program.
     pub fn continuity(&self, track: TrackId) -> Option<TsContinuity> {
         let stream = self.streams.iter().find(|stream| stream.id == track)?;
-        Some(TsContinuity { tables: self.tables.state(), track: stream.packets.counter })
+        Some(TsContinuity {
+            tables: self.tables.state(),
+            track: stream.packets.counter,
+            pcr_lead: self.clock.lead as u32,
+        })
     }
 
     /// Restores a result of [`Self::continuity`].
     pub fn set_continuity(&mut self, track: TrackId, continuity: TsContinuity) {
         self.tables.set_state(continuity.tables);
+        self.clock.lead = continuity.pcr_lead.into();
         if let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == track) {
             stream.packets.counter = continuity.track;
         }
     }
 
-    /// Continues the output of a muxer with other tracks or parameters.
+    /// Forgets the timestamps and partial units so far, to write the same program from another point.
+    pub fn restart(&mut self) {
+        self.clock = clock_of(&self.streams, self.pcr_track, LEAD_MIN);
+        self.streams.iter_mut().for_each(|stream| stream.assembler = AccessUnitWriter::new(&stream.track, stream.tags));
+    }
+
+    /// Continues the output of a muxer with other tracks or parameters. A track that stays keeps its PID. Another codec
+    /// gets another PID, because demuxers would pass it to the old decoder.
     pub fn continue_from(&mut self, old: &Self) {
+        let listed = |muxer: &Self| Tracks::tagged(muxer.streams.iter().map(|it| (it.track.clone(), it.tags)));
+        let (Ok(tracks), Ok(old_tracks)) = (listed(self), listed(old)) else { return };
+        let mut free = (FIRST_PID..).filter(|pid| old.streams.iter().all(|stream| stream.packets.pid != *pid));
+        for (stream, before) in self.streams.iter_mut().zip(tracks.predecessors_if(&old_tracks, Track::has_codec_of)) {
+            stream.packets = match before {
+                Some(before) => old.streams[usize::from(before.0)].packets,
+                None => PidWriter::new(free.next().unwrap_or(FIRST_PID)),
+            };
+        }
+        self.tables = tables_of(&self.streams, self.pcr_track);
         self.tables.continue_from(&old.tables);
-        self.streams.iter_mut().zip(&old.streams).for_each(|(new, old)| new.packets = old.packets);
+        self.clock.continue_from(&old.clock);
     }
 
     /// Writes a unit. With `to_wrap`, it uses enough packets for the track's next counter to be 0.
     fn put(&mut self, unit: &Unit, to_wrap: bool, out: &mut Vec<u8>) {
         let Some(stream) = self.streams.iter_mut().find(|stream| stream.id == unit.track) else { return };
-        let ticks = |time: i64| to_90khz(stream.rate, time) + TIMESTAMP_OFFSET;
+        let ticks = |time: i64| to_90khz(stream.track.clock_rate, time) + TIMESTAMP_OFFSET;
         let (pts, dts) = (ticks(unit.pts), ticks(unit.dts));
         self.scratch.clear();
-        pes_header(stream.stream_id, pts, dts, &mut self.scratch);
-        if !stream.assembler.write(&stream.codec, unit, &mut self.scratch) {
+        pes_header(stream.mapping.stream_id, pts, dts, &mut self.scratch);
+        if !stream.assembler.write(&stream.track.codec, unit, &mut self.scratch) {
             return;
         }
-        set_length(stream.stream_id, &mut self.scratch);
-        let pcr = (unit.track == self.clock).then_some(((dts - CLOCK_LEAD) & TIME_MASK) as u64);
+        set_length(stream.mapping.stream_id, &mut self.scratch);
+        self.clock.note(unit.track, dts);
+        let pcr = (unit.track == self.pcr_track).then(|| (self.clock.stamp(dts) & TIME_MASK) as u64);
         let adaptation = AdaptationField { pcr, random_access: unit.random_access, discontinuity: false };
         stream.packets.write(&self.scratch, adaptation, to_wrap, out);
     }
@@ -131,8 +162,8 @@ impl TsMuxer {
 ///
 /// Continuity counters start at 0, and each track's last unit is spread over enough packets to wrap its counter, so
 /// that the next segment continues this one. Only the tables' counters jump, and they signal a discontinuity.
-pub fn segment<'a>(tracks: impl IntoIterator<Item = (TrackId, &'a Track)>, units: &[Unit]) -> Option<Vec<u8>> {
-    let mut writer = TsMuxer::new(tracks)?;
+pub fn segment(muxer: TsMuxer, units: &[Unit]) -> Vec<u8> {
+    let mut writer = muxer.for_file();
     let bytes: usize = units.iter().map(|unit| unit.payload.len()).sum();
     let mut out = Vec::with_capacity(bytes + bytes / 16 + units.len() * PACKET_BYTES + 32 * PACKET_BYTES);
     writer.tables.write(true, &mut out);
@@ -141,7 +172,22 @@ pub fn segment<'a>(tracks: impl IntoIterator<Item = (TrackId, &'a Track)>, units
     for (index, unit) in units.iter().enumerate() {
         writer.put(unit, lasts.contains(&Some(index)), &mut out);
     }
-    Some(out)
+    out
+}
+
+fn tables_of(streams: &[MuxerStream], pcr_track: TrackId) -> PsiTables {
+    let entry = |MuxerStream { packets, mapping, .. }: &MuxerStream| PmtStream {
+        pid: packets.pid,
+        stream_type: mapping.stream_type,
+        descriptors: mapping.descriptors.clone(),
+    };
+    let pcr_pid = streams.iter().find(|stream| stream.id == pcr_track).map_or(FIRST_PID, |stream| stream.packets.pid);
+    PsiTables::new(&streams.iter().map(entry).collect::<Vec<_>>(), pcr_pid)
+}
+
+fn clock_of(streams: &[MuxerStream], pcr_track: TrackId, lead: i64) -> ProgramClock {
+    let audio = streams.iter().filter(|stream| stream.id != pcr_track && stream.track.kind() == Kind::Audio);
+    ProgramClock::new(lead, audio.map(|stream| stream.id))
 }
 
 fn to_90khz(rate: ClockRate, time: i64) -> i64 {

@@ -90,7 +90,7 @@ impl Cursor {
         let Some(first) = log.get(point.index) else { return };
         let shift = replay.shift_for(point.dts_micros);
         (self.next, self.burst_end, self.joined_at) = (point.index, point.index, now);
-        (self.waiting, self.generation) = (dependent_tracks(first) & !bit(first.unit.track), first.generation);
+        (self.waiting, self.generation) = (dependent_tracks(first) & !bit(first), first.generation);
         // Audio resumes where it stopped, because it may arrive before or after the video with the same timestamp.
         self.audio_from = self.audio_given.saturating_sub(shift);
         let (group, began) = (point.index, (point.dts_micros, now));

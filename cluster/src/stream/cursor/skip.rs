@@ -27,7 +27,7 @@ impl Cursor {
     pub(super) fn skip(&mut self, log: &Log, now: Now, is_measured: bool, out: &mut Vec<Delivery>) -> bool {
         let (from, waited) = (self.next, self.waited(log, now, is_measured));
         let is_gone = from < log.first();
-        if !is_gone && waited <= LAG_MAX {
+        if !is_gone && waited <= self.backlog_max.unwrap_or(LAG_MAX) {
             return false;
         }
         let newer = log.entry_point().filter(|point| point.index > from && self.fits(log, *point, now));
@@ -55,7 +55,7 @@ impl Cursor {
     /// Returns how long the next unit has waited for this reader.
     fn waited(&self, log: &Log, now: Now, is_measured: bool) -> Duration {
         // Replayed units wait by design.
-        let may_wait = self.join.times == Times::True || self.replay.is_some();
+        let may_wait = self.join.times == Times::True && self.backlog_max.is_none() || self.replay.is_some();
         let may_skip = !may_wait && (is_measured || self.next >= self.burst_end);
         let next = log.get(self.next).filter(|_| may_skip);
         next.map_or(Duration::ZERO, |entry| now.since(entry.arrived.max(self.joined_at)))

@@ -52,9 +52,9 @@ pub(super) static SOURCE: &[Key] = &[
     key("fallback", Text, "", "Where readers are sent if there is no publisher: `/path` or a URL.").shared().served(),
     key(
         "forward",
-        Records(&["dest", "destFingerprint", "whipBearerToken"]),
+        Records(&["dest", "destFingerprint", "whipBearerToken", "audioTrack", "disabled"]),
         "[]",
-        "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://` or `whip(s)://`.",
+        "Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://` or `whip(s)://`.",
     )
     .shared()
     .since("0.2.0"),

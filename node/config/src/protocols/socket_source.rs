@@ -1,9 +1,11 @@
-//! The keys of sources that listen for MPEG-TS or RTP on a socket.
+//! The keys of sources that listen for MPEG-TS or RTP on a socket, and the URL of a UDP destination.
 
+use url::Url;
 use weft_proto::media::Tracks;
 use weft_proto::sdp::{self, MediaDescription};
 
 use crate::KeySet;
+use crate::forward_url::parse_template;
 use crate::keys::Kind::Text;
 use crate::keys::key;
 use crate::section::{Declaration, ProtocolSection, SourceKind, Violation, no_rules};
@@ -21,8 +23,8 @@ pub const MPEGTS: ProtocolSection = ProtocolSection {
         has_cuts: false,
         check: no_rules,
     }),
-    forward_schemes: &[],
-    destination_mistake: |_| None,
+    forward_schemes: &["udp", "udp+mpegts"],
+    destination_mistake: |template| parse_template(template).and_then(|url| UdpDestination::of(&url)).err(),
     viewer_urls: &[],
 };
 
@@ -36,8 +38,36 @@ pub const RTP: ProtocolSection = ProtocolSection {
         has_cuts: false,
         check: check_sdp,
     }),
+    forward_schemes: &[],
     ..MPEGTS
 };
+
+/// A forward's `udp://` URL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UdpDestination {
+    /// An address, a multicast group or a name.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+    /// `ttl`: the routers that a datagram may cross.
+    pub ttl: Option<u8>,
+    /// `interface`: the name of the network interface to send on.
+    pub interface: Option<String>,
+}
+
+impl UdpDestination {
+    /// Reads a URL. Unknown parameters are ignored, because URLs are often copied from ffmpeg commands.
+    pub fn of(url: &Url) -> Result<Self, String> {
+        let parameter = |name| url.query_pairs().find(|(own, _)| own == name).map(|(_, value)| value.into_owned());
+        let ttl = parameter("ttl").map(|text| text.parse().ok().filter(|ttl| *ttl > 0).ok_or("`ttl` expects 1 to 255"));
+        Ok(Self {
+            host: url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned(),
+            port: url.port().filter(|port| *port > 0).ok_or("`dest` needs a port, as in `udp://238.0.0.1:1234`")?,
+            ttl: ttl.transpose()?,
+            interface: parameter("interface"),
+        })
+    }
+}
 
 /// Parses `rtpSDP`.
 pub fn described(keys: &KeySet) -> Result<(Vec<MediaDescription>, Tracks), String> {

@@ -113,8 +113,8 @@ pub(super) struct AudioMerger {
 }
 
 impl AudioMerger {
-    pub(super) const fn new(services: Arc<Services>, stream: Arc<Stream>) -> Self {
-        let tracks = TrackMapper::new(AudioTarget::Aac);
+    pub(super) fn new(services: Arc<Services>, stream: Arc<Stream>) -> Self {
+        let tracks = TrackMapper::new(AudioTarget::Aac.into());
         Self { services, stream, tracks, held: Vec::new(), supplier: None, conversion: None, uses_capture_time: false }
     }
 

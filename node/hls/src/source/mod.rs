@@ -15,6 +15,7 @@ mod playout;
 mod preload;
 mod rendition;
 mod timeline;
+mod track_gate;
 
 use std::rc::Rc;
 

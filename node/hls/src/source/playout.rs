@@ -144,11 +144,34 @@ impl<'a> Playout<'a> {
             }
             return Ok(());
         }
-        // The tracks changed: end this publication. Readers wait for the next one.
-        self.publication = None;
-        let slots = tracks.into_iter().map(|track| PlayoutTrack { track, id: None, timing: TrackTiming::default() });
-        self.renditions[buffer] = Some(slots.collect());
+        let mut old = self.renditions[buffer].take().unwrap_or_default();
+        let slot = |track: Option<Track>| {
+            let is_continued = |old: &PlayoutTrack| {
+                old.track.as_ref().zip(track.as_ref()).is_some_and(|(old, new)| new.continues(old))
+            };
+            let timing = old.iter().position(is_continued).map(|at| old.remove(at).timing).unwrap_or_default();
+            PlayoutTrack { track, id: None, timing }
+        };
+        self.renditions[buffer] = Some(tracks.into_iter().map(slot).collect());
+        // Without a publication, readers wait for the next one.
+        if let Some(mut publication) = self.publication.take().filter(Publication::can_change_tracks)
+            && let Some(tracks) = self.number_tracks()?
+        {
+            publication.set_tracks(tracks).map_err(replaced)?;
+            self.publication = Some(publication);
+        }
         Ok(())
+    }
+
+    /// Gives the known tracks of all renditions their ids. Returns `None` if there are none.
+    fn number_tracks(&mut self) -> Result<Option<Tracks>, SourceEnd> {
+        let (mut tracks, mut next) = (Vec::new(), 0..);
+        for slot in self.renditions.iter_mut().flatten().flatten() {
+            slot.id = slot.track.as_ref().and_then(|_| next.next()).map(TrackId);
+            tracks.extend(slot.track.clone());
+        }
+        let tracks = (!tracks.is_empty()).then(|| Tracks::new(tracks));
+        tracks.transpose().map_err(|error| SourceEnd::Server(error.to_string()))
     }
 
     /// Starts publishing once all renditions have reported their tracks. Returns whether it started.
@@ -156,15 +179,7 @@ impl<'a> Playout<'a> {
         if !is_all && self.renditions.iter().any(Option::is_none) {
             return Ok(false);
         }
-        let (mut tracks, mut next) = (Vec::new(), 0..);
-        for slot in self.renditions.iter_mut().flatten().flatten() {
-            slot.id = slot.track.as_ref().and_then(|_| next.next()).map(TrackId);
-            tracks.extend(slot.track.clone());
-        }
-        if tracks.is_empty() {
-            return Ok(false);
-        }
-        let tracks = Tracks::new(tracks).map_err(|error| SourceEnd::Server(error.to_string()))?;
+        let Some(tracks) = self.number_tracks()? else { return Ok(false) };
         let (path, info) = (self.pull.path.clone(), self.pull.info());
         let published = self.pull.fabric.publish_source(path, info, tracks.clone()).await;
         self.publication = Some(published.map_err(SourceEnd::Refused)?);

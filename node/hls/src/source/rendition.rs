@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tracing::warn;
 use url::Url;
-use weft_media::ingress::track_gate::TrackGate;
 use weft_media::ingress::ts::configured_program;
 use weft_proto::bitstream::ElementaryUnit;
 use weft_proto::hls::{EncryptionKey, MediaSegment, PlaylistTracker, RemoteMedia, Resource, TrackerAction};
@@ -22,6 +21,7 @@ use super::decrypt::DecryptError;
 use super::demux::SegmentDemuxer;
 use super::http::Client;
 use super::preload::PreloadHints;
+use super::track_gate::TrackGate;
 
 /// The delay before retrying a failed request.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

@@ -28,10 +28,10 @@ use weft_cluster::{Clock, Subscription};
 use weft_config::Config;
 use weft_config::audio::{AudioChoice, AudioConfig, AudioTarget};
 use weft_proto::id::{PathName, Position};
-use weft_proto::media::{Kind, Track, Tracks};
+use weft_proto::media::{Track, Tracks};
 use weft_proto::query::parameter;
 
-pub use self::choice::{TrackMapper, choose_target, converted_tracks, source_track};
+pub use self::choice::{ConversionSpec, TrackMapper, audio_tracks, choose_target, converted_tracks, source_track};
 use self::task::StepTimer;
 use self::turns::BacklogTurns;
 
@@ -46,8 +46,8 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Conversions {
     config: Arc<ArcSwap<Config>>,
     clock: Clock,
-    running: Mutex<HashMap<(StreamKey, AudioTarget), Arc<Conversion>>>,
-    readers: Mutex<BTreeMap<(PathName, AudioTarget), usize>>,
+    running: Mutex<HashMap<(StreamKey, ConversionSpec), Arc<Conversion>>>,
+    readers: Mutex<BTreeMap<(PathName, ConversionSpec), usize>>,
     damaged_frames: AtomicU64,
     turns: BacklogTurns,
 }
@@ -68,7 +68,7 @@ pub struct Conversion {
 #[derive(Debug)]
 pub struct ConversionReader {
     conversions: Arc<Conversions>,
-    key: (PathName, AudioTarget),
+    key: (PathName, ConversionSpec),
 }
 
 /// One codec of one path on this node.
@@ -122,14 +122,23 @@ impl Conversions {
             }
             return subscription;
         };
-        let Some(conversion) = self.start(subscription.stream(), target) else { return subscription };
+        self.convert(subscription, target.into()).await.unwrap_or_else(|unchanged| *unchanged)
+    }
+
+    /// Switches a new subscription to a conversion, or returns it unchanged if that cannot run.
+    pub async fn convert(
+        self: &Arc<Self>,
+        subscription: Subscription,
+        spec: ConversionSpec,
+    ) -> Result<Subscription, Box<Subscription>> {
+        let Some(conversion) = self.start(subscription.stream(), spec) else { return Err(subscription.into()) };
         // A reader that came before the backlog would find no keyframe to start with.
         if conversion.wait_for(Option::is_some).await.is_none() {
-            return subscription;
+            return Err(subscription.into());
         }
-        let reader = self.count_reader(subscription.stream().path(), target);
-        let tracks = converted_tracks(target, subscription.tracks());
-        subscription.switched_to(conversion.output.clone(), tracks, (conversion, reader))
+        let reader = self.count_reader(subscription.stream().path(), spec);
+        let tracks = converted_tracks(spec, subscription.tracks());
+        Ok(subscription.switched_to(conversion.output.clone(), tracks, (conversion, reader)))
     }
 
     /// The tracks that [`Self::adapt`] would give a reader that accepts every codec.
@@ -139,8 +148,8 @@ impl Conversions {
     }
 
     /// Returns a stream's conversion, and starts it if necessary. `None` if it has no thread, or has stalled.
-    pub fn start(self: &Arc<Self>, source: &Arc<Stream>, target: AudioTarget) -> Option<Arc<Conversion>> {
-        let key = (source.key(), target);
+    pub fn start(self: &Arc<Self>, source: &Arc<Stream>, spec: impl Into<ConversionSpec>) -> Option<Arc<Conversion>> {
+        let key = (source.key(), spec.into());
         let mut running = self.running.lock();
         let conversion = match running.entry(key) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -155,8 +164,8 @@ impl Conversions {
     }
 
     /// Counts a reader that gets converted audio by other means than [`Self::adapt`].
-    pub fn count_reader(self: &Arc<Self>, path: &PathName, target: AudioTarget) -> ConversionReader {
-        let key = (path.clone(), target);
+    pub fn count_reader(self: &Arc<Self>, path: &PathName, spec: impl Into<ConversionSpec>) -> ConversionReader {
+        let key = (path.clone(), spec.into());
         *self.readers.lock().entry(key.clone()).or_default() += 1;
         ConversionReader { conversions: self.clone(), key }
     }
@@ -164,20 +173,28 @@ impl Conversions {
     /// Everything that this node converts or serves converted, by path and codec.
     pub fn status(&self) -> BTreeMap<(PathName, AudioTarget), ConversionStatus> {
         let mut all = BTreeMap::<_, ConversionStatus>::new();
-        for ((path, target), readers) in &*self.readers.lock() {
-            all.entry((path.clone(), target.codec())).or_default().readers += readers;
+        for ((path, spec), readers) in &*self.readers.lock() {
+            all.entry((path.clone(), spec.target)).or_default().readers += readers;
         }
-        for ((_, target), conversion) in &*self.running.lock() {
-            all.entry((conversion.output.path().clone(), target.codec())).or_default().is_running = true;
+        for ((_, spec), conversion) in &*self.running.lock() {
+            all.entry((conversion.output.path().clone(), spec.target)).or_default().is_running = true;
         }
         all
     }
 
-    /// The status of one codec of a stream, if it is converted or served here.
-    pub fn status_of(&self, stream: &Stream, target: AudioTarget) -> Option<ConversionStatus> {
-        let is_running = self.running.lock().contains_key(&(stream.key(), target));
-        let readers = self.readers.lock().get(&(stream.path().clone(), target)).copied().unwrap_or(0);
-        (is_running || readers > 0).then_some(ConversionStatus { is_running, readers })
+    /// The conversions of a stream that run or are served here.
+    pub fn status_of(&self, stream: &Stream) -> BTreeMap<ConversionSpec, ConversionStatus> {
+        let mut all = BTreeMap::<_, ConversionStatus>::new();
+        let first = (stream.path().clone(), AudioTarget::ALL[0].into());
+        for ((_, spec), readers) in
+            self.readers.lock().range(first..).take_while(|((path, _), _)| path == stream.path())
+        {
+            all.entry(*spec).or_default().readers = *readers;
+        }
+        for (_, spec) in self.running.lock().keys().filter(|(key, _)| *key == stream.key()) {
+            all.entry(*spec).or_default().is_running = true;
+        }
+        all
     }
 
     /// The number of audio frames that could not be converted since the node started.
@@ -219,7 +236,7 @@ impl Conversion {
 
 /// Logs why a reader gets no audio, if the codec could be converted but its configuration cannot.
 fn warn_if_unsupported(subscription: &Subscription, accepts: impl Fn(&Track) -> bool) {
-    let audio = || subscription.tracks().iter().map(|(_, track)| track).filter(|track| track.kind() == Kind::Audio);
+    let audio = || audio_tracks(subscription.tracks()).map(|(_, track)| track);
     if !audio().any(&accepts)
         && AudioTarget::ALL.iter().any(|target| accepts(&target.track()))
         && let Some(reason) = audio().find_map(|track| codecs::unsupported_configuration(&track.codec))

@@ -18,7 +18,7 @@ use weft_proto::media::{Tracks, Unit};
 use weft_proto::time::Now;
 
 use super::codecs::Transcoder;
-use super::{Conversion, Conversions, TrackMapper};
+use super::{Conversion, ConversionSpec, Conversions, TrackMapper};
 
 /// How long a conversion outlasts its last reader, who may be reconnecting. It also covers the time between two
 /// requests from another node.
@@ -65,7 +65,7 @@ impl StepTimer {
 /// Starts a conversion.
 pub(super) fn spawn(
     conversions: Arc<Conversions>,
-    key: (StreamKey, AudioTarget),
+    key: (StreamKey, ConversionSpec),
     derivation: Derivation,
 ) -> std::io::Result<Conversion> {
     let (progress, reached) = watch::channel(None);
@@ -88,18 +88,18 @@ pub(super) fn spawn(
 /// Converts until nobody has needed the result for a while.
 async fn run(
     conversions: &Arc<Conversions>,
-    key: (StreamKey, AudioTarget),
+    key: (StreamKey, ConversionSpec),
     mut derivation: Derivation,
     progress: &watch::Sender<Option<Option<Position>>>,
     timer: &StepTimer,
 ) {
-    let (path, target) = (derivation.output().path().clone(), key.1);
+    let (path, target) = (derivation.output().path().clone(), key.1.target);
     info!(%path, to = target.label(), "audio conversion started");
     let mut converter = AudioConverter {
         path,
         target,
         conversions: conversions.clone(),
-        tracks: TrackMapper::new(target),
+        tracks: TrackMapper::new(key.1),
         transcoder: Transcoder::new(target),
         is_caught_up: false,
         has_warned: false,
@@ -129,7 +129,7 @@ async fn run(
 
 impl Conversions {
     /// Returns whether the conversion was removed.
-    fn remove_if_unused(&self, key: (StreamKey, AudioTarget)) -> bool {
+    fn remove_if_unused(&self, key: (StreamKey, ConversionSpec)) -> bool {
         let (mut running, now) = (self.running.lock(), self.clock.now());
         let Some(conversion) = running.get(&key) else { return true };
         if Arc::strong_count(conversion) > 1 {

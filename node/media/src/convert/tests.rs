@@ -162,14 +162,12 @@ async fn aac_is_resampled_on_request() {
     }
     path.publication.flush().unwrap();
     assert_eq!(*path.read_as(&node, AudioTarget::Aac).await.tracks(), of_format(16_000, 1));
-    let mut reader = path.read_as(&node, AudioTarget::ResampledAac).await;
+    let spec =
+        ConversionSpec::of_track(AudioTarget::Aac, &of_format(16_000, 1), weft_proto::media::TrackId(0)).unwrap();
+    let mut reader = node.conversions.convert(path.read_as(&node, AudioTarget::Aac).await, spec).await.unwrap();
     assert_eq!(*reader.tracks(), of_format(48_000, 2));
     let mut read = Vec::new();
     while reader.read(&mut read).more {}
     assert_eq!(read.len(), 21, "24 frames, less two before timestamp zero and one in the encoder");
     assert!(node.conversions.status().keys().eq([&(path.name.clone(), AudioTarget::Aac)]));
-
-    let requested = |tracks| choose_target(AudioChoice::Codec(AudioTarget::ResampledAac), &tracks, |_| true);
-    assert_eq!(requested(of_format(48_000, 6)), Some(AudioTarget::ResampledAac));
-    assert_eq!(requested(of_format(48_000, 1)), None);
 }

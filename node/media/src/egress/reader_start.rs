@@ -17,8 +17,9 @@ use weft_proto::query::parameter;
 /// Media that libavformat probes before it outputs the first frame, at 25 fps, plus a margin.
 const PROBE_DURATION: Duration = Duration::from_millis(1_240);
 
-/// The typical keyframe interval. Recorders get a GOP of this length in full, and viewers lag by no more than this.
-const WHOLE_GOP_MAX: Duration = Duration::from_secs(2);
+/// Recorders get a GOP of this age in full, and viewers lag by no more than this. The typical GOP of two seconds can
+/// look older than that, because audio arrives ahead of video.
+const WHOLE_GOP_MAX: Duration = Duration::from_millis(2_500);
 
 /// The media library that a client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

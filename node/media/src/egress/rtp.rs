@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use weft_cluster::map_tracks;
 use weft_cluster::stream::{Entry, Stream, StreamKey};
 use weft_proto::id::Position;
-use weft_proto::media::{Track, TrackId, Tracks};
+use weft_proto::limits::TRACKS_MAX;
+use weft_proto::media::{Track, TrackId, TrackTags, Tracks};
 use weft_proto::rtp::pack::{PacketSink, pack};
 use weft_proto::rtp::{HEADER_BYTES, Header};
 use weft_proto::sdp::payload_type;
@@ -130,8 +131,7 @@ pub struct RtpEgress {
 struct State {
     rtp_streams: Vec<RtpStreamState>,
     tracks: Tracks,
-    generation: u32,
-    /// The RTP stream for each track of the current generation.
+    /// The RTP stream for each of `tracks`.
     map: Vec<TrackId>,
     remembered: VecDeque<SequenceRecord>,
     recent: VecDeque<(Position, Weak<PackedUnit>)>,
@@ -145,6 +145,7 @@ struct State {
 struct RtpStreamState {
     rtp_stream: RtpStream,
     track: Track,
+    tags: TrackTags,
     next_sequence: u16,
 }
 
@@ -161,7 +162,6 @@ impl RtpEgress {
         let mut state = State {
             rtp_streams: Vec::new(),
             tracks: tracks.clone(),
-            generation: 0,
             map: Vec::new(),
             remembered: VecDeque::new(),
             recent: VecDeque::new(),
@@ -169,7 +169,7 @@ impl RtpEgress {
             warm_bytes: 0,
             warm_bytes_max,
         };
-        tracks.iter().for_each(|(id, track)| state.add_rtp_stream(id, track));
+        tracks.iter().for_each(|(id, track)| state.set_rtp_stream(id, track, tracks.tags(id)));
         state.map = tracks.iter().map(|(id, _)| id).collect();
         Self { id: EgressId::default(), packet_bytes_max, state: Mutex::new(state) }
     }
@@ -198,8 +198,8 @@ impl RtpEgress {
     /// Like [`Self::pack`], but always takes the lock that all workers share.
     pub fn pack_locked(&self, entry: &Entry) -> Arc<PackedUnit> {
         let mut state = self.state.lock();
-        if entry.generation > state.generation {
-            state.follow(entry);
+        if !entry.tracks.is_same_list(&state.tracks) {
+            state.follow(&entry.tracks);
         }
         let rtp_stream = state.rtp_stream_for(entry);
         let next_sequence = state.rtp_streams[usize::from(rtp_stream.0)].next_sequence;
@@ -227,7 +227,7 @@ enum CacheLookup {
 }
 
 impl State {
-    fn add_rtp_stream(&mut self, id: TrackId, track: &Track) {
+    fn set_rtp_stream(&mut self, id: TrackId, track: &Track, tags: TrackTags) {
         let mut random = RandomState::new().hash_one(id);
         // Reusing an SSRC under one key would break SRTP. The lowest bit is reserved for the retransmission SSRC.
         while self.rtp_streams.iter().any(|other| other.rtp_stream.ssrc | 1 == random as u32 | 1) {
@@ -236,30 +236,33 @@ impl State {
         let rtp_stream =
             RtpStream { ssrc: random as u32, payload_type: payload_type(id, track), offset: (random >> 32) as u32 };
         let next_sequence = RandomState::new().hash_one(rtp_stream.ssrc) as u16;
-        self.rtp_streams.push(RtpStreamState { rtp_stream, track: track.clone(), next_sequence });
+        let state = RtpStreamState { rtp_stream, track: track.clone(), tags, next_sequence };
+        match self.rtp_streams.get_mut(usize::from(id.0)) {
+            Some(old) => *old = state,
+            None => self.rtp_streams.push(state),
+        }
     }
 
     fn rtp_stream_tracks(&self) -> Tracks {
-        let tracks = self.rtp_streams.iter().map(|rtp_stream| rtp_stream.track.clone()).collect();
-        Tracks::new(tracks).unwrap_or_else(|_| self.tracks.clone())
+        let tracks = self.rtp_streams.iter().map(|rtp_stream| (rtp_stream.track.clone(), rtp_stream.tags));
+        Tracks::tagged(tracks).unwrap_or_else(|_| self.tracks.clone())
     }
 
-    /// Handles a publisher change: matching tracks keep their RTP streams, and new tracks get new ones.
-    fn follow(&mut self, entry: &Entry) {
-        self.generation = entry.generation;
-        self.tracks = entry.tracks.clone();
-        let continued = map_tracks(&self.rtp_stream_tracks(), &entry.tracks);
-        self.map = continued
-            .into_iter()
-            .zip(entry.tracks.iter())
-            .map(|(rtp_stream, (_, track))| {
-                rtp_stream.unwrap_or_else(|| {
-                    let id = TrackId(self.rtp_streams.len() as u8);
-                    self.add_rtp_stream(id, track);
-                    id
-                })
-            })
-            .collect();
+    /// Handles another track list: matching tracks keep their RTP streams, and new tracks get new ones.
+    fn follow(&mut self, tracks: &Tracks) {
+        self.tracks = tracks.clone();
+        let mut continued = map_tracks(&self.rtp_stream_tracks(), tracks);
+        for (id, track) in tracks {
+            if continued[usize::from(id.0)].is_none() {
+                // An old stream is kept for a track that returns, as long as there is space.
+                let ids = (self.rtp_streams.len()..TRACKS_MAX).chain((0..TRACKS_MAX).rev());
+                let unused = ids.map(|index| TrackId(index as u8)).find(|id| !continued.contains(&Some(*id)));
+                let rtp_stream = unused.unwrap_or_default();
+                self.set_rtp_stream(rtp_stream, track, tracks.tags(id));
+                continued[usize::from(id.0)] = Some(rtp_stream);
+            }
+        }
+        self.map = continued.into_iter().flatten().collect();
     }
 
     fn rtp_stream_for(&self, entry: &Entry) -> TrackId {

@@ -101,7 +101,7 @@ pub struct RtpReader {
     /// By joined track; `None` for those not set up.
     tracks: Vec<Option<ReaderTrack>>,
     joined: Tracks,
-    generation: u32,
+    current: Option<Tracks>,
     /// Maps each current track to the joined track that it continues.
     map: Vec<Option<TrackId>>,
     /// Shared by all tracks to preserve lip sync.
@@ -120,7 +120,7 @@ impl RtpReader {
                 track.rtp_stream = rtp_stream;
             }
         }
-        Self { egress, tracks, joined, generation: 0, map: Vec::new(), reference: None, latest_micros: 0, born }
+        Self { egress, tracks, joined, current: None, map: Vec::new(), reference: None, latest_micros: 0, born }
     }
 
     /// Creates a reader for the tracks to which `setup` gives a channel and a payload type.
@@ -165,8 +165,8 @@ impl RtpReader {
     /// Like [`Self::rewrite`], for callers that write the RTP headers themselves.
     pub fn number(&mut self, delivery: &Delivery) -> Option<SequencedUnit> {
         let entry = &delivery.entry;
-        if entry.generation != self.generation {
-            self.generation = entry.generation;
+        if !self.current.as_ref().is_some_and(|current| current.is_same_list(&entry.tracks)) {
+            self.current = Some(entry.tracks.clone());
             self.map = weft_cluster::map_tracks(&self.joined, &entry.tracks);
         }
         if let Some(zero) = entry.marks.and_then(|marks| marks.segment?.zero.wall()) {

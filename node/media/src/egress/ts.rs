@@ -24,6 +24,9 @@ const REMEMBERED_MAX: usize = 2560;
 /// Bytes of muxed units that are kept for readers that come later.
 const WARM_BYTES_MAX: usize = 256 << 10;
 
+/// Number of previous programs that are kept.
+const EARLIER_MAX: usize = 4;
+
 /// The interval of the tables, in microseconds.
 const TABLES_INTERVAL: u64 = 100_000;
 
@@ -47,6 +50,8 @@ pub struct TsReader {
 struct SharedTs {
     id: EgressId,
     program: TsProgram,
+    /// The previous programs, whose PIDs a reader of older units must use too.
+    earlier: VecDeque<TsProgram>,
     remembered: VecDeque<MuxedUnit>,
     /// The packets of the last units in `remembered`.
     warm: VecDeque<Arc<Bytes>>,
@@ -62,10 +67,12 @@ struct MuxedUnit {
 }
 
 /// A muxer that follows the changes of a stream's tracks.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct TsProgram {
     tracks: Option<Tracks>,
     muxer: Option<TsMuxer>,
+    /// The position of the only audio track to carry.
+    audio_index: Option<usize>,
 }
 
 impl TsEgresses {
@@ -86,6 +93,12 @@ impl TsReader {
     fn new(shared: Arc<Mutex<SharedTs>>) -> Self {
         let egress = shared.lock().id;
         Self { egress, shared, own: TsProgram::default(), renumberer: TsRenumberer::default(), has_tables: false }
+    }
+
+    /// Creates a reader with a muxer of its own, for a program that has only the audio track at this position.
+    pub fn with_one_audio_track(index: usize) -> Self {
+        let program = TsProgram { audio_index: Some(index), ..TsProgram::default() };
+        Self::new(Arc::new(Mutex::new(SharedTs { program, ..SharedTs::default() })))
     }
 
     /// The packets of a unit; `None` if MPEG-TS cannot carry its track.
@@ -120,6 +133,9 @@ impl TsReader {
 
     fn mux(&mut self, delivery: &Delivery, muxed: Option<MuxedUnit>) -> Option<Bytes> {
         let Entry { unit, tracks, .. } = &*delivery.entry;
+        if !self.own.has(tracks) {
+            self.own = self.shared.lock().program_like(tracks);
+        }
         let (muxer, rate) = (self.own.follow(tracks)?, tracks.get(unit.track)?.clock_rate);
         muxer.continuity(unit.track)?;
         let mut has_tables = !self.has_tables;
@@ -145,9 +161,20 @@ impl SharedTs {
         (Some(self.remembered[at]), warm_at.map(|at| self.warm[at].clone()))
     }
 
+    /// Returns a copy of the program for these tracks, or else of the current one, for a reader's own timestamps.
+    fn program_like(&self, tracks: &Tracks) -> TsProgram {
+        let mut program = self.earlier.iter().find(|program| program.has(tracks)).unwrap_or(&self.program).clone();
+        program.muxer.iter_mut().for_each(TsMuxer::restart);
+        program
+    }
+
     fn mux(&mut self, entry: &Entry) {
         let Entry { unit, tracks, position, dts_micros, .. } = entry;
         let is_new_program = !self.program.has(tracks);
+        if is_new_program {
+            self.earlier.truncate(EARLIER_MAX - 1);
+            self.earlier.push_front(self.program.clone());
+        }
         let Some(muxer) = self.program.follow(tracks) else { return };
         let Some(before) = muxer.continuity(unit.track) else { return };
         // The leading track sets the pace: other tracks may be far ahead of it or behind.
@@ -183,8 +210,12 @@ impl TsProgram {
         if !self.has(tracks) {
             // Sorted by kind, so that a publisher with another order of tracks keeps the PIDs.
             let mut sorted: Vec<_> = tracks.iter().collect();
+            if let Some(index) = self.audio_index {
+                let mut positions = 0..;
+                sorted.retain(|(_, track)| track.kind() != Kind::Audio || positions.next() == Some(index));
+            }
             sorted.sort_by_key(|(_, track)| (track.kind() != Kind::Video, track.kind() != Kind::Audio));
-            let mut next = TsMuxer::new(sorted);
+            let mut next = TsMuxer::tagged(sorted, |id| tracks.tags(id));
             if let Some((next, old)) = next.as_mut().zip(self.muxer.as_ref()) {
                 next.continue_from(old);
             }

@@ -1,7 +1,9 @@
 //! Demuxes a publisher's MPEG-TS into the fabric, regardless of transport. Performs no I/O.
 //!
-//! The tracks are only known once media has arrived, and change with the tables. [`TsIngress::advance`] therefore tells
-//! its caller when to claim the path, and buffers units until [`TsIngress::begin`] brings the publication.
+//! The tracks are only known once media has arrived. [`TsIngress::advance`] therefore tells its caller when to claim the
+//! path, and buffers units until [`TsIngress::begin`] brings the publication. Later changes of the tracks hold nothing up.
+
+mod lineup;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,12 +15,13 @@ use weft_cluster::stream::Replaced;
 use weft_config::KeySet;
 use weft_proto::bitstream::ElementaryUnit;
 use weft_proto::id::PathName;
-use weft_proto::media::{Track, TrackId, Tracks};
+use weft_proto::media::{Kind, Tracks, Unit};
 use weft_proto::time::Now;
-use weft_proto::ts::TsDemuxer;
+use weft_proto::ts::{DemuxedUnit, ListedStream, TsDemuxer};
 
-use super::track_gate::TrackGate;
-use crate::limits::TS_QUEUE_BYTES_MAX;
+use self::lineup::Lineup;
+use super::change_limit::ChangeLimit;
+use crate::limits::{TS_QUEUE_BYTES_MAX, TS_WAITING_BYTES_MAX};
 
 /// How long to wait for an announced audio track. Muxers send audio up to 0.7 s after the video of the same time.
 const AUDIO_WAIT: Duration = Duration::from_secs(2);
@@ -26,9 +29,8 @@ const AUDIO_WAIT: Duration = Duration::from_secs(2);
 /// How long to wait for the parameters of an announced video track, which only come with a keyframe.
 const VIDEO_WAIT: Duration = Duration::from_secs(8);
 
-/// A stream whose tracks change more often than this within [`RESTART_WINDOW`] is considered broken.
-const RESTARTS_MAX: u32 = 16;
-const RESTART_WINDOW: Duration = Duration::from_secs(60);
+/// How long a listed track may stay unknown before that is logged.
+const REPORT_WAIT: Duration = Duration::from_secs(8);
 
 /// A publisher's transport stream.
 #[derive(Debug)]
@@ -36,18 +38,19 @@ pub struct TsIngress {
     path: PathName,
     program: Option<u16>,
     demuxer: TsDemuxer,
-    gate: TrackGate<ArrivedUnit>,
-    /// The newest track list that has passed the gate.
-    announced: Vec<Option<Track>>,
-    queue: VecDeque<Queued>,
+    lineup: Lineup,
+    /// The units that wait for the tracks or the claim, with their arrival times.
+    queue: VecDeque<(DemuxedUnit, Now)>,
     queued_bytes: usize,
-    /// The tracks of the current claim or publication, by their index in the demuxer.
-    tracks: Vec<Option<Track>>,
     publication: Option<Publication>,
     is_claiming: bool,
     last_media: Now,
-    /// The start of the current window, and the claims in it.
-    restarts: (Now, u32),
+    changes: ChangeLimit,
+    /// The lineup may have changed without the publication.
+    is_change_pending: bool,
+    /// The demuxer's generation, and when to log its tracks that have not started.
+    report: (u32, Option<Now>),
+    has_warned_of_changes: bool,
 }
 
 /// The reason a transport stream cannot be published any further.
@@ -67,21 +70,9 @@ pub enum TsIngressError {
     /// No stream of the program has a supported codec.
     #[error("the MPEG-TS program has no track with a supported codec")]
     NoTracks,
-    /// The tracks changed too often.
-    #[error("the MPEG-TS tracks change too often")]
-    TooManyTrackChanges,
     /// Too much media arrived before the path was claimed.
     #[error("too much media arrived while the path was being claimed")]
     Overflow,
-}
-
-type ArrivedUnit = (ElementaryUnit, Now);
-
-#[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "nearly all items are units")]
-enum Queued {
-    Tracks(Vec<Option<Track>>),
-    Unit(ArrivedUnit),
 }
 
 impl From<Replaced> for TsIngressError {
@@ -102,16 +93,17 @@ impl TsIngress {
         Self {
             path,
             program,
-            demuxer: TsDemuxer::for_program(program),
-            gate: TrackGate::default(),
-            announced: Vec::new(),
+            demuxer: TsDemuxer::for_program(program).splicing(),
+            lineup: Lineup::default(),
             queue: VecDeque::new(),
             queued_bytes: 0,
-            tracks: Vec::new(),
             publication: None,
             is_claiming: false,
             last_media: now,
-            restarts: (now, 0),
+            changes: ChangeLimit::default(),
+            is_change_pending: false,
+            report: (0, None),
+            has_warned_of_changes: false,
         }
     }
 
@@ -119,32 +111,34 @@ impl TsIngress {
     pub fn push(&mut self, bytes: &[u8], now: Now) {
         note_input();
         self.demuxer.push(bytes);
-        self.collect(now, false);
+        self.collect(now);
     }
 
     /// Publishes the buffered units. If it returns tracks, the caller must claim the path with them and call
     /// [`Self::begin`]. All methods may be called meanwhile.
     pub fn advance(&mut self, now: Now) -> Result<Option<Tracks>, TsIngressError> {
-        self.check()?;
-        if self.next_timeout().is_some_and(|at| at <= now) {
-            self.announce(true);
-        }
+        self.check(now)?;
         if self.is_claiming {
             return if self.queued_bytes > TS_QUEUE_BYTES_MAX { Err(TsIngressError::Overflow) } else { Ok(None) };
         }
+        if self.publication.is_none() {
+            return Ok(self.first_tracks(now));
+        }
         let mut batch_at = now;
-        while let Some(queued) = self.queue.pop_front() {
-            match queued {
-                Queued::Tracks(tracks) if self.continues(&tracks) => self.update_codecs(tracks)?,
-                Queued::Tracks(tracks) => return self.restart(tracks, now).map(Some),
-                Queued::Unit((taken, arrived)) => {
-                    self.queued_bytes -= queued_size(&taken);
-                    if arrived != batch_at {
-                        self.flush(core::mem::replace(&mut batch_at, arrived))?;
-                    }
-                    self.publish(taken)?;
-                }
+        while let Some((mut found, arrived)) = self.queue.pop_front() {
+            if arrived != batch_at {
+                self.flush(core::mem::replace(&mut batch_at, arrived))?;
             }
+            if let Some(listed) = found.listed.take() {
+                self.lineup.list(listed);
+                self.is_change_pending = true;
+            }
+            if let Some(tracks) = self.change_tracks(batch_at)? {
+                self.queue.push_front((found, arrived));
+                return Ok(Some(tracks));
+            }
+            self.queued_bytes -= queued_size(&found);
+            self.publish(found.taken)?;
         }
         self.flush(batch_at)?;
         if let (dropped @ 1.., Some(publication)) = (self.demuxer.take_dropped(), &mut self.publication) {
@@ -161,7 +155,7 @@ impl TsIngress {
     /// Publishes the last frame when the input ends; a video frame is otherwise only complete when the next starts.
     pub fn finish(&mut self, now: Now) {
         self.demuxer.flush();
-        self.collect(now, true);
+        self.collect(now);
         // The publisher is leaving, so neither an error nor a new claim matters.
         let _ = self.advance(now);
     }
@@ -173,7 +167,7 @@ impl TsIngress {
 
     /// When [`Self::advance`] must be called even if no data arrives.
     pub fn next_timeout(&self) -> Option<Now> {
-        let (_, arrived) = self.gate.oldest()?;
+        let (_, arrived) = self.queue.front().filter(|_| self.publication.is_none() && !self.is_claiming)?;
         let has_track = self.demuxer.tracks().any(|track| track.is_some());
         has_track.then(|| arrived.after(if self.demuxer.awaits_video() { VIDEO_WAIT } else { AUDIO_WAIT }))
     }
@@ -190,46 +184,88 @@ impl TsIngress {
 
     /// The bytes of the units that are not published yet.
     pub const fn buffered_bytes(&self) -> usize {
-        self.queued_bytes + self.gate.held_bytes()
+        self.queued_bytes
     }
 
-    /// Moves demuxed units through the gate into the queue.
-    fn collect(&mut self, now: Now, is_last: bool) {
-        let mut has_held = false;
+    /// Whether nothing can be published because the program is scrambled.
+    pub fn is_scrambled(&self) -> bool {
+        self.publication.is_none() && self.demuxer.streams().any(|stream| stream.is_scrambled)
+    }
+
+    fn collect(&mut self, now: Now) {
         while let Some(found) = self.demuxer.take() {
             self.last_media = now;
-            let (bytes, track) = (found.taken.unit.payload.len(), usize::from(found.taken.unit.track.0));
-            let Some(unit) = self.gate.admit(found.generation, (found.taken, now), bytes) else {
-                has_held = true;
-                continue;
-            };
-            // A track that was left out for being silent has appeared.
-            if self.announced.get(track) == Some(&None) && found.generation == self.demuxer.generation() {
-                self.announce(true);
+            self.queued_bytes += queued_size(&found);
+            self.queue.push_back((found, now));
+        }
+    }
+
+    /// Returns the tracks to claim the path with, once all are known or the wait for the rest is over.
+    fn first_tracks(&mut self, now: Now) -> Option<Tracks> {
+        let is_overdue = self.next_timeout().is_some_and(|at| at <= now) || self.queued_bytes > TS_WAITING_BYTES_MAX;
+        if self.queue.is_empty() || !is_overdue && self.demuxer.tracks().any(|track| track.is_none()) {
+            return None;
+        }
+        // If the tables have changed since the first unit, the queue tells how.
+        let generation = self.queue.front()?.0.generation;
+        let first = self.queue.iter().take_while(|(found, _)| found.generation == generation);
+        self.lineup.list(first.filter_map(|(found, _)| found.listed.as_ref()).last().cloned().unwrap_or_default());
+        let tracks = self.lineup.update();
+        self.is_claiming = tracks.is_some();
+        if tracks.is_none() {
+            let unusable = self.queue.iter().take_while(|(found, _)| found.generation == generation).count();
+            self.queued_bytes -= self.queue.drain(..unusable).map(|(found, _)| queued_size(&found)).sum::<usize>();
+        }
+        tracks
+    }
+
+    /// Applies a change of the lineup. Returns the tracks if the path must be claimed again for that.
+    fn change_tracks(&mut self, now: Now) -> Result<Option<Tracks>, Replaced> {
+        self.is_change_pending = self.is_change_pending && self.lineup.is_outdated();
+        if !self.is_change_pending {
+            return Ok(None);
+        }
+        if !self.changes.admit(now) {
+            if !core::mem::replace(&mut self.has_warned_of_changes, true) {
+                warn!(path = %self.path, "the MPEG-TS tracks change too often; changed ones pause for up to a minute");
             }
-            self.enqueue(unit);
+            return Ok(None);
         }
-        if has_held || is_last {
-            self.announce(is_last);
+        self.is_change_pending = false;
+        self.flush(now)?;
+        match (self.lineup.update(), &mut self.publication) {
+            (Some(tracks), Some(publication)) if publication.can_change_tracks() => publication.set_tracks(tracks)?,
+            (Some(tracks), _) => {
+                self.publication = None;
+                self.is_claiming = true;
+                return Ok(Some(tracks));
+            }
+            (None, _) => {}
+        }
+        Ok(None)
+    }
+
+    /// Logs the listed tracks that have not started after a while, once for each program map.
+    fn report_unknown(&mut self, now: Now) {
+        if self.report.0 != self.demuxer.generation() {
+            self.report = (self.demuxer.generation(), Some(now.after(REPORT_WAIT)));
+        }
+        if self.report.1.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        for ListedStream { pid, kind, is_scrambled, .. } in self.demuxer.streams().filter(|it| it.track.is_none()) {
+            let cause = match kind {
+                _ if is_scrambled => "it is scrambled",
+                Kind::Video => "no keyframe with parameters has arrived",
+                _ => "it is silent, or is surround AAC whose layout was sent only at its start",
+            };
+            warn!(path = %self.path, pid, ?kind, "a listed MPEG-TS track has not started: {cause}");
         }
     }
 
-    fn announce(&mut self, is_overdue: bool) {
-        self.gate.follow(self.demuxer.generation());
-        let tracks: Vec<Option<Track>> = self.demuxer.tracks().collect();
-        let Some(held) = self.gate.open(&tracks, is_overdue) else { return };
-        self.announced.clone_from(&tracks);
-        self.queue.push_back(Queued::Tracks(tracks));
-        held.into_iter().for_each(|unit| self.enqueue(unit));
-    }
-
-    fn enqueue(&mut self, unit: ArrivedUnit) {
-        self.queued_bytes += queued_size(&unit.0);
-        self.queue.push_back(Queued::Unit(unit));
-    }
-
-    /// Logs unsupported streams, and fails if the tables leave nothing to publish.
-    fn check(&mut self) -> Result<(), TsIngressError> {
+    /// Logs unusable streams, and fails if the tables leave nothing to publish.
+    fn check(&mut self, now: Now) -> Result<(), TsIngressError> {
+        self.report_unknown(now);
         let mut has_foreign = false;
         while let Some(codec) = self.demuxer.take_foreign() {
             warn!(path = %self.path, codec, "skipping a track: its codec is not supported");
@@ -241,46 +277,16 @@ impl TsIngress {
         if has_foreign && self.demuxer.tracks().len() == 0 { Err(TsIngressError::NoTracks) } else { Ok(()) }
     }
 
-    /// Whether the publication can carry these tracks, as after a change of PIDs or descriptors.
-    fn continues(&self, tracks: &[Option<Track>]) -> bool {
-        let (old, new) = (self.tracks.iter().flatten(), tracks.iter().flatten());
-        old.clone().count() == new.clone().count() && new.zip(old).all(|(new, old)| new.continues(old))
-    }
-
-    fn update_codecs(&mut self, tracks: Vec<Option<Track>>) -> Result<(), Replaced> {
-        let before = core::mem::replace(&mut self.tracks, tracks);
+    fn publish(&mut self, ElementaryUnit { unit, codec, .. }: ElementaryUnit) -> Result<(), Replaced> {
         let Some(publication) = &mut self.publication else { return Ok(()) };
-        for ((new, old), id) in self.tracks.iter().flatten().zip(before.iter().flatten()).zip(0..) {
-            if new.codec != old.codec {
-                publication.set_codec(TrackId(id), new.codec.clone())?;
-            }
+        if let Some(codec) = codec
+            && let Some(id) = self.lineup.set_codec(unit.track, &codec)
+        {
+            publication.set_codec(id, codec)?;
         }
-        Ok(())
-    }
-
-    /// Ends the publication, if any, and returns the tracks of the next. Readers wait for it.
-    fn restart(&mut self, tracks: Vec<Option<Track>>, now: Now) -> Result<Tracks, TsIngressError> {
-        let (since, count) = self.restarts;
-        self.restarts = if now.since(since) > RESTART_WINDOW { (now, 1) } else { (since, count + 1) };
-        if self.restarts.1 > RESTARTS_MAX {
-            return Err(TsIngressError::TooManyTrackChanges);
+        if let Some(track) = self.lineup.id_of(unit.track) {
+            publication.push(Unit { track, ..unit });
         }
-        (self.tracks, self.publication, self.is_claiming) = (tracks, None, true);
-        Tracks::new(self.tracks.iter().flatten().cloned().collect()).map_err(|_| TsIngressError::NoTracks)
-    }
-
-    fn publish(&mut self, ElementaryUnit { mut unit, codec, .. }: ElementaryUnit) -> Result<(), Replaced> {
-        let index = usize::from(unit.track.0);
-        let id = TrackId(self.tracks.iter().take(index).flatten().count() as u8);
-        let (Some(publication), Some(Some(track))) = (&mut self.publication, self.tracks.get_mut(index)) else {
-            return Ok(());
-        };
-        if let Some(codec) = codec.filter(|codec| *codec != track.codec) {
-            publication.set_codec(id, codec.clone())?;
-            track.codec = codec;
-        }
-        unit.track = id;
-        publication.push(unit);
         Ok(())
     }
 
@@ -290,8 +296,8 @@ impl TsIngress {
 }
 
 /// The memory that a queued unit uses. Its payload may be a single byte.
-fn queued_size(taken: &ElementaryUnit) -> usize {
-    taken.unit.payload.len() + size_of::<Queued>()
+fn queued_size(found: &DemuxedUnit) -> usize {
+    found.taken.unit.payload.len() + size_of::<DemuxedUnit>()
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Computes track statistics from units. Does no I/O.
 
+use weft_cluster::map_tracks;
 use weft_cluster::stream::Entry;
 use weft_proto::bitstream::{CodecProp, codec_props};
 use weft_proto::id::Position;
-use weft_proto::media::{Codec, Kind, Track, Tracks, Unit};
+use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks, Unit};
 
 use super::{StreamReport, TrackReport};
 
@@ -41,7 +42,11 @@ impl StreamMeter {
             Some((at, _)) => self.lost += entry.position.seq.saturating_sub(at.seq + 1),
             None => *self = Self::new(entry.tracks.clone()),
         }
-        // Parameter sets may come in band.
+        if !self.tracks.is_same_list(&entry.tracks) {
+            let meter = |old: Option<TrackId>| old.map(|old| std::mem::take(&mut self.meters[usize::from(old.0)]));
+            self.meters =
+                map_tracks(&self.tracks, &entry.tracks).into_iter().map(meter).map(Option::unwrap_or_default).collect();
+        }
         (self.last, self.tracks) = (Some((entry.position, entry.publication)), entry.tracks.clone());
         let meter = self.meters.get_mut(usize::from(entry.unit.track.0));
         if let Some((meter, track)) = meter.zip(entry.tracks.get(entry.unit.track)) {

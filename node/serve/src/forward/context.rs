@@ -1,6 +1,6 @@
 //! One attempt of a forward: its settings, its tracks, and the reading and writing that all protocols share.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,21 +9,27 @@ use std::task::Poll;
 use tokio::io::AsyncWrite;
 use tokio_util::sync::CancellationToken;
 use weft_cluster::path::EndReason;
-use weft_cluster::stream::Delivery;
-use weft_cluster::{Clock, map_tracks};
+use weft_cluster::stream::{Delivery, Entry};
+use weft_cluster::{Clock, Subscription, TrackTolerance};
 use weft_config::audio::AudioChoice;
 use weft_config::forward::Destination;
 use weft_config::{Config, parse_fingerprint};
-use weft_media::convert::choose_target;
+use weft_media::convert::audio_tracks;
+use weft_media::egress::ts::{TsEgresses, TsReader};
 use weft_proto::id::PathName;
-use weft_proto::media::{Kind, TrackId, Tracks};
+use weft_proto::media::{Codec, TrackId, Tracks};
+use weft_proto::time::Now;
 
 use super::status::ForwardStatus;
-use super::{ForwardClient, ForwardEnd};
+use super::tracks::TrackRules;
+use super::{ForwardClient, ForwardEnd, LinkReport};
 use crate::io::worker::Worker;
 use crate::io::worker::tcp::WriteQueue;
 use crate::pull::Dialer;
 use crate::session::reading::Reading;
+
+/// The video in one batch. A slow destination skips frames only between batches.
+const BATCH_VIDEO_BYTES: usize = 128 << 10;
 
 /// The context for one connection to a destination.
 pub struct ForwardContext {
@@ -46,8 +52,13 @@ pub struct ForwardContext {
     pub(super) client: Arc<dyn ForwardClient>,
     /// The audio that the path asks for.
     pub(super) audio: AudioChoice,
-    /// The last track list that was found compatible; `None` before the first unit.
-    pub(super) checked: RefCell<Option<Tracks>>,
+    /// If a destination that takes several audio tracks has named one, its position among them.
+    pub(super) audio_index: Option<usize>,
+    /// The audio codec that the destination has refused. It persists across attempts.
+    pub(super) refused_audio: Rc<Cell<Option<&'static str>>>,
+    pub(super) begun: Now,
+    /// The last publisher and track list that were found compatible; `None` before the first unit.
+    pub(super) checked: RefCell<Option<(u32, Tracks)>>,
 }
 
 impl ForwardContext {
@@ -66,18 +77,20 @@ impl ForwardContext {
     /// connection. Cancel safe.
     pub async fn next_batch(&self, reading: &mut Reading) -> Result<Vec<Delivery>, ForwardEnd> {
         loop {
+            self.status.health.lock().behind_since = None;
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return Err(ForwardEnd::Stopped),
                 () = self.readable(reading) => {}
             }
-            let batch = reading.read();
+            let batch = reading.read_within(Some(BATCH_VIDEO_BYTES));
             if let Some(reason) = reading.subscription.ended() {
                 return Err(ForwardEnd::Fabric(reason));
             }
             self.status.count_skipped(reading.subscription.take_skipped());
-            if !batch.is_empty() {
-                batch.iter().try_for_each(|unit| self.check(reading.subscription.tracks(), &unit.entry.tracks))?;
+            if let Some(first) = batch.first() {
+                self.status.health.lock().behind_since = Some(self.clock.instant(first.entry.arrived.max(self.begun)));
+                batch.iter().try_for_each(|unit| self.check(&reading.subscription, &unit.entry))?;
                 return Ok(batch);
             }
         }
@@ -87,15 +100,36 @@ impl ForwardContext {
     pub async fn flush(&self, writer: &mut (dyn AsyncWrite + Unpin), queue: &mut WriteQueue) -> Result<(), ForwardEnd> {
         loop {
             let before = queue.written();
-            let drain = poll_fn(|cx| queue.poll_drain(writer, cx));
-            let drained = tokio::time::timeout(self.config.write_timeout, drain).await;
+            let progress = poll_fn(|cx| match queue.poll_drain(writer, cx) {
+                Poll::Pending if queue.written() == before => Poll::Pending,
+                drained => Poll::Ready(drained),
+            });
+            let drained = tokio::time::timeout(self.config.write_timeout, progress).await;
             self.count_sent((queue.written() - before) as usize);
-            match drained {
-                Ok(result) => return Ok(result?),
-                Err(_) if queue.written() == before => return Err(ForwardEnd::TimedOut("the server stopped reading")),
-                Err(_) => {}
+            if let Poll::Ready(result) = drained.map_err(|_| ForwardEnd::TimedOut("the server stopped reading"))? {
+                return Ok(result?);
             }
         }
+    }
+
+    /// Creates the muxer for a destination that takes MPEG-TS.
+    pub fn ts_reader(&self, egresses: &TsEgresses, subscription: &Subscription) -> TsReader {
+        self.audio_index.map_or_else(|| egresses.reader(subscription.stream()), TsReader::with_one_audio_track)
+    }
+
+    /// Records that the destination refuses an audio codec. Fails if another connection could try a different one.
+    pub fn refuse_audio(&self, codec: &Codec) -> Result<(), ForwardEnd> {
+        if self.refused_audio.get().is_none() {
+            self.refused_audio.set(Some(codec.label()));
+            return Err(ForwardEnd::Fabric(EndReason::TracksChanged));
+        }
+        self.status.set_audio_problem(Some(format!("the destination refuses the audio ({})", codec.label())));
+        Ok(())
+    }
+
+    /// Reports the totals of the connection's link.
+    pub fn report_link(&self, link: LinkReport) {
+        self.status.report_link(link);
     }
 
     /// Counts bytes that were sent other than by [`Self::flush`].
@@ -111,103 +145,41 @@ impl ForwardContext {
         poll_fn(|cx| if reading.poll_readable(cx) { Poll::Ready(()) } else { Poll::Pending }).await;
     }
 
-    fn check(&self, joined: &Tracks, current: &Tracks) -> Result<(), ForwardEnd> {
+    /// Fails if a new connection would carry a track that this one cannot. A viewer reloads to get such a track, but
+    /// nobody would restart a forward.
+    fn check(&self, subscription: &Subscription, entry: &Entry) -> Result<(), ForwardEnd> {
         let mut checked = self.checked.borrow_mut();
-        if checked.as_ref().is_some_and(|checked| checked.is_same_list(current)) {
+        let (generation, tracks) = checked.get_or_insert_with(|| {
+            self.status.start();
+            (entry.generation, subscription.tracks().clone())
+        });
+        let is_same_publisher = std::mem::replace(generation, entry.generation) == entry.generation;
+        if tracks.is_same_list(&entry.tracks) || subscription.is_before_join(entry) || *tracks == entry.tracks {
             return Ok(());
         }
-        let needs_conversion =
-            choose_target(self.audio, current, |track| self.client.accepts_audio(&track.codec)).is_some();
-        // At first, this is the stream that the subscription began with. Its conversion may have been impossible.
-        if needs_conversion && checked.is_some() || has_new_track(&*self.client, joined, current) {
-            return Err(ForwardEnd::Fabric(EndReason::TracksChanged));
-        }
-        if checked.replace(current.clone()).is_none() {
-            self.status.start();
-        }
-        Ok(())
-    }
-}
-
-/// The tracks that a protocol forwards.
-pub(super) fn select_tracks(client: &dyn ForwardClient, tracks: &Tracks) -> Vec<TrackId> {
-    let mut kinds = Vec::new();
-    let mut selected = Vec::new();
-    for (id, track) in tracks.iter() {
-        let (kind, codec) = (track.kind(), &track.codec);
-        let is_accepted = if kind == Kind::Audio { client.accepts_audio(codec) } else { client.accepts_other(codec) };
-        if is_accepted && (client.is_multitrack() || !kinds.contains(&kind)) {
-            kinds.push(kind);
-            selected.push(id);
-        }
-    }
-    selected
-}
-
-/// Whether a new connection would carry a track that this one cannot. A viewer reloads to get such a track, but
-/// nobody would restart a forward.
-fn has_new_track(client: &dyn ForwardClient, joined: &Tracks, current: &Tracks) -> bool {
-    let (sent, map) = (select_tracks(client, joined), map_tracks(joined, current));
-    let is_sent = |id: &TrackId| map[usize::from(id.0)].is_some_and(|continued| sent.contains(&continued));
-    !select_tracks(client, current).iter().all(is_sent)
-}
-
-#[cfg(test)]
-mod tests {
-    use futures_util::future::LocalBoxFuture;
-    use weft_cluster::Subscription;
-    use weft_proto::media::{Codec, OpusConfig, Track};
-    use weft_proto::time::ClockRate;
-
-    use super::*;
-
-    /// Takes any video and stereo Opus, one track of each.
-    struct StereoClient;
-
-    impl ForwardClient for StereoClient {
-        fn accepts_audio(&self, codec: &Codec) -> bool {
-            *codec == Codec::Opus(OpusConfig { channels: 2 })
-        }
-
-        fn accepts_other(&self, _: &Codec) -> bool {
-            true
-        }
-
-        fn is_multitrack(&self) -> bool {
-            false
-        }
-
-        fn forward<'a>(&'a self, _: &'a ForwardContext, _: Subscription) -> LocalBoxFuture<'a, ForwardEnd> {
-            Box::pin(async { ForwardEnd::Closed })
-        }
-    }
-
-    fn tracks(names: &str) -> Tracks {
-        let codec = |name| match name {
-            "h264" => Codec::H264(Default::default()),
-            "h265" => Codec::H265(Default::default()),
-            _ => Codec::Opus(OpusConfig { channels: if name == "mono" { 1 } else { 2 } }),
+        *tracks = entry.tracks.clone();
+        let plan = self.rules().plan(tracks);
+        self.status.set_audio_problem(plan.problem);
+        let map = subscription.map_tracks(tracks);
+        let is_sent = |id: &TrackId| map[usize::from(id.0)].is_some_and(|joined| self.tracks.contains(&joined));
+        // New tables announce a track to a destination that takes all of them.
+        let is_announced = is_same_publisher && self.client.tolerance() == TrackTolerance::Codec;
+        let is_followed = match self.audio_index {
+            None => is_announced || plan.tracks.iter().all(is_sent),
+            Some(index) => {
+                plan.tracks.iter().all(is_sent) && audio_index(tracks, &plan.tracks).is_none_or(|new| new == index)
+            }
         };
-        let tracks = names.split(' ').map(|name| Track { codec: codec(name), clock_rate: ClockRate::VIDEO });
-        Tracks::new(tracks.collect()).unwrap()
+        if is_followed { Ok(()) } else { Err(ForwardEnd::Fabric(EndReason::TracksChanged)) }
     }
 
-    #[test]
-    fn first_accepted_track_of_each_kind() {
-        assert_eq!(select_tracks(&StereoClient, &tracks("mono h264 stereo h265 stereo")), [TrackId(1), TrackId(2)]);
+    fn rules(&self) -> TrackRules<'_> {
+        let (selector, refused) = (self.destination.audio_selector(), self.refused_audio.get());
+        TrackRules { client: &*self.client, selector, choice: self.audio, refused }
     }
+}
 
-    #[test]
-    fn only_new_tracks_need_a_connection() {
-        for (joined, current, is_new) in [
-            ("h264 stereo", "stereo h264", false),
-            ("h264 stereo", "h264", false),
-            ("h264", "h264 mono", false),
-            ("h264", "h264 h265", false),
-            ("h264", "h264 stereo", true),
-            ("h264 stereo", "h265 stereo", true),
-        ] {
-            assert_eq!(has_new_track(&StereoClient, &tracks(joined), &tracks(current)), is_new, "{joined}: {current}");
-        }
-    }
+/// The position of the first sent audio track among all audio tracks.
+pub(super) fn audio_index(tracks: &Tracks, sent: &[TrackId]) -> Option<usize> {
+    audio_tracks(tracks).position(|(id, _)| sent.contains(&id))
 }

@@ -2,19 +2,23 @@
 //!
 //! `supervisor` decides which forwards run on this node, and `fence` stops them while the node is cut off. `task` runs
 //! one of them on a worker: it subscribes and retries. Each protocol implements a single attempt as a
-//! [`ForwardClient`], with the help of a [`ForwardContext`]. `status` holds what the API and the metrics show.
+//! [`ForwardClient`], with the help of a [`ForwardContext`]. `tracks` chooses what it sends. `status` and
+//! `health` hold what the API and the metrics show.
 
 mod context;
 mod fence;
+mod health;
 mod status;
 mod supervisor;
 mod task;
+mod tracks;
 
 use futures_util::future::LocalBoxFuture;
-use weft_cluster::Subscription;
+use weft_cluster::{Subscription, TrackTolerance};
 use weft_proto::media::Codec;
 
 pub use self::context::ForwardContext;
+pub use self::health::LinkReport;
 pub use self::status::{FORWARDS_BY_PATH, ForwardRegistry, ForwardView};
 pub use self::supervisor::Forwarder;
 use crate::pull::SourceEnd;
@@ -27,10 +31,20 @@ pub trait ForwardClient: Send + Sync {
     /// Whether destinations take audio in this codec.
     fn accepts_audio(&self, codec: &Codec) -> bool;
 
+    /// Whether accepted audio is also in a format that all destinations take. If not, it is converted where possible.
+    fn prefers_audio(&self, _codec: &Codec) -> bool {
+        true
+    }
+
+    /// The changes of a track that a connection can express.
+    fn tolerance(&self) -> TrackTolerance {
+        TrackTolerance::Described
+    }
+
     /// Whether destinations take video or data in this codec.
     fn accepts_other(&self, codec: &Codec) -> bool;
 
-    /// Whether destinations take several tracks of one kind. If not, they get the first that they accept.
+    /// Whether destinations take several tracks of one kind. If not, they get the first video and the main audio.
     fn is_multitrack(&self) -> bool;
 
     /// Connects to `forward.url` and sends the subscription's `forward.tracks` until that fails or is stopped. Runs on a

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -16,6 +15,7 @@ use weft_base::clock::rfc3339;
 use weft_config::forward::Destination;
 use weft_proto::id::PathName;
 
+use super::health::{ForwardHealth, LinkReport};
 use crate::pull::RetryLogThrottle;
 use crate::session::registry::{Collection, CollectionKind, CollectionRow};
 
@@ -55,6 +55,16 @@ pub struct ForwardView {
     outbound_bytes: u64,
     /// Frames that its node has skipped because the destination was too slow.
     outbound_frames_discarded: u64,
+    /// Bits per second over the last two seconds.
+    outbound_bitrate: u64,
+    /// Packets that an SRT or WHIP destination has reported missing. Most are resent.
+    outbound_packets_lost: u64,
+    /// SRT packets that were given up.
+    outbound_packets_dropped: u64,
+    /// How far sending is behind the stream.
+    backlog_seconds: f64,
+    /// Why the destination gets less than it should, although it is connected; empty if all is well.
+    degraded: String,
     /// The node that forwards the path; empty if none does.
     node: String,
 }
@@ -67,6 +77,8 @@ struct DestinationView {
     dest_fingerprint: String,
     #[serde(rename = "whipBearerToken")]
     bearer_token: &'static str,
+    audio_track: String,
+    disabled: bool,
 }
 
 /// The status of one forward. It persists across attempts.
@@ -78,8 +90,7 @@ pub(super) struct ForwardStatus {
     created: SystemTime,
     state: Mutex<ForwardState>,
     logged: Mutex<RetryLogThrottle>,
-    outbound_bytes: AtomicU64,
-    skipped: AtomicU64,
+    pub(super) health: Mutex<ForwardHealth>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -152,8 +163,7 @@ impl ForwardStatus {
             created: SystemTime::now(),
             state: Mutex::new(destination.mistake.clone().map_or(ForwardState::Idle, ForwardState::Failed)),
             logged: Mutex::default(),
-            outbound_bytes: AtomicU64::new(0),
-            skipped: AtomicU64::new(0),
+            health: Mutex::default(),
         }
     }
 
@@ -189,14 +199,28 @@ impl ForwardStatus {
     }
 
     pub(super) fn count_sent(&self, bytes: usize) {
-        self.outbound_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.health.lock().count_sent(bytes, Instant::now().into());
     }
 
     pub(super) fn count_skipped(&self, units: u64) {
         if units > 0 {
-            self.skipped.fetch_add(units, Ordering::Relaxed);
+            self.health.lock().count_skipped(units, Instant::now().into());
             self.warn("forward is too slow, frames skipped");
         }
+    }
+
+    pub(super) fn report_link(&self, link: LinkReport) {
+        if self.health.lock().report(link, Instant::now().into()) {
+            self.warn("forward loses packets: the link is too slow, or too lossy for the latency");
+        }
+    }
+
+    /// Records why the destination does not get the audio that it should, or that it does.
+    pub(super) fn set_audio_problem(&self, problem: Option<String>) {
+        if let Some(problem) = &problem {
+            self.warn(&format!("forward is degraded: {problem}"));
+        }
+        self.health.lock().audio_problem = problem;
     }
 
     fn should_log(&self, message: &str) -> bool {
@@ -212,6 +236,7 @@ fn views(statuses: &[Arc<ForwardStatus>], node: &str) -> Vec<ForwardView> {
             ForwardState::Failed(reason) => ("error", reason),
         };
         let similar = statuses[..index].iter().filter(|earlier| earlier.label == status.label).count();
+        let (health, now) = (status.health.lock(), Instant::now().into());
         ForwardView {
             id: id(&status.path, &status.label, similar),
             pos: index + 1,
@@ -220,12 +245,19 @@ fn views(statuses: &[Arc<ForwardStatus>], node: &str) -> Vec<ForwardView> {
                 dest: status.label.clone(),
                 dest_fingerprint: status.destination.fingerprint.clone(),
                 bearer_token: status.destination.shown_token(),
+                audio_track: status.destination.audio_track.clone(),
+                disabled: status.destination.is_disabled,
             },
             protocol: status.destination.scheme().unwrap_or_default(),
             state,
             last_error,
-            outbound_bytes: status.outbound_bytes.load(Ordering::Relaxed),
-            outbound_frames_discarded: status.skipped.load(Ordering::Relaxed),
+            outbound_bytes: health.bytes,
+            outbound_frames_discarded: health.frames_skipped,
+            outbound_bitrate: health.bitrate(now),
+            outbound_packets_lost: health.packets_lost,
+            outbound_packets_dropped: health.packets_dropped,
+            backlog_seconds: health.backlog(now).as_millis() as f64 / 1e3,
+            degraded: health.degradation(now).filter(|_| state == "forwarding").unwrap_or_default(),
             node: node.to_owned(),
         }
     };

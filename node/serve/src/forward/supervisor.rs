@@ -178,7 +178,7 @@ impl ForwardSupervisor {
         let fabric = &self.services.fabric;
         let (is_elsewhere, is_published) = (fabric.is_owned_elsewhere(name), fabric.is_published_here(name));
         let is_cut_off = is_fenced && path.is_exclusive;
-        for slot in path.forwards.iter_mut().filter(|slot| slot.status.destination.mistake.is_none()) {
+        for slot in path.forwards.iter_mut().filter(|slot| slot.status.destination.is_active()) {
             slot.task.take_if(|task| task.alive.is_closed() && task.started.elapsed() >= RESTART_INTERVAL);
             match (&mut slot.task, &slot.url) {
                 (Some(task), _) if is_elsewhere || is_cut_off => task.stopper = None,

@@ -1,6 +1,6 @@
 //! Runs one forward on a worker: subscribes, lets the protocol's client send, and retries with backoff.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,12 @@ use weft_base::text::sanitize;
 use weft_cluster::path::{EndReason, Identity, SessionInfo};
 use weft_cluster::stream::{Join, Start, Times};
 use weft_cluster::{SubscribeError, Subscription};
-use weft_proto::media::{TrackId, Tracks};
+use weft_config::audio::AudioChoice;
+use weft_proto::media::{Kind, TrackId, Tracks};
 
-use super::context::select_tracks;
+use super::context::audio_index;
 use super::status::ForwardStatus;
+use super::tracks::{TrackPlan, TrackRules};
 use super::{ForwardClient, ForwardContext, ForwardEnd};
 use crate::io::worker::Worker;
 use crate::pull::{Backoff, labels, redact, without_errno};
@@ -49,6 +51,7 @@ impl ForwardTask {
     /// Forwards until it is stopped, or the path has no publisher on this node any more.
     pub(super) async fn run(self, worker: Rc<Worker>) {
         let (status, mut backoff) = (&self.status, Backoff::default());
+        let refused_audio = Rc::default();
         while self.services.fabric.is_published_here(&status.path) {
             let begun = Instant::now();
             let abandoned = async {
@@ -57,9 +60,10 @@ impl ForwardTask {
             };
             let end = tokio::select! {
                 biased;
-                end = self.attempt(&worker) => end,
+                end = self.attempt(&worker, &refused_audio) => end,
                 () = abandoned => ForwardEnd::Stopped,
             };
+            status.health.lock().disconnect();
             let pause = match end {
                 _ if self.stop.is_cancelled() => break,
                 ForwardEnd::Fabric(reason) => {
@@ -78,35 +82,49 @@ impl ForwardTask {
         status.stop(ForwardEnd::Stopped);
     }
 
-    async fn attempt(&self, worker: &Rc<Worker>) -> ForwardEnd {
+    async fn attempt(&self, worker: &Rc<Worker>, refused_audio: &Rc<Cell<Option<&'static str>>>) -> ForwardEnd {
         let subscription = match self.subscribe(worker).await {
             Ok(subscription) => subscription,
             Err(SubscribeError::NoStream) => return ForwardEnd::Fabric(EndReason::PublisherGone),
             Err(error) => return ForwardEnd::Server(format!("cannot read the path: {error}")),
         };
-        let conversions = &self.services.conversions;
-        let audio = conversions.choice(&self.status.path, "");
-        let subscription =
-            conversions.apply(subscription, audio, |track| self.client.accepts_audio(&track.codec)).await;
-        let tracks = select_tracks(&*self.client, subscription.tracks());
+        let (conversions, config) = (&self.services.conversions, self.services.config.load_full());
+        let (audio, selector) = (conversions.choice(&self.status.path, ""), self.status.destination.audio_selector());
+        let rules = TrackRules { client: &*self.client, selector, choice: audio, refused: refused_audio.get() };
+        let mut plan = rules.plan(subscription.tracks());
+        let subscription = match plan.conversion {
+            Some(spec) => conversions.convert(subscription, spec).await.unwrap_or_else(|unchanged| {
+                plan = TrackRules { choice: AudioChoice::Original, ..rules }.plan(unchanged.tracks());
+                *unchanged
+            }),
+            None => subscription,
+        };
+        let TrackPlan { tracks, problem, .. } = plan;
         if tracks.is_empty() {
             let labels = labels(subscription.tracks());
             return ForwardEnd::Server(format!("the protocol carries none of the tracks ({labels})"));
         }
+        self.status.set_audio_problem(problem);
         self.warn_of_skipped(subscription.tracks(), &tracks);
-        let subscription = subscription.relying_on(tracks.iter().copied());
+        let is_filtered = self.client.is_multitrack() && selector.is_some();
+        let audio_index = is_filtered.then(|| audio_index(subscription.tracks(), &tracks).unwrap_or(0));
+        let subscription = subscription.relying_on(tracks.iter().copied()).tolerating(self.client.tolerance());
+        let subscription = subscription.holding_backlog(config.write_timeout);
         let forward = ForwardContext {
             path: self.status.path.clone(),
             url: self.url.clone(),
             destination: self.status.destination.clone(),
             tracks,
-            config: self.services.config.load_full(),
+            config,
             clock: self.services.fabric.clock(),
             worker: worker.clone(),
             stop: self.stop.clone(),
             status: self.status.clone(),
             client: self.client.clone(),
             audio,
+            audio_index,
+            refused_audio: refused_audio.clone(),
+            begun: self.services.fabric.clock().now(),
             checked: RefCell::default(),
         };
         self.client.forward(&forward, subscription).await
@@ -121,7 +139,10 @@ impl ForwardTask {
     }
 
     fn warn_of_skipped(&self, tracks: &Tracks, selected: &[TrackId]) {
-        let skipped = tracks.iter().filter(|(id, _)| !selected.contains(id));
+        // A destination that takes one audio track does not miss the others.
+        let has_audio = audio_index(tracks, selected).is_some() && !self.client.is_multitrack();
+        let is_spare = |kind| kind == Kind::Audio && (has_audio || self.status.destination.audio_selector().is_some());
+        let skipped = tracks.iter().filter(|(id, track)| !selected.contains(id) && !is_spare(track.kind()));
         let labels: Vec<_> = skipped.map(|(_, track)| track.codec.label()).collect();
         if !labels.is_empty() {
             self.status.warn(&format!("forward skips tracks that its protocol cannot carry: {}", labels.join(", ")));

@@ -75,6 +75,9 @@ pub enum SourceEnd {
     /// The server was silent for too long.
     #[error("timed out: {0}")]
     TimedOut(&'static str),
+    /// Nothing usable has arrived at a source that listens.
+    #[error("timed out: {0}")]
+    Silent(&'static str),
     /// The server sent an error or an invalid response.
     #[error("{0}")]
     Server(String),
@@ -88,7 +91,7 @@ impl SourceEnd {
             Self::Connect { error, .. } => format!("cannot connect: {}", error.kind()),
             Self::Broken(error) => format!("connection failed: {}", error.kind()),
             Self::Server(_) => "the server sent an error or an invalid response".into(),
-            Self::Closed | Self::TimedOut(_) => self.to_string(),
+            Self::Closed | Self::TimedOut(_) | Self::Silent(_) => self.to_string(),
         })
     }
 }

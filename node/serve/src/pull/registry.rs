@@ -64,6 +64,8 @@ pub struct SourceStatus {
     has_address: Mutex<Option<bool>>,
     is_unreachable: AtomicBool,
     has_worked: AtomicBool,
+    /// Whether a source that listens has received anything in its current attempt.
+    has_sender: AtomicBool,
     /// Held during an attempt, and while attempts are paused.
     turn: tokio::sync::Mutex<()>,
 }
@@ -86,6 +88,11 @@ impl SourceRegistry {
     /// Whether a path's source listens on an address of this node.
     pub fn listens_here(&self, path: &PathName) -> bool {
         self.statuses.lock().get(path).is_some_and(|status| *status.has_address.lock() == Some(true))
+    }
+
+    /// Whether a path's source listens and receives something, even if that is not published yet.
+    pub fn has_sender(&self, path: &PathName) -> bool {
+        self.statuses.lock().get(path).is_some_and(|status| status.has_sender.load(Ordering::Relaxed))
     }
 
     /// Returns a path's source if its server cannot be reached.
@@ -130,6 +137,7 @@ impl SourceStatus {
             has_address: Mutex::default(),
             is_unreachable: AtomicBool::new(false),
             has_worked: AtomicBool::new(false),
+            has_sender: AtomicBool::new(false),
             turn: tokio::sync::Mutex::default(),
         }
     }
@@ -161,6 +169,11 @@ impl SourceStatus {
     /// Records that the source listens on a certain address, and whether this node has it.
     pub fn listens(&self, has_address: bool) {
         *self.has_address.lock() = Some(has_address);
+    }
+
+    /// Records whether a source that listens receives anything.
+    pub fn set_has_sender(&self, has_sender: bool) {
+        self.has_sender.store(has_sender, Ordering::Relaxed);
     }
 
     /// Records that the server has accepted a connection.

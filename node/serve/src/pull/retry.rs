@@ -27,9 +27,13 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
-        let (pause, reason) = (backoff.next(begun.elapsed()), pull.record.fail(&end));
+        // A sender does not wait for the port to open again.
+        let pause = if matches!(end, SourceEnd::Silent(_)) { Duration::ZERO } else { backoff.next(begun.elapsed()) };
+        let reason = pull.record.fail(&end);
         if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
-            warn!(%path, source = kind, "source failed: {reason}; retrying in {} s", pause.as_secs());
+            let next =
+                if pause.is_zero() { "still listening".into() } else { format!("retrying in {} s", pause.as_secs()) };
+            warn!(%path, source = kind, "source failed: {reason}; {next}");
             if let Some(summary) = end.summary() {
                 Trace::Path(path).span("pull source").set("weft.session.kind", kind).fail(summary);
             }

@@ -89,6 +89,12 @@ pub trait ProtocolClient: Send + Sync {
     fn local_address(&self, _url: &str) -> Option<IpAddr> {
         None
     }
+
+    /// For a source that could listen on any node: a future that listens until a sender appears, and publishes nothing.
+    /// It opens its socket only when it is polled.
+    fn detect_sender(&self, _url: &str) -> Option<LocalBoxFuture<'static, io::Result<()>>> {
+        None
+    }
 }
 
 /// An error applying a configuration to a server.

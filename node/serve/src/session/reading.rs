@@ -83,8 +83,13 @@ impl Reading {
 
     /// The next batch. Hand it to [`Self::recycle`] when it is sent.
     pub fn read(&mut self) -> Vec<Delivery> {
+        self.read_within(None)
+    }
+
+    /// Like [`Self::read`], with a limit on video; see [`Subscription::read_within`].
+    pub fn read_within(&mut self, video_bytes: Option<usize>) -> Vec<Delivery> {
         let mut batch = self.empty_batch();
-        let state = self.subscription.read(&mut batch);
+        let state = self.subscription.read_within(video_bytes, &mut batch);
         self.resume_at = state.resume_at;
         if state.more {
             self.wake();

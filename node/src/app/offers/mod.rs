@@ -3,6 +3,7 @@
 //! An offer is a move: the other node connects first, and claims the path only once it has media. A dead camera therefore
 //! keeps its owner and causes no commits. The node that succeeds records that, and is preferred from then on.
 
+mod listeners;
 mod plan;
 
 use std::collections::BTreeMap;
@@ -20,7 +21,9 @@ use weft_proto::id::PathName;
 use weft_proto::wire::SITES_LEVEL;
 use weft_serve::pull::{SourceRegistry, Unreachable};
 
+use self::listeners::SenderSearch;
 use self::plan::OfferPlan;
+use super::sources::ProtocolClients;
 
 /// How often the sources are checked.
 const SCAN_INTERVAL: Duration = Duration::from_millis(250);
@@ -49,6 +52,8 @@ pub(super) enum OfferRequest {
     OfferSource { path: String, failures: Vec<(u64, String)> },
     /// List the errors of the nodes that the source was offered to.
     SourceAttempts { path: String },
+    /// Listen for these sources for a while. The answer lists those that have a sender.
+    ListenForSources { paths: Vec<String> },
 }
 
 /// The offers that this node makes and takes.
@@ -57,18 +62,27 @@ pub(super) struct SourceOffers {
     fabric: Fabric,
     sources: SourceRegistry,
     plans: Mutex<BTreeMap<PathName, OfferPlan>>,
+    clients: ProtocolClients,
+    search: Mutex<SenderSearch>,
 }
 
 impl SourceOffers {
     /// Starts offering sources, unless the node is standalone. Must be called on the control thread.
-    pub(super) fn start(cluster: Cluster, fabric: Fabric, sources: SourceRegistry) -> Arc<Self> {
-        let offers = Arc::new(Self { cluster, fabric, sources, plans: Mutex::default() });
+    pub(super) fn start(
+        cluster: Cluster,
+        fabric: Fabric,
+        sources: SourceRegistry,
+        clients: ProtocolClients,
+    ) -> Arc<Self> {
+        let (plans, search) = Default::default();
+        let offers = Arc::new(Self { cluster, fabric, sources, plans, clients, search });
         if offers.cluster.identity().is_some() {
             let offers = offers.clone();
             actix_rt::spawn(async move {
                 loop {
                     sleep(SCAN_INTERVAL).await;
                     offers.scan();
+                    offers.search_senders();
                 }
             });
         }
@@ -104,7 +118,12 @@ impl SourceOffers {
                 pending += 1;
                 let failures = [(self.cluster.id(), unreachable.reason.clone())].into_iter().chain(plan.failures());
                 let failures = failures.map(|(node, error)| (node.0, error)).collect();
-                actix_rt::spawn(self.clone().offer(path, nodes, failures, is_exclusive.then_some(unreachable)));
+                actix_rt::spawn(self.clone().offer_unreachable(
+                    path,
+                    nodes,
+                    failures,
+                    is_exclusive.then_some(unreachable),
+                ));
             }
         }
     }
@@ -117,7 +136,7 @@ impl SourceOffers {
         rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).filter(takes_offers).collect()
     }
 
-    async fn offer(
+    async fn offer_unreachable(
         self: Arc<Self>,
         path: PathName,
         nodes: Vec<NodeId>,
@@ -128,6 +147,14 @@ impl SourceOffers {
             Some(source) => Some(source.status.pause().await),
             None => None,
         };
+        let failures = self.offer(&path, &nodes, failures).await;
+        if let Some(plan) = self.plans.lock().get_mut(&path) {
+            plan.answered(failures, Instant::now());
+        }
+    }
+
+    /// Offers a source to these nodes at once, and returns the errors of those that fail.
+    async fn offer(&self, path: &PathName, nodes: &[NodeId], failures: Vec<(u64, String)>) -> Vec<(NodeId, String)> {
         let request =
             serde_json::to_vec(&OfferRequest::OfferSource { path: path.to_string(), failures }).unwrap_or_default();
         let requests = nodes.iter().map(|node| (*node, request.clone())).collect();
@@ -143,9 +170,7 @@ impl SourceOffers {
             let _ = self.cluster.catch_up(SHORT_TIMEOUT).await;
             sleep(SCAN_INTERVAL).await;
         }
-        if let Some(plan) = self.plans.lock().get_mut(&path) {
-            plan.answered(failures, Instant::now());
-        }
+        failures
     }
 
     /// Handles another node's query.
@@ -155,6 +180,11 @@ impl SourceOffers {
                 let path = PathName::new(&path).ok().filter(|path| self.owner(path) == Some(from))?;
                 let failures = failures.into_iter().map(|(node, error)| (NodeId(node), error)).collect();
                 serde_json::to_vec(&self.try_source(path, failures).await.err()).ok()
+            }
+            OfferRequest::ListenForSources { paths } => {
+                // The sockets belong to the control thread, and their futures cannot leave it.
+                let listening = actix_rt::spawn(async move { self.listen(from, &paths).await });
+                serde_json::to_vec(&listening.await.ok()?).ok()
             }
             OfferRequest::SourceAttempts { path } => {
                 let attempts = self.own_attempts(&PathName::new(&path).ok()?);

@@ -28,8 +28,9 @@ const ICE_SERVERS_MAX: usize = 8;
 /// The HTTP client of one source or forward.
 pub(crate) struct SignalingClient<'a> {
     dialer: Dialer<'a>,
-    /// The origin that the credentials are for, and the `Authorization` value.
-    login: Option<(Origin, HeaderValue)>,
+    /// The origins that the credentials are for, and the `Authorization` value.
+    login: Option<(Vec<Origin>, HeaderValue)>,
+    is_token: bool,
     connection: Option<HttpClientConnection>,
 }
 
@@ -45,7 +46,12 @@ impl<'a> SignalingClient<'a> {
     /// Creates a client for this URL. A token, unless it is empty, takes the place of the password.
     pub(crate) fn new(dialer: Dialer<'a>, url: &Url, token: &str) -> Self {
         let login = if token.is_empty() { basic(url) } else { secret(&format!("Bearer {token}")) };
-        Self { dialer, login: login.map(|login| (url.origin(), login)), connection: None }
+        Self {
+            dialer,
+            login: login.map(|login| (vec![url.origin()], login)),
+            is_token: !token.is_empty(),
+            connection: None,
+        }
     }
 
     /// This node's address on the connection to the server.
@@ -70,6 +76,9 @@ impl<'a> SignalingClient<'a> {
         }
         let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
         let resource = location.and_then(|location| url.join(location).ok()).filter(is_http);
+        if let Some(resource) = &resource {
+            self.pass_token(&url, resource);
+        }
         let sdp = self.read(response.into_body()).await?;
         Ok(OfferResponse { sdp, resource })
     }
@@ -92,11 +101,26 @@ impl<'a> SignalingClient<'a> {
                 return Ok((response, url));
             };
             let next = location.to_str().ok().and_then(|location| url.join(location).ok()).filter(is_http);
-            url = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
+            let next = next.ok_or_else(|| SourceEnd::Server("invalid redirect from the server".into()))?;
+            if matches!(response.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT) {
+                self.pass_token(&url, &next);
+            }
+            url = next;
             // The unread response body blocks the connection.
             self.connection = None;
         }
         Err(SourceEnd::Server("too many redirects".into()))
+    }
+
+    /// Lets a server that gets the token name another that needs it, as load balancers do (RFC 9725 sections 4.5 and
+    /// 4.7). It never goes from HTTPS to HTTP.
+    fn pass_token(&mut self, from: &Url, to: &Url) {
+        if let Some((origins, _)) = self.login.as_mut().filter(|_| self.is_token)
+            && origins.contains(&from.origin())
+            && (to.scheme() == "https" || from.scheme() == "http")
+        {
+            origins.push(to.origin());
+        }
     }
 
     /// Sends a request, reusing the connection if possible.
@@ -128,7 +152,7 @@ impl<'a> SignalingClient<'a> {
         if !body.is_empty() {
             builder = builder.header(CONTENT_TYPE, "application/sdp").header(TAKES_REORDERED, "1");
         }
-        if let Some((_, login)) = self.login.as_ref().filter(|(origin, _)| *origin == url.origin()) {
+        if let Some((_, login)) = self.login.as_ref().filter(|(origins, _)| origins.contains(&url.origin())) {
             builder = builder.header(AUTHORIZATION, login);
         }
         let request = builder.body(body.to_owned());

@@ -57,6 +57,21 @@ pub fn pps_id(pps: &[u8]) -> Option<u32> {
     BitReader::new(&prefix).ue().ok().filter(|id| *id < 256)
 }
 
+/// Whether a slice starts an intra picture (section 7.3.3). `slice` includes the NAL header.
+pub fn starts_intra_picture(slice: &[u8]) -> bool {
+    const INTRA: u32 = 2;
+    let prefix: [u8; 2] = unescape_prefix(slice.get(1..).unwrap_or_default());
+    let bits = &mut BitReader::new(&prefix);
+    bits.ue() == Ok(0) && bits.ue().is_ok_and(|slice_type| slice_type % 5 == INTRA)
+}
+
+/// Whether a slice belongs to a single field, given [`Sps::field_flag_offset`].
+pub fn is_field(slice: &[u8], flag_offset: u32) -> bool {
+    let prefix: [u8; 16] = unescape_prefix(slice.get(1..).unwrap_or_default());
+    let bits = &mut BitReader::new(&prefix);
+    super::skip_ue(bits, 3).and_then(|()| bits.skip(flag_offset as usize)).and_then(|()| bits.flag()) == Ok(true)
+}
+
 /// Returns the name of a profile (Annex A), or `None` if it is unknown.
 pub fn profile_name(profile_idc: u8) -> Option<&'static str> {
     Some(match profile_idc {

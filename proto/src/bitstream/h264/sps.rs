@@ -34,6 +34,8 @@ pub struct Sps {
     pub pixels: PixelFormat,
     /// How many frames may precede a frame in decoding order and follow it in output order, if known.
     pub reorder_frames: Option<u8>,
+    /// If pictures may be fields: the bits in a slice header between the PPS id and `field_pic_flag`.
+    pub field_flag_offset: Option<u32>,
 }
 
 impl Sps {
@@ -52,11 +54,11 @@ impl Sps {
         let level_idc = bits.bits(8)? as u8;
         let id = bits.ue()?;
         let chroma = if has_chroma_info(profile_idc) { Chroma::read(bits)? } else { Chroma::YUV420 };
-        let _log2_max_frame_num = bits.ue()?;
+        let frame_num_bits = bits.ue()?.saturating_add(4);
         let poc_type = skip_picture_order(bits)?;
         let _max_num_ref_frames = bits.ue()?;
         let _gaps_allowed = bits.flag()?;
-        let (width, height) = read_size(bits, &chroma)?;
+        let (width, height, frames_only) = read_size(bits, &chroma)?;
         // Some encoders truncate the SPS after the picture size, so the rest is optional.
         let vui = if bits.flag().unwrap_or(false) { Vui::read(bits) } else { Vui::default() };
         Ok(Self {
@@ -73,6 +75,8 @@ impl Sps {
             range: vui.range,
             pixels: vui.pixels,
             reorder_frames: if is_in_order(profile_idc, constraints, poc_type) { Some(0) } else { vui.reorder_frames },
+            field_flag_offset: (!frames_only)
+                .then(|| frame_num_bits.saturating_add(2 * u32::from(chroma.separate_planes))),
         })
     }
 }
@@ -166,7 +170,7 @@ fn skip_picture_order(bits: &mut BitReader<'_>) -> Result<u32, BitstreamError> {
     Ok(poc_type)
 }
 
-fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), BitstreamError> {
+fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32, bool), BitstreamError> {
     /// 16,384 pixels, which is more than level 6.2 uses.
     const MACROBLOCKS_MAX: u32 = 1024;
     let (wide, high) = (bits.ue()?, bits.ue()?);
@@ -178,7 +182,7 @@ fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), Bi
     bits.skip(if frames_only { 1 } else { 2 })?;
     let (width, height) = ((wide + 1) * 16, (high + 1) * 16 * fields);
     if !bits.flag()? {
-        return Ok((width, height));
+        return Ok((width, height, frames_only));
     }
     let (left, right, top, bottom) = (bits.ue()?, bits.ue()?, bits.ue()?, bits.ue()?);
     let (across, down) = chroma.crop_unit();
@@ -187,7 +191,7 @@ fn read_size(bits: &mut BitReader<'_>, chroma: &Chroma) -> Result<(u32, u32), Bi
         u64::from(size).checked_sub(cut).filter(|left| *left > 0).map(|left| left as u32)
     };
     match (crop(width, left, right, across), crop(height, top, bottom, down * fields)) {
-        (Some(width), Some(height)) => Ok((width, height)),
+        (Some(width), Some(height)) => Ok((width, height, frames_only)),
         _ => Err(BitstreamError::Bad("frame cropping")),
     }
 }

@@ -37,7 +37,12 @@ enum ParameterSetKind {
 pub(super) struct NalInspector {
     /// A recovery point arrived in a unit without slices. Devices that set the marker bit on every packet cause this.
     recovery: bool,
+    /// For this many more frames, the stream is trusted to mark its own random access points.
+    trusted_frames: u16,
 }
+
+/// About 20 s, after which a group is too old to start a reader.
+const TRUSTED_FRAMES: u16 = 500;
 
 /// The result of one pass over a unit.
 #[derive(Default)]
@@ -70,7 +75,11 @@ impl NalInspector {
             return None;
         }
         let recovery = core::mem::take(&mut self.recovery);
-        let random_access = (scan.random || recovery) && is_complete(codec);
+        let is_marked = scan.random || recovery;
+        self.trusted_frames = if is_marked { TRUSTED_FRAMES } else { self.trusted_frames.saturating_sub(1) };
+        // Some broadcast encoders send neither IDR pictures nor recovery points, only I-frames with parameter sets.
+        let is_implied = self.trusted_frames == 0 && scan.sets > 1 && is_h264_intra(codec, &payload);
+        let random_access = (is_marked || is_implied) && is_complete(codec);
         let payload = if random_access { lead_with_sets(codec, payload, &scan) } else { tidy(codec, payload, &scan) };
         Some(CodecInspection { payload, random_access, discardable: !random_access && !scan.referenced })
     }
@@ -104,6 +113,15 @@ impl NalScan {
         }
         scan
     }
+}
+
+fn is_h264_intra(codec: &Codec, payload: &Payload) -> bool {
+    let is_intra = |frame: Frame<'_>| {
+        let mut head = [0; 4];
+        frame.copy_prefix(&mut head);
+        h264::nal_type(head[0]) == h264::nal::SLICE && h264::starts_intra_picture(&head)
+    };
+    matches!(codec, Codec::H264(_)) && payload.frames().any(is_intra)
 }
 
 /// Puts one copy of each active parameter set at the front of the unit, and removes unneeded NAL units.

@@ -9,6 +9,8 @@ use super::super::{SegmentLink, TrackEntry};
 use super::boxes::{FieldReader, children, find, need};
 use super::{Mp4Error, Mp4Track, Sample, fragment, init, rate};
 use crate::limits::{RECORDING_PART_BYTES_MAX, TRACKS_MAX};
+use crate::media::{Language, TrackTags};
+use crate::mp4::init::ROLE_KINDS;
 
 /// The content of `moov`, and each track's position in the fragments.
 #[derive(Debug)]
@@ -82,7 +84,17 @@ fn track(trak: &[u8], movie_rate: u32) -> Result<(init::TrackHeader, TrackEntry)
     // `tkhd` ends with width and height, in 16.16 bits.
     let [w0, w1, _, _, h0, h1, _, _] = *need(trak, b"tkhd")?.last_chunk().ok_or(Mp4Error::Cut(*b"tkhd"))?;
     let size = (u16::from_be_bytes([w0, w1]), u16::from_be_bytes([h0, h1]));
-    Ok((header, TrackEntry { rate: header.rate, is_video, size, sample_entry }))
+    Ok((header, TrackEntry { rate: header.rate, is_video, size, sample_entry, tags: tags(trak).unwrap_or_default() }))
+}
+
+fn tags(trak: &[u8]) -> Option<TrackTags> {
+    // `mdhd` ends with the language, in five bits for each letter, and two spare bytes.
+    let [high, low, _, _] = *need(need(trak, b"mdia").ok()?, b"mdhd").ok()?.last_chunk()?;
+    let language =
+        Language::new([10, 5, 0].map(|shift| (u16::from_be_bytes([high, low]) >> shift) as u8 & 0x1f | 0x60));
+    let kind = need(trak, b"udta").and_then(|udta| need(udta, b"kind")).ok().and_then(|kind| kind.get(4..));
+    let role = ROLE_KINDS.iter().find(|(_, known)| Some(*known) == kind).map(|(role, _)| *role);
+    Some(TrackTags { language, role: role.unwrap_or_default(), ..TrackTags::default() })
 }
 
 fn link(moov: &[u8]) -> Result<Option<SegmentLink>, Mp4Error> {

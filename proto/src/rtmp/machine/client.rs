@@ -96,6 +96,15 @@ impl ClientMachine {
         command(0, "connect", transaction::CONNECT, &[Value::object(properties)])
     }
 
+    /// Returns the commands with which a publisher ends its stream.
+    pub fn unpublish(&self) -> Vec<OutboundMessage> {
+        let State::Running(stream_id) = self.state else { return Vec::new() };
+        vec![
+            command(0, "FCUnpublish", 0.0, &[Value::Null, Value::String(self.key.clone())]),
+            command(0, "deleteStream", 0.0, &[Value::Null, Value::Number(stream_id.into())]),
+        ]
+    }
+
     /// Records that `total` bytes have been received so far, and emits an acknowledgement if one is due.
     pub fn received(&mut self, total: u64, out: &mut Vec<ClientEvent>) {
         if self.window > 0 && total - self.acknowledged >= u64::from(self.window / 2) {

@@ -2,7 +2,7 @@
 //!
 //! The receiver first discovers the tracks from metadata, configuration records and initial frames, for at most
 //! [`GATHER`]. [`Receiver::begin`] then finalizes the track list, and units become available. If a track appears later
-//! or changes its codec, the receiver requests a restart.
+//! or changes its codec, the list must be finalized again.
 
 mod clock;
 mod nals;
@@ -62,6 +62,8 @@ struct BufferedUnit {
     input: usize,
     unit: Unit,
     codec: Option<Codec>,
+    /// It arrived after the tracks had changed, so it waits for the next [`Receiver::begin`].
+    awaits_tracks: bool,
 }
 
 /// The reason a message was dropped.
@@ -134,14 +136,15 @@ impl Receiver {
             self.inputs[at].id = Some(TrackId(id));
         }
         (self.running, self.stale) = (true, false);
+        self.held.iter_mut().for_each(|held| held.awaits_tracks = false);
         self.metadata_changed = self.inputs.iter().any(|input| input.metadata.is_some());
         Some(tracks)
     }
 
-    /// Returns the next unit. Returns `None` before [`Self::begin`] and while a restart is pending.
+    /// Returns the next unit. Returns `None` before [`Self::begin`] and while a change of the tracks is pending.
     pub fn take(&mut self) -> Option<ReceivedUnit> {
-        while self.running {
-            let BufferedUnit { input, mut unit, codec } = self.held.pop_front()?;
+        while self.running && !(self.stale && self.held.front()?.awaits_tracks) {
+            let BufferedUnit { input, mut unit, codec, .. } = self.held.pop_front()?;
             self.held_bytes -= unit.payload.len();
             // Skip units of tracks that were discovered too late.
             let Some(id) = self.inputs[input].id else { continue };
@@ -151,8 +154,8 @@ impl Receiver {
         None
     }
 
-    /// Whether the tracks have changed since [`Self::begin`]. If so, the caller must end the publication and begin
-    /// again. Units are buffered in the meantime.
+    /// Whether the tracks have changed since [`Self::begin`]. If so, the caller must begin again, after it has
+    /// taken the earlier units. Later ones are buffered.
     pub fn take_stale(&mut self) -> bool {
         if self.running && self.stale {
             self.running = false;
@@ -251,7 +254,8 @@ impl Receiver {
             marker: false,
             payload: parsed.payload,
         };
-        self.held.push_back(BufferedUnit { input: at, unit, codec: parsed.codec });
+        let awaits_tracks = self.stale || self.inputs[at].id.is_none();
+        self.held.push_back(BufferedUnit { input: at, unit, codec: parsed.codec, awaits_tracks });
     }
 
     fn input_for(&mut self, kind: Kind, number: u8, codec: TagCodec) -> Option<usize> {

@@ -313,3 +313,20 @@ fn length_is_not_mistaken_for_start_code() {
     receiver.media(MediaMessage::Video(740, Bytes::from(whole).slice(..100).into()), NOW).unwrap();
     assert_eq!((receiver.take_dropped(), receiver.take().is_none()), (1, true), "a truncated frame is not Annex B");
 }
+
+#[test]
+fn frames_after_a_change_wait_for_the_new_tracks() {
+    let mut receiver = Receiver::new();
+    let send = |receiver: &mut Receiver, millis, body: &'static [u8]| {
+        receiver.media(MediaMessage::Audio(millis, Bytes::from_static(body).into()), NOW).unwrap();
+    };
+    send(&mut receiver, 0, &[0xaf, 0, 0x11, 0x90]);
+    receiver.begin().unwrap();
+    // A frame at 48 kHz, a new header, and a frame at 8 kHz arrive in one read.
+    for body in [&[0xaf, 1, 7][..], &[0xaf, 0, 0x15, 0x88], &[0xaf, 1, 7]] {
+        send(&mut receiver, 1_000, body);
+    }
+    assert_eq!((units(&mut receiver, 0), receiver.take_stale()), (vec![(48_000, 48_000, true)], true));
+    receiver.begin().unwrap();
+    assert_eq!(units(&mut receiver, 0), [(8_000, 8_000, true)]);
+}

@@ -48,7 +48,15 @@ fn names_codec(value: &Value) -> bool {
 
 /// Encodes the `onMetaData` payload that describes these tracks to a player.
 pub fn on_metadata<'a>(tracks: impl IntoIterator<Item = (TagFormat, &'a Track)>) -> Bytes {
-    let mut all = Vec::new();
+    on_metadata_with(tracks, &[])
+}
+
+/// Like [`on_metadata`], with further numbers such as `framerate`.
+pub fn on_metadata_with<'a>(
+    tracks: impl IntoIterator<Item = (TagFormat, &'a Track)>,
+    numbers: &[(&str, f64)],
+) -> Bytes {
+    let mut all: Vec<_> = numbers.iter().map(|(name, number)| ((*name).to_owned(), Value::Number(*number))).collect();
     let mut numbered = [(Kind::Video, Vec::new()), (Kind::Audio, Vec::new())];
     for (form, track) in tracks {
         let properties = properties(&track.codec, form);

@@ -13,7 +13,7 @@ use super::amf0::{AmfError, Value};
 use crate::media::G711Law;
 
 pub use audio::read_audio;
-pub use metadata::{announced, on_metadata};
+pub use metadata::{announced, on_metadata, on_metadata_with};
 pub use video::read_video;
 pub use write::{CodecSupport, TagFormat, TagLayout, codec_support, write_config, write_metadata, write_unit};
 

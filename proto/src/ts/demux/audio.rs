@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::parser::ParserOutput;
 use crate::bitstream::aac::{Adts, build_asc, config_from_asc};
+use crate::bitstream::aac_program::config_in_frame;
 use crate::bitstream::latm::{StreamMuxConfig, access_units};
 use crate::bitstream::samples::samples_of;
 use crate::bitstream::{ElementaryStream, ac3, mpeg_audio};
@@ -62,6 +63,10 @@ impl AudioParser {
 
     pub(super) fn track(&self) -> Option<Track> {
         self.stream.as_ref()?.track()
+    }
+
+    pub(super) const fn next_time(&self) -> Option<i64> {
+        self.at
     }
 
     /// Discards the partial frame and the timestamp after packet loss.
@@ -160,19 +165,25 @@ impl AudioParser {
             AudioFraming::Adts => {
                 let Ok(header) = Adts::parse(&frame) else { return false };
                 let Adts { object_type, sample_rate, channels, header_len, .. } = header;
-                let codec = || {
-                    let asc = build_asc(object_type, sample_rate, channels)?;
-                    config_from_asc(asc).ok().map(Codec::Aac)
-                };
-                self.follow((object_type, sample_rate, channels), codec, out)
-                    && self.unit(track, frame.slice(header_len..), out)
+                let (payload, codec_of) = (frame.slice(header_len..), |asc| config_from_asc(asc).ok().map(Codec::Aac));
+                if channels > 0 {
+                    let codec = || codec_of(build_asc(object_type, sample_rate, channels)?);
+                    return self.follow((object_type, sample_rate, channels), codec, out)
+                        && self.unit(track, payload, out);
+                }
+                // An element describes the channels. ffmpeg sends it only with its first frame.
+                match config_in_frame(&header, &payload) {
+                    Some((asc, length)) => {
+                        self.follow((digest(&asc), sample_rate, 0), || codec_of(asc), out)
+                            && self.unit(track, payload.slice(length..), out)
+                    }
+                    None => matches!(self.params, Some((_, _, 0))) && self.unit(track, payload, out),
+                }
             }
             AudioFraming::Loas => {
                 let Ok(units) = access_units(&mut self.mux, true, &frame.slice(3..)) else { return false };
                 let Some(aac) = self.mux.as_ref().map(|mux| mux.aac.clone()) else { return false };
-                // Hash the configuration to detect changes other than rate and channels.
-                let digest = aac.asc.iter().fold(0u8, |sum, byte| sum.rotate_left(1) ^ byte);
-                let params = (digest, aac.sample_rate, aac.channels);
+                let params = (digest(&aac.asc), aac.sample_rate, aac.channels);
                 self.follow(params, || Some(Codec::Aac(aac)), out)
                     && units.into_iter().all(|unit| self.unit(track, unit, out))
             }
@@ -200,8 +211,10 @@ impl AudioParser {
     ) -> bool {
         if self.params != Some(params) {
             let Some(codec) = codec() else { return false };
-            if self.stream.replace(ElementaryStream::new(codec)).is_some() {
-                out(ParserOutput::Renewed);
+            if self.stream.replace(ElementaryStream::new(codec)).is_some()
+                && let Some(track) = self.track()
+            {
+                out(ParserOutput::Renewed(track));
             }
             self.params = Some(params);
         }
@@ -220,6 +233,11 @@ impl AudioParser {
         out(ParserOutput::Unit(taken));
         true
     }
+}
+
+/// Hashes a configuration, to detect changes other than rate and channels.
+fn digest(asc: &[u8]) -> u8 {
+    asc.iter().fold(0, |sum, byte| sum.rotate_left(1) ^ byte)
 }
 
 /// Returns the size of an `AudioSyncStream` element, including its header of 11 sync bits and 13 length bits.

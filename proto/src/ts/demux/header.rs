@@ -14,6 +14,12 @@ pub(super) struct TsHeader {
     pub(super) scrambled: bool,
 }
 
+/// The PID of an intact packet that signals a discontinuity, with or without a payload.
+pub(super) fn discontinuous_pid(packet: &[u8; PACKET_BYTES]) -> Option<u16> {
+    let is_signalled = packet[1] & 0x80 == 0 && packet[3] & 0x20 != 0 && packet[4] > 0 && packet[5] & 0x80 != 0;
+    is_signalled.then(|| u16::from_be_bytes([packet[1] & 0x1f, packet[2]]))
+}
+
 impl TsHeader {
     /// Returns the header and payload, or `None` for damaged, empty and null packets.
     pub(super) fn parse(packet: &[u8; PACKET_BYTES]) -> Option<(Self, &[u8])> {

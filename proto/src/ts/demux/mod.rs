@@ -4,10 +4,11 @@
 //! packets and converts them to units. Damage costs only the affected unit. The demuxer has no notion of clocks or
 //! segments, so HLS and any other transport drive it the same way.
 //!
-//! A video PES packet is one access unit (section 2.14.1 requires that for H.264, and muxers do it for all codecs). One
-//! without a timestamp continues the previous packet. Audio is split into frames regardless of PES boundaries.
+//! Audio and video frames are found in the byte stream, because PES packets need not align with them.
 
 mod audio;
+mod clock;
+mod frames;
 mod header;
 mod opaque;
 mod packed_audio;
@@ -16,19 +17,21 @@ mod pes;
 mod program;
 mod section;
 mod sync;
+mod video;
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::PACKET_BYTES;
 use crate::bitstream::ElementaryUnit;
 use crate::limits::{TS_PENDING_BYTES_MAX, UNIT_BYTES_MAX};
-use crate::media::{Track, TrackId};
-use header::TsHeader;
+use crate::media::{Kind, Track, TrackId, TrackTags};
+use clock::ProgramTimeline;
+use header::{TsHeader, discontinuous_pid};
 pub use packed_audio::PackedAudioDemuxer;
 use parser::ParserOutput;
-use program::{DemuxerStream, Program};
+use program::{Alignment, DemuxerStream, Program};
 use section::{Pat, SectionAssembler};
 use sync::Synchronizer;
 
@@ -47,7 +50,11 @@ pub struct TsDemuxer {
     other_programs: Option<Vec<u16>>,
     map: SectionAssembler,
     program: Program,
-    clock: PtsUnwrapper,
+    timeline: ProgramTimeline,
+    splices: bool,
+    /// The streams as of the last unit.
+    listed: Vec<ListedStream>,
+    has_new_list: bool,
     units: VecDeque<DemuxedUnit>,
     generation: u32,
     dropped: u32,
@@ -60,8 +67,25 @@ pub struct TsDemuxer {
 pub struct DemuxedUnit {
     /// The [`TsDemuxer::generation`] of the track list that the unit belongs to.
     pub generation: u32,
+    /// The program's streams, if they or their codecs are new. Later parameters come with [`ElementaryUnit::codec`].
+    pub listed: Option<Vec<ListedStream>>,
     /// The unit and any codec change. Its track ID is an index into [`TsDemuxer::tracks`].
     pub taken: ElementaryUnit,
+}
+
+/// A supported stream in the program map.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedStream {
+    /// Its PID.
+    pub pid: u16,
+    /// Its media type.
+    pub kind: Kind,
+    /// Its language and purpose.
+    pub tags: TrackTags,
+    /// The track, once its parameters have arrived.
+    pub track: Option<Track>,
+    /// Whether its last packet was scrambled.
+    pub is_scrambled: bool,
 }
 
 /// The maximum number of distinct unsupported streams to report.
@@ -78,6 +102,12 @@ impl TsDemuxer {
         Self { wanted: number, ..Self::default() }
     }
 
+    /// Removes the jumps in time that the stream signals, for a live stream whose timestamps matter to nobody else.
+    #[must_use]
+    pub fn splicing(self) -> Self {
+        Self { splices: true, ..self }
+    }
+
     /// Returns the numbers of the stream's programs if the wanted one is not among them.
     pub fn other_programs(&self) -> Option<&[u16]> {
         self.other_programs.as_deref()
@@ -85,7 +115,7 @@ impl TsDemuxer {
 
     /// Whether the program has a video stream whose parameters have not arrived yet.
     pub fn awaits_video(&self) -> bool {
-        self.program.slots.iter().any(|slot| slot.is_video() && slot.track().is_none())
+        self.listed.iter().any(|stream| stream.kind == Kind::Video && stream.track.is_none())
     }
 
     /// Feeds the next bytes. Drain the resulting units before pushing more.
@@ -101,12 +131,10 @@ impl TsDemuxer {
         while let Some(packet) = self.sync.next(true) {
             self.packet(&packet);
         }
-        let mut slots = core::mem::take(&mut self.program.slots);
-        slots.iter_mut().for_each(|slot| {
-            self.finish(slot);
-            slot.pes.forget_counter();
-        });
-        self.program.slots = slots;
+        for at in 0..self.program.slots.len() {
+            self.finish(at, true);
+            self.program.slots[at].pes.forget_counter();
+        }
         self.association.forget_counter();
         self.map.forget_counter();
     }
@@ -119,14 +147,14 @@ impl TsDemuxer {
     /// Unwraps timestamps relative to `ticks` (90 kHz), so that they share another stream's timeline. Only has an
     /// effect before the first timestamp.
     pub const fn follow(&mut self, ticks: i64) {
-        if self.clock.last.is_none() {
-            self.clock.last = Some(ticks);
+        if self.timeline.last.is_none() {
+            self.timeline.last = Some(ticks);
         }
     }
 
-    /// The bytes of incomplete PES packets.
+    /// The bytes of incomplete PES packets and frames.
     pub fn pending_bytes(&self) -> usize {
-        self.program.slots.iter().map(|slot| slot.pes.len()).sum()
+        self.program.slots.iter().map(DemuxerStream::pending_bytes).sum()
     }
 
     /// Whether the program map has been read.
@@ -136,7 +164,12 @@ impl TsDemuxer {
 
     /// Returns the program's tracks in PMT order, with `None` for those whose parameters have not arrived yet.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
-        self.program.slots.iter().map(DemuxerStream::track)
+        self.program.slots.iter().map(|slot| slot.parser.track())
+    }
+
+    /// Like [`Self::tracks`], with what the PMT says about each.
+    pub fn streams(&self) -> impl ExactSizeIterator<Item = ListedStream> {
+        self.program.slots.iter().map(DemuxerStream::listed)
     }
 
     /// Returns a counter that increases whenever the track list changes.
@@ -162,6 +195,11 @@ impl TsDemuxer {
     }
 
     fn packet(&mut self, packet: &[u8; PACKET_BYTES]) {
+        if let Some(pid) = discontinuous_pid(packet).filter(|_| self.splices)
+            && self.program.map.as_ref().is_some_and(|map| map.pcr_pid == pid)
+        {
+            self.timeline.begin_base();
+        }
         let Some((header, payload)) = TsHeader::parse(packet) else { return };
         match header.pid {
             Pat::PID => {
@@ -175,10 +213,9 @@ impl TsDemuxer {
                 maps.into_iter().for_each(|map| self.follow_map(map));
             }
             pid => {
-                let Some(at) = self.program.slots.iter().position(|slot| slot.pid() == pid) else { return };
-                let mut slots = core::mem::take(&mut self.program.slots);
-                self.elementary(&mut slots, at, &header, payload);
-                self.program.slots = slots;
+                if let Some(at) = self.program.slots.iter().position(|slot| slot.pid() == pid) {
+                    self.elementary(at, &header, payload);
+                }
             }
         }
     }
@@ -207,8 +244,12 @@ impl TsDemuxer {
         if is_other || self.program.map.as_ref() == Some(&map) {
             return;
         }
-        let mut before = core::mem::take(&mut self.program.slots);
-        before.iter_mut().filter(|slot| !map.has(slot)).for_each(|slot| self.finish(slot));
+        for at in 0..self.program.slots.len() {
+            if !map.has(&self.program.slots[at]) {
+                self.finish(at, true);
+            }
+        }
+        let before = core::mem::take(&mut self.program.slots);
         let pids: Vec<u16> = before.iter().map(DemuxerStream::pid).collect();
         let is_same = before.iter().all(|slot| map.has(slot));
         let (slots, foreign) = map.slots(before);
@@ -219,86 +260,93 @@ impl TsDemuxer {
         }
         self.generation += u32::from(!is_same || slots.iter().map(DemuxerStream::pid).ne(pids));
         self.program = Program { map: Some(map), slots };
+        self.listed = self.streams().collect();
+        self.has_new_list = true;
     }
 
-    fn elementary(&mut self, slots: &mut [DemuxerStream], at: usize, header: &TsHeader, payload: &[u8]) {
-        let pending: usize = slots.iter().map(|slot| slot.pes.len()).sum();
-        let slot = &mut slots[at];
+    fn elementary(&mut self, at: usize, header: &TsHeader, payload: &[u8]) {
+        let pending = self.pending_bytes();
+        let slot = &mut self.program.slots[at];
         match slot.pes.accepts(header) {
             pes::Continuity::Repeated => return,
             pes::Continuity::Next => {}
             pes::Continuity::Lost => self.dropped += u32::from(slot.lose()),
         }
+        slot.is_scrambled = header.scrambled;
         if header.starts && !header.scrambled {
-            self.end_of_pes(slot, payload);
-            slot.pes.begin();
+            let syntax = slot.parser.video().map(|video| video.splitter.syntax());
+            let starts_frame =
+                syntax.zip(pes::stamped_payload(payload)).is_some_and(|(it, body)| it.starts_frame(body));
+            slot.alignment = slot.alignment.after(starts_frame);
+            let ends_frame = slot.alignment != Alignment::Unaligned;
+            self.finish(at, ends_frame);
+            self.program.slots[at].pes.begin(self.timeline.base);
         }
-        let is_full = pending + payload.len() > TS_PENDING_BYTES_MAX || slot.pes.len() > UNIT_BYTES_MAX;
+        let slot = &mut self.program.slots[at];
+        let is_full = pending + payload.len() > TS_PENDING_BYTES_MAX || slot.pending_bytes() > UNIT_BYTES_MAX;
         if header.scrambled || is_full {
             self.dropped += u32::from(slot.lose());
             return;
         }
         slot.pes.append(payload);
-        if slot.pes.is_complete() && !slot.joins {
-            self.finish(slot);
+        if slot.pes.is_complete() {
+            let ends_frame = slot.alignment == Alignment::Aligned;
+            self.finish(at, ends_frame);
         }
     }
 
-    /// Finishes the buffered PES packet when the next one starts, unless that one continues it.
-    fn end_of_pes(&mut self, slot: &mut DemuxerStream, payload: &[u8]) {
-        if slot.is_video() && pes::continues(payload) {
-            slot.joins = true;
-            slot.pes.set_aside();
-        } else {
-            self.finish(slot);
+    /// Converts a stream's buffered PES packet into units. `ends_frame` means that no video frame continues after it.
+    fn finish(&mut self, at: usize, ends_frame: bool) {
+        let DemuxerStream { pes, parser, .. } = &mut self.program.slots[at];
+        let (track, base, timeline) = (TrackId(at as u8), pes.time_base, &mut self.timeline);
+        let mut outputs: SmallVec<[ParserOutput; 2]> = SmallVec::new();
+        let out = &mut |output| outputs.push(output);
+        self.dropped += match pes.take() {
+            None => 0,
+            Some(Err(pes::InvalidPes)) => {
+                parser.lose();
+                1
+            }
+            Some(Ok(packet)) => {
+                // Metadata is too sparse to splice by. Asynchronous KLV has no timestamps at all (MISB ST 1402).
+                let is_data = parser.kind() == Kind::Data;
+                let times = packet.times.filter(|_| !(is_data && timeline.is_splicing));
+                let times = times.map(|times| timeline.place(times, base, || parser.next_time()));
+                let times = times.or(timeline.last.filter(|_| is_data).map(|last| (last, None)));
+                parser.take(track, packet.body, times, out)
+            }
+        };
+        pes.clear();
+        if let Some(video) = parser.video().filter(|_| ends_frame) {
+            self.dropped += video.end(track, out);
+        }
+        outputs.into_iter().for_each(|output| self.emit(at, output));
+    }
+
+    fn emit(&mut self, at: usize, output: ParserOutput) {
+        let known = &mut self.listed[at].track;
+        match output {
+            ParserOutput::Renewed(track) => {
+                *known = Some(track);
+                self.generation += 1;
+                self.has_new_list = true;
+            }
+            ParserOutput::Unit(taken) => {
+                if known.is_none() {
+                    *known = self.program.slots[at].parser.track();
+                    self.has_new_list |= known.is_some();
+                } else if let Some((track, codec)) = known.as_mut().zip(taken.codec.as_ref()) {
+                    track.codec.clone_from(codec);
+                }
+                let listed = core::mem::take(&mut self.has_new_list).then(|| self.listed.clone());
+                self.units.push_back(DemuxedUnit { generation: self.generation, listed, taken });
+            }
         }
     }
-
-    /// Converts the buffered PES packet into units.
-    fn finish(&mut self, slot: &mut DemuxerStream) {
-        let Some(taken) = slot.pes.take() else { return };
-        let taken = taken.map(|parts| (parts.times, Bytes::copy_from_slice(parts.body)));
-        slot.pes.clear();
-        let Ok((times, body)) = taken else {
-            self.dropped += 1;
-            return;
-        };
-        let times = times.map(|(pts, dts)| self.clock.unwrap(pts, dts));
-        // Asynchronous KLV has no timestamps (MISB ST 1402). It belongs to the media around it.
-        let times = times.or_else(|| self.clock.last.filter(|_| slot.is_klv()).map(|last| (last, None)));
-        let (generation, units) = (&mut self.generation, &mut self.units);
-        self.dropped += slot.take(&body, times, &mut |output| match output {
-            ParserOutput::Renewed => *generation += 1,
-            ParserOutput::Unit(taken) => units.push_back(DemuxedUnit { generation: *generation, taken }),
-        });
-    }
 }
 
-/// Extends the 33-bit timestamps of a program's streams to 64 bits.
-#[derive(Clone, Copy, Debug, Default)]
-struct PtsUnwrapper {
-    last: Option<i64>,
-}
-
-impl PtsUnwrapper {
-    /// Returns the PTS and DTS, unwrapped to the values nearest the previous timestamp.
-    fn unwrap(&mut self, pts: u64, dts: Option<u64>) -> (i64, Option<i64>) {
-        let near = |ticks: u64, last: Option<i64>| match last {
-            None => ticks as i64,
-            // Sign-extend the 33-bit difference.
-            Some(last) => last + (((ticks as i64).wrapping_sub(last) << 31) >> 31),
-        };
-        let first = near(dts.unwrap_or(pts), self.last);
-        self.last = Some(first);
-        (near(pts, Some(first)), dts.map(|_| first))
-    }
-}
-
-/// Converts a stream's index in the program to its track ID.
-const fn place(index: usize) -> TrackId {
-    TrackId(index as u8)
-}
-
+#[cfg(test)]
+mod feed_tests;
 #[cfg(test)]
 mod program_tests;
 #[cfg(test)]

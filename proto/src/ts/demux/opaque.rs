@@ -55,10 +55,6 @@ impl OpaquePacketizer {
         Self { format, config, known: false }
     }
 
-    pub(super) const fn is_video(&self) -> bool {
-        !matches!(self.format, OpaqueKind::Klv { .. })
-    }
-
     pub(super) fn track(&self) -> Option<Track> {
         self.known.then(|| Track { codec: Codec::Opaque(self.config.clone()), clock_rate: ClockRate::VIDEO })
     }
@@ -126,12 +122,16 @@ fn plain_pieces(body: &Bytes) -> Vec<Bytes> {
     (0..body.len()).step_by(PIECE_BYTES).map(|at| body.slice(at..body.len().min(at + PIECE_BYTES))).collect()
 }
 
-/// Strips a metadata access unit's header: service, sequence number, flags and length.
-fn unwrapped(body: &Bytes) -> Option<Bytes> {
-    const HEAD: usize = 5;
-    let head: &[u8; HEAD] = body.first_chunk()?;
-    let length = usize::from(u16::from_be_bytes([head[3], head[4]]));
-    (body.len() >= HEAD + length).then(|| body.slice(HEAD..HEAD + length))
+/// Joins the cells of a metadata access unit without their headers: service, sequence number, flags and length.
+fn unwrapped(mut body: &[u8]) -> Option<Bytes> {
+    let mut joined = Vec::with_capacity(body.len());
+    while let Some(([_, _, _, high, low], rest)) = body.split_first_chunk()
+        && let Some((cell, rest)) = rest.split_at_checked(u16::from_be_bytes([*high, *low]).into())
+    {
+        joined.extend_from_slice(cell);
+        body = rest;
+    }
+    (!joined.is_empty()).then(|| joined.into())
 }
 
 /// Splits MPEG-1/2 video into payloads, at slice boundaries where the slices fit.

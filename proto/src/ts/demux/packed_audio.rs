@@ -5,16 +5,17 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use super::DemuxedUnit;
 use super::audio::{AudioFraming, AudioParser};
+use super::clock::ProgramTimeline;
 use super::parser::ParserOutput;
-use super::{DemuxedUnit, PtsUnwrapper};
 use crate::media::{Track, TrackId};
 
 /// A streaming demuxer for packed audio segments.
 #[derive(Debug, Default)]
 pub struct PackedAudioDemuxer {
     parser: Option<AudioParser>,
-    clock: PtsUnwrapper,
+    clock: ProgramTimeline,
     /// The start of the segment, buffered until its tags are complete.
     head: Vec<u8>,
     /// Whether the segment's audio frames have started.
@@ -62,7 +63,7 @@ impl PackedAudioDemuxer {
                 return;
             }
             let ticks = time_of(&self.head[HEAD_BYTES..length]);
-            self.time = ticks.map(|ticks| self.clock.unwrap(ticks, None).0).or(self.time);
+            self.time = ticks.map(|ticks| self.clock.place((ticks, None), 0, || None).0).or(self.time);
             self.head.drain(..length);
         }
         // Three bytes are needed to tell a tag from a frame.
@@ -84,8 +85,8 @@ impl PackedAudioDemuxer {
         let Some(parser) = &mut self.parser else { return };
         let (generation, units) = (&mut self.generation, &mut self.units);
         self.dropped += parser.take(TrackId(0), &Bytes::copy_from_slice(bytes), time, &mut |output| match output {
-            ParserOutput::Renewed => *generation += 1,
-            ParserOutput::Unit(taken) => units.push_back(DemuxedUnit { generation: *generation, taken }),
+            ParserOutput::Renewed(_) => *generation += 1,
+            ParserOutput::Unit(taken) => units.push_back(DemuxedUnit { generation: *generation, listed: None, taken }),
         });
     }
 

@@ -3,19 +3,19 @@
 use bytes::Bytes;
 
 use super::audio::{AudioFraming, AudioParser};
+use super::frames::{PesTimes, VideoSyntax};
 use super::opaque::OpaquePacketizer;
 use super::program::PmtEntry;
-use crate::bitstream::{ElementaryStream, ElementaryUnit, nal, opus};
-use crate::limits::UNIT_FRAMES_MAX;
-use crate::media::{Codec, H264Config, H265Config, OpusConfig, Payload, Track, TrackId};
+use super::video::VideoParser;
+use crate::bitstream::{ElementaryStream, ElementaryUnit, opus};
+use crate::media::{Codec, Kind, OpusConfig, Payload, Track, TrackId};
 use crate::time::ClockRate;
 
 /// An event from a stream parser.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "consumed immediately, never stored")]
 pub(super) enum ParserOutput {
     /// The codec changed, so a new track starts here.
-    Renewed,
+    Renewed(Track),
     /// A unit.
     Unit(ElementaryUnit),
 }
@@ -23,32 +23,32 @@ pub(super) enum ParserOutput {
 /// The parser of one elementary stream.
 #[derive(Debug)]
 pub(super) enum StreamParser {
-    /// H.264 and H.265 in Annex B format.
-    Video(ElementaryStream),
-    /// Opus with control headers.
-    Opus(ElementaryStream),
+    Video(VideoParser),
+    /// Opus with control headers, and the time of its next packet.
+    Opus(ElementaryStream, Option<i64>),
     /// Self-delimiting audio frames.
     Audio(AudioParser),
-    /// Opaque codecs, split into RTP payloads.
-    Pieces(OpaquePacketizer),
+    /// Metadata, split into RTP payloads.
+    Klv(OpaquePacketizer),
 }
 
 impl StreamParser {
     /// Selects the parser for a PMT entry. `Err` holds the name of an unsupported stream.
     pub(super) fn of(entry: &PmtEntry) -> Result<Self, String> {
         let audio = |framing| Ok(Self::Audio(AudioParser::new(framing)));
+        let video = |syntax| Ok(Self::Video(VideoParser::new(syntax)));
         match entry.stream_type {
-            0x01 | 0x02 => Ok(Self::Pieces(OpaquePacketizer::mpeg12_video())),
+            0x01 | 0x02 => video(VideoSyntax::Mpeg2),
             0x03 | 0x04 => audio(AudioFraming::Mpeg),
             0x0f => audio(AudioFraming::Adts),
-            0x10 => Ok(Self::Pieces(OpaquePacketizer::mpeg4_video())),
+            0x10 => video(VideoSyntax::Mpeg4),
             0x11 => audio(AudioFraming::Loas),
-            0x1b => Ok(Self::Video(ElementaryStream::new(Codec::H264(H264Config::default())))),
-            0x24 => Ok(Self::Video(ElementaryStream::new(Codec::H265(H265Config::default())))),
+            0x1b => video(VideoSyntax::H264),
+            0x24 => video(VideoSyntax::H265),
             0x81 => audio(AudioFraming::Ac3),
             0x06 => private(entry),
             // MISB ST 1402: synchronous metadata, wrapped in metadata access units.
-            0x15 if entry.is_klv() => Ok(Self::Pieces(OpaquePacketizer::klv(true))),
+            0x15 if entry.is_klv() => Ok(Self::Klv(OpaquePacketizer::klv(true))),
             0x15 => Err("timed metadata".to_owned()),
             0x86 => Err("SCTE-35".to_owned()),
             0x87 => Err("E-AC-3".to_owned()),
@@ -56,55 +56,68 @@ impl StreamParser {
         }
     }
 
-    /// Whether the stream is video, so that each PES packet is one access unit.
-    pub(super) const fn is_video(&self) -> bool {
+    /// The parser of a video stream.
+    pub(super) const fn video(&mut self) -> Option<&mut VideoParser> {
+        if let Self::Video(video) = self { Some(video) } else { None }
+    }
+
+    pub(super) const fn kind(&self) -> Kind {
         match self {
-            Self::Video(_) => true,
-            Self::Pieces(pieces) => pieces.is_video(),
-            Self::Opus(_) | Self::Audio(_) => false,
+            Self::Video(_) => Kind::Video,
+            Self::Opus(..) | Self::Audio(_) => Kind::Audio,
+            Self::Klv(_) => Kind::Data,
         }
     }
 
     /// The track, once it is known.
     pub(super) fn track(&self) -> Option<Track> {
         match self {
-            Self::Video(stream) | Self::Opus(stream) => stream.track(),
+            Self::Video(video) => video.track(),
+            Self::Opus(stream, _) => stream.track(),
             Self::Audio(audio) => audio.track(),
-            Self::Pieces(pieces) => pieces.track(),
+            Self::Klv(pieces) => pieces.track(),
         }
+    }
+
+    /// The decode time at which the stream continues.
+    pub(super) fn next_time(&self) -> Option<i64> {
+        match self {
+            Self::Video(video) => video.next_time(),
+            Self::Opus(_, next) => *next,
+            Self::Audio(audio) => audio.next_time(),
+            Self::Klv(_) => None,
+        }
+    }
+
+    /// The bytes of an incomplete video frame.
+    pub(super) fn pending_bytes(&self) -> usize {
+        if let Self::Video(video) = self { video.splitter.len() } else { 0 }
     }
 
     /// Converts a PES payload to units. Returns the number of units dropped.
     pub(super) fn take(
         &mut self,
         track: TrackId,
-        body: &Bytes,
-        times: Option<(i64, Option<i64>)>,
+        body: &[u8],
+        times: Option<PesTimes>,
         out: &mut impl FnMut(ParserOutput),
     ) -> u32 {
+        let copy = || Bytes::copy_from_slice(body);
         match (self, times) {
-            (Self::Audio(audio), times) => audio.take(track, body, times.map(|(pts, _)| pts), out),
+            (Self::Video(video), times) => video.take(track, body, times, out),
+            (Self::Audio(audio), times) => audio.take(track, &copy(), times.map(|(pts, _)| pts), out),
             (_, None) => 1,
-            (Self::Video(stream), Some((pts, dts))) => {
-                let nals = nal::split_annex_b(body).take(UNIT_FRAMES_MAX);
-                let before = stream.track().is_some();
-                match stream.take_pes(track, Payload::from_frames(nals), (pts, dts)) {
-                    Some(taken) => out(ParserOutput::Unit(taken)),
-                    // Frames before the first parameter sets do not count as lost.
-                    None => return u32::from(before),
-                }
-                0
-            }
-            (Self::Opus(stream), Some((pts, _))) => take_opus(stream, track, body, pts, out),
-            (Self::Pieces(pieces), Some((pts, dts))) => pieces.take(track, body, (pts, dts.unwrap_or(pts)), out),
+            (Self::Opus(stream, next), Some((pts, _))) => take_opus(stream, track, &copy(), next.insert(pts), out),
+            (Self::Klv(pieces), Some((pts, dts))) => pieces.take(track, &copy(), (pts, dts.unwrap_or(pts)), out),
         }
     }
 
-    /// Discards partial data after packet loss.
-    pub(super) fn lose(&mut self) {
+    /// Discards partial data after packet loss. Returns whether that was a video frame.
+    pub(super) fn lose(&mut self) -> bool {
         if let Self::Audio(audio) = self {
             audio.lose();
         }
+        self.video().is_some_and(|video| video.splitter.discard())
     }
 }
 
@@ -115,9 +128,9 @@ fn private(entry: &PmtEntry) -> Result<StreamParser, String> {
     const ENHANCED_AC3: u8 = 0x7a;
     match entry.registration() {
         Some(b"Opus") => opus_of(entry),
-        Some(b"KLVA") => Ok(StreamParser::Pieces(OpaquePacketizer::klv(false))),
+        Some(b"KLVA") => Ok(StreamParser::Klv(OpaquePacketizer::klv(false))),
         Some(b"AC-3") => Ok(StreamParser::Audio(AudioParser::new(AudioFraming::Ac3))),
-        Some(b"HEVC") => Ok(StreamParser::Video(ElementaryStream::new(Codec::H265(H265Config::default())))),
+        Some(b"HEVC") => Ok(StreamParser::Video(VideoParser::new(VideoSyntax::H265))),
         _ if entry.descriptor(AC3).is_some() => Ok(StreamParser::Audio(AudioParser::new(AudioFraming::Ac3))),
         _ if entry.descriptor(ENHANCED_AC3).is_some() => Err("E-AC-3".to_owned()),
         Some(name) => Err(format!("private data {}", name.escape_ascii())),
@@ -139,25 +152,25 @@ fn opus_of(entry: &PmtEntry) -> Result<StreamParser, String> {
         1 | 2 => Ok(channels),
         more => Err(format!("Opus of {more} channels")),
     }
-    .map(|channels| StreamParser::Opus(ElementaryStream::new(Codec::Opus(OpusConfig { channels }))))
+    .map(|channels| StreamParser::Opus(ElementaryStream::new(Codec::Opus(OpusConfig { channels })), None))
 }
 
-/// Extracts Opus packets, each of which follows a control header.
+/// Extracts Opus packets, each of which follows a control header. Advances `time` past them.
 fn take_opus(
     stream: &mut ElementaryStream,
     track: TrackId,
     body: &Bytes,
-    pts: i64,
+    time: &mut i64,
     out: &mut impl FnMut(ParserOutput),
 ) -> u32 {
-    let (mut at, mut time) = (0, pts);
+    let mut at = 0;
     while at < body.len() {
         let Some((head, size)) = opus_control(&body[at..]) else { return 1 };
         let packet = body.slice(at + head..at + head + size);
         at += head + size;
         let samples = opus::packet_samples(&packet).unwrap_or_default();
-        let times = (time, None);
-        time += i64::from(samples) * i64::from(ClockRate::VIDEO.hertz()) / i64::from(opus::SAMPLE_RATE);
+        let times = (*time, None);
+        *time += i64::from(samples) * i64::from(ClockRate::VIDEO.hertz()) / i64::from(opus::SAMPLE_RATE);
         if let Some(taken) = stream.take(track, Payload::single(packet), times, ClockRate::VIDEO) {
             out(ParserOutput::Unit(taken));
         }

@@ -12,8 +12,8 @@ const FLAGS: usize = 3;
 #[derive(Clone, Debug, Default)]
 pub(super) struct PesAssembler {
     bytes: Vec<u8>,
-    /// Offset of the latest PES packet, if it continues earlier ones.
-    last_at: usize,
+    /// The time base in which the packet started.
+    pub(super) time_base: u32,
     open: bool,
     counter: Option<u8>,
 }
@@ -64,18 +64,9 @@ impl PesAssembler {
         self.bytes.len()
     }
 
-    pub(super) const fn begin(&mut self) {
-        self.last_at = self.bytes.len();
+    pub(super) const fn begin(&mut self, time_base: u32) {
+        self.time_base = time_base;
         self.open = true;
-    }
-
-    /// Keeps the buffered data for the next PES packet to continue, ignoring its declared length.
-    pub(super) fn set_aside(&mut self) {
-        if self.last_at > 0 {
-            self.unwrap_last();
-        } else if let Some(length) = self.bytes.get_mut(4..HEAD) {
-            length.fill(0);
-        }
     }
 
     pub(super) fn append(&mut self, payload: &[u8]) {
@@ -94,35 +85,20 @@ impl PesAssembler {
 
     /// Whether the packet has reached its declared length.
     pub(super) fn is_complete(&self) -> bool {
-        let last = &self.bytes[self.last_at..];
-        length(last).is_some_and(|length| last.len() >= length)
+        length(&self.bytes).is_some_and(|length| self.bytes.len() >= length)
     }
 
-    /// Parses the buffered data from its first header. Call [`Self::clear`] afterwards.
+    /// Parses the buffered data. Call [`Self::clear`] afterwards.
     pub(super) fn take(&mut self) -> Option<Result<PesPacket<'_>, InvalidPes>> {
         if !self.open || self.bytes.is_empty() {
             return None;
         }
         self.open = false;
-        if self.last_at > 0 {
-            self.unwrap_last();
-        }
         Some(parse(&self.bytes))
     }
 
     pub(super) fn clear(&mut self) {
         self.bytes.clear();
-        self.last_at = 0;
-    }
-
-    /// Removes the header of a continuation packet.
-    fn unwrap_last(&mut self) {
-        let last = &self.bytes[self.last_at..];
-        let head = match parse(last) {
-            Ok(parts) => last.len() - parts.body.len(),
-            Err(InvalidPes) => last.len(),
-        };
-        self.bytes.drain(self.last_at..self.last_at + head);
     }
 }
 
@@ -132,9 +108,10 @@ fn length(packet: &[u8]) -> Option<usize> {
     (length > 0).then_some(HEAD + usize::from(length))
 }
 
-/// Whether the PES packet that starts with these bytes has no timestamp.
-pub(super) fn continues(start: &[u8]) -> bool {
-    start.starts_with(&[0, 0, 1]) && start.get(HEAD + 1).is_some_and(|flags| flags & 0x80 == 0)
+/// The first payload bytes of the PES packet that starts with these bytes, if it has a timestamp.
+pub(super) fn stamped_payload(start: &[u8]) -> Option<&[u8]> {
+    let head: &[u8; HEAD + FLAGS] = start.first_chunk()?;
+    start.get(HEAD + FLAGS + usize::from(head[8])..).filter(|_| head[7] & 0x80 != 0)
 }
 
 fn parse(packet: &[u8]) -> Result<PesPacket<'_>, InvalidPes> {

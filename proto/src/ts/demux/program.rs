@@ -1,12 +1,10 @@
 //! The program map table (section 2.4.4.8), and the demuxing state of the program's streams.
 
-use bytes::Bytes;
-
-use super::parser::{ParserOutput, StreamParser};
+use super::parser::StreamParser;
 use super::pes::PesAssembler;
-use super::{place, section};
+use super::{ListedStream, section};
 use crate::limits::TRACKS_MAX;
-use crate::media::Track;
+use crate::media::{AudioRole, Language, TrackTags};
 
 /// The program being demuxed.
 #[derive(Debug, Default)]
@@ -19,6 +17,7 @@ pub(super) struct Program {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Pmt {
     pub(super) number: u16,
+    pub(super) pcr_pid: u16,
     entries: Vec<PmtEntry>,
 }
 
@@ -35,10 +34,30 @@ pub(super) struct PmtEntry {
 pub(super) struct DemuxerStream {
     entry: PmtEntry,
     pub(super) pes: PesAssembler,
-    parser: StreamParser,
-    index: usize,
-    /// Whether this stream has sent continuation packets, so that a unit only ends when the next one starts.
-    pub(super) joins: bool,
+    pub(super) parser: StreamParser,
+    pub(super) alignment: Alignment,
+    pub(super) is_scrambled: bool,
+}
+
+/// Whether the PES packets of a video stream hold whole frames, so that a frame is complete with its packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Alignment {
+    /// No packet has been seen.
+    Unknown,
+    /// Only the first has been seen, which starts with a frame in any stream.
+    Unconfirmed,
+    Aligned,
+    Unaligned,
+}
+
+impl Alignment {
+    pub(super) const fn after(self, starts_frame: bool) -> Self {
+        match (self, starts_frame) {
+            (Self::Unaligned, _) | (_, false) => Self::Unaligned,
+            (Self::Unknown, true) => Self::Unconfirmed,
+            (Self::Unconfirmed | Self::Aligned, true) => Self::Aligned,
+        }
+    }
 }
 
 impl Pmt {
@@ -54,12 +73,13 @@ impl Pmt {
             let pid = u16::from_be_bytes([head[1] & 0x1f, head[2]]);
             entries.push(PmtEntry { pid, stream_type: head[0], descriptors });
         }
-        Some(Self { number: u16::from_be_bytes([section[3], section[4]]), entries })
+        let pcr_pid = u16::from_be_bytes([body[0] & 0x1f, body[1]]);
+        Some(Self { number: u16::from_be_bytes([section[3], section[4]]), pcr_pid, entries })
     }
 
-    /// Whether this map still lists the stream unchanged.
+    /// Whether this map still lists the stream with the same codec.
     pub(super) fn has(&self, slot: &DemuxerStream) -> bool {
-        self.entries.contains(&slot.entry)
+        self.entries.iter().any(|entry| entry.continues(&slot.entry))
     }
 
     /// Returns the supported streams, reusing unchanged ones from `before`, and the names of the unsupported ones.
@@ -70,16 +90,12 @@ impl Pmt {
             if is_known || slots.len() == TRACKS_MAX {
                 continue;
             }
-            let index = slots.len();
-            if let Some(at) = before.iter().position(|slot| slot.entry == *entry) {
-                slots.push(DemuxerStream { index, ..before.swap_remove(at) });
+            if let Some(at) = before.iter().position(|slot| entry.continues(&slot.entry)) {
+                slots.push(DemuxerStream { entry: entry.clone(), ..before.swap_remove(at) });
                 continue;
             }
             match StreamParser::of(entry) {
-                Ok(parser) => {
-                    let (entry, pes) = (entry.clone(), PesAssembler::default());
-                    slots.push(DemuxerStream { entry, pes, parser, index, joins: false });
-                }
+                Ok(parser) => slots.push(DemuxerStream::new(entry, parser)),
                 Err(name) => foreign.push(name),
             }
         }
@@ -88,6 +104,39 @@ impl Pmt {
 }
 
 impl PmtEntry {
+    /// Whether the stream of `old` continues, whatever its language or bitrate. Descriptors tell private streams apart.
+    fn continues(&self, old: &Self) -> bool {
+        let codec = |entry| {
+            let parser = StreamParser::of(entry).ok()?;
+            Some((core::mem::discriminant(&parser), parser.track()))
+        };
+        (self.pid, self.stream_type) == (old.pid, old.stream_type) && (self == old || codec(self) == codec(old))
+    }
+
+    /// Reads the language descriptor (section 2.6.18) and DVB's supplementary audio descriptor (ETSI EN 300 468
+    /// section 6.4.11).
+    fn tags(&self) -> TrackTags {
+        const LANGUAGE: u8 = 0x0a;
+        const EXTENSION: u8 = 0x7f;
+        const SUPPLEMENTARY_AUDIO: u8 = 6;
+        const SYNCHRONOUS_METADATA: u8 = 0x15;
+        let (code, number) = match self.descriptor(LANGUAGE) {
+            Some(&[a, b, c, number, ..]) => ([a, b, c], number),
+            _ => Default::default(),
+        };
+        let classification = self.descriptors().find_map(|descriptor| match descriptor {
+            (EXTENSION, [SUPPLEMENTARY_AUDIO, flags, ..]) => Some(flags >> 2 & 0x1f),
+            _ => None,
+        });
+        let role = match (classification, &code) {
+            // Broadcasters also mark a description with these codes.
+            (Some(1), _) | (_, b"qad" | b"nar") => AudioRole::Description,
+            (Some(2), _) => AudioRole::HearingImpaired,
+            _ => AudioRole::numbered(number),
+        };
+        TrackTags { language: Language::new(code), role, is_synchronous: self.stream_type == SYNCHRONOUS_METADATA }
+    }
+
     /// Yields the tag and content of each descriptor (section 2.6).
     fn descriptors(&self) -> impl Iterator<Item = (u8, &[u8])> {
         let mut rest = &self.descriptors[..];
@@ -120,36 +169,26 @@ impl PmtEntry {
 }
 
 impl DemuxerStream {
+    fn new(entry: &PmtEntry, parser: StreamParser) -> Self {
+        let (entry, pes) = (entry.clone(), PesAssembler::default());
+        Self { entry, pes, parser, alignment: Alignment::Unknown, is_scrambled: false }
+    }
+
     pub(super) const fn pid(&self) -> u16 {
         self.entry.pid
     }
 
-    pub(super) const fn is_video(&self) -> bool {
-        self.parser.is_video()
+    pub(super) fn listed(&self) -> ListedStream {
+        let (kind, track) = (self.parser.kind(), self.parser.track());
+        ListedStream { pid: self.entry.pid, kind, tags: self.entry.tags(), track, is_scrambled: self.is_scrambled }
     }
 
-    pub(super) fn is_klv(&self) -> bool {
-        self.entry.is_klv()
-    }
-
-    /// The track, once it is known.
-    pub(super) fn track(&self) -> Option<Track> {
-        self.parser.track()
-    }
-
-    /// Converts a PES payload to units. Returns the number of units dropped.
-    pub(super) fn take(
-        &mut self,
-        body: &Bytes,
-        times: Option<(i64, Option<i64>)>,
-        out: &mut impl FnMut(ParserOutput),
-    ) -> u32 {
-        self.parser.take(place(self.index), body, times, out)
+    pub(super) fn pending_bytes(&self) -> usize {
+        self.pes.len() + self.parser.pending_bytes()
     }
 
     /// Discards partial data after packet loss. Returns whether there was any.
     pub(super) fn lose(&mut self) -> bool {
-        self.parser.lose();
-        self.pes.abandon()
+        self.parser.lose() | self.pes.abandon()
     }
 }

@@ -207,19 +207,6 @@ fn lost_packet_drops_only_its_unit() {
 }
 
 #[test]
-fn timestamps_unwrap_at_33_bits() {
-    let mut clock = PtsUnwrapper::default();
-    let end = 1i64 << 33;
-    assert_eq!(clock.unwrap(end as u64 - 3_600, Some(end as u64 - 7_200)), (end - 3_600, Some(end - 7_200)));
-    assert_eq!(clock.unwrap(3_600, Some(0)), (end + 3_600, Some(end)));
-    assert_eq!(clock.unwrap(end as u64 - 1, None), (end - 1, None), "audio from just before the wrap");
-    assert_eq!(clock.unwrap(7_200, Some(3_600)), (end + 7_200, Some(end + 3_600)));
-    let mut other = TsDemuxer::new();
-    other.follow(end + 90);
-    assert_eq!(other.clock.unwrap(3, None), (end + 3, None));
-}
-
-#[test]
 fn changed_pmt_starts_new_generation() {
     let first = written(&Tracks::new(vec![video()]).unwrap(), &video_frames(3));
     let both = Tracks::new(vec![video(), aac()]).unwrap();
@@ -244,7 +231,7 @@ fn sample_rate_change_starts_new_track() {
     let mut events = Vec::new();
     let mut take = |bytes: Vec<u8>, pts| {
         parser.take(TrackId(0), &bytes.into(), Some(pts), &mut |output| {
-            events.push(matches!(output, ParserOutput::Renewed));
+            events.push(matches!(output, ParserOutput::Renewed(_)));
         })
     };
     assert_eq!(take(frame(48_000), 0), 0);
@@ -263,7 +250,7 @@ fn continued_pes_packets_form_one_unit() {
     let mut more = |time: Option<u8>, byte: u8| {
         let mut pes = vec![0, 0, 1, 0xe0, 0, 0, 0x80];
         match time {
-            Some(time) => pes.extend([0x80, 5, 0x21, 0, 1, 0, time << 1 | 1, 0, 0, 1, 0x41]),
+            Some(time) => pes.extend([0x80, 5, 0x21, 0, 1, 0, time << 1 | 1, 0, 0, 1, 0x41, 0x9a]),
             None => pes.extend([0, 0]),
         }
         pes.resize(184, byte);

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 
 use super::tracks::{decode_tracks, encode_tracks};
 use crate::id::Epoch;
-use crate::limits::{RELAY_HEAD_BYTES_MAX, UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
+use crate::limits::{RELAY_HEAD_BYTES_MAX, TRACKS_MAX, UNIT_BYTES_MAX, UNIT_FRAMES_MAX, UNIT_SLICES_MAX};
 use crate::media::marks::Zero;
 use crate::media::{Marks, PayloadBuilder, TrackId, Tracks, Unit};
 use crate::time::WallClock;
@@ -327,7 +327,8 @@ impl GroupReader {
         let after: Option<Vec<(TrackId, u64)>> =
             head.after.iter().map(|(track, less)| Some((TrackId(*track), seq.checked_sub(*less)?))).collect();
         let after = after.ok_or(GroupError::Range)?;
-        if after.len() > tracks.len() || after.iter().any(|(track, _)| tracks.get(*track).is_none()) {
+        // A predecessor may be on a track that has just left the list.
+        if after.len() > TRACKS_MAX || after.iter().any(|(track, _)| usize::from(track.0) >= TRACKS_MAX) {
             return Err(GroupError::Range);
         }
         (self.seq, self.dts) = (seq, dts);

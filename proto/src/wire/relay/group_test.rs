@@ -151,7 +151,7 @@ fn invalid_headers_are_rejected() {
     assert_eq!(decode(UnitHead { seq_step: u64::MAX, ..valid.clone() }), Err(GroupError::Range));
     assert_eq!(decode(UnitHead { dts_step: i64::MIN, ..valid.clone() }), Err(GroupError::Range));
     assert_eq!(decode(UnitHead { shift: -1, ..valid.clone() }), Err(GroupError::Range));
-    assert_eq!(decode(UnitHead { after: vec![(9, 1)], ..valid.clone() }), Err(GroupError::Range));
+    assert_eq!(decode(UnitHead { after: vec![(32, 1)], ..valid.clone() }), Err(GroupError::Range));
     assert_eq!(decode(UnitHead { after: vec![(1, 301)], ..valid.clone() }), Err(GroupError::Range));
     assert_eq!(decode(UnitHead { tracks: None, ..valid }), Err(GroupError::Range));
     assert_eq!(read(&[255, 255, 255, 255, 255], 5), Err(GroupError::TooLarge));

@@ -5,17 +5,25 @@ use bytes::Bytes;
 
 use crate::limits::{PARAMETER_SET_BYTES_MAX, PARAMETER_SETS_MAX, TRACKS_MAX};
 use crate::media::{
-    AacConfig, Ac3Config, AudioLayout, Av1Config, Codec, FlacConfig, G711Law, H264Config, H265Config, Kind, LpcmConfig,
-    MpegAudioConfig, OpaqueConfig, OpusConfig, Track, Tracks, Vp8Config, Vp9Config,
+    AacConfig, Ac3Config, AudioLayout, AudioRole, Av1Config, Codec, FlacConfig, G711Law, H264Config, H265Config, Kind,
+    Language, LpcmConfig, MpegAudioConfig, OpaqueConfig, OpusConfig, Track, TrackTags, Tracks, Vp8Config, Vp9Config,
 };
 use crate::sdp;
 use crate::time::ClockRate;
-use crate::wire::{from_bytes, to_bytes};
+use crate::wire::{from_bytes, from_bytes_with_rest, to_bytes};
 
 #[derive(Encode, Decode)]
 struct WireTrack {
     hertz: u32,
     codec: WireCodec,
+}
+
+/// Follows the list with an item for each track, if any has tags. Older nodes ignore it.
+#[derive(Encode, Decode)]
+struct WireTags {
+    language: Option<[u8; 3]>,
+    role: u8,
+    is_synchronous: bool,
 }
 
 type WireParameterSets = Vec<Vec<u8>>;
@@ -90,17 +98,33 @@ enum WireCodec {
 /// Encodes a stream's tracks.
 pub fn encode_tracks(tracks: &Tracks) -> Vec<u8> {
     let wire: Vec<WireTrack> = tracks.iter().map(|(_, track)| to_wire(track)).collect();
-    to_bytes(&wire)
+    let mut bytes = to_bytes(&wire);
+    let tags = || tracks.iter().map(|(id, _)| tracks.tags(id));
+    if tags().any(|tags| tags != TrackTags::default()) {
+        let to_wire = |TrackTags { language, role, is_synchronous }| WireTags {
+            language: language.map(Language::code),
+            role: role as u8,
+            is_synchronous,
+        };
+        bytes.extend(to_bytes(&tags().map(to_wire).collect::<Vec<_>>()));
+    }
+    bytes
 }
 
 /// Decodes a stream's tracks. Returns `None` if they are malformed or exceed the limits for publishers.
 pub fn decode_tracks(bytes: &[u8]) -> Option<Tracks> {
-    let wire: Vec<WireTrack> = from_bytes(bytes)?;
+    let (wire, rest): (Vec<WireTrack>, _) = from_bytes_with_rest(bytes)?;
     if wire.len() > TRACKS_MAX {
         return None;
     }
     let tracks: Option<Vec<Track>> = wire.into_iter().map(track_of).collect();
-    Tracks::new(tracks?).ok()
+    let tags_of = |WireTags { language, role, is_synchronous }| TrackTags {
+        language: language.and_then(Language::new),
+        role: AudioRole::numbered(role),
+        is_synchronous,
+    };
+    let mut tags = from_bytes::<Vec<WireTags>>(rest).into_iter().flatten().map(tags_of);
+    Tracks::tagged(tracks?.into_iter().map(|track| (track, tags.next().unwrap_or_default()))).ok()
 }
 
 fn to_wire(track: &Track) -> WireTrack {
@@ -258,5 +282,14 @@ mod tests {
         let track = Track { codec: large, clock_rate: ClockRate::VIDEO };
         assert_eq!(decode_tracks(&to_bytes(&vec![to_wire(&track)])), None);
         assert_eq!(decode_tracks(b"\xff\xff\xff"), None);
+    }
+
+    #[test]
+    fn tags_follow_the_released_encoding() {
+        let track = Track { codec: Codec::Opus(OpusConfig { channels: 2 }), clock_rate: ClockRate::VIDEO };
+        let tags = TrackTags { language: Language::named("fra"), role: AudioRole::Description, is_synchronous: true };
+        let tagged = Tracks::tagged([(track.clone(), tags)]).unwrap();
+        assert!(encode_tracks(&tagged).starts_with(&encode_tracks(&Tracks::new(vec![track]).unwrap())));
+        assert_eq!(decode_tracks(&encode_tracks(&tagged)), Some(tagged));
     }
 }

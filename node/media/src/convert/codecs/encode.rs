@@ -37,7 +37,7 @@ impl AudioEncoder {
     pub(super) fn new(target: AudioTarget, is_rich: bool, start: i64) -> Result<Self, String> {
         let (rate, bitrate) = (OUTPUT_RATE.hertz(), if is_rich { RICH_BITRATE } else { PLAIN_BITRATE });
         let (codec, delay) = match target {
-            AudioTarget::Aac | AudioTarget::ResampledAac => {
+            AudioTarget::Aac => {
                 let options = syom::EncodeOptions::raw().with_bitrate_bps(bitrate);
                 let encoder = syom::Encoder::new(rate, 2, &options).map_err(|error| error.to_string())?;
                 (EncoderCodec::Aac(encoder.into()), AAC_DELAY)

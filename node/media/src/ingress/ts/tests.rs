@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use weft_proto::media::{Codec, OpusConfig, Payload, Unit};
+use weft_proto::media::{Codec, OpusConfig, Payload, Track, TrackId};
 use weft_proto::time::ClockRate;
 use weft_proto::ts::TsMuxer;
 
@@ -29,7 +29,7 @@ impl Rig {
         let fabric = &self.node.fabric;
         self.ingress.push(bytes, fabric.clock().now());
         while let Some(tracks) = self.ingress.advance(fabric.clock().now())? {
-            self.claims.push(tracks.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", "));
+            self.claims.push(labels(&tracks));
             self.ingress.begin(fabric.publish_source(cam(), session_info(), tracks).await.unwrap());
         }
         Ok(())
@@ -42,9 +42,17 @@ impl Rig {
         Ok(())
     }
 
+    fn labels(&self) -> String {
+        labels(&self.node.fabric.stream(&cam()).unwrap().tracks().unwrap())
+    }
+
     fn published_bytes(&self) -> u64 {
         self.node.fabric.describe(&cam()).unwrap().inbound_bytes
     }
+}
+
+fn labels(tracks: &Tracks) -> String {
+    tracks.iter().map(|(_, track)| track.codec.label()).collect::<Vec<_>>().join(", ")
 }
 
 #[actix::test]
@@ -64,12 +72,37 @@ async fn payload_size_loses_no_frame() {
 }
 
 #[actix::test]
-async fn changed_tables_claim_again() {
+async fn changed_tables_need_no_claim() {
     let mut rig = Rig::new("");
     rig.feed_in(1_316, &[H264_AAC, H264_AAC, HEVC_OPUS].concat()).await.unwrap();
-    assert_eq!(rig.claims, ["H264, MPEG-4 Audio", "H265, Opus"]);
-    let flapping = [H264_AAC, HEVC_OPUS].concat().repeat(10);
-    assert_eq!(rig.feed_in(1_316, &flapping).await, Err(TsIngressError::TooManyTrackChanges));
+    assert_eq!((rig.claims.len(), rig.labels().as_str()), (1, "H265, Opus"));
+}
+
+/// A program of two Opus tracks with one frame each. The second has this many channels, or is left out.
+fn radio(frame: i64, channels: u8) -> Vec<u8> {
+    let opus =
+        |channels| Track { codec: Codec::Opus(OpusConfig { channels }), clock_rate: ClockRate::new(48_000).unwrap() };
+    let tracks = Tracks::new([2, channels].into_iter().filter(|channels| *channels > 0).map(opus).collect()).unwrap();
+    let (mut muxer, mut bytes) = (TsMuxer::new(&tracks).unwrap(), Vec::new());
+    muxer.tables(&mut bytes);
+    for (track, _) in &tracks {
+        let payload = Payload::single(vec![0x78; if track.0 == 0 { 1_000 } else { 1 }].into());
+        muxer
+            .unit(&Unit { track, pts: frame * 960, dts: frame * 960, payload, ..crate::testing::frame(0) }, &mut bytes);
+    }
+    // Successive programs must not look like repeated packets.
+    bytes.chunks_mut(188).for_each(|packet| packet[3] = packet[3] & 0xf0 | (packet[3] + (frame % 2) as u8 * 8) & 0xf);
+    bytes
+}
+
+#[actix::test]
+async fn flapping_track_spares_the_others() {
+    let mut rig = Rig::new("");
+    for frame in 0..300 {
+        rig.feed(&radio(frame, (frame % 3) as u8)).await.unwrap();
+    }
+    assert_eq!((rig.claims.len(), rig.published_bytes() / 1_000), (1, 300));
+    assert!(rig.published_bytes() % 1_000 < 150, "the flapping track is paused");
 }
 
 #[actix::test]
@@ -92,7 +125,7 @@ async fn silent_track_is_added_later() {
     rig.feed(&[]).await.unwrap();
     assert_eq!((rig.published_bytes(), rig.ingress.next_timeout()), (3, None));
     rig.feed(&frame(0)).await.unwrap();
-    assert_eq!(rig.claims, ["Opus", "MPEG-4 Audio, Opus"]);
+    assert_eq!((rig.claims.join(" "), rig.labels()), ("Opus".into(), "MPEG-4 Audio, Opus".into()));
 }
 
 #[actix::test]

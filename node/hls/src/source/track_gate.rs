@@ -1,7 +1,7 @@
 //! Holds a demuxer's units back until its tracks are known.
 //!
-//! A container lists its streams before their parameters arrive, and may change the list at any time. The MPEG-TS
-//! ingress and the HLS source, which paces units before it publishes them, both put their demuxer behind this gate.
+//! A container lists its streams before their parameters arrive, and may change the list at any time. The HLS
+//! source, which paces units before it publishes them, puts its demuxers behind this gate.
 
 use weft_proto::media::Track;
 
@@ -9,7 +9,7 @@ use crate::limits::TRACK_GATE_BYTES_MAX;
 
 /// Decides when a track list is announced. `T` is a unit with whatever the caller attaches to it.
 #[derive(Debug)]
-pub struct TrackGate<T> {
+pub(super) struct TrackGate<T> {
     generation: u32,
     /// The number of known tracks in the announced list.
     announced: Option<usize>,
@@ -25,14 +25,14 @@ impl<T> Default for TrackGate<T> {
 
 impl<T> TrackGate<T> {
     /// Closes the gate if the demuxer has a new track list. Held units belong to the previous one and are dropped.
-    pub fn follow(&mut self, generation: u32) {
+    fn follow(&mut self, generation: u32) {
         if generation != self.generation {
             *self = Self { generation, ..Self::default() };
         }
     }
 
     /// Returns the unit if its track list is announced, and holds it otherwise.
-    pub fn admit(&mut self, generation: u32, unit: T, payload_bytes: usize) -> Option<T> {
+    pub(super) fn admit(&mut self, generation: u32, unit: T, payload_bytes: usize) -> Option<T> {
         self.follow(generation);
         if self.announced.is_some() {
             return Some(unit);
@@ -48,7 +48,7 @@ impl<T> TrackGate<T> {
 
     /// Returns the held units if `tracks` must be announced now: when all are known, when `is_overdue` or the size
     /// limit ends the wait for the rest, or when a track that was left out has appeared.
-    pub fn open(&mut self, tracks: &[Option<Track>], is_overdue: bool) -> Option<Vec<T>> {
+    pub(super) fn open(&mut self, tracks: &[Option<Track>], is_overdue: bool) -> Option<Vec<T>> {
         let known = tracks.iter().flatten().count();
         let may_wait = !is_overdue && self.held_bytes <= TRACK_GATE_BYTES_MAX;
         if self.announced.unwrap_or(0) >= known || known < tracks.len() && may_wait {
@@ -59,17 +59,7 @@ impl<T> TrackGate<T> {
     }
 
     /// Whether the current track list is announced.
-    pub const fn is_open(&self) -> bool {
+    pub(super) const fn is_open(&self) -> bool {
         self.announced.is_some()
-    }
-
-    /// The oldest held unit.
-    pub(crate) fn oldest(&self) -> Option<&T> {
-        self.held.first()
-    }
-
-    /// The memory that held units use.
-    pub(crate) const fn held_bytes(&self) -> usize {
-        self.held_bytes
     }
 }
