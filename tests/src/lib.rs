@@ -53,6 +53,7 @@ pub mod srt;
 pub mod sys;
 pub mod tools;
 pub mod turn;
+pub mod untidy;
 pub mod urls;
 pub mod wait;
 pub mod ways_out;

@@ -3,6 +3,7 @@
 mod changes;
 mod converted;
 mod failover;
+mod platforms;
 mod receivers;
 mod sink;
 

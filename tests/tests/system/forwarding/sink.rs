@@ -13,7 +13,8 @@ use weft_proto::rtmp::{ChunkReader, OutboundMessage};
 use weft_tests::rtmp::chunked;
 use weft_tests::wait;
 
-/// The server. It refuses a stream key that starts with `refused`, and quotes it.
+/// The server. It refuses a stream key that starts with `refused`, and quotes it. After any other key's tenth video
+/// frame, the app `moving` asks the publisher to reconnect to the app `moved`.
 pub(super) struct RtmpSink {
     address: SocketAddr,
     connections: Arc<Mutex<Vec<SinkConnection>>>,
@@ -80,6 +81,10 @@ impl SinkConnection {
         self.media.iter().filter(move |message| message.kind == kind)
     }
 
+    pub(super) fn app(&self) -> &str {
+        self.command("connect")[2].as_object().and_then(|object| object.get("app")?.as_str()).unwrap_or_default()
+    }
+
     pub(super) fn command(&self, name: &str) -> &[Value] {
         self.commands.iter().find(|values| values[0].as_str() == Some(name)).expect(name)
     }
@@ -107,6 +112,14 @@ fn serve(mut socket: TcpStream, connections: &Mutex<Vec<SinkConnection>>, index:
             } else if matches!(message.kind, kind::DATA | kind::AUDIO | kind::VIDEO) {
                 let (at, kind, timestamp) = (Instant::now(), message.kind, message.timestamp);
                 connection.media.push(SinkMessage { at, kind, timestamp, body });
+                if kind == kind::VIDEO && connection.app() == "moving" && connection.of(kind).count() == 10 {
+                    let fields =
+                        [("level", "status"), ("code", "NetConnection.Connect.ReconnectRequest"), ("tcUrl", "/moved")];
+                    let request = Value::object(fields.map(|(name, text)| (name, Value::String(text.to_owned()))));
+                    let payload =
+                        amf0::write_all(&[Value::String("onStatus".into()), Value::Number(0.0), Value::Null, request]);
+                    socket.write_all(&chunked(&OutboundMessage { kind: kind::COMMAND, stream_id: 0, payload }, 0))?;
+                }
             }
         }
     }

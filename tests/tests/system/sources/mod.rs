@@ -5,6 +5,7 @@ mod hls_failover;
 mod hls_low_latency;
 mod hls_pull;
 mod last_frames;
+mod listeners;
 mod pull;
 mod rebalancing;
 mod socket_sources;

@@ -151,7 +151,7 @@ fn klv_file(file: &Path) {
         }
     };
     let units: Vec<Unit> = (0..200).map(unit).collect();
-    let mut bytes = weft_proto::ts::segment([(TrackId(0), &track)], &units).unwrap();
+    let mut bytes = weft_proto::ts::segment(weft_proto::ts::TsMuxer::new([(TrackId(0), &track)]).unwrap(), &units);
     // ffmpeg keeps the timestamps only of PES packets with the stream id for metadata.
     for at in 0..bytes.len() - 4 {
         if bytes[at..at + 4] == [0, 0, 1, 0xbd] {

@@ -10,3 +10,4 @@ mod rtmp_refusals;
 mod rtmp_timestamps;
 mod rtsp_transports;
 mod strict_reader;
+mod untidy_feed;
