@@ -45,6 +45,8 @@ struct TrackOffset {
     last_dts: Option<i64>,
     /// The size of the last step forward that was too small to be a jump, until the track returns from it.
     ahead_micros: i64,
+    /// The offset before the track's clock was last set back, in case it returns.
+    earlier_offset_micros: Option<i64>,
     /// Whether the last unit was audio that skipped ahead.
     has_skipped: bool,
 }
@@ -124,6 +126,9 @@ impl TimestampMapper {
             track.set(offset, rate);
         }
         let shift = unit.pts.saturating_sub(unit.dts);
+        if track.returns_to_earlier_clock(micros, rate, now) {
+            self.offset_micros = Some(track.offset_micros);
+        }
         if let Some(arrived) = track.doubts_skip(micros, now).filter(|_| is_audio) {
             return track.give(unit, rate.from_micros(arrived), shift);
         }
@@ -139,9 +144,9 @@ impl TimestampMapper {
                 let with_others = offset.saturating_add(micros).saturating_sub(arrived).saturating_abs();
                 let confirmed = track.leapt.filter(|leapt| !leapt.leaps_to(micros, now));
                 if offset != track.offset_micros && with_others < TOGETHER_MICROS {
-                    track.set(offset, rate);
+                    track.remap(offset, rate);
                 } else if let Some(leapt) = confirmed {
-                    track.set(leapt.path_micros.saturating_sub(leapt.micros), rate);
+                    track.remap(leapt.path_micros.saturating_sub(leapt.micros), rate);
                     self.offset_micros = Some(track.offset_micros);
                 } else {
                     self.strays += u32::from(track.leapt.is_some());
@@ -163,6 +168,29 @@ impl TimestampMapper {
 impl TrackOffset {
     const fn set(&mut self, offset_micros: i64, rate: ClockRate) {
         (self.offset_micros, self.offset_ticks) = (offset_micros, rate.from_micros(offset_micros));
+    }
+
+    /// Changes the offset after a clock reset.
+    fn remap(&mut self, offset_micros: i64, rate: ClockRate) {
+        self.earlier_offset_micros = Some(self.offset_micros).filter(|earlier| *earlier < offset_micros);
+        self.set(offset_micros, rate);
+    }
+
+    /// Undoes a step back if `micros` continues the clock from before it, as after some frames of another sender. The
+    /// step forward would otherwise be believed, and leave this track ahead of the others.
+    fn returns_to_earlier_clock(&mut self, micros: i64, rate: ClockRate, now: Now) -> bool {
+        let (Some(last), Some(earlier)) = (self.last, self.earlier_offset_micros) else { return false };
+        let is_on_time = |offset: i64| {
+            offset.saturating_add(micros).saturating_sub(last.path_micros_at(now)).saturating_abs()
+                < STEP_BACK_MICROS / 2
+        };
+        if !is_on_time(earlier) || is_on_time(self.offset_micros) {
+            return false;
+        }
+        self.set(earlier, rate);
+        self.earlier_offset_micros = None;
+        self.last = Some(TimeSample { micros, path_micros: earlier.saturating_add(micros), at: now });
+        true
     }
 
     /// Returns the arrival in path time of the first unit that skips ahead. If its timestamp were a stray one, it would
@@ -281,6 +309,17 @@ mod tests {
                 let placed = place(&mut timestamps, 0, if n == 200 { at + outlier } else { at }, at);
                 assert!((200..325).contains(&n) || placed == at, "frame {n} at {placed}");
             }
+        }
+    }
+
+    #[test]
+    fn frames_of_an_earlier_clock_keep_tracks_in_sync() {
+        let mut timestamps = TimestampMapper::new(2);
+        for n in 0..200 {
+            let at = n * 40_000;
+            let video = if (100..103).contains(&n) { at - 3_600_000 } else { at };
+            assert_eq!(place(&mut timestamps, 0, video, at), at, "video {n}");
+            assert_eq!(place(&mut timestamps, 1, at, at), at, "audio {n}");
         }
     }
 
