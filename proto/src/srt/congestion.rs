@@ -21,7 +21,7 @@ const LOWER_PERCENT: u64 = 3;
 /// The limit as a percentage of the receiver's rate.
 const BACK_OFF_PERCENT: u64 = 90;
 
-/// The limit's first increase. Each further one is a percentage point larger, so that a recovered link is soon used.
+/// The limit's first increase. It doubles while the link has no queue, so that a recovered link is soon used.
 const GROWTH_PERCENT: u64 = 2;
 
 /// The rate never falls below the wanted one divided by this.
@@ -33,8 +33,8 @@ pub(super) struct Congestion {
     limit: Option<u64>,
     /// The last period was congested. One alone sets no limit, because it may have been a brief disturbance.
     was_congested: bool,
-    /// The increases since the limit was last lowered.
-    increases: u64,
+    /// The limit's last increase.
+    growth_percent: u64,
     round_trip_min: Option<Duration>,
     period_start: Option<Now>,
     sent_bytes: u64,
@@ -74,11 +74,12 @@ impl Congestion {
             // libsrt measures only the last 16 packets, so its figure can be far off.
             let sent = self.sent_bytes * 1_000 / elapsed.as_millis() as u64;
             self.limit = Some(received.max(sent / 2).min(self.limit(wanted)) * BACK_OFF_PERCENT / 100);
-            self.increases = 0;
+            self.growth_percent = 0;
         } else if self.limit.is_some() {
-            let grown = self.limit(wanted) * (100 + GROWTH_PERCENT + self.increases) / 100;
+            self.growth_percent =
+                if has_queue { GROWTH_PERCENT } else { (self.growth_percent * 2).clamp(GROWTH_PERCENT, 100) };
+            let grown = self.limit(wanted) * (100 + self.growth_percent) / 100;
             self.limit = Some(grown).filter(|grown| *grown < wanted);
-            self.increases += 1;
         }
         self.was_congested = is_congested;
         (self.period_start, self.sent_bytes, self.retransmitted_bytes) = (Some(now), 0, 0);

@@ -182,9 +182,9 @@ fn rate_recovers_with_the_link() {
     let mut feed = Feed::new(400, 20, 60);
     feed.run(10);
     feed.link.bottleneck = None;
-    feed.run(15);
+    feed.run(8);
     let skipped = feed.skipped();
-    feed.run(10);
+    feed.run(17);
     assert!(feed.skipped() == skipped && !feed.link.ends[0].has_queued());
 }
 
