@@ -144,14 +144,6 @@ impl PayloadBuilder {
         }
     }
 
-    /// Discards the frame being built.
-    pub fn abandon_frame(&mut self) {
-        let keep = self.payload.ends.last().map_or(0, |end| *end as usize);
-        for slice in self.payload.slices.drain(keep..) {
-            self.payload.bytes -= slice.len();
-        }
-    }
-
     /// Returns the number of slices in the frame being built.
     pub fn open_slices(&self) -> usize {
         self.payload.slices.len() - self.payload.ends.last().map_or(0, |end| *end as usize)
@@ -197,14 +189,5 @@ mod tests {
         assert_eq!((last.get(0), last.get(2), last.get(3)), (Some(b'c'), Some(b'e'), None));
         let mut prefix = [0; 2];
         assert_eq!((last.copy_prefix(&mut prefix), &prefix), (2, b"cd"));
-    }
-
-    #[test]
-    fn abandoned_frame_is_discarded() {
-        let mut builder = PayloadBuilder::default();
-        builder.push_frame(Bytes::from_static(b"ab"));
-        builder.push_slice(Bytes::from_static(b"cd"));
-        builder.abandon_frame();
-        assert_eq!(builder.finish(), Payload::single(Bytes::from_static(b"ab")));
     }
 }

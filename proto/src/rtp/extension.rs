@@ -100,11 +100,6 @@ pub fn playout_delay(value: &[u8]) -> Option<(Duration, Duration)> {
     Some((tens(least), tens(u16::from(middle & 0x0f) << 8 | u16::from(low))))
 }
 
-/// Parses the voice activity flag and the audio level in -dBov: 0 is the loudest and 127 is silence.
-pub fn audio_level(value: &[u8]) -> Option<(bool, u8)> {
-    value.first().map(|byte| (byte & 0x80 != 0, byte & 0x7f))
-}
-
 /// Maximum size of an extension block that we write.
 pub const BLOCK_BYTES_MAX: usize = 64;
 
@@ -255,14 +250,6 @@ mod tests {
         assert_eq!(block.finish(), b"");
         assert_eq!((1..=14).filter(|id| block.push(*id, &[0; 16])).count(), 3);
         assert!(block.finish().len() <= BLOCK_BYTES_MAX);
-    }
-
-    #[test]
-    fn parses_audio_level_and_voice_flag() {
-        assert_eq!(
-            (audio_level(&[0x80 | 30]), audio_level(&[127]), audio_level(&[])),
-            (Some((true, 30)), Some((false, 127)), None)
-        );
     }
 
     proptest! {
