@@ -206,17 +206,23 @@ impl TsIngress {
         if self.queue.is_empty() || !is_overdue && self.demuxer.tracks().any(|track| track.is_none()) {
             return None;
         }
-        // If the tables have changed since the first unit, the queue tells how.
-        let generation = self.queue.front()?.0.generation;
-        let first = self.queue.iter().take_while(|(found, _)| found.generation == generation);
-        self.lineup.list(first.filter_map(|(found, _)| found.listed.as_ref()).last().cloned().unwrap_or_default());
-        let tracks = self.lineup.update();
-        self.is_claiming = tracks.is_some();
-        if tracks.is_none() {
-            let unusable = self.queue.iter().take_while(|(found, _)| found.generation == generation).count();
-            self.queued_bytes -= self.queue.drain(..unusable).map(|(found, _)| queued_size(&found)).sum::<usize>();
+        // If the tracks have changed since the first unit, the queue tells how.
+        loop {
+            let generation = self.queue.front()?.0.generation;
+            let count = self.queue.iter().take_while(|(found, _)| found.generation == generation).count();
+            let listed =
+                self.queue.range(..count).rev().find_map(|(found, _)| found.listed.clone()).unwrap_or_default();
+            // Readers that start without the video would never get it.
+            let lacks_video = listed.iter().any(|stream| stream.kind == Kind::Video && stream.track.is_none());
+            if !lacks_video || count == self.queue.len() {
+                self.lineup.list(listed);
+                if let Some(tracks) = self.lineup.update() {
+                    self.is_claiming = true;
+                    return Some(tracks);
+                }
+            }
+            self.queued_bytes -= self.queue.drain(..count).map(|(found, _)| queued_size(&found)).sum::<usize>();
         }
-        tracks
     }
 
     /// Applies a change of the lineup. Returns the tracks if the path must be claimed again for that.

@@ -39,6 +39,10 @@ pub(super) struct AudioParser {
     mux: Option<StreamMuxConfig>,
     /// The start of a frame that continues in the next packet.
     rest: Vec<u8>,
+    /// Whether bytes were skipped before `rest`.
+    is_rest_doubtful: bool,
+    /// The start of the last frame's header.
+    lead: Option<[u8; 3]>,
     /// The next frame's timestamp, in 90 kHz ticks.
     at: Option<i64>,
 }
@@ -56,9 +60,59 @@ enum FrameSearch {
     Noise,
 }
 
+impl AudioFraming {
+    fn find(self, bytes: &[u8]) -> FrameSearch {
+        let length = match self {
+            Self::Adts if bytes.len() < 7 => None,
+            Self::Adts => Adts::parse(bytes).ok().map(|header| header.frame_len),
+            Self::Loas if bytes.len() < 3 => None,
+            Self::Loas => loas_length(bytes),
+            Self::Mpeg if bytes.len() < mpeg_audio::HEADER => None,
+            // In the free format, each packet is one frame.
+            Self::Mpeg => {
+                mpeg_audio::MpegAudioFrameHeader::parse(bytes).ok().map(|header| header.len.unwrap_or(bytes.len()))
+            }
+            Self::Ac3 if bytes.len() < ac3::HEAD => None,
+            Self::Ac3 => ac3::Ac3FrameHeader::parse(bytes).ok().map(|header| header.len),
+        };
+        match length {
+            Some(0) => FrameSearch::Noise,
+            Some(length) if length <= bytes.len() => FrameSearch::Frame(length),
+            Some(_) => FrameSearch::Cut,
+            None if self.may_begin(bytes) => FrameSearch::Cut,
+            None => FrameSearch::Noise,
+        }
+    }
+
+    /// Whether the bytes could be the start of a truncated header.
+    fn may_begin(self, bytes: &[u8]) -> bool {
+        let (header, sync): (usize, u8) = match self {
+            Self::Adts => (7, 0xff),
+            Self::Loas => (3, 0x56),
+            Self::Mpeg => (mpeg_audio::HEADER, 0xff),
+            Self::Ac3 => (ac3::HEAD, 0x0b),
+        };
+        bytes.len() < header && bytes.first() == Some(&sync)
+    }
+
+    /// Whether these bytes are what may follow a frame.
+    fn may_follow(self, bytes: &[u8]) -> bool {
+        bytes.is_empty() || !matches!(self.find(bytes), FrameSearch::Noise)
+    }
+}
+
 impl AudioParser {
     pub(super) const fn new(framing: AudioFraming) -> Self {
-        Self { framing, stream: None, params: None, mux: None, rest: Vec::new(), at: None }
+        Self {
+            framing,
+            stream: None,
+            params: None,
+            mux: None,
+            rest: Vec::new(),
+            is_rest_doubtful: false,
+            lead: None,
+            at: None,
+        }
     }
 
     pub(super) fn track(&self) -> Option<Track> {
@@ -90,6 +144,7 @@ impl AudioParser {
         pts: Option<i64>,
         out: &mut impl FnMut(ParserOutput),
     ) -> u32 {
+        self.correct_framing(body);
         let begun = self.rest.len();
         let data = if begun == 0 {
             body.clone()
@@ -98,14 +153,16 @@ impl AudioParser {
             joined.extend_from_slice(body);
             joined.into()
         };
-        let (mut at, mut stamp, mut dropped, mut noise) = (0, pts, 0, false);
+        let (mut at, mut stamp, mut dropped) = (0, pts, 0);
+        let mut noise = begun > 0 && self.is_rest_doubtful;
         while at < data.len() {
-            let found = self.find(&data[at..]);
+            let found = if noise { self.find_in_noise(&data[at..]) } else { self.framing.find(&data[at..]) };
             if at >= begun && !matches!(found, FrameSearch::Noise) {
                 self.at = stamp.take().or(self.at);
             }
             match found {
                 FrameSearch::Frame(length) => {
+                    self.lead = data[at..].first_chunk().copied();
                     dropped += u32::from(!self.frame(track, data.slice(at..at + length), out));
                     at += length;
                     noise = false;
@@ -118,6 +175,7 @@ impl AudioParser {
                 }
             }
         }
+        self.is_rest_doubtful = noise;
         let rest = &data[at.min(data.len())..];
         if rest.len() <= FRAME_BYTES_MAX {
             self.rest.extend_from_slice(rest);
@@ -125,38 +183,27 @@ impl AudioParser {
         dropped
     }
 
-    fn find(&self, bytes: &[u8]) -> FrameSearch {
-        let length = match self.framing {
-            AudioFraming::Adts if bytes.len() < 7 => None,
-            AudioFraming::Adts => Adts::parse(bytes).ok().map(|header| header.frame_len),
-            AudioFraming::Loas if bytes.len() < 3 => None,
-            AudioFraming::Loas => loas_length(bytes),
-            AudioFraming::Mpeg if bytes.len() < mpeg_audio::HEADER => None,
-            // In the free format, each packet is one frame.
-            AudioFraming::Mpeg => {
-                mpeg_audio::MpegAudioFrameHeader::parse(bytes).ok().map(|header| header.len.unwrap_or(bytes.len()))
-            }
-            AudioFraming::Ac3 if bytes.len() < ac3::HEAD => None,
-            AudioFraming::Ac3 => ac3::Ac3FrameHeader::parse(bytes).ok().map(|header| header.len),
-        };
-        match length {
-            Some(0) => FrameSearch::Noise,
-            Some(length) if length <= bytes.len() => FrameSearch::Frame(length),
-            Some(_) => FrameSearch::Cut,
-            None if self.may_begin(bytes) => FrameSearch::Cut,
-            None => FrameSearch::Noise,
+    /// Some broadcasters list AAC as MPEG audio.
+    fn correct_framing(&mut self, body: &[u8]) {
+        let adts = AudioFraming::Adts;
+        if self.framing == AudioFraming::Mpeg
+            && self.stream.is_none()
+            && matches!(adts.find(body), FrameSearch::Frame(length) if adts.may_follow(&body[length..]))
+        {
+            *self = Self::new(adts);
         }
     }
 
-    /// Whether the bytes could be the start of a truncated header.
-    fn may_begin(&self, bytes: &[u8]) -> bool {
-        let (header, sync): (usize, u8) = match self.framing {
-            AudioFraming::Adts => (7, 0xff),
-            AudioFraming::Loas => (3, 0x56),
-            AudioFraming::Mpeg => (mpeg_audio::HEADER, 0xff),
-            AudioFraming::Ac3 => (ac3::HEAD, 0x0b),
-        };
-        bytes.len() < header && bytes.first() == Some(&sync)
+    /// Any data has some sync words, and a false one would change the track. A header is believed if it is like the
+    /// last one, or if another follows its frame.
+    fn find_in_noise(&self, bytes: &[u8]) -> FrameSearch {
+        let is_familiar = self.lead.is_some_and(|lead| bytes.starts_with(&lead));
+        match self.framing.find(bytes) {
+            FrameSearch::Frame(length) if !is_familiar && !self.framing.may_follow(&bytes[length..]) => {
+                FrameSearch::Noise
+            }
+            found => found,
+        }
     }
 
     /// Processes a complete frame. Returns whether it produced a unit.

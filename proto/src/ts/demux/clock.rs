@@ -2,6 +2,9 @@
 
 use super::frames::PesTimes;
 
+/// How far apart the timestamps of a program's streams may be, in 90 kHz ticks.
+const STREAM_SKEW_MAX: u64 = 90_000;
+
 /// Unwraps timestamps, and splices the time bases that the stream signals (section 2.4.3.5).
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ProgramTimeline {
@@ -35,7 +38,9 @@ impl ProgramTimeline {
     ) -> PesTimes {
         let decode_time = dts.unwrap_or(pts) as i64;
         if base == self.base && core::mem::take(&mut self.is_splicing) {
-            self.offset = expected().or(self.last).unwrap_or(decode_time) - decode_time;
+            // A new stream may be far from the others without any jump.
+            let has_jumped = |last: &i64| decode_time.wrapping_add(self.offset).abs_diff(*last) > STREAM_SKEW_MAX;
+            self.offset = expected().or(self.last.filter(has_jumped)).map_or(self.offset, |time| time - decode_time);
         }
         let offset = if base == self.base { self.offset } else { self.previous_offset };
         // Sign-extends the 33-bit difference.
@@ -49,6 +54,16 @@ impl ProgramTimeline {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn flag_without_a_jump_moves_no_new_stream() {
+        let mut timeline = ProgramTimeline::default();
+        timeline.place((90_000, None), 0, || None);
+        timeline.begin_base();
+        assert_eq!(timeline.place((63_000, None), 1, || None), (63_000, None));
+        timeline.begin_base();
+        assert_eq!(timeline.place((9_000_000, None), 2, || None), (63_000, None));
+    }
 
     #[test]
     fn timestamps_unwrap_at_33_bits() {

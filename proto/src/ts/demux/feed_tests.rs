@@ -240,3 +240,23 @@ fn remaining_tracks_keep_their_pids() {
     muxer.unit(&feed.units()[1], &mut bytes);
     assert_eq!(bytes[1..3], [0x41, 0x01]);
 }
+
+#[test]
+fn aac_listed_as_mpeg_audio_is_recognised() {
+    let mut feed = Feed::new(&[(0x04, &[])]);
+    (0..3).for_each(|n| feed.pes(0, Some(n * 3_840), &adts(2, &[1; 20]).repeat(2)));
+    assert!(matches!(last_tracks(&feed.demux()).get(TrackId(0)).unwrap().codec, Codec::Aac(_)));
+    assert_eq!(feed.units().len(), 6);
+}
+
+#[test]
+fn false_sync_word_is_no_track() {
+    let mut feed = Feed::new(&[(AAC, &[])]);
+    // The stream is joined in the middle of a frame, whose data looks like a frame of mono audio.
+    feed.pes(0, Some(0), &[vec![7; 9], adts(1, &[7; 9]), vec![7; 9], adts(2, &[1]).repeat(3)].concat());
+    assert!(feed.demux().iter().map(|found| (found.generation, found.taken.unit.dts)).eq([
+        (1, 0),
+        (1, 1_024),
+        (1, 2_048)
+    ]));
+}

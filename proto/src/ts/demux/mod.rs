@@ -157,11 +157,6 @@ impl TsDemuxer {
         self.program.slots.iter().map(DemuxerStream::pending_bytes).sum()
     }
 
-    /// Whether the program map has been read.
-    pub const fn has_program(&self) -> bool {
-        self.program.map.is_some()
-    }
-
     /// Returns the program's tracks in PMT order, with `None` for those whose parameters have not arrived yet.
     pub fn tracks(&self) -> impl ExactSizeIterator<Item = Option<Track>> {
         self.program.slots.iter().map(|slot| slot.parser.track())
@@ -278,7 +273,7 @@ impl TsDemuxer {
             let starts_frame =
                 syntax.zip(pes::stamped_payload(payload)).is_some_and(|(it, body)| it.starts_frame(body));
             slot.alignment = slot.alignment.after(starts_frame);
-            let ends_frame = slot.alignment != Alignment::Unaligned;
+            let ends_frame = slot.alignment == Alignment::Aligned;
             self.finish(at, ends_frame);
             self.program.slots[at].pes.begin(self.timeline.base);
         }

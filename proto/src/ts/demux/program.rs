@@ -42,10 +42,8 @@ pub(super) struct DemuxerStream {
 /// Whether the PES packets of a video stream hold whole frames, so that a frame is complete with its packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alignment {
-    /// No packet has been seen.
-    Unknown,
-    /// Only the first has been seen, which starts with a frame in any stream.
-    Unconfirmed,
+    /// This many packets have started with a frame. The first does so in any stream, and the second may by chance.
+    Unconfirmed(u8),
     Aligned,
     Unaligned,
 }
@@ -54,8 +52,8 @@ impl Alignment {
     pub(super) const fn after(self, starts_frame: bool) -> Self {
         match (self, starts_frame) {
             (Self::Unaligned, _) | (_, false) => Self::Unaligned,
-            (Self::Unknown, true) => Self::Unconfirmed,
-            (Self::Unconfirmed | Self::Aligned, true) => Self::Aligned,
+            (Self::Unconfirmed(packets @ 0..2), true) => Self::Unconfirmed(packets + 1),
+            (Self::Unconfirmed(_) | Self::Aligned, true) => Self::Aligned,
         }
     }
 }
@@ -171,7 +169,7 @@ impl PmtEntry {
 impl DemuxerStream {
     fn new(entry: &PmtEntry, parser: StreamParser) -> Self {
         let (entry, pes) = (entry.clone(), PesAssembler::default());
-        Self { entry, pes, parser, alignment: Alignment::Unknown, is_scrambled: false }
+        Self { entry, pes, parser, alignment: Alignment::Unconfirmed(0), is_scrambled: false }
     }
 
     pub(super) const fn pid(&self) -> u16 {

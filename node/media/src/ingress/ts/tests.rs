@@ -129,6 +129,23 @@ async fn silent_track_is_added_later() {
 }
 
 #[actix::test]
+async fn audio_change_before_the_first_keyframe_keeps_the_video() {
+    let mut demuxer = TsDemuxer::new();
+    demuxer.push(H264_AAC);
+    let [video, aac] = [0, 1].map(|index| demuxer.tracks().nth(index).flatten().unwrap());
+    let opus = Track { codec: Codec::Opus(OpusConfig { channels: 2 }), clock_rate: aac.clock_rate };
+    let (mut muxer, mut bytes) = (TsMuxer::new([(TrackId(0), &video), (TrackId(1), &opus)]).unwrap(), Vec::new());
+    muxer.tables(&mut bytes);
+    let payload = Payload::single(Bytes::from_static(&[0x78, 1, 2]));
+    muxer.unit(&Unit { track: TrackId(1), payload, ..crate::testing::frame(0) }, &mut bytes);
+    let mut rig = Rig::new("");
+    rig.feed(&bytes).await.unwrap();
+    assert!(rig.claims.is_empty() && rig.ingress.buffered_bytes() > 0);
+    rig.feed_in(1_316, &H264_AAC.repeat(2)).await.unwrap();
+    assert_eq!(rig.claims, ["H264, MPEG-4 Audio"]);
+}
+
+#[actix::test]
 async fn missing_program_is_reported() {
     let error = Rig::new("mpegtsProgram: 4").feed(H264_AAC).await.unwrap_err();
     assert_eq!(error.to_string(), "`mpegtsProgram` is 4, but the stream has the programs [1]");
