@@ -39,10 +39,10 @@ const FIELDS: RowFields = &[
 
 /// A connection's statistics, which its session updates once a second.
 #[derive(Debug, Default)]
-pub(super) struct LinkDetails(Mutex<LinkReport>);
+pub(super) struct LinkDetails(Mutex<LinkSample>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct LinkReport {
+struct LinkSample {
     stats: SrtStats,
     at: Option<Now>,
     /// The rate and the share of retransmissions since the previous update.
@@ -57,7 +57,7 @@ impl LinkDetails {
         let bytes = stats.total.bytes.saturating_sub(report.stats.total.bytes) as f64;
         let repeated = stats.retransmitted.bytes.saturating_sub(report.stats.retransmitted.bytes) as f64;
         let (mbps, loss_percent) = (bytes * 8.0 / micros, repeated * 100.0 / bytes.max(1.0));
-        *report = LinkReport { stats: *stats, at: Some(now), mbps, loss_percent };
+        *report = LinkSample { stats: *stats, at: Some(now), mbps, loss_percent };
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) fn collection(table: &Arc<SessionTable<LinkDetails>>) -> Collection {
 
 fn connection(record: &SessionRecord<LinkDetails>) -> Value {
     let (status, counters, report) = (record.status(), record.counters.snapshot(), *record.details.0.lock());
-    let only = |role| if status.role == Some(role) { report } else { LinkReport::default() };
+    let only = |role| if status.role == Some(role) { report } else { LinkSample::default() };
     let (sending, receiving) = (only(Role::Reader), only(Role::Publisher));
     let (sent, received) = (sending.stats, receiving.stats);
     let mut row = json!({

@@ -111,7 +111,8 @@ impl SrtSender<'_> {
         limit: Duration,
     ) -> Result<Infallible, ForwardEnd> {
         let any = if server.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
-        let port = open("SRT forward", (any, 0).into(), None).map_err(|error| ForwardEnd::Server(error.to_string()))?;
+        let port =
+            open("SRT forward", (any, 0).into(), None).await.map_err(|error| ForwardEnd::Server(error.to_string()))?;
         let inbox = UdpInbox::default();
         let receiving = async {
             let route = |peer, _, datagram: &[u8]| {

@@ -65,7 +65,9 @@ async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Inf
             "SRT source",
             if url.is_listener { address } else { SocketAddr::new(any, 0) },
             read_buffer_bytes,
-        ) {
+        )
+        .await
+        {
             Ok(port) => port,
             // A taken port must not move the listener to another address family.
             Err(bind::BindError::Taken { holder, .. }) => return Err(SourceEnd::Server(holder)),
@@ -95,7 +97,13 @@ async fn run(pull: &PullContext, read_buffer_bytes: Option<usize>) -> Result<Inf
 /// Listens until a datagram arrives. A caller repeats its handshake for seconds, so this one needs no response.
 pub(super) async fn detect_caller(url: SrtUrlOptions) -> io::Result<()> {
     let addresses = resolve(&url).await.map_err(io::Error::other)?;
-    let port = addresses.into_iter().find_map(|address| open("SRT source", address, None).ok());
+    let mut port = None;
+    for address in addresses {
+        port = open("SRT source", address, None).await.ok();
+        if port.is_some() {
+            break;
+        }
+    }
     let (port, heard) = (port.ok_or(io::ErrorKind::AddrInUse)?, tokio::sync::Notify::new());
     tokio::select! {
         () = port.receive(|_, _, _| heard.notify_one()) => Err(io::ErrorKind::BrokenPipe.into()),
@@ -111,12 +119,15 @@ pub(super) async fn resolve(url: &SrtUrlOptions) -> Result<Vec<SocketAddr>, Sour
     Ok(found.map_err(|error| SourceEnd::Connect { host: format!("{}:{}", url.host, url.port), error })?.collect())
 }
 
-pub(super) fn open(
+pub(super) async fn open(
     what: &'static str,
     address: SocketAddr,
     read_buffer_bytes: Option<usize>,
 ) -> Result<Rc<UdpPort>, bind::BindError> {
-    let socket = bind::udp(what, address, 1, read_buffer_bytes, PortSharing::Exclusive)?.pop();
+    // Naming the holder of a taken port reads many files.
+    let bound =
+        tokio::task::spawn_blocking(move || bind::udp(what, address, 1, read_buffer_bytes, PortSharing::Exclusive));
+    let socket = bound.await.map_err(|error| bind::BindError::Other { what, address, error: error.into() })??.pop();
     let port = socket.ok_or_else(|| io::ErrorKind::NotFound.into()).and_then(UdpPort::new);
     port.map(Rc::new).map_err(|error| bind::BindError::Other { what, address, error })
 }
