@@ -18,7 +18,7 @@ use weft_proto::time::Now;
 use weft_proto::ts::PACKET_BYTES;
 use weft_serve::pull::{PullContext, SourceEnd};
 
-use super::senders::SenderFilter;
+use super::senders::SenderChoice;
 use crate::limits::RTP_SOURCE_EARLY_BYTES_MAX;
 
 /// A payload format. The methods work like those of [`TsIngress`].
@@ -38,14 +38,14 @@ pub(super) trait SocketInput {
 /// MPEG-TS, bare or with RTP headers.
 pub(super) struct TsInput {
     ingress: TsIngress,
-    senders: SenderFilter,
+    senders: SenderChoice,
     path: PathName,
 }
 
 impl TsInput {
     pub(super) fn new(pull: &PullContext) -> Self {
         let ingress = TsIngress::new(pull.path.clone(), &pull.config.protocol_keys, pull.fabric.clock().now());
-        Self { ingress, senders: SenderFilter::default(), path: pull.path.clone() }
+        Self { ingress, senders: SenderChoice::default(), path: pull.path.clone() }
     }
 }
 

@@ -11,7 +11,7 @@ const SILENCE: Duration = Duration::from_secs(1);
 /// Accepts a new sender at once, since an encoder that restarts gets another port. If the earlier one turns out to be
 /// still sending, only that one is accepted until it stops.
 #[derive(Debug, Default)]
-pub(super) struct SenderFilter {
+pub(super) struct SenderChoice {
     /// The accepted sender and its predecessor, each with the time of its last datagram.
     current: Option<(SocketAddr, Now)>,
     previous: Option<(SocketAddr, Now)>,
@@ -20,7 +20,7 @@ pub(super) struct SenderFilter {
     has_reported: bool,
 }
 
-impl SenderFilter {
+impl SenderChoice {
     pub(super) fn admits(&mut self, sender: SocketAddr, now: Now) -> bool {
         let is_active = |(_, at): &(SocketAddr, Now)| now.since(*at) < SILENCE;
         if let Some(current) = self.current.filter(|(current, _)| *current != sender) {
@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     fn first_of_two_senders_is_kept() {
-        let mut filter = SenderFilter::default();
+        let mut filter = SenderChoice::default();
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let datagrams = [(1, 0), (2, 10), (2, 20), (3, 30), (2, 40), (3, 50), (2, 60), (3, 1_000), (3, 1_100)];
         let admitted = datagrams.map(|(port, millis)| filter.admits(address(port), Now::from_micros(millis * 1_000)));

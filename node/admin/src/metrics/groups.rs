@@ -41,7 +41,7 @@ pub(super) const GROUPS: &[SeriesGroup] = &[
     group("rtmps_conns", SESSION, &[BYTES, &[DISCARDED]]),
     group("webrtc_sessions", SESSION, &[BYTES, PACKETS, &[DISCARDED]]),
     group("srt_conns", SESSION, &[LINK, &[DISCARDED]]),
-    group(FORWARDS, &["id", "path", "protocol", "state"], &[FORWARDED]),
+    group(FORWARDS, &["id", "path", "protocol", "state"], &[&[Figure { suffixes: "outbound_bytes", ..SENT }]]),
     // Weft lacks this protocol. The series match an idle MediaMTX, so that sums over all protocols have a result.
     group("moq_sessions", SESSION, &[&[figure("inbound_bytes outbound_bytes", NOT_SERVED, Counter(|_| 0))]]),
 ];
@@ -78,16 +78,6 @@ const PACKET_ERRORS: &[Figure] = &[
     ),
     figure("outbound_rtp_packets_reported_lost", "Packets the reader lost.", Counter(|of| of.outbound_reported_lost)),
     Figure { suffixes: "outbound_rtp_packets_discarded", ..DISCARDED },
-];
-
-const FORWARDED: &[Figure] = &[
-    Figure { suffixes: "outbound_bytes", ..SENT },
-    figure(
-        "outbound_frames_discarded outbound_packets_lost outbound_packets_dropped",
-        "The destination's total of the same name in the API.",
-        CounterField,
-    ),
-    figure("outbound_bitrate backlog_seconds", "The destination's figure of the same name in the API.", GaugeField),
 ];
 
 const LINK: &[Figure] = &[

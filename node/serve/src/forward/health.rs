@@ -66,8 +66,8 @@ impl ForwardHealth {
 
     /// Forgets what belonged to a connection. The totals stay.
     pub(super) fn disconnect(&mut self) {
-        let Self { bytes, frames_skipped, packets_lost, packets_dropped, lost_media_at, .. } = *self;
-        *self = Self { bytes, frames_skipped, packets_lost, packets_dropped, lost_media_at, ..Self::default() };
+        let Self { bytes, frames_skipped, packets_lost, packets_dropped, .. } = *self;
+        *self = Self { bytes, frames_skipped, packets_lost, packets_dropped, ..Self::default() };
     }
 
     /// In bits per second. It falls while nothing is sent.
@@ -113,5 +113,7 @@ mod tests {
         assert!(health.report(LinkReport { packets_lost: 2, packets_dropped: 1, ..LinkReport::default() }, now));
         assert_eq!((health.packets_lost, health.packets_dropped), (7, 1));
         assert!(health.degradation(now).is_some() && health.degradation(now + LOSS_MEMORY).is_none());
+        health.disconnect();
+        assert_eq!(health.degradation(now), None, "a dead receiver says nothing about its successor");
     }
 }

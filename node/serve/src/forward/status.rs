@@ -211,7 +211,9 @@ impl ForwardStatus {
 
     pub(super) fn report_link(&self, link: LinkReport) {
         if self.health.lock().report(link, Instant::now().into()) {
-            self.warn("forward loses packets: the link is too slow, or too lossy for the latency");
+            self.warn(
+                "forward loses packets: the receiver is gone, or the link is too slow or too lossy for the latency",
+            );
         }
     }
 
