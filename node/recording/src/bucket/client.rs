@@ -50,10 +50,10 @@ pub(crate) struct Bucket {
 impl StorageThread {
     fn handle(&self) -> io::Result<&Handle> {
         let started = self.0.get_or_init(|| {
-            let runtime = Builder::new_current_thread().enable_all().thread_name("storage").build()?;
+            let runtime = Builder::new_current_thread().enable_all().thread_name("upload").build()?;
             let handle = runtime.handle().clone();
             let run = move || runtime.block_on(std::future::pending::<()>());
-            std::thread::Builder::new().name("storage".into()).spawn(run)?;
+            std::thread::Builder::new().name("upload".into()).spawn(run)?;
             Ok(handle)
         });
         started.as_ref().map_err(|error| io::Error::other(format!("cannot start the storage thread: {error}")))
