@@ -366,6 +366,8 @@ webrtcLocalTCPAddress: ''
 webrtcIPsFromInterfaces: yes
 # Advertise only these interfaces.
 webrtcIPsFromInterfacesList: []
+# Do not advertise these interfaces.
+webrtcIPsFromInterfacesExcludeList: []
 # More hosts and addresses to advertise to clients.
 webrtcAdditionalHosts: []
 # STUN and TURN servers, for clients and for this node; those with `clientOnly: yes` only for clients.
@@ -469,9 +471,11 @@ pathDefaults:
   alwaysAvailableTracks: []
   # MP4 file to repeat while the path has no publisher.
   alwaysAvailableFile: ''
+  # Also record what plays while the path has no publisher. (not yet)
+  alwaysAvailableRecorded: yes
   # Where readers are sent if there is no publisher: `/path` or a URL.
   fallback: ''
-  # Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://` or `whip(s)://`.
+  # Servers that the path's owner sends the stream to: `rtmp(s)://`, `rtsp(s)://`, `srt://`, `udp://` or `whip(s)://`.
   forward: []
 
   ###############################################

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weft_base::text::sanitize;
 
-use super::error::{Problem, SourceFile, may_hold_a_secret, suggestion};
+use super::error::{Origin, Problem, SourceFile, may_hold_a_secret, suggestion};
 use super::json;
 use super::keys::Kind;
 use super::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
@@ -25,7 +25,12 @@ pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec
 
 fn check_scalar(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     let value = match &node.body {
-        YamlValue::Scalar(text, style) => scalar(text, *style, kind).ok_or_else(|| found(text, *style, kind)),
+        YamlValue::Scalar(text, style) => {
+            // People and templates put quotes around numbers. A request's JSON must have the right type.
+            let is_quoted_in_file = *style == Quoting::Quoted && matches!(node.origin, Origin::File(..));
+            let style = if is_quoted_in_file { Quoting::Raw } else { *style };
+            scalar(text, style, kind).ok_or_else(|| found(text, style, kind))
+        }
         YamlValue::List(_) => Err("a list".to_owned()),
         YamlValue::Map(_) => Err("a map".to_owned()),
     };
@@ -81,8 +86,10 @@ fn scalar(text: &str, style: Quoting, kind: &Kind) -> Option<Value> {
         Kind::Address => Address::parse(text).map(Value::Address),
         Kind::OptionalAddress if text.is_empty() => Some(Value::Text(String::new())),
         Kind::OptionalAddress => Address::parse(text).map(Value::Address),
-        Kind::Choice(words) => words.contains(&text).then(|| Value::Text(text.to_owned())),
-        Kind::Encryption => encryption(text).map(|word| Value::Text(word.to_owned())),
+        Kind::Choice(words) => {
+            words.iter().find(|word| word.eq_ignore_ascii_case(text)).map(|word| Value::Text((*word).to_owned()))
+        }
+        Kind::Encryption => encryption(&text.to_lowercase()).map(|word| Value::Text(word.to_owned())),
         Kind::MulticastRange => Ipv4Range::parse_multicast(text).map(|_| Value::Text(text.to_owned())),
         Kind::Budget => Budget::parse(text).map(Value::Budget),
         _ => None,

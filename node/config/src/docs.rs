@@ -29,7 +29,7 @@ also be set by an environment variable (`WEFT_LOGLEVEL`, `MTX_LOGLEVEL`, `WEFT_P
 `WEFT_API` is the URL of a node for the admin commands; use `MTX_API` for the key `api`.
 A field of a list entry is set like `MTX_WEBRTCICESERVERS2_0_URL`; entries are numbered from 0.
 
-A key without a version under *Served since* is accepted but has no effect yet, and the node logs a warning.
+A key without a version under *Served since* is accepted but has no effect. A value other than its default causes a warning.
 
 *Scope* says where a key is stored. A *node* key is read from the node's file; changes made through the API (`PATCH
 /v3/config/global/patch`) are saved in its data folder and override the file. A *cluster* key is shared by all nodes. With two or more

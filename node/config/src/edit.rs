@@ -219,10 +219,6 @@ fn checked(level: KeyLevel<'_>, fields: &EditFields, old: &KeyValues) -> Result<
     }
     let mut unset = Vec::new();
     for (name, written) in fields {
-        // Clients send back the `name` that they got, or an empty one. The URL names the path.
-        if name == "name" && !matches!(level, KeyLevel::Global) {
-            continue;
-        }
         let key = level.table().find(name);
         if let Some(key) = key.filter(|_| written.is_null()).filter(|key| !key.kind.is_list()) {
             unset.push(key.name.to_owned());

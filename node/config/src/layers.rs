@@ -11,10 +11,11 @@ use weft_proto::id::PathName;
 
 use super::check::{check, parse_raw};
 use super::error::{Location, Origin, Problem, suggestion};
-use super::keys::{self, DeprecatedKey, Key, KeyTable, Kind, Precondition, Replacement};
-use super::misplaced;
+use super::key_set::default_value;
+use super::keys::{self, DeprecatedKey, Key, KeyTable, Kind, Replacement};
 use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Value};
+use super::{later_keys, misplaced};
 
 /// A value and its origin.
 #[derive(Clone, Debug)]
@@ -37,7 +38,6 @@ pub(crate) struct PathLayer {
 #[derive(Clone, Debug)]
 pub(crate) struct DeferredProblem {
     pub(crate) key: &'static Key,
-    pub(crate) concern: Precondition,
     /// The path that the key was set on; `None` for `pathDefaults` and for server keys.
     pub(crate) path: Option<String>,
     pub(crate) problem: Problem,
@@ -157,8 +157,19 @@ impl Layers {
         } else if let Some(key) = level.table().find(name) {
             self.apply(level, key, origin, node);
         } else {
-            let message = format!("unknown key `{name}`{}", misplaced::hint(level, name, node));
-            self.problem(origin, message);
+            self.apply_unknown(level, name, origin, node);
+        }
+    }
+
+    fn apply_unknown(&mut self, level: KeyLevel<'_>, name: &str, origin: &Origin, node: &YamlNode) {
+        // Clients send back and save the `name` that the API shows in a path.
+        if name == "name" && !matches!(level, KeyLevel::Global) && matches!(node.body, YamlValue::Scalar(..)) {
+            return;
+        }
+        let hint = misplaced::hint(level, name, node);
+        match later_keys::warning(name, origin).filter(|_| hint.is_empty()) {
+            Some(warning) => self.warnings.push(warning),
+            None => self.problem(origin, format!("unknown key `{name}`{hint}")),
         }
     }
 
@@ -172,19 +183,19 @@ impl Layers {
                 self.set(level, key.name, Value::Present, origin);
             }
             _ => {
+                let node = &later_keys::without_ignored_fields(key, node, &mut self.warnings);
                 let mut found = Vec::new();
                 if let Some(value) = check(node, key.name, &key.kind, &mut found) {
                     self.set(level, key.name, value, &place(origin, node));
                 } else if !found.is_empty() {
                     self.refused.insert(key.name);
                 }
-                match key.concerns().filter(|_| matches!(node.body, YamlValue::Scalar(..))) {
-                    Some(concern) => {
-                        let path = if let KeyLevel::Path(name) = level { Some(name.to_owned()) } else { None };
-                        let deferred_problem = |problem| DeferredProblem { key, concern, path: path.clone(), problem };
-                        self.deferred_problems.extend(found.into_iter().map(deferred_problem));
-                    }
-                    None => self.problems.extend(found),
+                if !found.is_empty() && key.concerns().is_some() && matches!(node.body, YamlValue::Scalar(..)) {
+                    let path = if let KeyLevel::Path(name) = level { Some(name.to_owned()) } else { None };
+                    let deferred_problem = |problem| DeferredProblem { key, path: path.clone(), problem };
+                    self.deferred_problems.extend(found.into_iter().map(deferred_problem));
+                } else {
+                    self.problems.extend(found);
                 }
             }
         }
@@ -240,7 +251,9 @@ impl Layers {
     }
 
     fn apply_deprecated(&mut self, level: KeyLevel<'_>, old: &DeprecatedKey, origin: &Origin, node: &Arc<YamlNode>) {
-        self.warnings.push(Problem::new(origin, old.advice()));
+        if needs_advice(level, old, node) {
+            self.warnings.push(Problem::new(origin, old.advice()));
+        }
         match old.now {
             Replacement::Is(new) => self.apply_entry(level, new, origin, node),
             Replacement::OneOf(new) => {
@@ -317,6 +330,25 @@ impl Layers {
 
     pub(crate) fn problem(&mut self, origin: &Origin, message: impl Into<String>) {
         self.problems.push(Problem::new(origin, message));
+    }
+}
+
+/// Whether a deprecated key does anything. Old sample files list them all with their defaults.
+fn needs_advice(level: KeyLevel<'_>, old: &DeprecatedKey, node: &YamlNode) -> bool {
+    let read = |kind: &Kind| check(node, old.name, kind, &mut Vec::new());
+    let differs = |table: &KeyTable, new: &str, read: &dyn Fn(&Kind) -> Option<Value>| {
+        table.find(new).is_some_and(|key| key.since.is_some() && read(&key.kind) != default_value(table, new))
+    };
+    let table = level.table();
+    match old.now {
+        _ if node.is_null() => false,
+        Replacement::Is(new) => differs(table, new, &read),
+        Replacement::PathDefault(new) => differs(&keys::PATH, new, &read),
+        Replacement::OneOf(new) => differs(table, new, &|_| Some(Value::List(vec![read(&Kind::Text)?]))),
+        Replacement::IsNot(_) => read(&Kind::Bool) != Some(Value::Bool(false)),
+        Replacement::Gone => read(&Kind::Bool) != Some(Value::Bool(true)),
+        Replacement::See(_) => read(&Kind::Int(0, 0)).is_none(),
+        Replacement::IceServers(_) | Replacement::Kept(..) | Replacement::AuthEndpoint => !node.is_empty(),
     }
 }
 

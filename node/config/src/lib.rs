@@ -38,6 +38,7 @@ mod items;
 mod json;
 mod key_set;
 pub mod keys;
+mod later_keys;
 mod layers;
 mod limits;
 mod listeners;
@@ -62,11 +63,14 @@ mod shared;
 mod source_url;
 mod sources;
 mod stored_keys;
+#[cfg(test)]
+mod switching_tests;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod unused;
 pub mod upload;
 pub mod value;
 pub mod webhooks;

@@ -1,15 +1,10 @@
-//! Checks constraints between keys, and warns about keys that have no effect yet.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Checks constraints between keys.
 
 use super::auth;
 use super::error::{Origin, Problem};
-use super::json;
-use super::key_set::default_value;
-use super::keys::{self, KeyTable, Precondition};
-use super::layers::{DeferredProblem, Layers, Setting, Values};
+use super::layers::{Layers, Setting};
 use super::listeners;
-use super::model::{Config, Mode, PathConfig, PathSource};
+use super::model::{Config, Mode, PathSource};
 use super::paths::is_catch_all;
 use super::protocols::sections;
 use super::section::{TrustedProxies, Violation};
@@ -18,7 +13,7 @@ use super::value::{Address, Value};
 
 /// Checks the configuration as a whole, after each key has been validated.
 pub(crate) fn check(layers: &mut Layers, config: &Config) {
-    deferred_problems(layers, config);
+    super::unused::classify_deferred_problems(layers, config);
     protocols(layers, config);
     listeners::check(layers, config);
     trusted_proxies(layers, config);
@@ -42,39 +37,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
             "`sysLogAddress` expects a host and port like `logs.example:514`",
         );
     }
-    unserved(layers);
-}
-
-/// An invalid value is an error only if something would use it, as in MediaMTX.
-fn deferred_problems(layers: &mut Layers, config: &Config) {
-    for DeferredProblem { key, concern, path, problem } in std::mem::take(&mut layers.deferred_problems) {
-        let (counts, only) = match concern {
-            Precondition::Server(switch) => (is_on(layers, switch), format!("and `{switch}` is off")),
-            Precondition::Source(source) => {
-                let has = |path: &PathConfig| matches!(&path.source, PathSource::NotServed(kind) if kind == source);
-                let concerned = |(name, _): &(&str, _)| path.as_deref().is_none_or(|path| path == *name);
-                let mut paths = config.paths.iter().filter(concerned);
-                (paths.any(|(_, path)| has(path)), format!("and only `source: {source}` would use it"))
-            }
-        };
-        if counts {
-            layers.problems.push(problem);
-        } else {
-            let set = match &path {
-                Some(path) => path_setting(layers, path, key.name),
-                None => layers.global.get(key.name).or_else(|| layers.path_defaults.get(key.name)),
-            };
-            let holds = set.map_or_else(|| key.default.into(), |setting| json::of(&setting.value));
-            let holds = holds.as_str().map_or_else(|| holds.to_string(), str::to_owned);
-            let message = format!("{}; `{holds}` is used instead, {only}", problem.message);
-            layers.warnings.push(Problem::new(&problem.origin, message));
-        }
-    }
-}
-
-fn is_on(layers: &Layers, switch: &str) -> bool {
-    let set = layers.global.get(switch).map(|setting| setting.value.clone());
-    set.or_else(|| default_value(&keys::GLOBAL, switch)) == Some(Value::Bool(true))
+    super::unused::warn_of_unserved_keys(layers, config);
 }
 
 /// Checks that the `cluster` section has an effect, that its timings agree, and that it lists enough peers.
@@ -223,7 +186,7 @@ fn pulled_source(layers: &mut Layers, name: &str, source: &SourceConfig) {
 }
 
 /// A path's setting for a key, either its own or from `pathDefaults`.
-fn path_setting<'a>(layers: &'a Layers, name: &str, key: &str) -> Option<&'a Setting> {
+pub(super) fn path_setting<'a>(layers: &'a Layers, name: &str, key: &str) -> Option<&'a Setting> {
     let own = layers.paths.get(name).map(|layer| &layer.values);
     own.and_then(|values| values.get(key)).or_else(|| layers.path_defaults.get(key))
 }
@@ -233,54 +196,4 @@ fn source_of(layers: &Layers, name: &str) -> Option<(Origin, bool)> {
     let find = |key: &str| path_setting(layers, name, key);
     let on_demand = find("sourceOnDemand").is_some_and(|setting| setting.value == Value::Bool(true));
     Some((find("source")?.origin.clone(), on_demand))
-}
-
-/// Warns about keys that are set but have no effect, once per key. Keys set to their defaults, as in MediaMTX's stock
-/// file, share one warning per group.
-fn unserved(layers: &mut Layers) {
-    let mut changed: BTreeMap<&str, (Origin, usize)> = BTreeMap::new();
-    let mut unchanged: BTreeSet<&str> = BTreeSet::new();
-    let path_values = layers.paths.values().map(|layer| &layer.values);
-    let levels = std::iter::once((&keys::GLOBAL, &layers.global))
-        .chain(std::iter::once((&keys::PATH, &layers.path_defaults)))
-        .chain(path_values.map(|values| (&keys::PATH, values)));
-    for (table, values) in levels {
-        for (name, setting) in without_effect(table, values) {
-            if default_value(table, name).as_ref() == Some(&setting.value) {
-                unchanged.insert(name);
-            } else {
-                changed.entry(name).or_insert_with(|| (setting.origin.clone(), 0)).1 += 1;
-            }
-        }
-    }
-    for (name, (origin, times)) in &changed {
-        layers.warnings.push(Problem::new(origin, without_effect_text(name, *times)));
-    }
-    for group in keys::GLOBAL.groups.iter().chain(keys::PATH.groups) {
-        let names: Vec<&str> = group.keys.iter().map(|key| key.name).filter(|name| unchanged.contains(name)).collect();
-        if !names.is_empty() {
-            let message = format!("{}: not supported yet, set to the defaults: {}", group.title, names.join(", "));
-            layers.warnings.push(Problem::new(&Origin::Default, message));
-        }
-    }
-}
-
-fn without_effect<'a>(table: &'a KeyTable, values: &'a Values) -> impl Iterator<Item = (&'static str, &'a Setting)> {
-    let is_unserved = |name: &str| table.find(name).is_some_and(|key| key.since.is_none());
-    // Disabling an unsupported feature already has the intended effect.
-    let is_off = |setting: &Setting| matches!(setting.value, Value::Bool(false));
-    values
-        .iter()
-        .filter(move |(name, setting)| is_unserved(name) && !is_off(setting))
-        .map(|(name, setting)| (*name, setting))
-}
-
-fn without_effect_text(name: &str, times: usize) -> String {
-    let again = if times > 1 { format!(" (set {times} times)") } else { String::new() };
-    match name {
-        "writeQueueSize" => {
-            format!("`{name}` has no effect: Weft bounds readers by `groupMaxBytes` and `groupMaxAge`{again}")
-        }
-        _ => format!("`{name}` is accepted, but this version does not support it yet: it has no effect{again}"),
-    }
 }

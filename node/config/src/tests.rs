@@ -135,7 +135,7 @@ maxReaders: 3
 paths:
   cam/:
     maxReader: 1
-    overridePublisher: \"no\"
+    overridePublisher: nope
 ";
     assert_eq!(
         case(text).errors(),
@@ -164,8 +164,8 @@ weft.yml:10:3: `cam/` cannot be a path: path name must not begin or end with '/'
 weft.yml:11:5: unknown key `maxReader`; did you mean `maxReaders`?
   11 |     maxReader: 1
      |     ^^^^^^^^^
-weft.yml:12:24: `overridePublisher` expects yes or no, found the text \"no\"; remove the quotes
-  12 |     overridePublisher: \"no\"
+weft.yml:12:24: `overridePublisher` expects yes or no, found `nope`
+  12 |     overridePublisher: nope
      |                        ^^^^"
     );
 }
@@ -249,14 +249,12 @@ paths:
             "weft.yml:2:1: `moqQUICAddress` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:5:1: `protocols` is deprecated; write `rtspTransports`",
             "weft.yml:6:1: `rtspDisable` is deprecated; write `rtsp` with the opposite value",
-            "weft.yml:9:7: `moqTransport` is accepted, but this version does not support it yet: it has no \
-             effect (set 2 times)",
+            "weft.yml:10:7: `moqTransport` is accepted, but this version does not support it yet: it has no effect",
             "weft.yml:10:35: path `b`: this version does not pull `moq` sources yet; it stays empty",
             "weft.yml:10:60: `publishUser` is deprecated; write `authInternalUsers`",
             "weft.yml:10:78: `publishPass` is deprecated; write `authInternalUsers`",
             "environment variable MTX_LOGLEVLE: this variable matches no configuration key; it has no effect; did \
              you mean `logLevel`?",
-            "RTSP: not supported yet, set to the defaults: multicastSRTPPort",
         ]
     );
     let config = case.load().config;

@@ -39,6 +39,7 @@ impl Settings {
             tcp: sockets.local_addr("webrtcLocalTCPAddress"),
             ips_from_interfaces: keys.bool("webrtcIPsFromInterfaces"),
             interfaces: keys.texts("webrtcIPsFromInterfacesList"),
+            excluded_interfaces: keys.texts("webrtcIPsFromInterfacesExcludeList"),
             additional_hosts: keys.texts("webrtcAdditionalHosts"),
         };
         let ice_servers = if SECTION.is_enabled(keys) { keys.records("webrtcICEServers2") } else { Vec::new() };

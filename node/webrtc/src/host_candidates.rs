@@ -16,6 +16,8 @@ pub(super) struct HostCandidates {
     pub(super) ips_from_interfaces: bool,
     /// `webrtcIPsFromInterfacesList`; empty for all.
     pub(super) interfaces: Vec<String>,
+    /// `webrtcIPsFromInterfacesExcludeList`.
+    pub(super) excluded_interfaces: Vec<String>,
     /// `webrtcAdditionalHosts`.
     pub(super) additional_hosts: Vec<String>,
 }
@@ -41,7 +43,7 @@ fn addresses(config: &HostCandidates, bound: SocketAddr, should_warn: bool) -> V
     if !bound.ip().is_unspecified() {
         addresses.push(bound.ip());
     } else if config.ips_from_interfaces {
-        addresses.extend(interfaces(&config.interfaces));
+        addresses.extend(interfaces(&config.interfaces, &config.excluded_interfaces));
     }
     let mut advertised: Vec<IpAddr> = Vec::new();
     for address in addresses.into_iter().map(|address| address.to_canonical()) {
@@ -53,8 +55,8 @@ fn addresses(config: &HostCandidates, bound: SocketAddr, should_warn: bool) -> V
     advertised.into_iter().map(|ip| SocketAddr::new(ip, bound.port())).collect()
 }
 
-/// The addresses of the given interfaces, or of all, except link-local ones.
-fn interfaces(wanted: &[String]) -> Vec<IpAddr> {
+/// The addresses of the given interfaces, or of all, except excluded interfaces and link-local addresses.
+fn interfaces(wanted: &[String], excluded: &[String]) -> Vec<IpAddr> {
     let found = match if_addrs::get_if_addrs() {
         Ok(found) => found,
         Err(error) => {
@@ -62,9 +64,23 @@ fn interfaces(wanted: &[String]) -> Vec<IpAddr> {
             return Vec::new();
         }
     };
-    let is_wanted = |name: &String| wanted.is_empty() || wanted.contains(name);
+    let is_wanted = |name: &String| (wanted.is_empty() || wanted.contains(name)) && !excluded.contains(name);
     let named = found.into_iter().filter(|interface| is_wanted(&interface.name) && !interface.is_link_local());
     let mut addresses: Vec<IpAddr> = named.map(|interface| interface.ip()).collect();
     addresses.sort_by_key(IpAddr::is_loopback);
     addresses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn excluded_interfaces_are_not_offered() {
+        let all = if_addrs::get_if_addrs().unwrap();
+        let loopback: Vec<String> = all.into_iter().filter(|one| one.is_loopback()).map(|one| one.name).collect();
+        assert!(interfaces(&[], &[]).iter().any(IpAddr::is_loopback));
+        assert!(!interfaces(&[], &loopback).iter().any(IpAddr::is_loopback));
+        assert!(interfaces(&loopback, &loopback).is_empty());
+    }
 }

@@ -1,4 +1,4 @@
-//! Keys of older MediaMTX files. They are accepted with a warning and mapped to their replacements.
+//! Keys of older MediaMTX files. They are mapped to their replacements.
 
 use super::{Key, auth};
 
@@ -84,6 +84,7 @@ pub(super) static GLOBAL: &[DeprecatedKey] = &[
     old("webrtcICEUDPMuxAddress", Replacement::Is("webrtcLocalUDPAddress")),
     old("webrtcICETCPMuxAddress", Replacement::Is("webrtcLocalTCPAddress")),
     old("webrtcICEHostNAT1To1IPs", Replacement::Is("webrtcAdditionalHosts")),
+    old("webrtcICEInterfaces", Replacement::Is("webrtcIPsFromInterfacesList")),
     old("webrtcICEServers", Replacement::IceServers("webrtcICEServers2")),
     old("moqHTTPS2Address", Replacement::Is("moqHTTP2Address")),
     old("moqHTTPS3Address", Replacement::Is("moqHTTP3Address")),

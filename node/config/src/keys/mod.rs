@@ -1,7 +1,7 @@
 //! The table of keys: name, kind, default, scope, first supporting version, and a one-line description.
 //!
 //! The loader, the documentation and the defaults all use this table, so they cannot diverge. A key without `since` is
-//! accepted with a warning.
+//! accepted, but has no effect.
 
 mod auth;
 mod camera;
@@ -223,8 +223,10 @@ pub(crate) const CENTURY: u64 = 36_525 * DAY;
 pub(crate) enum Precondition {
     /// The server that this key enables is on.
     Server(&'static str),
-    /// The path has this `source`.
+    /// The path's `source` starts with this.
     Source(&'static str),
+    /// The path has a source or command that starts on demand.
+    OnDemand,
 }
 
 /// Declares a node-local key that is accepted but not served yet.
@@ -237,6 +239,11 @@ impl Key {
     pub(crate) fn concerns(&'static self) -> Option<Precondition> {
         if self.name.starts_with(camera::SOURCE) {
             return Some(Precondition::Source(camera::SOURCE));
+        }
+        match self.name {
+            "moqTransport" => return Some(Precondition::Source("moq")),
+            "sourceOnDemandStartTimeout" | "runOnDemandStartTimeout" => return Some(Precondition::OnDemand),
+            _ => {}
         }
         let group =
             server_groups().map(|group| group.keys).find(|keys| keys.iter().any(|key| key.name == self.name))?;

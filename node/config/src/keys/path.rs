@@ -49,6 +49,7 @@ pub(super) static SOURCE: &[Key] = &[
     )
     .shared().served(),
     key("alwaysAvailableFile", Text, "", "MP4 file to repeat while the path has no publisher.").shared().served(),
+    key("alwaysAvailableRecorded", Bool, "yes", "Also record what plays while the path has no publisher.").shared(),
     key("fallback", Text, "", "Where readers are sent if there is no publisher: `/path` or a URL.").shared().served(),
     key(
         "forward",
@@ -109,8 +110,7 @@ pub(super) static WEFT: &[Key] = &[
     .served(),
     key("convertAudio", Bool, "yes", "Convert audio to AAC or Opus for readers that cannot take the original.")
         .since("0.2.0")
-        .shared()
-        .served(),
+        .shared(),
     key(
         "readerAudio",
         Choice(&["automatic", "original", "aac", "opus"]),
@@ -118,8 +118,7 @@ pub(super) static WEFT: &[Key] = &[
         "The audio codec for readers that can take it. `?audio=` in a reader's URL overrides it.",
     )
     .since("0.2.0")
-    .shared()
-    .served(),
+    .shared(),
     key(
         "recordAudio",
         Choice(&["original", "aac", "opus"]),
@@ -127,8 +126,7 @@ pub(super) static WEFT: &[Key] = &[
         "The audio codec of recordings. A change applies when the next recording starts.",
     )
     .since("0.2.0")
-    .shared()
-    .served(),
+    .shared(),
     key("standby", Bool, "no", "A second publisher waits until the active one fails, instead of replacing it.")
         .shared()
         .served(),

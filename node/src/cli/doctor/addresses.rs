@@ -39,9 +39,11 @@ pub(super) fn for_browsers(config: &Config) -> Vec<Diagnosis> {
     match keys.optional_address("webrtcLocalUDPAddress").as_ref().and_then(bound_ip) {
         Some(ip) => offered.push(ip),
         None if keys.bool("webrtcIPsFromInterfaces") => {
-            let (names, all) =
-                (keys.texts("webrtcIPsFromInterfacesList"), if_addrs::get_if_addrs().unwrap_or_default());
-            offered.extend(all.iter().filter(|one| names.is_empty() || names.contains(&one.name)).map(|one| one.ip()));
+            let names = keys.texts("webrtcIPsFromInterfacesList");
+            let excluded = keys.texts("webrtcIPsFromInterfacesExcludeList");
+            let is_offered = |name: &String| (names.is_empty() || names.contains(name)) && !excluded.contains(name);
+            let all = if_addrs::get_if_addrs().unwrap_or_default();
+            offered.extend(all.iter().filter(|one| is_offered(&one.name)).map(|one| one.ip()));
         }
         None => {}
     }
