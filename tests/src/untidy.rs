@@ -74,7 +74,8 @@ pub fn capture(url: &str, seconds: u32, file: &Path) -> Process {
 /// Asserts that a file's video decodes and has no gap, and returns its number of frames. The first `skipped` frames may
 /// have any timestamps.
 pub fn assert_whole_video(file: &Path, skipped: usize) -> usize {
-    decode(file, "-an -f null");
+    // ffmpeg's output refuses the compressed timestamps of a start. The timestamps are checked below.
+    decode(file, "-an -vf setpts=N/TB -f null");
     let arguments = "-v error -select_streams v -show_entries packet=pts_time -of default=nw=1:nk=1".split(' ');
     let listed = tools::run(Command::new(tools::ffprobe()).args(arguments).arg(file));
     let times: Vec<f64> = listed.lines().filter_map(|line| line.parse().ok()).collect();
