@@ -27,7 +27,7 @@ const STEADY_FRAMES: usize = 110;
 const AUDIO_LAG_FRAMES: usize = 15;
 const PES_BYTES: usize = 500;
 
-/// What happens to the main audio.
+/// The behaviour of the main audio track.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MainAudio {
     /// It stays as it is.

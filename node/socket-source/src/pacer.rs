@@ -10,7 +10,7 @@ use weft_proto::ts::PACKET_BYTES;
 /// Seven packets fit the Ethernet MTU, and hardware receivers expect that many.
 const DATAGRAM_BYTES: usize = 7 * PACKET_BYTES;
 
-/// What is queued leaves within this time. The PCR jitters by as much, so it must be well within a player's buffer.
+/// Queued datagrams leave within this time. The PCR jitters by as much, so it must be well within a player's buffer.
 const SPREAD: Duration = Duration::from_millis(100);
 
 /// The shortest wait between datagrams. Those that are due meanwhile leave together.

@@ -1,4 +1,4 @@
-//! What a container says about a track beside its codec: its language and its purpose.
+//! Track metadata from the container: language and purpose.
 
 use core::fmt;
 

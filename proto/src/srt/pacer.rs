@@ -32,7 +32,7 @@ const BURST_MILLIS_MIN: u64 = 4;
 /// The queue is full once it takes this long to send, or the latency if that is longer. Any keyframe takes less.
 const QUEUE_MAX: Duration = Duration::from_secs(2);
 
-/// What is queued this early is the cached group. It does not count against [`QUEUE_MAX`] while it shrinks.
+/// Data queued this early is the cached group. It does not count against [`QUEUE_MAX`] while it shrinks.
 const JOIN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The stream's rate is measured over this many slots of [`SLOT_MICROS`]: two seconds, the typical group.

@@ -1,4 +1,4 @@
-//! What the targets share: the server's own audio decoding, and its limit on the size of a frame.
+//! Shared code of the fuzz targets: the server's own audio decoding, and its limit on the size of a frame.
 
 #[expect(dead_code, reason = "the targets do not encode")]
 #[path = "../../src/convert/codecs/decode.rs"]

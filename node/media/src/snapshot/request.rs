@@ -22,7 +22,7 @@ pub enum SnapshotFormat {
     Mp4,
 }
 
-/// What a client asks for.
+/// A client's request for a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotRequest {
     /// The kind of snapshot.

@@ -7,7 +7,7 @@ use weft_proto::media::{AudioRole, Codec, Kind, Track, TrackId, Tracks};
 
 use super::ForwardClient;
 
-/// What decides the tracks of one destination.
+/// The inputs for choosing the tracks of one destination.
 pub(super) struct TrackRules<'a> {
     pub(super) client: &'a dyn ForwardClient,
     pub(super) selector: Option<AudioSelector>,

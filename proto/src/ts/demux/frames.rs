@@ -18,7 +18,7 @@ pub(super) enum VideoSyntax {
     Mpeg4,
 }
 
-/// What follows a start code.
+/// The type of the element after a start code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Element {
     /// An access unit delimiter.

@@ -1,4 +1,4 @@
-//! What platforms expect of an encoder, when the stream is an untidy TV channel or a cheap camera.
+//! Forwards of an untidy TV channel or a cheap camera meet the requirements of streaming platforms.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -40,7 +40,7 @@ const SLEW_MAX: f64 = 0.005;
 /// The largest deviation of [`SampleTimeline::stretch`] from one.
 pub(super) const STRETCH_MAX: f64 = DRIFT_MAX + SLEW_MAX;
 
-/// What must happen before a frame's samples are added.
+/// The correction to apply before a frame's samples are added.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum TimingAction {
     Continue,
