@@ -40,6 +40,9 @@ pub const RTSP_BODY_BYTES_MAX: usize = 64 << 10;
 /// Maximum size in bytes of an access unit reassembled from an opaque track. Frames of those codecs are smaller.
 pub const OPAQUE_PENDING_BYTES_MAX: usize = 4 << 20;
 
+/// Maximum size in bytes of an image of an M-JPEG source. With its RTP headers it fits [`OPAQUE_PENDING_BYTES_MAX`].
+pub const JPEG_BYTES_MAX: usize = 4_000_000;
+
 /// Maximum parts per HLS segment. At the default of 200 ms that is 3.4 minutes without a random access point, which no
 /// player could start on.
 pub const HLS_PARTS_MAX: u32 = 1024;

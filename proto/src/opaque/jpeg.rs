@@ -1,14 +1,15 @@
 //! `M-JPEG` (RFC 2435): rebuilds JPEG images from RTP payloads, which omit the headers and the standard tables.
 
 use super::huffman;
+use super::jpeg_packets::{WHOLE_FILE, frame_header_of};
 use super::video::with_config;
 use crate::media::{Codec, OpaqueConfig, Payload, Track, Unit};
 
 /// The codec label of these tracks.
-const LABEL: &str = "M-JPEG";
+pub(super) const LABEL: &str = "M-JPEG";
 
 /// Size of a quantisation table in bytes.
-const TABLE: usize = 64;
+pub(super) const TABLE: usize = 64;
 
 /// The quantisation tables for quality 50, in zigzag order (ITU-T T.81 tables K.1 and K.2, RFC 2435 Appendix A).
 #[rustfmt::skip]
@@ -71,6 +72,10 @@ impl JpegDepacketizer {
             scan.extend_from_slice(rest);
         }
         let header = first.filter(|_| !scan.is_empty())?;
+        if header.kind == WHOLE_FILE {
+            self.frame_header = frame_header_of(&scan)?;
+            return Some(scan);
+        }
         let tables = match header.quality {
             quality @ 1..=99 => scaled(quality),
             128.. => self.tables.as_ref().filter(|(quality, _)| *quality == header.quality)?.1.clone(),
@@ -127,7 +132,7 @@ impl JpegHeader {
     fn parse(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (&[_, a, b, c, kind, quality, width, height], mut rest) = bytes.split_first_chunk()?;
         // Only types 0 and 1 are used in practice. A zero size means over 2,040 pixels, which the header cannot hold.
-        if kind & !0x41 != 0 || width == 0 || height == 0 {
+        if kind & !0x41 != 0 && kind != WHOLE_FILE || width == 0 || height == 0 {
             return None;
         }
         let mut restart_interval = 0;

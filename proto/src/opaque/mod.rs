@@ -6,12 +6,16 @@
 mod collector;
 mod huffman;
 mod jpeg;
+mod jpeg_packets;
+mod jpeg_stream;
 mod keyframe;
 mod latm;
 mod video;
 
 pub use collector::PayloadCollector;
 pub use jpeg::is_jpeg;
+pub use jpeg_packets::{JpegPackets, jpeg_track};
+pub use jpeg_stream::{JpegSplitter, JpegStreamError};
 pub use keyframe::{AssembledKeyframe, newest_keyframe};
 pub use latm::codec;
 pub use video::{MpegVideoInfo, is_picture, picture, put_frame};
