@@ -35,6 +35,8 @@ pub enum UserEdit {
     Replace(Uuid, EditFields),
     /// Removes the user.
     Delete(Uuid),
+    /// Appends the first administrator, and ends anonymous access except for these actions.
+    Setup(Uuid, EditFields, Vec<String>),
 }
 
 impl UserEdit {
@@ -44,6 +46,7 @@ impl UserEdit {
             Self::Add(id, _) => format!("add user {id}"),
             Self::Patch(id, _) => format!("patch user {id}"),
             Self::Replace(id, _) => format!("replace user {id}"),
+            Self::Setup(..) => "add the first administrator".into(),
             Self::Delete(id) => format!("delete user {id}"),
         }
     }
@@ -61,6 +64,10 @@ impl UserEdit {
                 users[at].1 = changed(base, fields, &old["pass"])?;
             }
             Self::Delete(id) => drop(users.remove(position(id)?)),
+            Self::Setup(id, fields, kept) => {
+                users.retain_mut(|(_, user)| user["user"] != "any" || keep_actions(user, kept));
+                users.push((*id, changed(json!({}), fields, &Json::Null)?));
+            }
         }
         let (ids, records): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
         let list = EditFields::from_iter([(USERS.to_owned(), records.into())]);
@@ -74,6 +81,14 @@ impl UserEdit {
         }
         Ok(())
     }
+}
+
+/// Removes a user's permissions for other actions. Returns whether any are left.
+fn keep_actions(user: &mut Json, actions: &[String]) -> bool {
+    user["permissions"].as_array_mut().is_some_and(|permissions| {
+        permissions.retain(|permission| actions.iter().any(|action| permission["action"] == **action));
+        !permissions.is_empty()
+    })
 }
 
 /// Returns the users in order, with their ids and without their passwords.

@@ -101,3 +101,9 @@ pub(crate) const PLAYBACK_MP4_HEADERS_MAX: usize = 2;
 
 /// The uploads that a core node passes on for edges take at most one in this many bytes of its memory.
 pub(crate) const RECORDING_EDGE_UPLOADS_MEMORY_SHARE: u64 = 8;
+
+/// Days with events that are kept for a path whose footage never expires.
+pub(crate) const EVENT_LOG_DAYS_MAX: usize = 3660;
+
+/// Size of a path's log of one day's events, which is about one request for each three seconds.
+pub(crate) const EVENT_LOG_DAY_BYTES_MAX: u64 = 1 << 20;

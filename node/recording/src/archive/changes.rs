@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
+use tracing::warn;
 use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStatus};
 
 use super::holders::{Audience, HolderKind, STORAGE_LABEL};
 use super::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 use crate::holder::{Holder, OverlapQuery};
+
+const EVENT_LOG_WAIT: Duration = Duration::from_millis(50);
 
 impl Archive {
     /// Changes a path's event on all nodes. Returns it as the recording node knows it, or else as any node does, with
@@ -49,10 +53,28 @@ impl Archive {
         command: EventCommand,
     ) -> Result<Option<EventStatus>, ArchiveError> {
         let status = self.recorders.change_event(path, command)?;
+        if let Some(EventStatus { dates, .. }) = &status {
+            self.log_event(path.clone(), dates.clone()).await;
+        }
         if let Some(EventStatus { dates, is_protected: true, .. }) = &status {
             <dyn Holder>::protect_all(&self.local, &OverlapQuery::new(path, dates.clone()), true).await?;
         }
         Ok(status)
+    }
+
+    /// Waits briefly, so that an event's requests are noted in order.
+    async fn log_event(&self, path: PathName, dates: Range<i64>) {
+        let retention = self.config().paths.record(&path).and_then(|(_, record)| match record.upload() {
+            Some(_) => Some(record.delete_after?.max(record.upload_delete_after?)),
+            None => record.delete_after,
+        });
+        let (log, now) = (self.events.clone(), self.fabric.clock().wall().unix_micros());
+        let note = tokio::task::spawn_blocking(move || {
+            if let Err(error) = log.note(&path, &dates, now, retention) {
+                warn!(%path, "an event is recorded, but will not be marked on the timeline: {error}");
+            }
+        });
+        let _ = tokio::time::timeout(EVENT_LOG_WAIT, note).await;
     }
 
     /// Protects the segments that overlap an interval on all holders, or ends their protection. Returns their starts.

@@ -37,7 +37,7 @@ pub use self::lists::SegmentList;
 pub(crate) use self::locate::LocatedSegment;
 use crate::bucket::Buckets;
 pub use crate::holder::{ArchiveError, Deletion};
-use crate::local::{LocalHolder, template_of};
+use crate::local::{EventLog, LocalHolder, template_of};
 use crate::write::Recorders;
 
 /// Finds, reads and deletes segments on any node. Cheap to clone.
@@ -48,6 +48,7 @@ pub struct Archive {
     pub(crate) recorders: Arc<Recorders>,
     pub(crate) fabric: Fabric,
     pub(crate) cluster: Cluster,
+    pub(crate) events: EventLog,
     pub(crate) damage: Arc<DamageLog>,
     pub(crate) edge_paths: Arc<EdgePaths>,
 }

@@ -6,11 +6,13 @@
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `protection` | Marks that keep segments from being deleted |
+//! | `event_log` | The times of past events |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
 //! | `memory` | What the data folder remembers about the places of recordings |
 //! | `segment` | Describes a file as the second storage would know it |
 //! | `holder` | Serves the archive and other nodes |
 
+mod event_log;
 mod holder;
 mod index;
 mod ledger;
@@ -37,6 +39,7 @@ use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_proto::recording::FileTemplate;
 
+pub(crate) use self::event_log::EventLog;
 pub(crate) use self::holder::LocalHolder;
 pub(crate) use self::index::FileChange;
 use self::index::SegmentIndex;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use axum::response::{IntoResponse as _, Response};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
-use weft_proto::mp4::{self, BoxHeader};
+use weft_proto::mp4::{self, BoxHeader, TrackEntry};
 use weft_proto::recording::{Chunk, ClipSample, FileRange};
 use weft_serve::session::permit::Permit;
 
@@ -27,6 +27,8 @@ pub(super) enum ChunkContent {
     Init,
     /// Its MP4 fragments.
     Fragments,
+    /// One fragment with only its keyframes, for fast playback.
+    Keyframes,
     /// Its MPEG-TS packets.
     Packets,
 }
@@ -53,7 +55,14 @@ pub(super) async fn respond(
         ChunkContent::Init => {
             (vec![Piece::Generated(mp4::init_of(&read_movie(&segment).await?.tracks, None))], "video/mp4")
         }
-        ChunkContent::Fragments => (fragments(&segment, chunk).await?, "video/mp4"),
+        ChunkContent::Fragments | ChunkContent::Keyframes => {
+            let (tracks, mut fragments) = stored_fragments(&segment, chunk).await?;
+            if content == ChunkContent::Keyframes {
+                fragments = vec![keyframes(fragments.concat(), &tracks)];
+            }
+            let numbered = (1..).zip(fragments.iter().filter(|samples| !samples.is_empty()));
+            (numbered.flat_map(|(number, samples)| fragment(number, &tracks, samples)).collect(), "video/mp4")
+        }
         ChunkContent::Packets => {
             // Each chunk must begin with the tables (RFC 8216 section 3.2).
             let tables = if chunk.bytes.start == 0 { Vec::new() } else { segment.header().await? };
@@ -67,12 +76,29 @@ pub(super) async fn respond(
     Ok(([(CONTENT_TYPE, content_type), (CACHE_CONTROL, "private, max-age=3600")], length, body).into_response())
 }
 
-/// Lays out the chunk's samples in new fragments, one for each stored one.
-async fn fragments(segment: &LocatedSegment, chunk: &Chunk) -> Result<Vec<Piece>, ArchiveError> {
+/// Keeps the keyframes of the first video track, each lasting as long as its group.
+fn keyframes(samples: Vec<ClipSample>, tracks: &[TrackEntry]) -> Vec<ClipSample> {
+    let video = tracks.iter().position(|track| track.is_video);
+    let mut kept: Vec<ClipSample> = Vec::new();
+    for frame in samples.into_iter().filter(|it| Some(it.sample.track) == video) {
+        if frame.sample.is_sync {
+            kept.push(frame);
+        } else if let Some(ClipSample { sample, .. }) = kept.last_mut() {
+            sample.duration = sample.duration.saturating_add(frame.sample.duration);
+        }
+    }
+    kept
+}
+
+/// Returns the file's tracks, and the chunk's samples in each stored fragment.
+async fn stored_fragments(
+    segment: &LocatedSegment,
+    chunk: &Chunk,
+) -> Result<(Vec<TrackEntry>, Vec<Vec<ClipSample>>), ArchiveError> {
     let changed = || ArchiveError::Failed(format!("{} has changed since it was listed", segment.summary.file));
     let mut movie = read_movie(segment).await?;
     let mut reader = BoxReader { segment, end: chunk.bytes.end, window: (0, Vec::new()) };
-    let (mut pieces, mut offset, mut moof) = (Vec::new(), chunk.bytes.start, None);
+    let (mut fragments, mut offset, mut moof) = (Vec::new(), chunk.bytes.start, None);
     while offset < chunk.bytes.end {
         let head = reader.read(offset..chunk.bytes.end.min(offset + BoxHeader::BYTES_MAX as u64)).await?;
         let head = BoxHeader::parse(&head).ok().flatten().filter(|head| head.length <= chunk.bytes.end - offset);
@@ -83,14 +109,11 @@ async fn fragments(segment: &LocatedSegment, chunk: &Chunk) -> Result<Vec<Piece>
         } else if let Some((start, moof)) = moof.take_if(|_| head.kind == *b"mdat") {
             let samples = movie.samples(&moof, start, &content).map_err(|_| changed())?;
             let samples = chunk.select(&(start..content.end), samples, &movie.tracks);
-            let samples: Vec<_> = samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect();
-            if !samples.is_empty() {
-                pieces.extend(fragment(pieces.len() as u32 + 1, &movie.tracks, &samples));
-            }
+            fragments.push(samples.into_iter().map(|sample| ClipSample { segment: 0, sample }).collect());
         }
         offset = content.end;
     }
-    Ok(pieces)
+    Ok((movie.tracks, fragments))
 }
 
 impl BoxReader<'_> {

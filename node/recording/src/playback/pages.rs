@@ -5,6 +5,7 @@
 //! - `list` is how a page finds out whether to show a timeline, so "no" is not an error. It has the node's time too.
 //! - `link` opens a session for an interval, and `get` accepts that, because a download cannot send credentials in a
 //!   header and its URL stays in the browser's history.
+//! - `events` lists the starts and ends of the events in an interval, in Unix milliseconds.
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
@@ -85,6 +86,7 @@ async fn answer(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<
     let has = |name| parameter(request.query(), name).is_some();
     match (&request.head.method, route(request)) {
         (&Method::GET, "/list") => list(handler, request).await,
+        (&Method::GET, "/events") => events(handler, request).await,
         (&Method::GET, "/link") => link(handler, request).await,
         (&Method::GET | &Method::HEAD, "/get") if has("session") && has("from") => download(handler, request).await,
         (_, route) => handler.route(request, route).await,
@@ -104,6 +106,14 @@ async fn list(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Re
     response.headers_mut().insert("weft-now", now.into());
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)
+}
+
+async fn events(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {
+    let (path, interval) = (handler.permit(request).await?.path, query::list_interval(request.query())?);
+    let log = handler.state.archive.events.clone();
+    let events = tokio::task::spawn_blocking(move || log.within(&path, &interval)).await.unwrap_or_default();
+    let events: Vec<_> = events.iter().map(|dates| [dates.start / 1000, dates.end / 1000]).collect();
+    Ok(([(CACHE_CONTROL, "no-store")], Json(events)).into_response())
 }
 
 async fn link(handler: &PlaybackHandler, request: &PlaybackRequest) -> Result<Response, PlaybackError> {

@@ -46,7 +46,7 @@ const DAMAGED_FILES_MAX: usize = 8;
 #[derive(Clone)]
 pub struct PlaybackHandler {
     pub(super) services: Arc<Services>,
-    state: Arc<PlaybackState>,
+    pub(super) state: Arc<PlaybackState>,
 }
 
 /// A request and the configuration at its arrival.
@@ -110,6 +110,7 @@ impl PlaybackHandler {
                 "/playlist.m3u8" => self.playlist(request, self.session(request).await?, PlaylistKind::Media).await,
                 "/init.mp4" => self.chunk(request, ChunkContent::Init).await,
                 "/chunk.mp4" => self.chunk(request, ChunkContent::Fragments).await,
+                "/keyframes.mp4" => self.chunk(request, ChunkContent::Keyframes).await,
                 "/chunk.ts" => self.chunk(request, ChunkContent::Packets).await,
                 _ => Err(PlaybackError::NoRoute),
             },

@@ -70,6 +70,7 @@ impl Recording {
             recorders: Recorders::start(services, context.clone(), thread.clone()),
             fabric: fabric.clone(),
             cluster: cluster.clone(),
+            events: crate::local::EventLog::new(&data_dir),
             damage: Arc::default(),
             edge_paths: Arc::default(),
         };

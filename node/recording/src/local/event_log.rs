@@ -1,0 +1,123 @@
+//! The times of past events, for the timeline. Blocks.
+//!
+//! Every node is told of an event, and notes it in its data folder: one folder for each path, one file for each day, and a
+//! line with start and end in Unix microseconds for each request. A later line moves the end of the event that it overlaps.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use weft_base::sys::{self, ReadAccess};
+use weft_config::users::id_of;
+use weft_proto::id::PathName;
+
+use crate::limits::{EVENT_LOG_DAY_BYTES_MAX, EVENT_LOG_DAYS_MAX};
+
+const DAY_MICROS: i64 = 86_400_000_000;
+
+/// The most days that one request reads. The timeline shows at most 30.
+const READ_DAYS_MAX: i64 = 34;
+
+/// The events of all paths.
+#[derive(Clone)]
+pub(crate) struct EventLog {
+    folder: PathBuf,
+}
+
+impl EventLog {
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        Self { folder: data_dir.join("events") }
+    }
+
+    /// Notes an event as it stands at `now`. Old days are dropped by their number, so that a wrong clock costs only one.
+    pub(crate) fn note(
+        &self,
+        path: &PathName,
+        dates: &Range<i64>,
+        now: i64,
+        retention: Option<Duration>,
+    ) -> io::Result<()> {
+        let folder = self.folder_of(path);
+        let file = folder.join(now.div_euclid(DAY_MICROS).to_string());
+        if !file.exists() {
+            sys::fs::create_folders(&folder, ReadAccess::Owner)?;
+            let names = fs::read_dir(&folder)?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+            let mut days: Vec<i64> = names.collect();
+            days.sort_unstable();
+            let kept = retention.map_or(EVENT_LOG_DAYS_MAX, |kept| (kept.as_secs() / 86_400 + 1) as usize);
+            for day in days.iter().rev().skip(kept) {
+                fs::remove_file(folder.join(day.to_string()))?;
+            }
+        }
+        let mut file = sys::fs::private_file().create(true).append(true).open(file)?;
+        if file.metadata()?.len() > EVENT_LOG_DAY_BYTES_MAX {
+            return Err(io::Error::other("the path has had too many events today"));
+        }
+        // The line break comes first, so that a line that a crash has cut short spoils no other.
+        file.write_all(format!("\n{} {} .", dates.start, dates.end).as_bytes())
+    }
+
+    /// The events that overlap an interval, oldest first.
+    pub(crate) fn within(&self, path: &PathName, interval: &Range<i64>) -> Vec<Range<i64>> {
+        // A request can reach a day back, and a day ahead.
+        let first = interval.start.div_euclid(DAY_MICROS) - 1;
+        let last = (interval.end.div_euclid(DAY_MICROS) + 1).min(first + READ_DAYS_MAX);
+        let mut events: Vec<Range<i64>> = Vec::new();
+        for day in first..=last {
+            let text = fs::read_to_string(self.folder_of(path).join(day.to_string())).unwrap_or_default();
+            for dates in text.lines().filter_map(parse_line) {
+                match events.last_mut().filter(|last| dates.start <= last.end && dates.end >= last.start) {
+                    Some(last) => *last = last.start.min(dates.start)..dates.end,
+                    None => events.push(dates),
+                }
+            }
+        }
+        events.retain(|event| event.start < interval.end && event.end >= interval.start);
+        events
+    }
+
+    /// A hash avoids the limits of file systems on length and case.
+    fn folder_of(&self, path: &PathName) -> PathBuf {
+        self.folder.join(id_of(path.as_str()).to_string())
+    }
+}
+
+/// Further words are ignored. Only a whole line has one.
+fn parse_line(line: &str) -> Option<Range<i64>> {
+    let mut words = line.split(' ');
+    let dates = words.next()?.parse().ok()?..words.next()?.parse().ok()?;
+    words.next().map(|_| dates)
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_media::testing::cam;
+
+    use super::*;
+
+    #[test]
+    fn later_requests_move_the_end() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = EventLog::new(folder.path());
+        let midnight = 100 * DAY_MICROS;
+        for (dates, now) in [(-50..-40, -45), (-10..5, -5), (-9..30, 2), (-10..20, 20), (60..70, 65)] {
+            log.note(&cam(), &(midnight + dates.start..midnight + dates.end), midnight + now, None).unwrap();
+        }
+        let found = log.within(&cam(), &(midnight..midnight + 100));
+        assert_eq!(found, [midnight - 10..midnight + 20, midnight + 60..midnight + 70]);
+        assert_eq!(log.within(&PathName::new("other").unwrap(), &(0..i64::MAX)), []);
+    }
+
+    #[test]
+    fn old_days_are_dropped_by_their_number() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = EventLog::new(folder.path());
+        for now in [1, 2, 3, 4, 9000].map(|day| day * DAY_MICROS) {
+            log.note(&cam(), &(now..now + 1), now, Some(Duration::from_secs(2 * 86_400))).unwrap();
+        }
+        let days: Vec<_> = log.within(&cam(), &(0..i64::MAX)).iter().map(|event| event.start / DAY_MICROS).collect();
+        assert_eq!(days, [2, 3, 4]);
+    }
+}
