@@ -147,6 +147,8 @@ authMethod: internal
 authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
 # Maintained by the API: keeps the ids of the users that it has changed.
 internalUserIDs: []
+# Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.
+authLinks: []
 # With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.
 authInternalUsersFirst: no
 # URL of the authentication server, for `http`.
@@ -477,6 +479,8 @@ pathDefaults:
   sourceOnDemandCloseAfter: 10s
   # Maximum number of readers; 0 is no limit.
   maxReaders: 0
+  # Disconnect a publisher that keeps sending more bits per second; 0 is no limit. Applies to new publishers.
+  maxPublishBitrate: 0
   # Date HLS segments and recordings by the publisher's clock instead of the node's.
   useAbsoluteTimestamp: no
   # A new publisher replaces the current one.

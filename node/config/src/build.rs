@@ -216,6 +216,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
         source_zone: view.text("sourceZone"),
         source_nodes: view.texts("sourceNodes"),
         max_readers: some_unless_zero(view.int("maxReaders")),
+        max_publish_bitrate: some_unless_zero(view.int("maxPublishBitrate")),
         override_publisher: view.bool("overridePublisher"),
         reader_start: StartMode::named(&view.text("readerStart")).unwrap_or_default(),
         audio: super::audio::AudioConfig::of(&view),

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Map, Value as Json};
 use weft_base::text::sanitize;
 
+use super::auth::{LINKS, LinkEdit};
 use super::error::{Origin, Problem};
 use super::hook_names;
 use super::json;
@@ -27,6 +28,8 @@ pub enum Edit {
     Global(EditFields),
     /// Changes one entry of `authInternalUsers`.
     User(UserEdit),
+    /// Adds or revokes a link.
+    Link(LinkEdit),
     /// Sets keys of `pathDefaults`.
     Defaults(EditFields),
     /// Adds a new path.
@@ -35,6 +38,8 @@ pub enum Edit {
     PatchPath(String, EditFields),
     /// Creates or replaces a path with exactly these keys.
     ReplacePath(String, EditFields),
+    /// Moves the keys of a path to a new name.
+    RenamePath(String, String),
     /// Deletes a path.
     DeletePath(String),
     /// Changes several paths, either all or none.
@@ -51,6 +56,8 @@ impl Edit {
         let (tag, name, fields) = match self {
             Self::Global(fields) => ("global", "", canonical(fields)),
             Self::User(edit) => ("user", "", canonical(edit)),
+            Self::Link(edit) => ("link", "", canonical(edit)),
+            Self::RenamePath(from, to) => ("rename", from.as_str(), to.clone()),
             Self::Defaults(fields) => ("defaults", "", canonical(fields)),
             Self::AddPath(name, fields) => ("add", name.as_str(), canonical(fields)),
             Self::PatchPath(name, fields) => ("patch", name.as_str(), canonical(fields)),
@@ -108,6 +115,8 @@ impl Edit {
         match self {
             Self::Global(_) => "patch global".into(),
             Self::User(edit) => edit.what(),
+            Self::Link(edit) => edit.what(),
+            Self::RenamePath(from, to) => format!("rename path {from} to {to}"),
             Self::Defaults(_) => "patch pathDefaults".into(),
             Self::AddPath(name, _) => format!("add path {name}"),
             Self::PatchPath(name, _) => format!("patch path {name}"),
@@ -123,6 +132,7 @@ impl Edit {
     pub fn paths(&self) -> Option<Vec<&str>> {
         match self {
             Self::Batch(edits) => Some(edits.iter().filter_map(Self::path).collect()),
+            Self::RenamePath(from, to) => Some(vec![from, to]),
             Self::Import(..) | Self::Rollback(..) => None,
             _ => Some(self.path().into_iter().collect()),
         }
@@ -159,7 +169,8 @@ impl Edit {
                 let changes = checked(KeyLevel::PathDefaults, &fields, &config.path_defaults)?;
                 patch(&mut config.path_defaults, changes);
             }
-            Self::AddPath(name, _) if config.paths.contains_key(name) => {
+            Self::Link(edit) => edit.apply(&mut config.global)?,
+            Self::AddPath(name, _) | Self::RenamePath(_, name) if config.paths.contains_key(name) => {
                 return Err(EditError::Exists);
             }
             Self::AddPath(name, fields) | Self::ReplacePath(name, fields) => {
@@ -175,6 +186,12 @@ impl Edit {
                 patch(&mut path, changes);
                 config.paths.insert_mut(name.clone(), StoredKeys::of(&path));
             }
+            Self::RenamePath(from, to) => {
+                let keys = config.paths.get(from).ok_or(EditError::NotFound)?.clone();
+                checked(KeyLevel::Path(to), &EditFields::new(), &KeyValues::new())?;
+                config.paths.remove_mut(from);
+                config.paths.insert_mut(to.clone(), keys);
+            }
             Self::DeletePath(name) => config.paths.remove_mut(name).then_some(()).ok_or(EditError::NotFound)?,
             Self::Batch(edits) => {
                 for edit in edits {
@@ -183,7 +200,18 @@ impl Edit {
                     edit.apply(config, file).map_err(named)?;
                 }
             }
-            Self::Import(_, shared) | Self::Rollback(_, shared) => config.clone_from(shared),
+            Self::Import(_, shared) | Self::Rollback(_, shared) => {
+                // A revoked link must not come back.
+                let links = config.global.remove(LINKS);
+                config.clone_from(shared);
+                match links {
+                    Some(links) => config.global.insert(LINKS.to_owned(), links),
+                    None if config.global.get(LINKS).is_some_and(|links| links[0].is_object()) => {
+                        config.global.remove(LINKS)
+                    }
+                    None => None,
+                };
+            }
         }
         Ok(())
     }

@@ -152,7 +152,9 @@ impl EffectiveConfig {
         let unlisted = whole.paths.keys().filter(|name| !file.paths.contains_key(*name));
         let names = listed.take(DIFFERING_PATHS_MAX).chain(unlisted.take(DIFFERING_PATHS_MAX));
         let names: Vec<&str> = names.map(String::as_str).collect();
-        whole.only(names.iter().copied()).differences(&file.only(names))
+        let mut differences = whole.only(names.iter().copied()).differences(&file.only(names));
+        differences.retain(|difference| difference.key != crate::auth::LINKS);
+        differences
     }
 
     /// The keys that have changed in the file since `before` but are overridden by an edit.

@@ -17,3 +17,9 @@ pub(crate) const TRANSCODE_OUTPUTS_MAX: usize = 6;
 
 /// Maximum number of entries in a path's `renditions`.
 pub(crate) const RENDITIONS_PER_PATH_MAX: usize = 8;
+
+/// Links that have not ended. Each change of a link stores them all.
+pub(crate) const LINKS_MAX: usize = 1000;
+
+/// Links of one internal user, so that nobody can take all places.
+pub(crate) const LINKS_PER_USER_MAX: usize = 100;

@@ -264,6 +264,8 @@ pub struct PathConfig {
     pub source_nodes: Vec<String>,
     /// `maxReaders`; `None` is no limit.
     pub max_readers: Option<u64>,
+    /// `maxPublishBitrate`; `None` is no limit.
+    pub max_publish_bitrate: Option<u64>,
     /// `overridePublisher`: a new publisher replaces the current one.
     pub override_publisher: bool,
     /// `readerStart`: where readers start.

@@ -1,5 +1,6 @@
 //! The authentication settings. `weft_serve::auth` enforces them.
 
+mod link;
 mod permission;
 mod read;
 mod rules;
@@ -10,7 +11,10 @@ mod tests;
 use std::time::Duration;
 
 use url::Url;
+use weft_proto::id::PathName;
 
+pub use self::link::{AccessLink, LinkEdit};
+pub(super) use self::link::{LINKS, upheld_links};
 pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
 pub(super) use self::read::{depends_on_paths, read};
 pub(super) use self::rules::check;
@@ -25,6 +29,8 @@ pub struct AuthConfig {
     pub method: AuthMethod,
     /// Users that are checked before an endpoint or JWTs: `authInternalUsersFirst`.
     pub first_users: Vec<UserConfig>,
+    /// The links whose makers still have their permission. Some may have expired.
+    pub links: Vec<AccessLink>,
     /// The user wrote `api: yes`. MediaMTX's API is off by default, so a file without it does not mean to expose one.
     pub is_api_explicit: bool,
     /// On an edge, which has no plain passwords, whether the core nodes can check proofs.
@@ -100,6 +106,14 @@ pub struct AuthServerConfig {
     pub fingerprint_key: &'static str,
 }
 
+impl UserConfig {
+    /// Whether the user may pass a permission on. A link works from any address, so one with `ips` may not.
+    pub fn may_share(&self, action: Action, path: &PathName) -> bool {
+        let access = Access { action, path: Some(path), address: crate::network::UNKNOWN_CLIENT };
+        self.password.is_some() && self.rule.networks.is_empty() && self.rule.allows(&access)
+    }
+}
+
 impl AuthServerConfig {
     /// Whether this node is an edge that must call the server through a core node.
     pub fn is_at_core(&self) -> bool {
@@ -111,6 +125,17 @@ impl AuthConfig {
     /// The internal users that are in effect, whatever the method.
     pub fn users(&self) -> &[UserConfig] {
         if let AuthMethod::Internal(users) = &self.method { users } else { &self.first_users }
+    }
+
+    /// Whether anybody can log in to the API, with a password or through another server.
+    pub fn has_administrator(&self) -> bool {
+        let AuthMethod::Internal(users) = &self.method else { return true };
+        users.iter().any(|user| user.password.is_some() && user.rule.mentions(Action::Api))
+    }
+
+    /// The link with this id, unless it has ended.
+    pub fn link(&self, id: uuid::Uuid) -> Option<&AccessLink> {
+        self.links.iter().find(|link| link.id == id && !link.time_left().is_zero())
     }
 
     /// Whether the path that a publisher requests is a secret stream key.

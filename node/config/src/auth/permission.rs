@@ -73,6 +73,11 @@ impl Action {
         Self::ALL.into_iter().find(|action| action.as_str() == name)
     }
 
+    /// Whether a permission for it can name a path.
+    pub const fn concerns_path(self) -> bool {
+        matches!(self, Self::Publish | Self::Read | Self::Playback)
+    }
+
     /// Its name in files, tokens and requests to an endpoint.
     pub const fn as_str(self) -> &'static str {
         match self {

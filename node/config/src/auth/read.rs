@@ -11,7 +11,7 @@ use weft_base::text::sanitize;
 
 use super::permission::PathPattern;
 use super::{
-    AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
+    AccessLink, AccessRule, Action, AuthConfig, AuthMethod, AuthServerConfig, EndpointConfig, IssuerConfig, Permission,
     StoredSecret, UserConfig,
 };
 use crate::layers::{Layers, Setting};
@@ -45,7 +45,16 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     }
     let ignored_paths = ignored_paths(&reader.keys);
     let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
-    (AuthConfig { anonymous, method, first_users, is_api_explicit, proofs_at_core, ignored_paths }, reader.problems)
+    let mut links = reader.each(super::LINKS, AccessLink::parse);
+    links.retain(|link| link.is_upheld(if let AuthMethod::Internal(users) = &method { users } else { &first_users }));
+    let config = AuthConfig { anonymous, method, first_users, links, is_api_explicit, proofs_at_core, ignored_paths };
+    (config, reader.problems)
+}
+
+/// The valid entries that have a name.
+pub(super) fn named_users(records: &[Json]) -> Vec<UserConfig> {
+    let named = |entry| if let UserEntry::Named(user) = entry { Some(user) } else { None };
+    records.iter().flat_map(UserEntry::parse).filter_map(named).collect()
 }
 
 /// Finds the permissions in effect whose `path` is ignored.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use argon2::{Algorithm, Params, PasswordHash};
+use argon2::{Algorithm, Argon2, Params, PasswordHash, PasswordHasher as _};
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -27,6 +27,12 @@ pub enum StoredSecret {
 }
 
 impl StoredSecret {
+    /// Returns the value of `pass` that stores a password as a salted hash. Blocks for some tens of milliseconds.
+    pub fn hashed(password: &str) -> Option<String> {
+        let hash = Argon2::default().hash_password_with_salt(password.as_bytes(), uuid::Uuid::new_v4().as_bytes());
+        Some(format!("argon2:{}", hash.ok()?))
+    }
+
     /// Errors never include the text.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.starts_with(AT_CORE) {

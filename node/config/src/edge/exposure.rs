@@ -19,6 +19,8 @@ pub(super) enum KeyExposure {
     Password,
     /// The users of its paths, with slow hashes.
     Users,
+    /// The links to its paths, without their makers.
+    Links,
     /// The entries that concern its paths.
     Permissions,
     /// The URL if it is on the edge's own machine, or else a placeholder.
@@ -75,6 +77,7 @@ impl KeyExposure {
             "srtPublishPassphrase" | "srtReadPassphrase" => Self::Passphrase,
             "publishPass" | "readPass" => Self::Password,
             "authInternalUsers" => Self::Users,
+            "authLinks" => Self::Links,
             "authHTTPExclude" | "authJWTExclude" => Self::Permissions,
             "authHTTPAddress" => Self::Endpoint,
             "authJWTJWKS" => Self::Jwks,

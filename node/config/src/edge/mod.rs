@@ -21,7 +21,7 @@ use weft_proto::id::PathName;
 
 use self::exposure::KeyExposure;
 pub use self::logins::PasswordHashes;
-use crate::auth::is_localhost;
+use crate::auth::{is_localhost, upheld_links};
 use crate::keys::GLOBAL;
 use crate::shared::{KeyValues, SharedConfig};
 
@@ -91,6 +91,10 @@ impl EdgeProjection<'_> {
         match KeyExposure::of(&GLOBAL, key)? {
             KeyExposure::Public => Some(value.clone()),
             KeyExposure::Users => self.users(),
+            KeyExposure::Links => {
+                let links = upheld_links(&self.shared.global).into_iter().map(|link| link.anonymous_record());
+                Some(links.filter(|link| self.is_relevant(link)).collect())
+            }
             KeyExposure::Permissions => Some(records().filter(|it| self.is_relevant(it)).cloned().collect()),
             KeyExposure::Endpoint => Some(self.server(value, is_local)),
             KeyExposure::Jwks => Some(self.server(value, is_public)),

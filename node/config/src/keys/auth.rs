@@ -19,6 +19,13 @@ pub(super) static AUTH: &[Key] = &[
     shared("internalUserIDs", Texts, "[]", "Maintained by the API: keeps the ids of the users that it has changed.")
         .since("0.3.0"),
     shared(
+        "authLinks",
+        Records(&["id", "action", "path", "expires", "user", "note", "secret"]),
+        "[]",
+        "Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.",
+    )
+    .since("0.3.0"),
+    shared(
         "authInternalUsersFirst",
         Bool,
         "no",

@@ -38,6 +38,14 @@ pub(super) static SOURCE: &[Key] = &[
     .shared()
     .served(),
     key("maxReaders", Int(0, i64::MAX), "0", "Maximum number of readers; 0 is no limit.").shared().served(),
+    key(
+        "maxPublishBitrate",
+        Int(0, i64::MAX),
+        "0",
+        "Disconnect a publisher that keeps sending more bits per second; 0 is no limit. Applies to new publishers.",
+    )
+    .shared()
+    .since("0.3.0"),
     key("useAbsoluteTimestamp", Bool, "no", "Date HLS segments and recordings by the publisher's clock instead of the node's.").shared().since("0.2.0"),
     key("overridePublisher", Bool, "yes", "A new publisher replaces the current one.").shared().served(),
     key("alwaysAvailable", Bool, "no", "The path can be read even without a publisher.").shared().served(),

@@ -60,8 +60,13 @@ pub(super) struct AuthEndpoint {
     /// Separate from `denied`, so that unauthenticated clients cannot evict these entries.
     allowed: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     denied: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
+    /// The decisions behind lists of paths, which pages request every few seconds.
+    listed: Mutex<RecentMap<[u8; 32], (Instant, bool)>>,
     rechecks: Semaphore,
 }
+
+/// How long a decision is reused for lists. Sessions are checked by themselves.
+const LISTED_DURATION: Duration = Duration::from_secs(60);
 
 impl EndpointRequest {
     pub(super) fn new(request: &AuthRequest<'_>) -> Self {
@@ -81,6 +86,16 @@ impl EndpointRequest {
             query: request.query.to_owned(),
             user_agent: request.user_agent.to_owned(),
         }
+    }
+
+    /// The same client's request for another access.
+    pub(super) fn for_access(&self, access: &super::Access<'_>, protocol: &str) -> Self {
+        let path = access.path.map(ToString::to_string).unwrap_or_default();
+        Self { action: access.action.as_str().to_owned(), path, protocol: protocol.to_owned(), ..self.clone() }
+    }
+
+    pub(super) fn without_credentials(&self) -> Self {
+        Self { user: String::new(), password: String::new(), token: String::new(), ..self.clone() }
     }
 
     pub(super) const fn has_credentials(&self) -> bool {
@@ -122,8 +137,25 @@ impl AuthEndpoint {
             has_stream_keys: config.has_stream_keys,
             allowed: Mutex::default(),
             denied: Mutex::default(),
+            listed: Mutex::default(),
             rechecks: Semaphore::new(AUTH_RECHECKS_MAX),
         }
+    }
+
+    /// Whether the endpoint has recently accepted this request, or does so now.
+    pub(super) async fn would_admit(
+        &self,
+        request: &EndpointRequest,
+        admission: &Arc<Admission>,
+    ) -> Result<bool, AuthError> {
+        let key = request.cache_key();
+        let known = self.listed.lock().get(&key).copied().filter(|(at, _)| at.elapsed() < LISTED_DURATION);
+        if let Some((_, is_admitted)) = known {
+            return Ok(is_admitted);
+        }
+        let is_admitted = self.admit(request, admission).await?.is_some();
+        self.listed.lock().insert(key, (Instant::now(), is_admitted));
+        Ok(is_admitted)
     }
 
     /// Authenticates a new client; `None` means refused.

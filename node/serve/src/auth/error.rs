@@ -36,6 +36,8 @@ pub enum AuthError {
     Unavailable,
     /// This edge cannot check the credentials itself, and reaches no core node.
     NeedsUplink,
+    /// The token is that of no current link.
+    LinkOver,
 }
 
 impl AuthError {
@@ -62,6 +64,7 @@ impl AuthError {
             Self::ForeignToken => "the token has another issuer or audience: get one for this server",
             Self::NoPermissionsClaim => "the token lists no permissions: add the claim that authJWTClaimKey names",
             Self::SessionOver => "the session has ended or its permission was revoked: open the stream again",
+            Self::LinkOver => "the link has expired or was revoked: ask for a new one",
             Self::ApiClosed => "the API is closed to other hosts: write `api: yes` in the node's configuration",
             Self::Throttled => "too many failed attempts: wait a moment, then try again",
             Self::Busy => "too many clients are waiting for authentication: try again later",

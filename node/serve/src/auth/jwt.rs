@@ -1,5 +1,6 @@
 //! `authMethod: jwt`: a signed token (RFC 7519) lists the client's permissions.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -23,6 +24,14 @@ pub(super) struct JwtIssuer {
     ignored_path_warning: Once,
 }
 
+/// The contents of a valid token.
+pub(super) struct ValidJwt<'a> {
+    issuer: &'a JwtIssuer,
+    pub(super) subject: Arc<str>,
+    pub(super) permissions: Vec<Json>,
+    expires: Option<u64>,
+}
+
 /// Verifies that the token allows the access, and returns its subject and grant.
 pub(super) async fn verify(
     issuers: &[JwtIssuer],
@@ -30,6 +39,23 @@ pub(super) async fn verify(
     access: &Access<'_>,
     admission: &Arc<Admission>,
 ) -> Result<(Arc<str>, Grant), AuthError> {
+    let ValidJwt { issuer, subject, permissions, expires } =
+        validate(issuers, token, access.address, admission).await?;
+    let allowing = permissions.iter().flat_map(Permission::parse).find(|permission| permission.allows(access));
+    if let Some(warning) = allowing.ok_or(AuthError::Forbidden)?.ignored_path() {
+        issuer.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
+    }
+    let expires = expires.filter(|_| issuer.config.expiry_ends_sessions);
+    Ok((subject, Grant::Jwt { issuer: issuer.config.revision, expires }))
+}
+
+/// Checks a token's signature and times.
+pub(super) async fn validate<'a>(
+    issuers: &'a [JwtIssuer],
+    token: &str,
+    address: IpAddr,
+    admission: &Arc<Admission>,
+) -> Result<ValidJwt<'a>, AuthError> {
     // The unverified claims only select the keys, so one issuer cannot sign for another.
     let Ok(unverified) = jsonwebtoken::dangerous::insecure_decode::<Json>(token) else {
         let error = refusal_of_unreadable(token);
@@ -44,9 +70,9 @@ pub(super) async fn verify(
         if issuer.config.issuer.as_ref().is_some_and(|name| unverified.claims["iss"] != **name) {
             continue;
         }
-        let jwks = issuer.keys.get(&unverified.header, || admission.wait(access.address)).await;
+        let jwks = issuer.keys.get(&unverified.header, || admission.wait(address)).await;
         match jwks.and_then(|jwks| issuer.claims(token, &unverified.header, &jwks)) {
-            Ok(claims) => return issuer.authorize(&claims, access),
+            Ok(claims) => return issuer.read(&claims),
             Err(first) if error == AuthError::ForeignToken => error = first,
             Err(_) => {}
         }
@@ -79,7 +105,7 @@ impl JwtIssuer {
     fn claims(&self, token: &str, header: &Header, jwks: &Jwks) -> Result<Json, AuthError> {
         let mut validation = Validation::new(header.alg);
         validation.required_spec_claims.clear();
-        // `authorize` checks the times, because the library refuses `null` in them.
+        // `read` checks the times, because the library refuses `null` in them.
         validation.validate_exp = false;
         validation.validate_aud = self.config.audience.is_some();
         if let Some(audience) = &self.config.audience {
@@ -96,7 +122,7 @@ impl JwtIssuer {
         Err(jwks.refusal(header))
     }
 
-    fn authorize(&self, claims: &Json, access: &Access<'_>) -> Result<(Arc<str>, Grant), AuthError> {
+    fn read(&self, claims: &Json) -> Result<ValidJwt<'_>, AuthError> {
         let (not_before, expires) = (numeric_date(&claims["nbf"])?, numeric_date(&claims["exp"])?);
         if expires.is_some_and(|at| time_until(at).is_zero())
             || not_before.is_some_and(|at| time_until(at) > CLOCK_SKEW)
@@ -108,13 +134,8 @@ impl JwtIssuer {
             Json::String(text) => serde_json::from_str(text).ok(),
             claim => claim.as_array().cloned(),
         };
-        let permissions: Vec<Json> = permissions.ok_or(AuthError::NoPermissionsClaim)?;
-        let allowing = permissions.iter().flat_map(Permission::parse).find(|permission| permission.allows(access));
-        if let Some(warning) = allowing.ok_or(AuthError::Forbidden)?.ignored_path() {
-            self.ignored_path_warning.call_once(|| warn!("a token's {warning}"));
-        }
-        let expires = expires.filter(|_| self.config.expiry_ends_sessions);
-        Ok((claims["sub"].as_str().unwrap_or_default().into(), Grant::Jwt { issuer: self.config.revision, expires }))
+        let permissions = permissions.ok_or(AuthError::NoPermissionsClaim)?;
+        Ok(ValidJwt { issuer: self, subject: claims["sub"].as_str().unwrap_or_default().into(), permissions, expires })
     }
 }
 

@@ -35,6 +35,8 @@ pub enum Grant {
         /// The expiry as a Unix timestamp.
         expires: Option<u64>,
     },
+    /// The client presented the token of this [link](weft_config::auth::AccessLink).
+    Link(uuid::Uuid),
 }
 
 impl Lease {

@@ -111,6 +111,13 @@ impl AuthManager {
         &self.durations
     }
 
+    pub(super) fn has_local_token(&self, request: &AuthRequest<'_>) -> bool {
+        let (Action::Api, Some(Credentials::Token(shown))) = (request.action, &request.credentials) else {
+            return false;
+        };
+        self.local_token.as_ref().is_some_and(|token| constant_time_eq(token.as_bytes(), shown.as_bytes()))
+    }
+
     async fn decide(&self, request: &AuthRequest<'_>) -> VerifyResult {
         let policy = self.policy.borrow().clone();
         let is_open = policy.config.allows_anonymous(&request.access());
@@ -121,6 +128,12 @@ impl AuthManager {
 
     async fn verify(&self, policy: &AuthPolicy, request: &AuthRequest<'_>, is_open: bool) -> VerifyResult {
         let (users, access) = (policy.config.users(), request.access());
+        // A link's token is too long to guess, and is never passed to another server.
+        if let Some(id) = request.link() {
+            let link = policy.config.link(id).ok_or(AuthError::LinkOver)?;
+            let verified = Verified { user: Some(link_user(id)), grant: Grant::Link(id), path: None };
+            return link.allows(&access).then_some(verified).ok_or(AuthError::Forbidden);
+        }
         // Users are checked even for open actions: the name appears in lists, and may have more rights in the API.
         if (!is_open || users.iter().any(|user| user.rule.allows(&access)))
             && let Some(verified) = self.find_user(users, request, matches!(policy.verifier, Verifier::Users)).await?
@@ -202,12 +215,15 @@ impl AuthManager {
     }
 }
 
+/// The user that lists and hooks show for a link's sessions.
+pub(super) fn link_user(id: uuid::Uuid) -> Arc<str> {
+    format!("link-{:08x}", id.as_fields().0).into()
+}
+
 #[async_trait]
 impl Authenticator for AuthManager {
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision {
-        if let (Action::Api, Some(Credentials::Token(shown))) = (request.action, &request.credentials)
-            && self.local_token.as_ref().is_some_and(|token| constant_time_eq(token.as_bytes(), shown.as_bytes()))
-        {
+        if self.has_local_token(request) {
             return AuthDecision::Allow { user: Some(local_token::USER.into()), lease: None, path: None };
         }
         let begun = Instant::now();

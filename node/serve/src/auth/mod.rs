@@ -6,7 +6,7 @@
 //!
 //! The node's authenticator is the [`AuthManager`]. It applies the `throttle` and delegates to `users`, `endpoint` or
 //! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed. `delegation` has the checks that an
-//! edge leaves to a core node.
+//! edge leaves to a core node, and `rights` finds everything that a client may do.
 
 mod client;
 mod delegation;
@@ -20,6 +20,7 @@ pub mod local_token;
 mod manager;
 mod policy;
 mod recent;
+mod rights;
 mod throttle;
 mod users;
 pub mod web;
@@ -40,6 +41,7 @@ pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
 pub use self::manager::{AuthCounters, AuthManager};
 pub use self::recent::RecentMap;
+pub use self::rights::Rights;
 pub(crate) use weft_config::auth::Access;
 pub use weft_config::auth::Action;
 
@@ -68,6 +70,11 @@ impl AuthRequest<'_> {
     /// The fields that access rules match on.
     pub const fn access(&self) -> Access<'_> {
         Access { action: self.action, path: self.path, address: self.peer.ip().to_canonical() }
+    }
+
+    /// The id of the link whose token the client presents.
+    fn link(&self) -> Option<Uuid> {
+        weft_config::auth::AccessLink::id_of(&self.token()?)
     }
 
     /// A token from a header, from the query, or in place of the password.

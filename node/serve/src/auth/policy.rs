@@ -85,6 +85,7 @@ impl AuthPolicy {
                 issuers.iter().any(|known| is_same(known.config.revision, issuer))
                     && expires.is_none_or(|at| !time_until(at).is_zero())
             }
+            (Grant::Link(id), _) => self.config.link(*id).is_some_and(|link| link.allows(access)),
             _ => false,
         };
         holds || self.config.allows_anonymous(access)
@@ -134,6 +135,11 @@ async fn lapsed(grant: &Grant, policy: &AuthPolicy, checked_at: &mut Option<Inst
         (Grant::Jwt { expires: Some(at), .. }, _) => {
             while !time_until(*at).is_zero() {
                 sleep(time_until(*at).min(WALL_CLOCK_POLL)).await;
+            }
+        }
+        (Grant::Link(id), _) => {
+            while let Some(link) = policy.config.link(*id) {
+                sleep(link.time_left().min(WALL_CLOCK_POLL)).await;
             }
         }
         (Grant::Endpoint(Some(request)), Verifier::Endpoint(endpoint)) => {

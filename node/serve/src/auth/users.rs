@@ -36,13 +36,10 @@ pub(super) struct UserLookup<'a> {
 impl UserLookup<'_> {
     /// The first entry that matches the credentials and allows the access. A user may have several entries.
     pub(super) async fn find<'u>(&self, users: &'u [UserConfig]) -> Result<&'u UserConfig, AuthError> {
-        let name = self.credentials.user();
-        let (name_hash, mut error) = (StoredSecret::sha256(name), AuthError::WrongCredentials);
+        let name_hash = StoredSecret::sha256(self.credentials.user());
+        let mut error = AuthError::WrongCredentials;
         for user in users {
-            if user.rule.covers(self.access.address)
-                && self.matches(&user.name, name, &name_hash).await?
-                && self.knows_password(user).await?
-            {
+            if self.is_user(user, &name_hash).await? {
                 if user.rule.allows(&self.access) {
                     return Ok(user);
                 }
@@ -50,6 +47,26 @@ impl UserLookup<'_> {
             }
         }
         Err(error)
+    }
+
+    /// All entries that match the credentials, whatever they allow.
+    pub(super) async fn find_all(&self, users: &[UserConfig]) -> Result<Vec<UserConfig>, AuthError> {
+        let name_hash = StoredSecret::sha256(self.credentials.user());
+        let mut found = Vec::new();
+        for user in users {
+            match self.is_user(user, &name_hash).await {
+                // A core node has confirmed the password of this edge's user.
+                Ok(true) | Err(AuthError::Forbidden) => found.push(user.clone()),
+                other => other.map(drop)?,
+            }
+        }
+        Some(found).filter(|found| !found.is_empty()).ok_or(AuthError::WrongCredentials)
+    }
+
+    async fn is_user(&self, user: &UserConfig, name_hash: &[u8; 32]) -> Result<bool, AuthError> {
+        Ok(user.rule.covers(self.access.address)
+            && self.matches(&user.name, self.credentials.user(), name_hash).await?
+            && self.knows_password(user).await?)
     }
 
     /// Whether any entry has the client's user name.

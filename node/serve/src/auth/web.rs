@@ -50,7 +50,7 @@ impl AuthError {
             Self::Busy | Self::Unavailable | Self::NeedsUplink => {
                 (StatusCode::SERVICE_UNAVAILABLE, Some((RETRY_AFTER, "1")))
             }
-            Self::SessionOver | Self::ApiClosed => (StatusCode::UNAUTHORIZED, None),
+            Self::SessionOver | Self::ApiClosed | Self::LinkOver => (StatusCode::UNAUTHORIZED, None),
             _ => (StatusCode::UNAUTHORIZED, Some((WWW_AUTHENTICATE, "Basic realm=\"mediamtx\""))),
         }
     }

@@ -40,7 +40,7 @@ pub use self::end::SessionEnd;
 pub use self::timer::SessionTimer;
 use crate::auth::Authenticator;
 use crate::hooks::Hooks;
-use crate::http::{HealthProbes, PlaybackLink};
+use crate::http::{HealthProbes, PlaybackLink, PlayerLink};
 use crate::io::worker::admission::Admission;
 
 /// The node-wide services available to every protocol server and its sessions.
@@ -61,6 +61,8 @@ pub struct Services {
     pub probes: HealthProbes,
     /// Recordings, for the timeline of pages.
     pub playback: PlaybackLink,
+    /// The servers of the player element, for the port that has served it.
+    pub player: PlayerLink,
     /// Still images of streams.
     pub snapshots: Arc<Snapshots>,
     /// The load that decides whether new viewers are accepted.

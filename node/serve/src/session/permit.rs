@@ -59,6 +59,8 @@ pub struct Permit {
     /// The user; empty if anonymous.
     pub user: String,
     pub(super) lease: Option<Lease>,
+    /// A publisher's `maxPublishBitrate`.
+    pub(super) bitrate_max: Option<u64>,
 }
 
 /// Why a client may not publish or read. Each protocol turns this into its own status.
@@ -135,7 +137,8 @@ impl Services {
             AuthDecision::Allow { user, lease, path: public_path } => {
                 let permit =
                     self.unchecked_permit(public_path.unwrap_or(path), query, user.as_deref().unwrap_or_default());
-                Ok(Permit { lease, ..permit })
+                let limit = || self.config.load().path(&permit.path)?.1.max_publish_bitrate;
+                Ok(Permit { lease, bitrate_max: (action == Action::Publish).then(limit).flatten(), ..permit })
             }
             AuthDecision::Refuse(error) => Err(error.into()),
         }
@@ -162,7 +165,7 @@ impl Services {
     /// Creates a permit for a client that the protocol has checked itself. It cannot be revoked.
     pub fn unchecked_permit(&self, path: PathName, query: &str, user: &str) -> Permit {
         let query = without_mark(query).chars().take(QUERY_CHARS_MAX).collect();
-        Permit { path, query, user: user.to_owned(), lease: None }
+        Permit { path, query, user: user.to_owned(), lease: None, bitrate_max: None }
     }
 }
 

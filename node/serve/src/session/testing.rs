@@ -104,6 +104,7 @@ impl TestNode {
             faults: None,
             probes: crate::http::HealthProbes::default(),
             playback: crate::http::PlaybackLink::default(),
+            player: crate::http::PlayerLink::default(),
             snapshots: Arc::default(),
             signer: super::token::TokenSigner::default(),
             capacity: super::capacity::NodeCapacity::default(),
@@ -166,7 +167,7 @@ impl Authenticator for TestBackend {
 pub fn sample_record<D>(kind: &'static SessionKind, details: D) -> SessionRecord<D> {
     let mut record = SessionRecord::new(kind, PEER, details);
     (record.id, record.parent, record.created) = (Uuid::from_u128(9), Some(Uuid::from_u128(2)), UNIX_EPOCH);
-    record.grant(&Permit { path: cam(), query: "a=b".into(), user: "joe".into(), lease: None });
+    record.grant(&Permit { path: cam(), query: "a=b".into(), user: "joe".into(), bitrate_max: None, lease: None });
     record.set_role(Some(Role::Publisher));
     record.set_user_agent("VLC");
     record.counters = Arc::new(SessionCounters {

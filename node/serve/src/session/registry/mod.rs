@@ -1,5 +1,6 @@
 //! The shared view of a session: its API row, its identity in the log and its stop signal.
 
+mod bitrate;
 mod collection;
 mod counters;
 mod hooks;
@@ -12,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 
+use futures_util::future::OptionFuture;
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
@@ -24,6 +26,7 @@ pub use self::collection::{Collection, CollectionKind, CollectionRow, FieldType,
 pub use self::counters::SessionCounters;
 pub use self::table::{Registration, SessionTable};
 use super::permit::{Permit, Role};
+use crate::auth::Lease;
 use crate::hooks::SessionHooks;
 use crate::io::telemetry::refusals::RefusedClient;
 use crate::limits::USER_AGENT_CHARS_MAX;
@@ -55,7 +58,7 @@ pub struct SessionRecord<D: ?Sized = dyn Any + Send + Sync> {
     status: Mutex<SessionStatus>,
     hooks: Mutex<Option<SessionHooks>>,
     stop: Arc<StopSignal>,
-    /// The task that stops the session when its permit is revoked.
+    /// The task that stops the session when its permit is revoked or exceeded.
     revocation: Mutex<Option<AbortHandle>>,
     /// The protocol's own details.
     pub details: D,
@@ -85,6 +88,8 @@ pub enum StopReason {
     Revoked,
     /// The client ended it over another connection.
     Deleted,
+    /// It has published too much.
+    OverBitrate,
 }
 
 #[derive(Debug, Default)]
@@ -147,11 +152,14 @@ impl<D: ?Sized> SessionRecord<D> {
         drop(status);
         trace::remember_caller(self.id);
         self.update_hooks();
-        self.replace_revocation(permit.lease.clone().map(|lease| {
-            let stop = self.stop.clone();
+        let (lease, bitrate_max) = (permit.lease.clone(), permit.bitrate_max);
+        self.replace_revocation((lease.is_some() || bitrate_max.is_some()).then(|| {
+            let (stop, counters) = (self.stop.clone(), self.counters.clone());
             let task = tokio::spawn(async move {
-                lease.revoked().await;
-                stop.raise(StopReason::Revoked);
+                stop.raise(tokio::select! {
+                    Some(()) = OptionFuture::from(lease.map(Lease::revoked)) => StopReason::Revoked,
+                    Some(()) = OptionFuture::from(bitrate_max.map(|max| bitrate::exceeded(&counters, max))) => StopReason::OverBitrate,
+                });
             });
             task.abort_handle()
         }));
@@ -224,6 +232,7 @@ impl StopReason {
         match self {
             Self::Kicked => EndReason::Kicked.as_str(),
             Self::Revoked => "permission revoked",
+            Self::OverBitrate => "it sends more than the path's `maxPublishBitrate`: lower the encoder's bitrate",
             Self::Deleted => "ended by the client",
         }
     }
