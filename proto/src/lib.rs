@@ -6,8 +6,8 @@
 //! [`limits`].
 //!
 //! Modules, lowest layer first: [`time`], [`id`], [`limits`], [`bits`]; [`media`]; [`bitstream`]; [`opaque`]; [`rtp`];
-//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`], [`challenge`]; [`wire`], [`query`] and
-//! [`credentials`], which depend only on the lowest layers.
+//! [`sdp`]; [`rtsp`], [`rtmp`], [`srt`], [`ts`], [`mp4`], [`webrtc`]; [`hls`], [`recording`], [`challenge`]; [`wire`], [`query`],
+//! [`credentials`] and [`websocket`], which depend only on the lowest layers.
 #![forbid(unsafe_code)]
 
 pub mod bits;
@@ -31,4 +31,5 @@ pub mod srt;
 pub mod time;
 pub mod ts;
 pub mod webrtc;
+pub mod websocket;
 pub mod wire;

@@ -255,7 +255,7 @@ fn cluster_modules_use_only_lower_layers() {
 #[test]
 fn proto_modules_use_only_lower_layers() {
     let layers = [
-        "limits bits query time",
+        "limits bits query time websocket",
         "id credentials forwarded",
         "media",
         "bitstream",

@@ -48,9 +48,10 @@ impl RequestHead {
         let (headers, settings, config) = (request.headers(), server.settings.load(), server.services.config.load());
         let trust =
             http::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
+        let (peer, is_proxied) = trust.identify(peer, request);
         Self {
-            peer: trust.client(peer, request.version(), headers),
-            is_proxied: trust.trusts(peer.ip()),
+            peer,
+            is_proxied,
             secure,
             port: http::port(request, secure),
             path: request.uri().path().into(),

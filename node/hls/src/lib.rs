@@ -8,6 +8,7 @@
 mod api;
 mod config;
 mod duplicates;
+mod element;
 mod group;
 mod head;
 mod limits;

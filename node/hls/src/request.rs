@@ -35,6 +35,8 @@ enum Route {
     Page(PathName),
     /// The page's script.
     Script(PathName),
+    /// The script of the player element.
+    Element,
     Snapshot(PathName, SnapshotFile),
     Multivariant(PathName),
     Playlist(PathName, Rendition),
@@ -68,11 +70,19 @@ pub(super) fn answer<B>(
     }
 }
 
+/// Whether a request is for a playlist, a segment or a snapshot.
+pub(super) fn is_for_media(path: &str) -> bool {
+    matches!(Route::of(path), Ok(Route::Snapshot(..) | Route::Multivariant(_) | Route::Playlist(..) | Route::File(..)))
+}
+
 impl Route {
     fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
         if path.is_empty() || path == "favicon.ico" {
             return Err(HttpError::NotFound("not found"));
+        }
+        if path == http::PLAYER_SCRIPT {
+            return Ok(Self::Element);
         }
         let name = |text: &str| PathName::new(text).map_err(|error| HttpError::Bad(error.to_string().into()));
         if let Some(bare) = path.strip_suffix('/') {
@@ -100,11 +110,15 @@ impl Route {
 
 impl RequestHead {
     pub(super) fn refuse(&self, failure: HttpError) -> HttpResponse {
+        self.log_refusal(&failure);
+        failure.into()
+    }
+
+    pub(super) fn log_refusal(&self, failure: &HttpError) {
         // Browsers request the favicon from every host, so it is not worth logging.
         if let Some(why) = failure.why().filter(|_| &*self.path != "/favicon.ico") {
             RefusedClient { who: "reader", protocol: "HLS", path: &self.path, peer: self.peer }.log(why);
         }
-        failure.into()
     }
 
     async fn serve(&self, local_server: &Rc<LocalServer>) -> Result<HttpResponse, HttpError> {
@@ -125,6 +139,7 @@ impl RequestHead {
                 permit => permit.map(|_| page::page(server.has_timeline())),
             },
             Route::Script(_) => Ok(page::script(server.has_timeline())),
+            Route::Element => Ok(ok("text/javascript; charset=utf-8", NO_CACHE, server.services.player.script())),
             Route::Snapshot(path, file) => Box::pin(self.snapshot(server, &path, file)).await,
             // Boxed because it runs once per viewer and should not enlarge the future of every pending request.
             Route::Multivariant(path) => {

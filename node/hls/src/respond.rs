@@ -30,6 +30,18 @@ pub(super) enum HttpError {
 }
 
 impl HttpError {
+    /// The status and the message for the client.
+    pub(super) fn describe(&self) -> (StatusCode, &str) {
+        match self {
+            Self::Bad(text) => (StatusCode::BAD_REQUEST, text),
+            Self::Auth(error) => (error.http_status().0, error.as_str()),
+            Self::Forbidden(text) => (StatusCode::FORBIDDEN, text),
+            Self::NotFound(text) => (StatusCode::NOT_FOUND, text),
+            Self::Method => (StatusCode::METHOD_NOT_ALLOWED, "method not allowed"),
+            Self::RetryLater(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
+        }
+    }
+
     /// Returns the reason to log, or `None` for an authentication challenge or an unsupported method.
     pub(super) fn why(&self) -> Option<&str> {
         match self {
@@ -94,33 +106,21 @@ pub(super) fn preflight() -> HttpResponse {
     let mut response = Response::new(Body::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
     let headers = response.headers_mut();
-    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("OPTIONS, GET, HEAD"));
+    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("OPTIONS, GET, HEAD, DELETE"));
     headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("Authorization, Range"));
     response
 }
 
 impl From<HttpError> for HttpResponse {
     fn from(failure: HttpError) -> Self {
-        let mut extra: Option<(HeaderName, &'static str)> = None;
-        let (status, text) = match failure {
-            HttpError::Bad(text) => (StatusCode::BAD_REQUEST, text.into_string()),
-            HttpError::Auth(error) => {
-                let status;
-                (status, extra) = error.http_status();
-                (status, error.to_string())
-            }
-            HttpError::Forbidden(text) => (StatusCode::FORBIDDEN, text.into()),
-            HttpError::NotFound(text) => (StatusCode::NOT_FOUND, text.into()),
-            HttpError::Method => {
-                extra = Some((ALLOW, "OPTIONS, GET, HEAD"));
-                (StatusCode::METHOD_NOT_ALLOWED, "method not allowed".into())
-            }
-            HttpError::RetryLater(text) => {
-                extra = Some((RETRY_AFTER, "1"));
-                (StatusCode::SERVICE_UNAVAILABLE, text.into_string())
-            }
+        let extra: Option<(HeaderName, &'static str)> = match failure {
+            HttpError::Auth(error) => error.http_status().1,
+            HttpError::Method => Some((ALLOW, "OPTIONS, GET, HEAD")),
+            HttpError::RetryLater(_) => Some((RETRY_AFTER, "1")),
+            HttpError::Bad(_) | HttpError::Forbidden(_) | HttpError::NotFound(_) => None,
         };
-        let mut response = ok("text/plain; charset=utf-8", NO_CACHE, Body::from(text + "\n"));
+        let (status, text) = failure.describe();
+        let mut response = ok("text/plain; charset=utf-8", NO_CACHE, Body::from(format!("{text}\n")));
         *response.status_mut() = status;
         if let Some((name, value)) = extra {
             response.headers_mut().insert(name, HeaderValue::from_static(value));

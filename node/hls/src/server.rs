@@ -29,7 +29,7 @@ use super::playback::{self, ResponseBody};
 use super::segments::{MuxerKey, Muxers, WindowResponder};
 use super::session::Sessions;
 use super::stream::{self, HttpStreams, SharedBodies, StreamTarget};
-use super::{api, duplicates, request};
+use super::{api, duplicates, element, request};
 
 /// Interval between sweeps for inactive viewers.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -70,6 +70,7 @@ impl ProtocolServer for HlsServer {
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let (fabric, muxers) = (&services.fabric, Arc::new(Muxers::new(settings.muxer.clone(), services.clone())));
         fabric.set_answers(Arc::new(WindowResponder::new(muxers.clone())));
+        services.player.declare(&element::PLAYER);
         let sessions = Arc::new(Sessions::new(fabric.clock()));
         Ok(Self {
             services,
@@ -97,6 +98,12 @@ impl ProtocolServer for HlsServer {
             write_timeout: listeners.write_timeout(),
         };
         let local_server = Rc::new(LocalServer { server: self, worker, bodies: SharedBodies::default() });
+        let passed = local_server.clone();
+        listeners.accept_passed(
+            "hlsAddress",
+            (&local_server.server.services.player, &element::PLAYER),
+            move |request, client| element::answer_passed(passed.clone(), request, client),
+        );
         listeners.accept("hlsAddress", |listener| http::accept(local_server, options, listener));
     }
 
@@ -143,6 +150,9 @@ impl HttpHandler for LocalServer {
     ) -> impl Future<Output = Response<ResponseBody>> + 'static {
         if let Some(target) = StreamTarget::of(request.uri().path()) {
             return stream::answer(self, request, target, (peer, secure)).boxed_local().left_future();
+        }
+        if element::is_for_whep(&request) {
+            return element::pass_whep(self, request, peer).boxed_local().left_future();
         }
         match playback::target(request.uri()).filter(|_| self.server.has_timeline()) {
             Some(target) => playback::answer(&self.server, request, target, peer).boxed_local().left_future(),

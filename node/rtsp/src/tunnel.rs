@@ -12,10 +12,8 @@ use std::task::{Context, Poll, ready};
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, error::TrySendError};
-use weft_proto::rtsp::tunnel::{
-    BAD_REQUEST, FrameKind, HttpHead, TunnelError, TunnelRequest, WebSocketControl, WebSocketDecoder, decode_post,
-    frame_header, is_http,
-};
+use weft_proto::rtsp::tunnel::{BAD_REQUEST, HttpHead, TunnelError, TunnelRequest, decode_post, is_http};
+use weft_proto::websocket::{FrameKind, WebSocketControl, WebSocketDecoder, frame_header};
 use weft_serve::session::SessionEnd;
 use weft_serve::session::registry::SessionCounters;
 use weft_serve::session::stream_loop::StreamSession;
@@ -120,7 +118,9 @@ impl Session {
                 }
             }
             Tunnel::WebSocket(decoder, frames) => {
-                while let Some(control) = decoder.decode(frames, self.reader.buffer()).map_err(broken)? {
+                while let Some(control) =
+                    decoder.decode(frames, self.reader.buffer()).map_err(|error| broken(error.into()))?
+                {
                     let queue = &mut self.connection.write_queue;
                     let WebSocketControl::Ping(payload) = control else {
                         queue.push_unframed_reply(frame_header(FrameKind::Close, 0).into());

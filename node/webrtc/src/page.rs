@@ -2,13 +2,21 @@
 
 use axum::http::HeaderValue;
 use axum::http::header::CONTENT_SECURITY_POLICY;
-use weft_serve::http::Body;
-use weft_serve::http::page::{self, POLICY, SCREEN};
+use weft_serve::http::page::{self, CODECS, POLICY, SCREEN};
+use weft_serve::http::{Body, PlayerProtocol};
 
 use super::respond::{HttpResponse, ok};
 
 /// What both scripts have in common.
 const SESSION: &str = include_str!("page/session.js");
+
+const READER: &str = include_str!("page/reader.js");
+
+/// The player element reads with WHEP.
+pub(super) static PLAYER: PlayerProtocol = PlayerProtocol {
+    accepts: super::request::is_for_whep,
+    scripts: &[SESSION, READER, include_str!("page/transport.js")],
+};
 
 fn answer(page: Body) -> HttpResponse {
     let mut response = ok("text/html; charset=utf-8", page);
@@ -33,7 +41,16 @@ fn script(own: &[&'static str]) -> HttpResponse {
 /// For embedding.
 pub(super) fn reader_script() -> HttpResponse {
     let [ways, controls, screen] = SCREEN;
-    script(&[ways, controls, screen, SESSION, include_str!("page/lip_sync.js"), include_str!("page/reader.js")])
+    script(&[
+        CODECS,
+        ways,
+        controls,
+        screen,
+        SESSION,
+        include_str!("page/lip_sync.js"),
+        READER,
+        include_str!("page/reader_page.js"),
+    ])
 }
 
 /// For embedding.

@@ -100,6 +100,11 @@ where
     response
 }
 
+/// Whether a request is for a WHEP endpoint or session.
+pub(super) fn is_for_whep(path: &str) -> bool {
+    matches!(Route::of(path), Ok(Route::Endpoint(_, Role::Reader) | Route::Session(_, Role::Reader)))
+}
+
 impl Route {
     fn of(path: &str) -> Result<Self, HttpError> {
         let path = path.strip_prefix('/').unwrap_or(path);
@@ -138,9 +143,10 @@ impl RequestHead {
         let trust =
             http::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let (peer, is_proxied) = trust.identify(peer, request);
         Self {
-            peer: trust.client(peer, request.version(), headers),
-            is_proxied: trust.trusts(peer.ip()),
+            peer,
+            is_proxied,
             secure,
             port: http::port(request, secure),
             prefix: http::prefix(headers).to_owned(),

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
@@ -73,6 +74,7 @@ impl ProtocolServer for WebrtcServer {
 
     fn new(services: Arc<Services>, settings: Settings) -> Result<Self, ServerError> {
         let certificate = DtlsCertificate::generate().map_err(|error| ServerError::Tls { what: "WebRTC", error })?;
+        services.player.declare(&super::page::PLAYER);
         let server = Self {
             services,
             settings: ArcSwap::from_pointee(settings),
@@ -108,6 +110,15 @@ impl ProtocolServer for WebrtcServer {
             write_timeout: listeners.write_timeout(),
         };
         let local_server = Rc::new(LocalServer { server: self, worker, udp });
+        let passed = local_server.clone();
+        listeners.accept_passed(
+            "webrtcAddress",
+            (&local_server.server.services.player, &super::page::PLAYER),
+            move |request, client| {
+                request::answer(passed.clone(), request, client, false)
+                    .map(|response| response.map(axum::body::Body::new))
+            },
+        );
         listeners.accept("webrtcLocalTCPAddress", |listener| tcp::accept(local_server.clone(), listener));
         listeners.accept("webrtcAddress", |listener| http::accept(local_server, options, listener));
     }

@@ -5,7 +5,8 @@ use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use weft_proto::rtp::mikey::MasterKey;
 use weft_proto::rtp::split::PacketSplitter;
-use weft_proto::rtsp::tunnel::{HttpHead, TunnelRequest, WebSocketDecoder, decode_post, is_http};
+use weft_proto::rtsp::tunnel::{HttpHead, TunnelRequest, decode_post, is_http};
+use weft_proto::websocket::{WebSocketDecoder};
 use weft_proto::time::WallClock;
 
 fuzz_target!(|input: &[u8]| {

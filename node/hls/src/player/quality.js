@@ -17,7 +17,7 @@ class Quality {
   #downloads = [];
   /** When each variant last failed, and for how long it is avoided, by its file. @type {Map<string, { at: number, pause: number }>} */
   #failures = new Map();
-  #menu = part('quality', 'select');
+  #menu = IS_PAGE ? part('quality', 'select') : document.createElement('select');
   /** Best first. @type {Variant[]} */
   variants = [];
 

@@ -1,17 +1,22 @@
 //! The HTTP client of HLS sources. Each client has one keep-alive connection.
 
+use std::cell::RefCell;
 use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
+use http_auth::{PasswordClient, PasswordParams};
 use http_body::Body as _;
 use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, COOKIE, HOST, HeaderValue, LOCATION, RANGE, SET_COOKIE, USER_AGENT};
+use hyper::header::{
+    AUTHORIZATION, CONTENT_TYPE, COOKIE, HOST, HeaderMap, HeaderValue, LOCATION, RANGE, SET_COOKIE, USER_AGENT,
+    WWW_AUTHENTICATE,
+};
 use hyper::{Request, Response, StatusCode};
 use tracing::debug;
-use url::{Origin, Url};
-use weft_serve::pull::http::{AGENT, HttpClientConnection, basic, broken, host};
-use weft_serve::pull::{PullContext, SourceEnd};
+use url::Url;
+use weft_serve::pull::http::{AGENT, HttpClientConnection, basic, broken, host, secret};
+use weft_serve::pull::{PullContext, SourceEnd, login};
 
 use super::byte_range::{ByteRange, RangeCutter};
 use super::cookies::CookieJar;
@@ -20,18 +25,36 @@ use super::cookies::CookieJar;
 const REDIRECTS_MAX: usize = 10;
 
 /// State shared by all requests of a source.
-#[derive(Debug)]
 pub(super) struct HttpContext {
-    /// The `Authorization` header and the origin that it may be sent to.
-    login: Option<(Origin, HeaderValue)>,
+    /// The source's URL. Its login is sent only to its origin.
+    url: Url,
+    /// The last Digest challenge. Until there is one, the login is sent as Basic.
+    digest: RefCell<Option<PasswordClient>>,
     cookies: CookieJar,
 }
 
 impl HttpContext {
     /// Creates the context for a source URL.
     pub(super) fn of(url: &Url) -> Self {
-        let login = basic(url).map(|value| (url.origin(), value));
-        Self { login, cookies: CookieJar::default() }
+        Self { url: url.clone(), digest: RefCell::default(), cookies: CookieJar::default() }
+    }
+
+    /// Notes the Digest challenge of a refusal. Returns whether there is one that the login can answer.
+    fn take_challenge(&self, url: &Url, headers: &HeaderMap) -> bool {
+        let challenges = headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
+        let mut clients = challenges.filter_map(|value| PasswordClient::try_from(value).ok());
+        let digest = clients.find(|client| matches!(client, PasswordClient::Digest(_)));
+        let digest = digest.filter(|_| url.origin() == self.url.origin() && login(&self.url).is_some());
+        digest.is_some_and(|digest| {
+            self.digest.replace(Some(digest));
+            true
+        })
+    }
+
+    fn authorization(&self, url: &Url, uri: &str) -> Option<HeaderValue> {
+        let (username, password) = &login(&self.url).filter(|_| url.origin() == self.url.origin())?;
+        let Some(digest) = &mut *self.digest.borrow_mut() else { return basic(&self.url) };
+        secret(&digest.respond(&PasswordParams { username, password, uri, method: "GET", body: Some(&[]) }).ok()?)
     }
 }
 
@@ -48,6 +71,8 @@ pub(super) struct StreamingResponse {
     whole_file: Option<(RangeCutter, Option<HttpClientConnection>)>,
     /// The final URL after redirects.
     pub(super) url: Url,
+    /// In lower case.
+    pub(super) content_type: String,
 }
 
 impl Client {
@@ -70,16 +95,9 @@ impl Client {
         bytes_max: usize,
     ) -> Result<(Bytes, Url), SourceEnd> {
         let mut answer = self.get(pull, what, url, range).await?;
-        let mut all = BytesMut::new();
-        while let Some(bytes) = answer.next(pull).await? {
-            if all.len() + bytes.len() > bytes_max {
-                // The connection cannot be reused without draining the body.
-                self.connection = None;
-                return Err(SourceEnd::Server(format!("{what} has more than {bytes_max} bytes")));
-            }
-            all.extend_from_slice(&bytes);
-        }
-        Ok((all.freeze(), answer.url))
+        // The connection cannot be reused without draining the body.
+        let all = answer.rest(pull, what, &[], bytes_max).await.inspect_err(|_| self.connection = None)?;
+        Ok((all, answer.url))
     }
 
     /// Requests a resource, following redirects.
@@ -91,6 +109,7 @@ impl Client {
         range: Option<ByteRange>,
     ) -> Result<StreamingResponse, SourceEnd> {
         let mut url = url.clone();
+        let mut is_challenged = false;
         for _ in 0..=REDIRECTS_MAX {
             let response = pull.step("no answer from the server", self.send(pull, &url, range)).await?;
             let cookies = response.headers().get_all(SET_COOKIE).iter();
@@ -98,11 +117,19 @@ impl Client {
             let status = response.status();
             match (status, response.headers().get(LOCATION)) {
                 (StatusCode::OK | StatusCode::PARTIAL_CONTENT, _) => {
+                    let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+                    let content_type = content_type.unwrap_or_default().to_ascii_lowercase();
                     let body = response.into_body();
                     let ignored = range.filter(|_| status == StatusCode::OK);
                     let cutter = ignored.and_then(|range| RangeCutter::new(range, body.size_hint().exact()));
                     let whole_file = cutter.map(|cutter| (cutter, self.connection.take()));
-                    return Ok(StreamingResponse { body, whole_file, url });
+                    return Ok(StreamingResponse { body, whole_file, url, content_type });
+                }
+                (StatusCode::UNAUTHORIZED, _)
+                    if !is_challenged && self.session.take_challenge(&url, response.headers()) =>
+                {
+                    is_challenged = true;
+                    self.connection = None;
                 }
                 (status, Some(location)) if status.is_redirection() => {
                     let next = location.to_str().ok().and_then(|location| url.join(location).ok());
@@ -148,13 +175,14 @@ impl Client {
 impl HttpContext {
     fn request(&self, url: &Url, range: Option<ByteRange>) -> Result<Request<String>, SourceEnd> {
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let mut builder = Request::get(format!("{}{query}", url.path())).header(HOST, host(url));
+        let uri = format!("{}{query}", url.path());
+        let mut builder = Request::get(&uri).header(HOST, host(url));
         builder = builder.header(USER_AGENT, AGENT);
         if let Some((start, length)) = range {
             let end = start.saturating_add(length).saturating_sub(1);
             builder = builder.header(RANGE, format!("bytes={start}-{end}"));
         }
-        if let Some((_, login)) = self.login.as_ref().filter(|(origin, _)| *origin == url.origin()) {
+        if let Some(login) = self.authorization(url, &uri) {
             builder = builder.header(AUTHORIZATION, login);
         }
         if let Some(cookies) = self.cookies.header(url) {
@@ -165,6 +193,29 @@ impl HttpContext {
 }
 
 impl StreamingResponse {
+    /// Whether the server has stated where the body ends.
+    pub(super) fn has_length(&self) -> bool {
+        self.body.size_hint().exact().is_some()
+    }
+
+    /// Returns the whole body, of which `first` has been read.
+    pub(super) async fn rest(
+        &mut self,
+        pull: &PullContext,
+        what: &str,
+        first: &[u8],
+        bytes_max: usize,
+    ) -> Result<Bytes, SourceEnd> {
+        let mut all = BytesMut::from(first);
+        while let Some(bytes) = self.next(pull).await? {
+            if all.len() + bytes.len() > bytes_max {
+                return Err(SourceEnd::Server(format!("{what} has more than {bytes_max} bytes")));
+            }
+            all.extend_from_slice(&bytes);
+        }
+        Ok(all.freeze())
+    }
+
     /// Returns the next chunk of the requested bytes.
     pub(super) async fn next(&mut self, pull: &PullContext) -> Result<Option<Bytes>, SourceEnd> {
         while !self.whole_file.as_ref().is_some_and(|(cutter, _)| cutter.is_complete()) {

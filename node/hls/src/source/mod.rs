@@ -2,7 +2,8 @@
 //!
 //! [`http`] downloads resources, and [`preload`] requests hinted parts. [`rendition`] follows one playlist and demuxes
 //! its segments into [`buffer`]. Because segments arrive in bursts, [`playout`] paces the units by timestamp. Playlist
-//! parsing and segment selection are in `proto::hls`. Everything runs in one task.
+//! parsing and segment selection are in `proto::hls`. Everything runs in one task. A URL that turns out to be
+//! M-JPEG is left to [`mjpeg`].
 
 mod buffer;
 mod byte_range;
@@ -11,6 +12,7 @@ mod cookies;
 mod decrypt;
 mod demux;
 mod http;
+mod mjpeg;
 mod playout;
 mod preload;
 mod rendition;
@@ -52,7 +54,16 @@ struct InitialPlaylist {
 
 async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
     let url = Url::parse(&pull.url).map_err(|error| SourceEnd::Server(format!("invalid URL: {error}")))?;
-    let found = find(pull, url).await?;
+    let mut client = Client::new(Rc::new(HttpContext::of(&url)));
+    let asked = pull.fabric.clock().now();
+    debug!(path = %pull.path, "downloading the primary playlist");
+    let mut response = client.get(pull, "the playlist", &url, None).await?;
+    let first = response.next(pull).await?.unwrap_or_default();
+    if mjpeg::is_mjpeg(&response, &first) {
+        return Err(mjpeg::publish(pull, response, &first).await?);
+    }
+    let bytes = response.rest(pull, "the playlist", &first, HLS_PLAYLIST_BYTES_MAX).await?;
+    let found = find(pull, client, (url, response.url), &bytes, asked)?;
     let shared = Rc::new(PlayoutState::default());
     let buffers: Vec<Rc<PlayoutBuffer>> = found.iter().map(|_| Rc::new(PlayoutBuffer::new(shared.clone()))).collect();
     let renditions: FuturesUnordered<_> = found
@@ -96,13 +107,15 @@ async fn play(
 }
 
 /// Finds the media playlists: either the URL itself, or the best variant and its audio renditions.
-async fn find(pull: &PullContext, url: Url) -> Result<Vec<InitialPlaylist>, SourceEnd> {
-    let session = Rc::new(HttpContext::of(&url));
-    let mut client = Client::new(session.clone());
-    let asked = pull.fabric.clock().now();
-    debug!(path = %pull.path, "downloading the primary playlist");
-    let (bytes, base) = client.small(pull, "the playlist", &url, None, HLS_PLAYLIST_BYTES_MAX).await?;
-    let playlist = RemotePlaylist::parse(&bytes).map_err(|error| SourceEnd::Server(error.to_string()))?;
+fn find(
+    pull: &PullContext,
+    client: Client,
+    (url, base): (Url, Url),
+    bytes: &[u8],
+    asked: Now,
+) -> Result<Vec<InitialPlaylist>, SourceEnd> {
+    let session = client.session();
+    let playlist = RemotePlaylist::parse(bytes).map_err(|error| SourceEnd::Server(error.to_string()))?;
     let multivariant = match playlist {
         RemotePlaylist::Media(media) => {
             return Ok(vec![InitialPlaylist { url, base, client, playlist: Some((media, asked)) }]);

@@ -11,7 +11,7 @@ use weft_media::egress::ts::TsReader;
 use weft_media::egress::worker_cache::{EgressId, WorkerCache};
 use weft_proto::hls::Variant;
 use weft_proto::id::Position;
-use weft_proto::media::{Codec, Kind, Track, TrackId};
+use weft_proto::media::{Codec, Kind, Track, TrackId, Tracks};
 use weft_proto::query::parameter;
 use weft_proto::rtmp::tag::codec_support;
 use weft_proto::{opaque, ts};
@@ -141,6 +141,14 @@ impl<'a> TrackChoice<'a> {
         self.format.carries(codec) && self.named.as_ref().is_none_or(is_named)
     }
 
+    pub(super) fn left_out(&self, tracks: &Tracks) -> Vec<&'static str> {
+        let all = || tracks.iter().map(|(_, track)| track);
+        let is_missing = |kind| !all().any(|track| track.kind() == kind && self.accepts(track));
+        let missing =
+            all().filter(|track| matches!(track.kind(), Kind::Video | Kind::Audio) && is_missing(track.kind()));
+        missing.map(|track| track.codec.label()).collect()
+    }
+
     /// Chooses the first video and audio track that the reader takes, or all of them for MPEG-TS.
     pub(super) fn writer(
         &self,
@@ -169,7 +177,7 @@ impl<'a> TrackChoice<'a> {
         let writer: Box<dyn StreamWriter> = match self.format {
             StreamFormat::Flv => Box::new(FlvWriter::new(key, &chosen, bodies)),
             StreamFormat::Mp4 => Box::new(Mp4Writer::new(key, &chosen, bodies)),
-            StreamFormat::Mjpeg => Box::new(MjpegWriter::new(chosen[0])),
+            StreamFormat::Mjpeg => Box::new(MjpegWriter::new(key, chosen[0], bodies)),
             StreamFormat::Ts => Box::new(local_server.server.streams.transport_streams.reader(subscription.stream())),
         };
         Ok((subscription.relying_on(ids).tolerating(TrackTolerance::Parameters), writer))

@@ -33,7 +33,7 @@ use weft_serve::session::registry::{
 
 pub(super) use self::format::SharedBodies;
 use self::format::{StreamFormat, TrackChoice};
-use self::reader::{MuxedBatch, StreamReader};
+use self::reader::{MuxedBatch, OpenStream, StreamReader};
 use self::websocket::WebSocketRequest;
 use super::head::RequestHead;
 use super::playback::ResponseBody;
@@ -85,6 +85,12 @@ pub(super) async fn answer<B>(
     drop(request);
     let response = match (&head.method, websocket) {
         (_, Err(failure)) => Err(failure),
+        (&Method::GET, Ok(Some(websocket))) if websocket.has_subprotocol => {
+            let opening = async move {
+                head.open_stream(&local_server, &target, true).await.inspect_err(|failure| head.log_refusal(failure))
+            };
+            return websocket.accept(opening).map(ResponseBody::Live);
+        }
         (&Method::GET | &Method::HEAD, Ok(websocket)) => head.stream(&local_server, &target, websocket).await,
         (&Method::OPTIONS, _) if head.preflight => Ok(preflight().map(ResponseBody::Live)),
         _ => Err(HttpError::Method),
@@ -102,18 +108,37 @@ impl RequestHead {
     async fn stream(
         &self,
         local_server: &Rc<LocalServer>,
-        &StreamTarget { ref path, format }: &StreamTarget,
+        target: &StreamTarget,
         websocket: Option<WebSocketRequest>,
     ) -> Result<Response<ResponseBody>, HttpError> {
-        let (server, services) = (&local_server.server, &local_server.server.services);
+        let server = &local_server.server;
         // Browsers do not follow the redirect of a WebSocket.
-        let redirect = || self.elsewhere(server).map(|to| moved(&to)).or_else(|| self.redirect_if_full(server, path));
+        let redirect =
+            || self.elsewhere(server).map(|to| moved(&to)).or_else(|| self.redirect_if_full(server, &target.path));
         if let Some(response) = websocket.is_none().then(redirect).flatten() {
             return Ok(response.map(ResponseBody::Live));
         }
+        let mut stream = self.open_stream(local_server, target, websocket.is_some()).await?;
+        if let Some(websocket) = websocket {
+            return Ok(websocket.accept(std::future::ready(Ok(stream))).map(ResponseBody::Live));
+        }
+        let mut response = ok(target.format.content_type(), "no-store", Body::default());
+        response.headers_mut().insert(PROXY_BUFFERING, HeaderValue::from_static("no"));
+        let pieces = futures_util::stream::poll_fn(move |cx| stream.batches.poll_recv(cx))
+            .flat_map(|batch| futures_util::stream::iter(batch.pieces).map(Ok::<_, Infallible>));
+        Ok(response.map(|_| ResponseBody::Streamed(axum::body::Body::from_stream(pieces))))
+    }
+
+    async fn open_stream(
+        &self,
+        local_server: &Rc<LocalServer>,
+        &StreamTarget { ref path, format }: &StreamTarget,
+        is_websocket: bool,
+    ) -> Result<OpenStream, HttpError> {
+        let (server, services) = (&local_server.server, &local_server.server.services);
         services.check_capacity().map_err(refusal)?;
         let agent = self.user_agent.as_deref().unwrap_or_default();
-        let record = SessionRecord::new(&KIND, self.peer, StreamDetails { format, is_websocket: websocket.is_some() });
+        let record = SessionRecord::new(&KIND, self.peer, StreamDetails { format, is_websocket });
         let permit = self.permit(server, path, Some(record.id)).await?;
         record.set_user_agent(agent);
         record.grant(&permit);
@@ -122,22 +147,17 @@ impl RequestHead {
         let join = ClientLibrary::from_user_agent(agent).join(&self.query, format.burst_rate());
         let accepts = |track: &Track| choice.accepts(track);
         let subscribing = services.subscribe(&permit, record.info(), (join, local_server.worker.gate()), accepts);
-        let (subscription, writer) = choice.writer(subscribing.await.map_err(refusal)?, local_server, &record)?;
-        let mut response = ok(format.content_type(), "no-store", Body::default());
-        response.headers_mut().insert(PROXY_BUFFERING, HeaderValue::from_static("no"));
-        let (sender, mut batches) = mpsc::channel::<MuxedBatch>(1);
+        let subscription = subscribing.await.map_err(refusal)?;
+        let left_out = choice.left_out(subscription.tracks());
+        let (subscription, writer) = choice.writer(subscription, local_server, &record)?;
+        let (sender, batches) = mpsc::channel::<MuxedBatch>(1);
         if self.method == Method::GET {
             let record = server.streams.sessions.add(record);
             record.set_role(Some(Role::Reader));
             record.attach_hooks(&services.hooks);
             actix_rt::spawn(StreamReader::new(local_server.clone(), record, subscription, writer).run(sender));
         }
-        if let Some(websocket) = websocket {
-            return Ok(websocket.accept(batches).map(ResponseBody::Live));
-        }
-        let pieces = futures_util::stream::poll_fn(move |cx| batches.poll_recv(cx))
-            .flat_map(|batch| futures_util::stream::iter(batch.pieces).map(Ok::<_, Infallible>));
-        Ok(response.map(|_| ResponseBody::Streamed(axum::body::Body::from_stream(pieces))))
+        Ok(OpenStream { batches, left_out })
     }
 }
 

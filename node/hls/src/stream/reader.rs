@@ -31,6 +31,13 @@ pub(super) struct MuxedBatch {
     pub(super) pieces: Vec<Bytes>,
 }
 
+/// A client's end of a reader.
+pub(super) struct OpenStream {
+    pub(super) batches: mpsc::Receiver<MuxedBatch>,
+    /// The codecs of which the client gets neither the track nor another of its kind.
+    pub(super) left_out: Vec<&'static str>,
+}
+
 pub(super) struct StreamReader {
     local_server: Rc<LocalServer>,
     record: Registration<StreamDetails>,
@@ -104,6 +111,11 @@ impl StreamReader {
         }
         self.reading.recycle(deliveries);
         if let bytes @ 1.. = batch.bytes() {
+            // The log's pacing counts only the first 32 KB of a frame.
+            if let Some((at, rate)) = self.reading.resume_at.as_mut().zip(self.record.details.format.burst_rate()) {
+                let now = self.local_server.server.services.fabric.clock().now();
+                *at = now.after(Duration::from_secs_f64(bytes as f64 / f64::from(rate))).max(*at);
+            }
             self.reading.subscription.count_sent(bytes);
             SessionCounters::add(&self.record.counters.outbound_bytes, bytes);
             slot.send(batch);

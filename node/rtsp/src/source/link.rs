@@ -12,9 +12,8 @@ use url::{Position, Url};
 use uuid::Uuid;
 use weft_proto::rtsp::Method;
 use weft_proto::rtsp::auth::Challenge;
-use weft_proto::rtsp::tunnel::{
-    FrameKind, HttpHead, TunnelError, TunnelRequest, WebSocketControl, WebSocketDecoder, encode_post, masked_frame,
-};
+use weft_proto::rtsp::tunnel::{HttpHead, TunnelError, TunnelRequest, encode_post};
+use weft_proto::websocket::{FrameKind, WebSocketControl, WebSocketDecoder, masked_frame};
 use weft_serve::io::worker::tcp::{MaybeTlsStream, WriteQueue};
 use weft_serve::limits::PUBLISHER_CHUNK_BYTES;
 use weft_serve::pull::http::AGENT;
@@ -172,7 +171,7 @@ impl ServerLink {
             }
             return Ok(());
         };
-        while let Some(control) = decoder.decode(&mut self.input, out).map_err(broken)? {
+        while let Some(control) = decoder.decode(&mut self.input, out).map_err(|error| broken(error.into()))? {
             match control {
                 WebSocketControl::Close => return Err(SourceEnd::Closed),
                 // A server that reads nothing gets no further replies.

@@ -13,6 +13,7 @@ mod listener;
 pub mod page;
 mod plain_request;
 mod playback;
+mod player;
 mod probes;
 mod proxy;
 pub mod redirect;
@@ -21,8 +22,12 @@ mod write_timeout;
 pub use body::Body;
 pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept};
 pub use playback::{PagePlayback, PageRequest, PlaybackLink};
+pub use player::{PLAYER_SCRIPT, PlayerLink, PlayerProtocol};
 pub use probes::{HealthProbe, HealthProbes};
 pub use proxy::ProxyTrust;
+
+/// The error for a request of the player that no server takes. The player recognizes it.
+pub const PROTOCOL_OFF: &str = "this protocol is off";
 
 /// Returns the port that the client used to reach this node.
 pub fn port<B>(request: &Request<B>, secure: bool) -> u16 {

@@ -9,14 +9,14 @@ use super::Body;
 pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'unsafe-inline'; connect-src *; \
      media-src * blob:; img-src 'self' data: blob:; base-uri 'none'; form-action 'none'";
 
-/// The player UI and controls, included before each player's own scripts.
+/// The player UI and controls, included after [`CODECS`] and before each player's own scripts.
 pub const SCREEN: [&str; 3] = [
     include_str!("page/ways.js"),
     include_str!("page/controls.js"),
     concat!(include_str!("page/poster.js"), include_str!("page/screen.js")),
 ];
 
-/// The parser of MP4 headers, for pages that use Media Source Extensions.
+/// The names of codecs, and the parser of MP4 headers.
 pub const CODECS: &str = include_str!("page/codecs.js");
 
 /// The timeline of recordings, which needs [`CODECS`].
@@ -26,6 +26,7 @@ pub const TIMELINE: &str = concat!(
     include_str!("page/timeline/chunks.js"),
     include_str!("page/timeline/replay.js"),
     include_str!("page/timeline/ruler.js"),
+    include_str!("page/timeline/preview.js"),
     include_str!("page/timeline/clip.js"),
     include_str!("page/timeline/timeline.js"),
 );

@@ -6,7 +6,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Once;
 
-use axum::http::{HeaderMap, HeaderName, Version};
+use axum::http::{HeaderMap, HeaderName, Request, Version};
 use tracing::warn;
 use weft_config::network::{IpRange, UNKNOWN_CLIENT};
 use weft_proto::forwarded::parse_hop;
@@ -21,6 +21,14 @@ pub struct ProxyTrust<'a> {
 }
 
 impl ProxyTrust<'_> {
+    /// The client of a media request, and whether a trusted proxy or another port of this node stands before it.
+    pub fn identify<B>(&self, peer: SocketAddr, request: &Request<B>) -> (SocketAddr, bool) {
+        match request.extensions().get() {
+            Some(super::player::PassedClient(client)) => (*client, true),
+            None => (self.client(peer, request.version(), request.headers()), self.trusts(peer.ip())),
+        }
+    }
+
     /// The client of a media request. A proxy that is not trusted is itself the client.
     pub fn client(&self, peer: SocketAddr, version: Version, headers: &HeaderMap) -> SocketAddr {
         if !self.trusts(peer.ip()) {

@@ -40,6 +40,8 @@ impl HttpClientConnection {
         let (local, _) = socket.addresses()?;
         let mut builder = http1::Builder::new();
         builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4);
+        // Cameras write their responses by hand.
+        builder.allow_spaces_after_header_name_in_responses(true).ignore_invalid_headers_in_responses(true);
         let (sender, driver) = match socket {
             MaybeTlsStream::Plain(stream) => {
                 let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(broken)?;

@@ -6,6 +6,8 @@ use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use axum::body::Body;
+use axum::http::{Request, Response};
 use socket2::Socket;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -13,6 +15,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::{debug, error};
 use weft_config::Listener;
 
+use crate::http::{PlayerLink, PlayerProtocol};
 use crate::io::worker::accept;
 use crate::io::worker::accept::{ListenSocket, SocketFate};
 use crate::io::worker::admission::AdmissionGuard;
@@ -80,6 +83,20 @@ impl Listeners {
     /// Runs a task until the next reload.
     pub fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         actix_rt::spawn(until_reload(self.generation.clone(), task));
+    }
+
+    /// Answers the player's requests that other ports pass on, while the listener of `key` is open. Call it before
+    /// [`Self::accept`] takes that.
+    pub fn accept_passed<F: Future<Output = Response<Body>> + 'static>(
+        &self,
+        key: &str,
+        (player, protocol): (&PlayerLink, &'static PlayerProtocol),
+        answer: impl Fn(Request<Body>, SocketAddr) -> F + 'static,
+    ) {
+        let address = |own: &WorkerSocket| own.socket.local_addr().ok()?.as_socket();
+        if let Some(address) = self.sockets.iter().find(|socket| socket.declared.key == key).and_then(address) {
+            self.spawn(player.serve(protocol, address.ip().is_loopback(), answer));
+        }
     }
 
     /// Runs an accept loop on a TCP listener.

@@ -381,6 +381,7 @@ const sum = (stats, type, names) => stats.filter((one) => one.type === type)
  * @property {string | null} [user]
  * @property {string | null} [pass]
  * @property {string | null} [token]
+ * @property {Record<string, string>} [headers] sent instead of those three
  * @property {(words: string) => void} [onError]
  * @property {(state: State, words: string, trouble: Trouble | null) => void} [onState]
  * @property {(codecs: string[]) => void} [onLeftOut]
@@ -420,7 +421,7 @@ class WeftSession {
     this.#options = options;
     this.#endpoints = [new URL(options.url || `./${roles.kind}`, location.href)];
     for (const node of options.nodes || []) this.#know(node);
-    this.#headers = loginHeaders(options);
+    this.#headers = options.headers || loginHeaders(options);
     this.start();
   }
 

@@ -3,8 +3,6 @@
 //! The HTTP tunnel is QuickTime's. The client opens two connections with the same cookie: the response to a GET carries
 //! the server's bytes, and the body of a POST carries the client's in Base64. A WebSocket carries both as a byte stream.
 
-mod websocket;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, BytesMut};
@@ -12,7 +10,7 @@ use bytes::{Buf, BytesMut};
 use super::Headers;
 use super::reader::{head_end, parse_fields};
 use crate::limits::RTSP_HEAD_BYTES_MAX;
-pub use websocket::{FrameKind, WebSocketControl, WebSocketDecoder, accept_key, frame_header, masked_frame};
+use crate::websocket::{InvalidFrame, accept_key};
 
 const CONTENT_TYPE: &str = "application/x-rtsp-tunnelled";
 const SUBPROTOCOL: &str = "rtsp.onvif.org";
@@ -34,8 +32,8 @@ pub enum TunnelError {
     #[error("invalid Base64 in the HTTP tunnel")]
     Base64,
     /// A frame violates RFC 6455.
-    #[error("invalid WebSocket frame")]
-    Frame,
+    #[error(transparent)]
+    Frame(#[from] InvalidFrame),
 }
 
 /// The head of an HTTP request or response.

@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::websocket::*;
 
 fn head(text: &str) -> HttpHead {
     HttpHead::take(&mut text.into(), &mut 0).unwrap().unwrap()
@@ -44,10 +45,7 @@ fn websocket_matches_rfc_examples() {
 #[test]
 fn invalid_input_is_refused() {
     for frame in [&b"\xc2\x00"[..], b"\x83\x00", b"\x09\x00", b"\x89\x7e\x01\x00"] {
-        assert_eq!(
-            WebSocketDecoder::default().decode(&mut frame.into(), &mut BytesMut::new()),
-            Err(TunnelError::Frame)
-        );
+        assert_eq!(WebSocketDecoder::default().decode(&mut frame.into(), &mut BytesMut::new()), Err(InvalidFrame));
     }
     assert_eq!(decode_post(&mut "OPTIONS * RTSP/1.0".into()), Err(TunnelError::Base64));
 }

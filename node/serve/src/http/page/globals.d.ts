@@ -8,6 +8,7 @@ interface Window {
   player: Player;
 
   /** For embedding. */
+  WeftPlayer: typeof WeftPlayer;
   WeftSession: typeof WeftSession;
   WeftReader: typeof WeftReader;
   WeftPublisher: typeof WeftPublisher;

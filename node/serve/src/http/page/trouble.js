@@ -24,6 +24,7 @@ const CAUSES = {
   unplayable: ['This stream cannot be played here', ''],
   undecodable: ['The browser cannot decode this stream', 'Reconnecting…'],
   incapable: ['This browser cannot play live streams', 'Update it or try another browser.'],
+  off: ['This stream cannot be played here', 'The server has switched its protocols for browsers off.'],
   ended: ['The connection was closed', 'Reconnecting…'],
   other: ['Something went wrong', 'Trying again…'],
 };
@@ -77,11 +78,12 @@ class Trouble extends Error {
   static answered(status, said, hasCredentials = false) {
     const words = said.trim().replace(/\.$/, '');
     if (/^path name/.test(words)) return Trouble.of('unknown', { more: `Server message: ${words}.` });
+    if (words === 'this protocol is off') return Trouble.of('off');
     switch (status) {
       case 400: case 406: case 409: case 415: case 422: {
         const [, codecs] = words.split(NO_CODEC);
         const trouble = Trouble.of('unplayable', { more: codecs ? '' : `Server message: ${words || status}.` });
-        return codecs ? Object.assign(trouble, { codecs: codecs.split(', ') }) : trouble;
+        return codecs ? Object.assign(trouble, { codecs: codecs.split(';')[0].split(', ') }) : trouble;
       }
       case 401: case 403: return Trouble.unauthorized(words, hasCredentials);
       case 429: return Trouble.of('throttled');
@@ -96,7 +98,7 @@ class Trouble extends Error {
    * @param {boolean} hasCredentials
    */
   static unauthorized(words, hasCredentials) {
-    const isInformative = hasCredentials && /token|permission/.test(words);
+    const isInformative = hasCredentials && /token|permission|link/.test(words);
     return Trouble.of(hasCredentials ? 'wrong' : 'refused', { final: true, more: isInformative ? `Server message: ${words}.` : '' });
   }
 
@@ -135,7 +137,7 @@ const PAUSE_FIRST = 200;
 const PAUSE_USUAL = 2000;
 const PAUSE_MAX = 15000;
 /** Causes that rarely resolve on their own. */
-const LASTING = new Set(['unknown', 'refused', 'wrong', 'insecure', 'unplayable']);
+const LASTING = new Set(['unknown', 'refused', 'wrong', 'insecure', 'unplayable', 'off']);
 
 /**
  * Retry backoff. The delay doubles up to 2 s, then grows to a tenth of the total wait, so that a page left open on a wrong

@@ -1,15 +1,5 @@
 // @ts-check
-// Names the codecs that this browser cannot play and suggests other ways to play them.
-
-/** Maps prefixes of codec strings (RFC 6381, RTP) to display names. */
-const CODECS = {
-  avc1: 'H.264', avc3: 'H.264', h264: 'H.264', hvc1: 'H.265', hev1: 'H.265', h265: 'H.265', av01: 'AV1', vp09: 'VP9', vp08: 'VP8',
-  'mp4a.40.34': 'MP3', 'mp4a.6b': 'MP3', 'mp4a.69': 'MP3', 'mpeg-1/2 audio': 'MP3', mp4a: 'AAC', 'mpeg-4 audio': 'AAC',
-  'ac-3': 'AC-3', ac3: 'AC-3', 'ec-3': 'E-AC-3', opus: 'Opus', flac: 'FLAC', g711: 'G.711',
-};
-
-/** Whether this is a video codec. All others are treated as audio. */
-const isVideoName = (/** @type {string} */ name) => ['H.264', 'H.265', 'AV1', 'VP8', 'VP9'].includes(name);
+// Suggests other ways to play the codecs that this browser cannot play here.
 
 /** The most common codec string for each codec, used to probe HLS support. */
 const TYPES = {
@@ -37,25 +27,6 @@ const PAGES = {
 };
 
 /** @typedef {keyof typeof PAGES} PageKind */
-
-/**
- * Returns a codec's display name.
- * @param {string} codec
- */
-function codecName(codec) {
-  const known = Object.entries(CODECS).find(([start]) => codec.toLowerCase().startsWith(start));
-  return known ? known[1] : codec;
-}
-
-/**
- * Describes the unplayable tracks, such as `the audio (AC-3)`.
- * @param {string[]} codecs display names
- */
-function missing(codecs) {
-  const [pictures, sounds] = [codecs.filter(isVideoName), codecs.filter((one) => !isVideoName(one))];
-  return [pictures.length && `the video (${pictures.join(', ')})`, sounds.length && `the audio (${sounds.join(', ')})`]
-    .filter(Boolean).join(' and ');
-}
 
 /**
  * Lists other ways to play these codecs. The other player page is included if it responds on the adjacent port.

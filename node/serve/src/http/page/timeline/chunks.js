@@ -106,3 +106,42 @@ class RecordedWindow {
   }
 }
 
+/** @typedef {RecordedChunk & { media: () => Promise<Uint8Array<ArrayBuffer>> }} LoadingChunk */
+
+/** @type {(url: URL, signal: AbortSignal) => Promise<Uint8Array<ArrayBuffer>>} */
+const loadBytes = async (url, signal) => new Uint8Array(await (await Recordings.fetch(url, { signal })).arrayBuffer());
+
+/** Browsers open six connections to a host, and the page needs some. */
+const CHUNKS_AHEAD_MAX = 4;
+
+/**
+ * Passes chunks on. Fast playback needs several each second, so their media is then requested ahead.
+ * @param {AsyncGenerator<RecordedChunk, void>} chunks
+ * @param {() => number} rate
+ * @param {AbortSignal} signal
+ * @returns {AsyncGenerator<LoadingChunk, void>}
+ */
+async function* loadAhead(chunks, rate, signal) {
+  const request = async () => {
+    const { value: chunk } = await chunks.next();
+    if (!chunk) return null;
+    const url = new URL(chunk.url);
+    if (rate() >= KEYFRAME_RATE) url.pathname = url.pathname.replace(/chunk\.mp4$/, 'keyframes.mp4');
+    const early = chunk.map && rate() > 1 ? loadBytes(url, signal) : null;
+    early?.catch(() => {});
+    return { ...chunk, media: () => early || loadBytes(url, signal) };
+  };
+  /** @type {ReturnType<typeof request>[]} */
+  const pending = [];
+  for (;;) {
+    while (pending.length < Math.min(rate(), CHUNKS_AHEAD_MAX)) {
+      pending.push(request());
+      // The failure is reported when the chunk has its turn.
+      pending[pending.length - 1].catch(() => {});
+    }
+    const chunk = await pending.shift();
+    if (!chunk) return;
+    yield chunk;
+  }
+}
+

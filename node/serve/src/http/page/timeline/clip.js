@@ -1,5 +1,5 @@
 // @ts-check
-// Chooses an interval, with two handles on the ruler or two date fields, and downloads it.
+// Chooses an interval, with two handles on the ruler or two date fields, and downloads or protects it.
 
 const CLIP_EDGES = /** @type {const} */ (['start', 'end']);
 
@@ -22,17 +22,22 @@ class ClipEditor {
   /**
    * @param {Recordings} recordings
    * @param {Ruler} ruler
-   * @param {string} name the beginning of file names
+   * @param {TimelineHost} host
    */
-  constructor(recordings, ruler, name) {
+  constructor(recordings, ruler, { name, protect }) {
     this.recordings = recordings;
     this.ruler = ruler;
     this.name = name;
     CLIP_EDGES.forEach((edge) => this.#listenTo(edge));
     this.form.addEventListener('submit', (event) => {
       event.preventDefault();
-      if (!this.#isBusy) this.#submit();
+      this.#submit((interval) => this.#download(interval));
     });
+    for (const [label, isProtected] of protect ? /** @type {const} */ ([['Protect', true], ['Unprotect', false]]) : []) {
+      const button = element('button', 'tl-secondary', { type: 'button' }, label);
+      button.onclick = () => protect && this.form.reportValidity() && this.#submit((interval) => protect(interval, isProtected));
+      this.#button.before(button);
+    }
   }
 
   /** @param {string} label */
@@ -111,11 +116,13 @@ class ClipEditor {
     if (this.#button.textContent !== label) this.#button.textContent = label;
   }
 
-  async #submit() {
+  /** @param {(interval: Interval) => Promise<string>} act returns the outcome in words */
+  async #submit(act) {
+    if (this.#isBusy) return;
     this.#isBusy = true;
     this.#status.textContent = 'Preparing…';
     try {
-      this.#status.textContent = await this.#download({ ...this.interval });
+      this.#status.textContent = await act({ ...this.interval });
     } catch (error) {
       this.#status.textContent = RecordingsError.explain(error);
     }

@@ -34,6 +34,8 @@ class RecordingsError extends Error {
 class Recordings {
   /** The footage in all intervals that have been loaded, sorted and disjoint. @type {Interval[]} */
   #known = [];
+  /** The events in those intervals, sorted and disjoint. @type {Interval[]} */
+  events = [];
   /** The node's clock minus the viewer's. */
   #skew = 0;
   /** The time of the last request that reached the present. */
@@ -116,6 +118,13 @@ class Recordings {
     this.#known = Recordings.#merge([...kept, ...found]);
     if (end >= now) this.#checked = now;
     return found;
+  }
+
+  /** Updates the events in an interval. */
+  async loadEvents(/** @type {Interval} */ { start, end }) {
+    const response = await this.ask('events', { start: new Date(start).toISOString(), end: new Date(end).toISOString() });
+    const found = /** @type {number[][]} */ (await response.json()).map(([from, to]) => ({ start: from, end: to }));
+    this.events = Recordings.#merge([...this.events.filter((event) => event.end < start || event.start >= end), ...found]);
   }
 
   /** Returns the newest footage of the last month, if there is any. */

@@ -5,6 +5,12 @@
 /** Media to keep ahead of the position, and behind it. */
 const [REPLAY_AHEAD, REPLAY_BEHIND] = [12 * SECOND, 30 * SECOND];
 
+/** The rates of playback. From `KEYFRAME_RATE` on, only keyframes are loaded, because neither link nor decoder would keep up. */
+const [REPLAY_RATES, KEYFRAME_RATE] = [[1, 2, 4, 8, 16], 8];
+
+/** How long before a gap playback of keyframes may stall. */
+const KEYFRAMES_HELD_BACK = 40 * SECOND;
+
 /** A native player stops briefly between windows, so they are longer. */
 const NATIVE_WINDOW_LENGTH = 5 * MINUTE;
 
@@ -22,8 +28,9 @@ class Replay {
   #dateAt = null;
   /** The date of media time zero, with MSE. */
   #origin = NaN;
-  /** The codecs that are left out of the replay. */
-  #unplayable = '';
+  /** Names the codecs that are left out of the replay. */
+  unplayable = '';
+  rate = 1;
   #hasFailed = false;
   isActive = false;
   isPaused = false;
@@ -53,6 +60,10 @@ class Replay {
       video.currentTime = time;
       return;
     }
+    this.#restart(date);
+  }
+
+  #restart(/** @type {number} */ date) {
     this.#unload(date);
     this.#tell('');
     this.#keepPlaying(this.#abort.signal);
@@ -61,6 +72,16 @@ class Replay {
   stop() {
     this.#unload(0);
     [this.isActive, this.isPaused, this.screen.hidden, this.#still.width] = [false, false, true, 0];
+    this.unplayable = '';
+    this.setRate(1);
+  }
+
+  setRate(/** @type {number} */ rate) {
+    const reloads = this.isActive && (rate >= KEYFRAME_RATE) !== (this.rate >= KEYFRAME_RATE);
+    this.rate = rate;
+    // Loading a source resets the rate to the default.
+    this.video.defaultPlaybackRate = this.video.playbackRate = rate;
+    if (reloads) this.#restart(this.date);
   }
 
   /** @param {boolean} isPaused */
@@ -88,7 +109,7 @@ class Replay {
   }
 
   #shown() {
-    this.#tell(this.video.videoWidth ? '' : `Audio only${this.#unplayable && `: this browser cannot play ${this.#unplayable}`}`);
+    this.#tell(this.video.videoWidth ? '' : `Audio only. ${this.unplayable}`.trim());
     this.#hasFailed = false;
     this.#still.hidden = true;
   }
@@ -144,7 +165,7 @@ class Replay {
   async #playFrom(date, signal) {
     const first = await RecordedWindow.open(this.recordings, date, (start) => start + WINDOW_LENGTH, signal);
     if (!first) return null;
-    const chunks = first.follow(this.recordings, signal);
+    const chunks = loadAhead(first.follow(this.recordings, signal), () => this.rate, signal);
     const { value: chunk } = await chunks.next();
     if (!chunk) return null;
     this.#target = Math.max(date, chunk.start);
@@ -158,14 +179,13 @@ class Replay {
   }
 
   /**
-   * @param {RecordedChunk} first
-   * @param {AsyncGenerator<RecordedChunk, void>} chunks
+   * @param {LoadingChunk} first
+   * @param {AsyncGenerator<LoadingChunk, void>} chunks
    * @param {AbortSignal} signal
    */
   async #feed(first, chunks, signal) {
     const { video } = this;
     const source = new this.#Source();
-    const load = async (/** @type {URL} */ url) => new Uint8Array(await (await Recordings.fetch(url, { signal })).arrayBuffer());
     // ManagedMediaSource requires either an AirPlay alternative or remote playback to be disabled.
     video.disableRemotePlayback = true;
     video.src = URL.createObjectURL(source);
@@ -177,17 +197,17 @@ class Replay {
     /** @type {SourceBuffer | undefined} */
     let buffer;
     let [map, families, leftOut] = [/** @type {URL | null} */ (null), '', /** @type {number[]} */ ([])];
-    /** @type {RecordedChunk | void} */
+    /** @type {LoadingChunk | void} */
     let chunk = first;
     for (; chunk; chunk = (await chunks.next()).value) {
       if (!chunk.map) break;
-      const [init, media] = await Promise.all([chunk.map.href !== map?.href && load(chunk.map), load(chunk.url), opened]);
+      const [init, media] = await Promise.all([chunk.map.href !== map?.href && loadBytes(chunk.map, signal), chunk.media(), opened]);
       signal.throwIfAborted();
       if (init) {
         const tracks = this.#playable(init);
         // Decoders cannot change to other codecs or tracks.
         if (buffer && tracks.families !== families) break;
-        if (!tracks.families) throw new RecordingsError(`This browser cannot play ${tracks.all}.`, 415);
+        if (!tracks.families) throw new RecordingsError(this.unplayable || 'This recording has no video: choose a lower speed.', 415);
         [map, families, leftOut] = [chunk.map, tracks.families, tracks.leftOut];
         buffer?.changeType(tracks.type);
         buffer ??= source.addSourceBuffer(tracks.type);
@@ -207,7 +227,7 @@ class Replay {
       blank(media, leftOut);
       await Replay.#append(buffer, media, signal);
       this.#skipGap();
-      while (chunk.end - this.date > REPLAY_AHEAD) await delay(200, signal);
+      while (chunk.end - this.date > REPLAY_AHEAD * Math.max(this.rate / 2, 1)) await delay(200, signal);
       await this.#evict(buffer, signal);
     }
     source.endOfStream();
@@ -218,14 +238,14 @@ class Replay {
   /** Sorts the tracks of an initialization segment by whether this browser can play them. */
   #playable(/** @type {Uint8Array} */ init) {
     const tracks = describeTracks(init);
-    const played = tracks.filter(({ codec }) => this.#Source.isTypeSupported(mediaType([codec.toLowerCase()])));
-    const unplayable = tracks.filter((track) => !played.includes(track));
-    this.#unplayable = unplayable.map(({ codec }) => codec).join(' or ');
+    const unplayable = tracks.filter(({ codec }) => !this.#Source.isTypeSupported(mediaType([codec.toLowerCase()])));
+    const video = tracks.find(({ codec }) => isVideo(codec));
+    const played = tracks.filter((track) => !unplayable.includes(track) && (this.rate < KEYFRAME_RATE || track === video));
+    this.unplayable = unplayable.length ? `This browser cannot play ${missing(unplayable.map(({ codec }) => codecName(codec)))}.` : '';
     return {
       type: mediaType(played.map(({ codec }) => codec)),
       families: played.map(({ id, codec }) => `${id} ${codec.split('.')[0]}`).join(),
-      leftOut: unplayable.map(({ id }) => id),
-      all: tracks.map(({ codec }) => codec).join(' or '),
+      leftOut: tracks.filter((track) => !played.includes(track)).map(({ id }) => id),
     };
   }
 
@@ -248,7 +268,9 @@ class Replay {
     const { video } = this;
     const [ranges, time] = [this.#ranges(), video.currentTime];
     const hasStalled = !video.paused && !video.seeking && video.readyState < 3;
-    const isInside = ranges.some(({ start, end }) => time >= start && time < end - (hasStalled ? 0.3 : 0));
+    // The decoder holds its last frames back until more follow. With only keyframes, those are many seconds.
+    const heldBack = this.rate >= KEYFRAME_RATE && video.played.length ? KEYFRAMES_HELD_BACK / SECOND : 0.3;
+    const isInside = ranges.some(({ start, end }) => time >= start && time < end - (hasStalled ? heldBack : 0));
     const next = ranges.find(({ start }) => start > time);
     if (next && !isInside) video.currentTime = next.start + 0.001;
   }

@@ -44,9 +44,11 @@ class Ruler {
   #ticks = element('div', 'tl-ticks');
   #band = element('div', 'tl-band');
   #head = element('div', 'tl-head');
-  #tip = element('div', 'tl-tip', { hidden: '', 'aria-hidden': 'true' });
-  slider = element('div', 'tl-slider', { role: 'slider', tabindex: '0', 'aria-label': 'Time' }, this.#ticks, this.#band, this.#head);
-  root = element('div', 'tl-ruler', {}, this.slider, this.#tip);
+  #events = element('div', 'tl-events');
+  #tipText = element('span');
+  tip = element('div', 'tl-tip', { hidden: '', 'aria-hidden': 'true' }, this.#tipText);
+  slider = element('div', 'tl-slider', { role: 'slider', tabindex: '0', 'aria-label': 'Time' }, this.#ticks, this.#band, this.#events, this.#head);
+  root = element('div', 'tl-ruler', {}, this.slider, this.tip);
   /** The horizontal positions of the pointers that are down. @type {Map<number, number>} */
   #pointers = new Map();
   #isPinching = false;
@@ -56,7 +58,8 @@ class Ruler {
 
   /**
    * @param {TimeScale} scale
-   * @param {{ seek: (date: number) => void, moved: () => void }} on `moved` reports a change of the view or of `dragged`
+   * @param {{ seek: (date: number) => void, moved: () => void, pointed: (date: number | null) => void }} on `moved` reports a
+   *   change of the view or of `dragged`
    */
   constructor(scale, on) {
     this.scale = scale;
@@ -66,7 +69,10 @@ class Ruler {
     slider.addEventListener('pointermove', (event) => this.#move(event));
     slider.addEventListener('pointerup', (event) => this.#release(event));
     slider.addEventListener('pointercancel', (event) => this.#release(event));
-    slider.addEventListener('pointerleave', () => { this.#tip.hidden = true; });
+    slider.addEventListener('pointerleave', () => {
+      this.tip.hidden = true;
+      on.pointed(null);
+    });
     this.root.addEventListener('wheel', (event) => this.#wheel(event), { passive: false });
   }
 
@@ -112,9 +118,10 @@ class Ruler {
 
   /** Shows the date under the pointer. */
   #point(/** @type {number} */ x) {
-    const [tip, date, { left, width }] = [this.#tip, this.dateAt(x), this.slider.getBoundingClientRect()];
+    const [tip, date, { left, width }] = [this.tip, this.dateAt(x), this.slider.getBoundingClientRect()];
     tip.hidden = this.#pointers.size > 1;
-    tip.textContent = DATE_FORMATS[this.scale.length > 6 * HOUR ? 'full' : 'second'].format(date);
+    this.on.pointed(tip.hidden || this.dragged !== null ? null : date);
+    this.#tipText.textContent = DATE_FORMATS[this.scale.length > 6 * HOUR ? 'full' : 'second'].format(date);
     tip.style.left = `${Math.max(Math.min(x - left - tip.offsetWidth / 2, width - tip.offsetWidth), 0)}px`;
   }
 
@@ -132,18 +139,36 @@ class Ruler {
   }
 
   /**
-   * @param {Interval[]} footage
+   * @param {{ footage: Interval[], events: Interval[] }} recordings
    * @param {number} position
    */
-  draw(footage, position) {
+  draw({ footage, events }, position) {
     const { scale } = this;
     const width = this.slider.clientWidth;
     if (!width) return;
     place(this.#head, scale.share(position));
     const pixel = (/** @type {number} */ date) => Math.round(Math.min(Math.max(scale.share(date), 0), 1) * width);
+    const bars = [footage, events].map((all) => Ruler.#bars(all.filter((one) => one.end > scale.start && one.start < scale.end), pixel));
+    const state = JSON.stringify([width, scale.length, Math.round((scale.end / scale.length) * width), bars]);
+    if (state === this.#drawn) return;
+    this.#drawn = state;
+    [this.#band, this.#events].forEach((row, at) => {
+      row.replaceChildren(...bars[at].map(({ start, end }) => place(element('i'), start / width, end / width)));
+    });
+    this.#ticks.replaceChildren(...scale.ticks(width).map(({ date, isDay, label }) => {
+      const isCut = Math.min(pixel(date), width - pixel(date)) < label.length * 3.5;
+      return place(element('span', isDay ? 'tl-day' : '', {}, isCut ? '' : label), scale.share(date));
+    }));
+  }
+
+  /**
+   * Converts intervals to pixels, so that each bar and each gap is wide enough to see.
+   * @type {(intervals: Interval[], pixel: (date: number) => number) => Interval[]}
+   */
+  static #bars(intervals, pixel) {
     /** @type {Interval[]} */
     const bars = [];
-    for (const { start, end } of footage.filter((one) => one.end > scale.start && one.start < scale.end)) {
+    for (const { start, end } of intervals) {
       const [last, from] = [bars.at(-1), pixel(start)];
       const to = Math.max(pixel(end), from + MARK_PIXELS);
       if (last && from - last.start < 2 * MARK_PIXELS) {
@@ -153,14 +178,7 @@ class Ruler {
         bars.push({ start: from, end: to });
       }
     }
-    const state = JSON.stringify([width, scale.length, Math.round((scale.end / scale.length) * width), bars]);
-    if (state === this.#drawn) return;
-    this.#drawn = state;
-    this.#band.replaceChildren(...bars.map(({ start, end }) => place(element('i'), start / width, end / width)));
-    this.#ticks.replaceChildren(...scale.ticks(width).map(({ date, isDay, label }) => {
-      const isCut = Math.min(pixel(date), width - pixel(date)) < label.length * 3.5;
-      return place(element('span', isDay ? 'tl-day' : '', {}, isCut ? '' : label), scale.share(date));
-    }));
+    return bars;
   }
 }
 

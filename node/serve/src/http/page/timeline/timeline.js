@@ -9,6 +9,7 @@
  * @property {() => Record<string, string>} headers the viewer's credentials
  * @property {() => void} changed called when the timeline appears, or a replay starts or ends
  * @property {() => void} [live] called when the viewer asks for the live stream
+ * @property {(interval: Interval, isProtected: boolean) => Promise<string>} [protect] returns the outcome in words
  * @property {() => number | null} [liveDate] the date of the live frame, if it is known
  */
 
@@ -24,6 +25,8 @@ const ICONS = {
   pause: 'M8.5 5v14M15.5 5v14',
   earlier: 'M15 6l-6 6 6 6',
   later: 'M9 6l6 6-6 6',
+  previous: 'M6 6v12M18 6l-8 6 8 6z',
+  next: 'M18 6v12M6 6l8 6-8 6z',
   shorter: 'M12 6v12M6 12h12',
   longer: 'M6 12h12',
   clip: 'M12 4v11M7 11l5 5 5-5M5 20h14',
@@ -52,7 +55,10 @@ class Timeline {
   #date = dateField();
   #jump = element('form', 'tl-form tl-jump', { hidden: '' },
     element('label', '', {}, element('span', '', {}, 'Go to'), this.#date), element('button', 'tl-primary', {}, 'Go'));
+  #rate = element('select', 'tl-rate', { 'aria-label': 'Speed' }, ...REPLAY_RATES.map((rate) => new Option(`${rate}×`, String(rate))));
   #buttons = {
+    previous: this.#button('tl-previous', () => this.#seekEvent(-1)),
+    next: this.#button('tl-next', () => this.#seekEvent(1)),
     pause: this.#button('tl-pause', () => this.togglePause()),
     date: this.#button('tl-date', () => this.#toggle(this.#jump)),
     sound: this.#button('tl-sound', () => this.toggleSound()),
@@ -78,11 +84,15 @@ class Timeline {
     this.recordings = new Recordings(host.url, host.headers);
     this.replay = new Replay(this.recordings);
     this.scale = new TimeScale(() => this.recordings.now());
-    this.ruler = new Ruler(this.scale, { seek: (date) => this.seek(date), moved: () => this.#moved() });
-    this.clip = new ClipEditor(this.recordings, this.ruler, host.name);
+    this.preview = new FramePreview(this.recordings);
+    this.ruler = new Ruler(this.scale, {
+      seek: (date) => this.seek(date), moved: () => this.#moved(), pointed: (date) => this.preview.show(date, this.scale.length),
+    });
+    this.clip = new ClipEditor(this.recordings, this.ruler, host);
     this.#assemble();
     this.ruler.slider.addEventListener('keydown', (event) => this.#press(event));
     this.replay.video.addEventListener('seeking', () => this.#draw());
+    this.#rate.addEventListener('change', () => this.replay.setRate(Number(this.#rate.value)));
     this.#jump.addEventListener('submit', (event) => {
       event.preventDefault();
       this.seek(new Date(this.#date.value).getTime());
@@ -105,18 +115,21 @@ class Timeline {
   }
 
   #assemble() {
-    const { pause, date, sound, earlier, later, longer, shorter, clip, live } = this.#buttons;
+    const { pause, date, sound, earlier, later, longer, shorter, clip, live, previous, next } = this.#buttons;
+    setIcon(previous, 'previous', 'Previous event');
+    setIcon(next, 'next', 'Next event');
     setIcon(earlier, 'earlier', 'Show earlier times');
     setIcon(later, 'later', 'Show later times');
     setIcon(longer, 'longer', 'Zoom out');
     setIcon(shorter, 'shorter', 'Zoom in');
-    setIcon(clip, 'clip', 'Download a clip');
+    setIcon(clip, 'clip', this.host.protect ? 'Download or protect a clip' : 'Download a clip');
     date.title = 'Go to a date';
     date.append(this.#time, this.#day);
     live.append('Live');
     this.ruler.root.append(this.clip.overlay);
-    const view = element('div', 'tl-view', {}, earlier, longer, this.#zoom, shorter, later, clip);
-    this.root.append(element('div', 'tl-bar', {}, this.ruler.root, pause, sound, date, view, live), this.#jump, this.clip.form, this.#note);
+    this.ruler.tip.prepend(this.preview.canvas);
+    const view = element('div', 'tl-view', {}, previous, next, earlier, longer, this.#zoom, shorter, later, clip);
+    this.root.append(element('div', 'tl-bar', {}, this.ruler.root, pause, sound, this.#rate, date, view, live), this.#jump, this.clip.form, this.#note);
   }
 
   /** The date of the frame on the screen. */
@@ -179,6 +192,17 @@ class Timeline {
     return position >= scale.start && position <= scale.end ? position : scale.date(0.5);
   }
 
+  /** The event before or after the position. Going back skips one that has only just begun. */
+  #event(/** @type {number} */ direction) {
+    const { position, recordings: { events } } = this;
+    return direction < 0 ? events.findLast(({ start }) => start < position - 3 * SECOND) : events.find(({ start }) => start > position + SECOND);
+  }
+
+  #seekEvent(/** @type {number} */ direction) {
+    const event = this.#event(direction);
+    if (event) this.seek(event.start);
+  }
+
   #pan(/** @type {number} */ direction) {
     this.scale.end += (direction * this.scale.length) / 2;
     this.#moved();
@@ -204,6 +228,7 @@ class Timeline {
       this.seek(before && before.end < date ? Math.max(before.start, before.end + step) : date);
     } else if (key === 'Home') this.seek(scale.start);
     else if (key === 'End') this.goLive();
+    else if (key === 'p' || key === 'n') this.#seekEvent(key === 'p' ? -1 : 1);
     else if (key === '+' || key === '=') this.#step(-1);
     else if (key === '-') this.#step(1);
     else return;
@@ -236,12 +261,14 @@ class Timeline {
   async #refresh() {
     const { recordings, scale } = this;
     const isWhole = this.#due.view <= performance.now();
+    // A node of an earlier release, behind the same load balancer, has no events.
+    const load = (/** @type {Interval} */ interval) => Promise.all([recordings.load(interval), recordings.loadEvents(interval).catch(() => {})]);
     this.#isLoading = true;
     this.#due = { newest: performance.now() + REFRESH_NEWEST, view: isWhole ? performance.now() + REFRESH_VIEW : this.#due.view };
     try {
       if (this.root.hidden) await this.#discover();
-      else if (isWhole) await recordings.load({ start: scale.start, end: scale.end + SECOND });
-      else if (scale.followsNow) await recordings.load({ start: scale.now() - MINUTE, end: scale.now() + MINUTE });
+      else if (isWhole) await load({ start: scale.start, end: scale.end + SECOND });
+      else if (scale.followsNow) await load({ start: scale.now() - MINUTE, end: scale.now() + MINUTE });
       this.#failure = '';
     } catch (error) {
       this.#failure = RecordingsError.explain(error);
@@ -268,24 +295,28 @@ class Timeline {
 
   #draw(hasSought = false) {
     const { replay, ruler, scale, recordings } = this;
-    const { pause, sound, date, clip, later, longer, shorter, live } = this.#buttons;
+    const { pause, sound, date, clip, later, longer, shorter, live, previous, next } = this.#buttons;
     const position = ruler.dragged ?? this.position;
     this.#last.position = position;
     this.root.classList.toggle('tl-past', replay.isActive || ruler.dragged !== null);
     replay.screen.classList.toggle('tl-seeking', replay.isSeeking);
-    ruler.draw(recordings.footage, position);
+    ruler.draw(recordings, position);
     this.clip.draw();
     // A screen reader announces every change of the focused slider.
     if (hasSought || document.activeElement !== ruler.slider) describeSlider(ruler.slider, scale, position, replay.isActive ? '' : 'Live');
     this.#time.dateTime = new Date(position).toISOString();
-    const missing = recordings.missingNodes && `Footage may be missing: no answer from node ${recordings.missingNodes}.`;
+    const absent = recordings.missingNodes && `Footage may be missing: no answer from node ${recordings.missingNodes}.`;
     for (const [target, text] of /** @type {const} */ ([
       [this.#time, DATE_FORMATS.second.format(position)], [this.#day, DATE_FORMATS.zonedDay.format(position)],
-      [this.#zoom, lengthText(scale.length)], [this.#note, this.#failure || missing],
+      [this.#zoom, lengthText(scale.length)], [this.#note, this.#failure || absent || replay.unplayable],
     ])) if (target.textContent !== text) target.textContent = text;
     setIcon(pause, replay.isPaused ? 'play' : 'pause', replay.isPaused ? 'Play' : 'Pause');
     setIcon(sound, replay.video.muted ? 'muted' : 'heard', replay.video.muted ? 'Unmute' : 'Mute');
-    pause.hidden = sound.hidden = !replay.isActive;
+    pause.hidden = sound.hidden = this.#rate.hidden = !replay.isActive;
+    if (!replay.isActive) this.#rate.value = '1';
+    previous.hidden = next.hidden = !recordings.events.length;
+    previous.setAttribute('aria-disabled', String(!this.#event(-1)));
+    next.setAttribute('aria-disabled', String(!this.#event(1)));
     live.title = replay.isActive ? 'Return to live' : '';
     // Not `disabled`, which would drop the keyboard focus of the button that was just pressed.
     later.setAttribute('aria-disabled', String(scale.followsNow));

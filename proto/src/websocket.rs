@@ -5,8 +5,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, BytesMut};
 use sha1::{Digest, Sha1};
 
-use super::TunnelError;
-
 const FINAL: u8 = 0x80;
 const RESERVED: u8 = 0x70;
 const MASKED: u8 = 0x80;
@@ -17,9 +15,16 @@ const PONG: u8 = 10;
 /// The largest payload of a control frame, and the largest length that fits the first length field.
 const SHORT_BYTES_MAX: u8 = 125;
 
+/// A frame violates RFC 6455.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid WebSocket frame")]
+pub struct InvalidFrame;
+
 /// The type of a frame to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameKind {
+    /// Text in UTF-8.
+    Text = 1,
     /// Data.
     Binary = 2,
     /// The end of the connection.
@@ -59,7 +64,7 @@ impl WebSocketDecoder {
         &mut self,
         input: &mut BytesMut,
         out: &mut BytesMut,
-    ) -> Result<Option<WebSocketControl>, TunnelError> {
+    ) -> Result<Option<WebSocketControl>, InvalidFrame> {
         loop {
             let count = usize::try_from(self.missing).unwrap_or(usize::MAX).min(input.len());
             apply_mask(&mut input[..count], self.mask);
@@ -70,7 +75,7 @@ impl WebSocketDecoder {
             let Some(header) = parse_header(input) else { return Ok(None) };
             let is_short = input[0] & FINAL != 0 && header.payload_bytes <= SHORT_BYTES_MAX.into();
             match header.opcode {
-                _ if input[0] & RESERVED != 0 => return Err(TunnelError::Frame),
+                _ if input[0] & RESERVED != 0 => return Err(InvalidFrame),
                 0..=2 => {
                     (self.missing, self.mask) = (header.payload_bytes, header.mask);
                     input.advance(header.header_bytes);
@@ -88,7 +93,7 @@ impl WebSocketDecoder {
                         _ => {}
                     }
                 }
-                _ => return Err(TunnelError::Frame),
+                _ => return Err(InvalidFrame),
             }
         }
     }

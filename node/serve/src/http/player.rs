@@ -1,0 +1,111 @@
+//! Gives `<weft-player>` all its protocols on one port.
+//!
+//! A viewer may reach only one port, through a proxy. The server on that port passes requests for another protocol on to
+//! a worker, where that protocol's server answers them as its own. Each server also contributes its part of the script.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use axum::body::Body;
+use axum::http::{Request, Response};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+use super::page::{self, CODECS};
+
+/// The name under which the script is served.
+pub const PLAYER_SCRIPT: &str = "weft-player.js";
+
+/// A server's share in the player.
+pub struct PlayerProtocol {
+    /// Whether a request with this URL path is one of its own.
+    pub accepts: fn(&str) -> bool,
+    /// Scripts that add its transports.
+    pub scripts: &'static [&'static str],
+}
+
+/// An extension of a request that was passed on: its client, as the first server has identified it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PassedClient(pub(super) SocketAddr);
+
+/// The servers that the player can use.
+#[derive(Default)]
+pub struct PlayerLink {
+    protocols: Mutex<Vec<&'static PlayerProtocol>>,
+    /// The one that has waited longest comes first.
+    workers: Mutex<VecDeque<PlayerWorker>>,
+}
+
+struct PlayerWorker {
+    protocol: &'static PlayerProtocol,
+    /// The server's own port is reachable only from this machine.
+    is_local_only: bool,
+    requests: mpsc::UnboundedSender<(Request<Body>, SocketAddr, oneshot::Sender<Response<Body>>)>,
+}
+
+impl PlayerLink {
+    /// Adds a server's scripts, whether or not it listens.
+    pub fn declare(&self, protocol: &'static PlayerProtocol) {
+        self.protocols.lock().push(protocol);
+    }
+
+    /// The script that defines the element.
+    pub fn script(&self) -> super::Body {
+        let mut parts = vec![CODECS, include_str!("page/player/transport.js")];
+        parts.extend(self.protocols.lock().iter().flat_map(|protocol| protocol.scripts));
+        parts.extend([include_str!("page/player/fallback.js"), include_str!("page/player/element.js")]);
+        page::script(&parts)
+    }
+
+    /// Answers requests on the current thread, until the returned future is dropped.
+    pub(crate) fn serve<F, A>(
+        &self,
+        protocol: &'static PlayerProtocol,
+        is_local_only: bool,
+        answer: A,
+    ) -> impl Future<Output = ()> + use<F, A>
+    where
+        A: Fn(Request<Body>, SocketAddr) -> F,
+        F: Future<Output = Response<Body>> + 'static,
+    {
+        let (requests, mut received) = mpsc::unbounded_channel();
+        let mut workers = self.workers.lock();
+        workers.retain(|worker| !worker.requests.is_closed());
+        workers.push_back(PlayerWorker { protocol, is_local_only, requests });
+        async move {
+            while let Some((request, client, mut reply)) = received.recv().await {
+                let response = answer(request, client);
+                actix_rt::spawn(async move {
+                    tokio::select! {
+                        () = reply.closed() => {}
+                        response = response => drop(reply.send(response)),
+                    }
+                });
+            }
+        }
+    }
+
+    /// Passes on a request that came from `peer` for `client`. Returns `None` if no listening server accepts it.
+    pub async fn pass(
+        &self,
+        mut request: Request<Body>,
+        peer: SocketAddr,
+        client: SocketAddr,
+    ) -> Option<Response<Body>> {
+        let (reply, response) = oneshot::channel();
+        request.extensions_mut().insert(PassedClient(client));
+        {
+            let is_local = peer.ip().to_canonical().is_loopback();
+            let mut workers = self.workers.lock();
+            let position = workers.iter().position(|worker| {
+                !worker.requests.is_closed()
+                    && (is_local || !worker.is_local_only)
+                    && (worker.protocol.accepts)(request.uri().path())
+            })?;
+            let worker = workers.remove(position)?;
+            worker.requests.send((request, client, reply)).ok()?;
+            workers.push_back(worker);
+        }
+        response.await.ok()
+    }
+}
