@@ -1,14 +1,17 @@
-//! Starts the authenticator and logs a summary of the access rules.
+//! Starts the authenticator, logs a summary of the access rules, and offers to create an administrator.
 
+use std::io::{IsTerminal as _, Write as _, stderr};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use tracing::{debug, info, warn};
-use weft_config::Config;
+use weft_admin::api::{SETUP_LINK_LIFETIME, SetupLink};
 use weft_config::auth::AuthMethod;
 use weft_config::network::is_public;
+use weft_config::{Config, Mode};
 use weft_serve::auth::{Action, AuthManager, local_token};
 use weft_serve::io::worker::admission::Admission;
+use weft_serve::server::Sockets;
 use weft_serve::uplink::Uplink;
 
 /// Creates the node's authenticator.
@@ -17,6 +20,25 @@ pub(super) fn start(config: &Config, admission: Arc<Admission>, uplink: Uplink) 
     let token = local_token::load_or_create(&config.data_dir)
         .inspect_err(|error| debug!("cannot write {}: {error}", local_token::FILE));
     Arc::new(AuthManager::with_uplink(config.auth.clone(), admission, token.ok(), uplink))
+}
+
+/// Prints a setup link if nobody can log in to the API. Whoever reads it can take the node over, so it bypasses the log.
+/// Output that is not a terminal may be collected, and gets it only from a node that has nothing yet.
+pub(super) async fn offer_setup(config: &Config, api: &Sockets, setup: &SetupLink) {
+    let Some(address) = api.local_addr("apiAddress").filter(|_| !config.auth.has_administrator()) else { return };
+    let is_empty = config.mode == Mode::Standalone
+        && config.auth.users().is_empty()
+        && config.paths.iter().len() <= 1
+        && config.paths.iter().all(|(name, _)| name == "all_others");
+    if !is_empty && !stderr().is_terminal() {
+        return;
+    }
+    let is_encrypted = config.listeners().iter().any(|listener| listener.key == "apiAddress" && listener.is_encrypted);
+    let scheme = if is_encrypted { "https" } else { "http" };
+    let host =
+        if address.ip().is_unspecified() { format!("localhost:{}", address.port()) } else { address.to_string() };
+    let (link, minutes) = (setup.renew().await, SETUP_LINK_LIFETIME.as_secs() / 60);
+    let _ = writeln!(stderr(), "To create an administrator, open {scheme}://{host}/{link} within {minutes} minutes.");
 }
 
 /// Summarizes the access rules in one line.

@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tower::ServiceExt as _;
 use tracing::debug;
-use weft_admin::api::{Console, FaultSource, RouterOptions, WaitReason, router, waiting};
+use weft_admin::api::{Console, FaultSource, RouterOptions, SetupLink, WaitReason, router, waiting};
 use weft_base::sys::{self, machine};
 use weft_config::Config;
 use weft_recording::Recording;
@@ -42,6 +42,7 @@ pub(super) struct ApiBackends {
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
     pub(super) auth: Arc<AuthManager>,
     pub(super) recordings: Arc<Recording>,
+    pub(super) setup: Arc<SetupLink>,
 }
 
 /// The API, serving on the control thread.
@@ -150,6 +151,7 @@ fn serve(
         balance: Some(answers.balance.clone()),
         config: Some(answers.config.clone()),
         console: Some(console.clone()),
+        setup: Some(answers.setup.clone()),
         others: Some(answers.others.clone()),
         services: Some(answers.node.services.clone()),
         recordings: Some(answers.recordings.clone()),

@@ -1,10 +1,11 @@
-//! Pulls one URL with a node's own clients and inspects it. No port is served and nothing is stored.
+//! Pulls one URL with a node's own clients and inspects it or takes its picture. No port is served and nothing is stored.
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
+use weft_admin::api::SourceTrial;
 use weft_cluster::ownership::{ClaimFuture, OwnershipClient};
 use weft_cluster::{Clock, Fabric, FabricConfig};
 use weft_config::policy::ConfigPolicy;
@@ -12,10 +13,12 @@ use weft_config::{Config, PathSource};
 use weft_media::convert::Conversions;
 use weft_media::inspect::{self, StreamReport};
 use weft_media::rendition::Renditions;
+use weft_media::snapshot::{SnapshotFormat, SnapshotRequest};
 use weft_proto::id::{Epoch, PathName};
+use weft_proto::media::Kind;
 use weft_serve::auth::AuthManager;
 use weft_serve::hooks::Hooks;
-use weft_serve::http::{HealthProbes, PlaybackLink};
+use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::pull::{PullContext, SourceRegistry};
 use weft_serve::session::Services;
 use weft_serve::session::capacity::NodeCapacity;
@@ -25,34 +28,79 @@ use super::servers::PROTOCOLS;
 
 /// Inspects the source that `config` has for `path`. The error says why it cannot be pulled.
 pub(crate) fn inspect_source(config: &Config, path: PathName, duration: Duration) -> Result<StreamReport, String> {
+    let watch = async |services: &Services, path: &PathName| {
+        inspect::watch(&services.fabric, &services.conversions, path.clone(), duration).await
+    };
+    match pull_while(config, path, watch)? {
+        (report, None) => report.map_err(|error| error.to_string()),
+        (report, Some(why)) => {
+            report.ok().filter(|report| report.seconds > 0.0).map(|report| report.ended_early(&why)).ok_or(why)
+        }
+    }
+}
+
+/// Pulls the source that `config` has for `path` until it has an image. Blocks.
+pub(super) fn try_source(config: &Config, path: PathName) -> SourceTrial {
+    let look = async |Services { fabric, snapshots, .. }: &Services, path: &PathName| {
+        let tracks = fabric.stream(path).and_then(|stream| stream.tracks());
+        let tracks = || tracks.iter().flat_map(|tracks| tracks.iter()).map(|(_, track)| track);
+        let mut trial =
+            SourceTrial { tracks: tracks().map(|track| track.codec.label()).collect(), ..SourceTrial::default() };
+        if tracks().any(|track| track.kind() == Kind::Video) {
+            let image = async {
+                let request = SnapshotRequest::new(SnapshotFormat::jpeg(Some(IMAGE_WIDTH), None)?, None)?;
+                snapshots.of_live_path(fabric, path, request).await
+            };
+            match image.await {
+                Ok(snapshot) => trial.image = Some(snapshot.body),
+                Err(error) => trial.error = Some(error.to_string()),
+            }
+        }
+        trial
+    };
+    match pull_while(config, path, look) {
+        Ok((trial, ended)) => SourceTrial { error: ended.or(trial.error), ..trial },
+        Err(why) => SourceTrial { error: Some(why), ..SourceTrial::default() },
+    }
+}
+
+/// Runs `work` once the source is ready. Also returns why the source has ended meanwhile, if it has.
+fn pull_while<T>(
+    config: &Config,
+    path: PathName,
+    work: impl AsyncFnOnce(&Services, &PathName) -> T,
+) -> Result<(T, Option<String>), String> {
     const NO_CLIENT: &str = "this version has no client for such URLs";
     let Some(PathSource::Pulled(source)) = config.path(&path).map(|(_, path)| path.source.clone()) else {
         return Err(NO_CLIENT.into());
     };
     actix_rt::System::new().block_on(async {
         let services = services(config);
-        let client = PROTOCOLS.iter().find_map(|protocol| protocol.client_for(source.kind, &services)).ok_or(NO_CLIENT)?;
+        let client =
+            PROTOCOLS.iter().find_map(|protocol| protocol.client_for(source.kind, &services)).ok_or(NO_CLIENT)?;
         let (stop, fabric) = (CancellationToken::new(), services.fabric.clone());
         let (url, record) = (source.url.clone(), SourceRegistry::default().record(&path, &source.url));
         let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
         let mut pulling = client.pull(&pull);
+        let deadline = Instant::now() + config.read_timeout * READY_TIMEOUTS;
         while !pull.fabric.is_online_here(&pull.path) {
             if let Ok(end) = tokio::time::timeout(POLL_INTERVAL, &mut pulling).await {
                 return Err(pull.record.fail(&end));
+            } else if Instant::now() > deadline {
+                return Err("timed out: the source sends no usable media".into());
             }
         }
-        let mut watching = pin!(inspect::watch(&pull.fabric, &services.conversions, pull.path.clone(), duration));
+        let mut working = pin!(work(&services, &pull.path));
         tokio::select! {
             end = &mut pulling => {
                 pull.fabric.shut_down();
-                let why = pull.record.fail(&end);
-                watching.await.ok().filter(|report| report.seconds > 0.0).map(|report| report.ended_early(&why)).ok_or(why)
+                Ok((working.await, Some(pull.record.fail(&end))))
             }
-            report = &mut watching => {
+            result = &mut working => {
                 // Cameras allow few sessions, and free one promptly only after a clean teardown.
                 pull.stop.cancel();
                 let _ = tokio::time::timeout(TEARDOWN_TIMEOUT, pulling).await;
-                report.map_err(|error| error.to_string())
+                Ok((result, None))
             }
         }
     })
@@ -74,6 +122,7 @@ fn services(config: &Config) -> Arc<Services> {
         faults: None,
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
+        player: PlayerLink::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),
@@ -98,3 +147,8 @@ impl OwnershipClient for SoleOwner {
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A source that is not ready after this many read timeouts never will be.
+const READY_TIMEOUTS: u32 = 6;
+
+const IMAGE_WIDTH: &str = "640";

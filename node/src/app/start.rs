@@ -24,7 +24,7 @@ use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
 use weft_serve::auth::AuthManager;
 use weft_serve::forward::{ForwardRegistry, Forwarder};
 use weft_serve::hooks::HookAuthenticator;
-use weft_serve::http::{HealthProbes, PlaybackLink};
+use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
 use weft_serve::io::telemetry::logs::LogLevels;
 use weft_serve::io::telemetry::traces::Traces;
 use weft_serve::io::worker::WorkerPool;
@@ -167,11 +167,13 @@ impl Node {
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
             recordings: recording.clone(),
+            setup: Arc::default(),
         };
         services.snapshots.clone().start(&cluster, services.transcoders.clone());
         let console = super::console::start(&answers, &fabric);
         let hooks = services.hooks.clone();
         peer_queries::answer(&answers, console.clone(), acme.state(), hooks, offers, responders, &cluster);
+        access::offer_setup(config, &api_sockets, &answers.setup).await;
         let control = control::ApiServer::start(config, answers, console, api_sockets);
         cluster.sources_changed();
         actix_rt::spawn(configuration::import(configuration.clone()));
@@ -259,6 +261,7 @@ fn start_services(
         faults: config.chaos.then(|| Faults::new(clock)),
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
+        player: PlayerLink::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

@@ -67,6 +67,8 @@ pub(super) enum CliCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// Print a link that creates the first administrator in a browser
+    Setup(ApiArgs),
     /// Check this machine for problems that keep a node from starting or working well
     Doctor(ApiArgs),
     /// Install and control Weft as a service of systemd or Windows

@@ -24,6 +24,7 @@ mod reach;
 mod recordings;
 mod service;
 mod sessions;
+mod setup;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -83,6 +84,7 @@ where
         Some(CliCommand::Recordings(command)) => recordings::run(command, &source),
         Some(CliCommand::Top { args, ask }) => finish(top::run(args, api(ask))),
         Some(CliCommand::Inspect { args, ask }) => inspect::run(&args, &api(ask), &source),
+        Some(CliCommand::Setup(ask)) => setup::run(&api(ask)),
         Some(CliCommand::Doctor(ask)) => doctor::run(ask, &source),
         Some(CliCommand::Completions { shell }) => generate::completions(shell),
         Some(CliCommand::Man { folder }) => generate::man_pages(&folder),

@@ -16,14 +16,14 @@ use axum::http::header::{
     ORIGIN, USER_AGENT, VARY,
 };
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use weft_config::auth::is_localhost;
 use weft_config::network::{IpRange, UNKNOWN_CLIENT};
 use weft_proto::credentials::ClientCredentials;
 use weft_serve::auth::web::{LoginPrompt, is_named};
-use weft_serve::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
+use weft_serve::auth::{Action, AuthDecision, AuthError, AuthManager, AuthRequest, Authenticator, Credentials};
 use weft_serve::http::ProxyTrust;
 use weft_serve::io::telemetry::refusals::RefusedClient;
 
@@ -67,54 +67,69 @@ const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Admits a request if the authenticator accepts it and it is not a cross-site forgery.
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
-    let authorization = text(request.headers(), &AUTHORIZATION);
-    let trust = ProxyTrust { proxies: &rules.trusted_proxies, header: rules.client_address_header.as_ref() };
-    let (credentials, peer) = (ClientCredentials::from_header(authorization), client(&request, trust));
-    let auth_request = AuthRequest {
-        action: Action::Api,
-        path: None,
-        query: request.uri().query().unwrap_or_default(),
-        protocol: "",
-        peer,
-        credentials: credentials.as_ref().map(Credentials::from),
-        id: None,
-        user_agent: text(request.headers(), &USER_AGENT),
-    };
+    let (credentials, peer) = (credentials(request.headers()), rules.client(&request));
     let prompt = LoginPrompt::of(request.headers());
+    let auth_request = auth_request((request.uri(), request.headers()), peer, credentials.as_ref());
     let mut response = match rules.authenticator.check(&auth_request).await {
         AuthDecision::Allow { user, lease, .. } => {
-            // Browsers add saved passwords automatically, but never bearer tokens.
-            let has_bearer_token =
-                user.is_some() && authorization.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
-            if !has_bearer_token && rules.is_foreign_page(request.headers()) {
-                return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
-            }
-            if user.is_none() && may_be_browser(peer, request.headers()) && !rules.is_this_machine(&request) {
-                return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
-            }
-            if peer.ip().to_canonical().is_loopback() {
-                request.extensions_mut().insert(LocalCaller);
-            }
-            let has_privileged_address = rules.privileged_networks.iter().any(|range| range.contains(peer.ip()));
-            request.extensions_mut().insert(User { name: user, has_privileged_address });
             request.extensions_mut().insert(lease);
-            let mut response = next.run(request).await;
-            if has_bearer_token {
-                response.extensions_mut().insert(TokenAuthenticated);
-            }
-            response
+            rules.admit(user, request, next).await
         }
-        AuthDecision::Refuse(error) => {
-            RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.log(hint(error));
-            refusal(error)
-        }
+        AuthDecision::Refuse(error) => refuse(error, peer),
     };
     prompt.apply(&mut response);
     response
 }
 
+/// Like [`authenticate`], for routes that need no permission `api`. They get the caller's `Arc<Rights>`.
+pub(super) async fn identify(
+    State((rules, manager)): State<(Arc<AccessRules>, Arc<AuthManager>)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let (credentials, peer) = (credentials(request.headers()), rules.client(&request));
+    let prompt = LoginPrompt::of(request.headers());
+    let auth_request = auth_request((request.uri(), request.headers()), peer, credentials.as_ref());
+    let mut response = match manager.rights(&auth_request).await {
+        Ok(rights) => {
+            let user = rights.user.clone();
+            request.extensions_mut().insert(Arc::new(rights));
+            rules.admit(user, request, next).await
+        }
+        Err(error) => refuse(error, peer),
+    };
+    prompt.apply(&mut response);
+    response
+}
+
+fn credentials(headers: &HeaderMap) -> Option<ClientCredentials> {
+    ClientCredentials::from_header(text(headers, &AUTHORIZATION))
+}
+
+fn auth_request<'a>(
+    (uri, headers): (&'a Uri, &'a HeaderMap),
+    peer: SocketAddr,
+    credentials: Option<&'a ClientCredentials>,
+) -> AuthRequest<'a> {
+    AuthRequest {
+        action: Action::Api,
+        path: None,
+        query: uri.query().unwrap_or_default(),
+        protocol: "",
+        peer,
+        credentials: credentials.map(Credentials::from),
+        id: None,
+        user_agent: text(headers, &USER_AGENT),
+    }
+}
+
+fn refuse(error: AuthError, peer: SocketAddr) -> Response {
+    RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.log(hint(error));
+    refusal(error)
+}
+
 /// Returns MediaMTX's error string, which clients match on, plus a hint.
-fn refusal(error: AuthError) -> Response {
+pub(super) fn refusal(error: AuthError) -> Response {
     let (status, header) = error.http_status();
     let body = ErrorBody { status: "error", error: "authentication error".into(), hint: Some(hint(error)) };
     (status, header.map(|header| [header]), Json(body)).into_response()
@@ -145,17 +160,42 @@ const FOREIGN_PAGE: &str = "cross-origin API request refused: add the page's ori
 const FOREIGN_HOST: &str = "API request refused because its Host header is not a name of this machine: use localhost or an IP address, or \
      add the name to apiAllowOrigins";
 
-/// The client's address. Fails closed if the connection has none.
-fn client(request: &Request, trust: ProxyTrust<'_>) -> SocketAddr {
-    request
-        .extensions()
-        .get::<ConnectInfo<SocketAddr>>()
-        .map_or(SocketAddr::new(UNKNOWN_CLIENT, 0), |ConnectInfo(peer)| {
-            trust.admin_client(*peer, request.version(), request.headers())
-        })
+/// The other end of a request's connection. Fails closed if that is not known.
+pub(super) fn socket_peer(request: &Request) -> SocketAddr {
+    request.extensions().get().map_or(SocketAddr::new(UNKNOWN_CLIENT, 0), |ConnectInfo(peer)| *peer)
 }
 
 impl AccessRules {
+    /// The client's address.
+    pub(super) fn client(&self, request: &Request) -> SocketAddr {
+        let trust = ProxyTrust { proxies: &self.trusted_proxies, header: self.client_address_header.as_ref() };
+        trust.admin_client(socket_peer(request), request.version(), request.headers())
+    }
+
+    /// Runs the request of an accepted caller, unless it is a forgery.
+    async fn admit(&self, user: Option<Arc<str>>, mut request: Request, next: Next) -> Response {
+        let peer = self.client(&request);
+        // Browsers add saved passwords automatically, but never bearer tokens.
+        let scheme = text(request.headers(), &AUTHORIZATION).get(..6);
+        let has_bearer_token = user.is_some() && scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
+        if !has_bearer_token && self.is_foreign_page(request.headers()) {
+            return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
+        }
+        if user.is_none() && may_be_browser(peer, request.headers()) && !self.is_this_machine(&request) {
+            return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
+        }
+        if peer.ip().to_canonical().is_loopback() {
+            request.extensions_mut().insert(LocalCaller);
+        }
+        let has_privileged_address = self.privileged_networks.iter().any(|range| range.contains(peer.ip()));
+        request.extensions_mut().insert(User { name: user, has_privileged_address });
+        let mut response = next.run(request).await;
+        if has_bearer_token {
+            response.extensions_mut().insert(TokenAuthenticated);
+        }
+        response
+    }
+
     /// Whether the request comes from a cross-origin page whose origin is not listed.
     fn is_foreign_page(&self, headers: &HeaderMap) -> bool {
         // No page can set this header. It holds even if the page's own proxy has rewritten `Host`.

@@ -216,6 +216,25 @@ impl Aggregator {
         }
     }
 
+    /// Returns those of the named paths that are active or configured by name.
+    pub(super) async fn paths(&self, names: Vec<String>) -> Result<HashMap<String, Value>, ApiError> {
+        let mut parts: HashMap<String, Vec<(String, Value)>> = HashMap::new();
+        for name in &names {
+            let own = rows::get(&*self.source, PATHS.name, name, self.queries).await?;
+            parts.entry(name.clone()).or_default().extend(own.map(|own| (self.source.info().node, own)));
+        }
+        if let Some(others) = self.others.as_ref().filter(|_| !names.is_empty()) {
+            let request = PeerRequest::Get { kind: PATHS.name.to_owned(), names, queries: self.queries };
+            let responses = others.query_all(encode_request(&request), PEER_TIMEOUT).await;
+            for (_, from, rows) in FanOut::begin(self.queries).rows(responses) {
+                for Row((_, name), body) in rows.rows {
+                    parts.entry(name).or_default().extend(body.map(|body| (from.clone(), body)));
+                }
+            }
+        }
+        Ok(parts.into_iter().filter_map(|(name, parts)| Some((name, self.merged(PATHS, parts)?))).collect())
+    }
+
     /// Whether the item could be on a missing node. For a path, only its committed owner counts.
     pub(super) fn may_be_missing(&self, kind: CollectionKind, name: &str, missing: &MissingNodes) -> bool {
         let Some(others) = self.others.as_ref().filter(|_| !missing.is_empty()) else { return false };

@@ -2,13 +2,15 @@
 //! apply to the node that receives the request.
 //!
 //! Responses carry the revision as `ETag`. A change with `If-Match` is applied only if that revision is still the
-//! latest (412 otherwise). A change with an `Idempotency-Key` is applied once, however often it is sent.
+//! latest (412 otherwise). A change with an `Idempotency-Key` is applied once, however often it is sent. With
+//! `?dryRun=true` it is only described.
 
 use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Extension, Path, Query, State};
+use axum::extract::{DefaultBodyLimit, Extension, FromRequestParts, Path, Query, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
@@ -20,13 +22,15 @@ use weft_config::{
     Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, Secrets, check_own,
     keys, split, without_nulls,
 };
+use weft_proto::id::PathName;
+use weft_proto::query::parameter;
 
 use super::access::User;
 use super::list::{PageQuery, is_set};
 use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
 use super::source::{ApiError, ApiSource};
 use super::{OK, failure, needs_credentials};
-use super::{config_batch, revisions, users};
+use super::{SourceTrial, config_batch, config_paths, revisions, users};
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
 /// The pending result of a configuration operation.
@@ -137,6 +141,9 @@ pub trait ConfigSource: Send + Sync {
     /// Validates a change and reports its effects without applying it. See [`WriteRequest`] for `is_privileged`.
     fn dry_run(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
 
+    /// Pulls the source that `path` would have after a change, from this node.
+    fn try_source(&self, edit: Edit, path: PathName, is_privileged: bool) -> ConfigFuture<'_, SourceTrial>;
+
     /// Returns the newest revisions, oldest first.
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>>;
 
@@ -154,6 +161,26 @@ pub(super) type ConfigState = State<Arc<dyn ConfigSource>>;
 pub(super) type ConfigResult = Result<Response, ConfigError>;
 /// The caller's identity, if known.
 pub(super) type Caller = Option<Extension<User>>;
+
+/// The headers of a change, and its `dryRun`.
+pub(super) struct ChangeHead {
+    headers: HeaderMap,
+    pub(super) is_dry_run: bool,
+}
+
+impl<S: Sync> FromRequestParts<S> for ChangeHead {
+    type Rejection = ConfigError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ConfigError> {
+        // A misspelled value must not make the change.
+        let is_dry_run = match parameter(parts.uri.query().unwrap_or_default(), "dryRun") {
+            None | Some("0" | "false" | "no") => false,
+            value if is_set(value) => true,
+            _ => return Err(EditError::Invalid("`dryRun` expects true or false".into()).into()),
+        };
+        Ok(Self { headers: parts.headers.clone(), is_dry_run })
+    }
+}
 
 /// Builds the `/v3/config` and `/cluster/config` routes.
 pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>> {
@@ -186,16 +213,18 @@ pub(super) fn routes(source: Arc<dyn ConfigSource>) -> Routes<Arc<dyn ApiSource>
         .route(of_path(post("/v3/config/paths/replace/{*name}", "Replace or add a path")), replace_path)
         .route(change(delete("/v3/config/paths/delete/{*name}", "Delete a path")), delete_path)
         .merge(config_batch::routes())
+        .merge(config_paths::routes())
         .merge(users::routes())
         .merge(revisions::routes());
     routes.router = routes.router.layer(DefaultBodyLimit::max(HTTP_BODY_BYTES_MAX));
     routes.with_state(source)
 }
 
-/// Describes the headers that [`write_request`] reads.
+/// Describes a [`ChangeHead`].
 pub(super) fn conditional(operation: Operation) -> Operation {
     let header = |name, description| json!({"in": "header", "name": name, "description": description, "schema": {"type": "string"}});
     operation
+        .query("dryRun", "boolean", "Change nothing, and answer like a dry run of /cluster/config/import")
         .parameter(header("If-Match", "Only if this ETag is still the current revision; otherwise 412"))
         .parameter(header("Idempotency-Key", "A request that is sent again with this key is applied once"))
 }
@@ -257,7 +286,7 @@ pub(super) fn is_privileged(caller: &Caller) -> bool {
     caller.as_ref().is_some_and(|user| user.name.is_some() || user.has_privileged_address)
 }
 
-async fn patch_global(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let in_force = source.in_force();
     let mut fields = patch_fields(&in_force, &keys::GLOBAL, &body)?;
     // Clients send back what they read. Drop these keys if unchanged, or the request would be refused.
@@ -267,13 +296,17 @@ async fn patch_global(State(source): ConfigState, caller: Caller, headers: Heade
     let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode" | PRIVILEGED_IPS);
     fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
     let (shared, own) = split(fields)?;
-    let write_request = write_request(&headers, &caller)?;
+    let write_request = write_request(&head, &caller)?;
     let before = in_force.local.own();
     let (set, unset) = check_own(&own, &before)?;
     // Unsetting an edit exposes the file's value, which may be anything.
     let mut touched = set.keys().chain(unset.iter().filter(|key| before.contains_key(*key)));
     if let Some(key) = touched.find(|key| is_protected(key) && !write_request.is_privileged) {
         return Err(ConfigError::Protected(key.clone()));
+    }
+    if head.is_dry_run {
+        return revisions::apply_change(source, Edit::Global(shared), write_request, (true, Vec::new(), Vec::new()))
+            .await;
     }
     let mut revision = in_force.revision;
     if !shared.is_empty() {
@@ -285,56 +318,50 @@ async fn patch_global(State(source): ConfigState, caller: Caller, headers: Heade
     Ok(tagged(revision, OK))
 }
 
-async fn patch_defaults(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
-    patch_path_keys(source, None, caller, &headers, &body).await
+async fn patch_defaults(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+    patch_path_keys(source, None, caller, &head, &body).await
 }
 
 async fn add_path(
     source: ConfigState,
     caller: Caller,
     Path(name): Path<String>,
-    headers: HeaderMap,
+    head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    change(source, Edit::AddPath(name, fields(&body)?), caller, &headers).await
+    change(source, Edit::AddPath(name, fields(&body)?), caller, &head).await
 }
 
 async fn patch_path(
     source: ConfigState,
     caller: Caller,
     Path(name): Path<String>,
-    headers: HeaderMap,
+    head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    patch_path_keys(source, Some(name), caller, &headers, &body).await
+    patch_path_keys(source, Some(name), caller, &head, &body).await
 }
 
 async fn replace_path(
     source: ConfigState,
     caller: Caller,
     Path(name): Path<String>,
-    headers: HeaderMap,
+    head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    change(source, Edit::ReplacePath(name, fields(&body)?), caller, &headers).await
+    change(source, Edit::ReplacePath(name, fields(&body)?), caller, &head).await
 }
 
-async fn delete_path(
-    source: ConfigState,
-    caller: Caller,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-) -> ConfigResult {
-    change(source, Edit::DeletePath(name), caller, &headers).await
+async fn delete_path(source: ConfigState, caller: Caller, Path(name): Path<String>, head: ChangeHead) -> ConfigResult {
+    change(source, Edit::DeletePath(name), caller, &head).await
 }
 
-pub(super) async fn change(
-    State(source): ConfigState,
-    edit: Edit,
-    caller: Caller,
-    headers: &HeaderMap,
-) -> ConfigResult {
-    let written = source.write(edit, write_request(headers, &caller)?).await?;
+pub(super) async fn change(State(source): ConfigState, edit: Edit, caller: Caller, head: &ChangeHead) -> ConfigResult {
+    if head.is_dry_run {
+        return revisions::apply_change(source, edit, write_request(head, &caller)?, (true, Vec::new(), Vec::new()))
+            .await;
+    }
+    let written = source.write(edit, write_request(head, &caller)?).await?;
     Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.consequences }))
 }
 
@@ -343,7 +370,7 @@ async fn patch_path_keys(
     source: ConfigState,
     path: Option<String>,
     caller: Caller,
-    headers: &HeaderMap,
+    head: &ChangeHead,
     body: &[u8],
 ) -> ConfigResult {
     let in_force = source.in_force();
@@ -358,8 +385,8 @@ async fn patch_path_keys(
         Some(name) => Edit::PatchPath(name, fields),
         None => Edit::Defaults(fields),
     };
-    let response = change(source, edit, caller, headers).await?;
-    if removes_source {
+    let response = change(source, edit, caller, head).await?;
+    if removes_source && !head.is_dry_run {
         tracing::warn!(
             path,
             "a PATCH with `\"source\": null` removed the source; `apiPatchNull: ignore` would keep it"
@@ -381,8 +408,8 @@ pub(super) fn fields(body: &[u8]) -> Result<EditFields, ConfigError> {
     read.map_err(|error| EditError::Invalid(format!("the body is not a JSON object: {error}")).into())
 }
 
-pub(super) fn write_request(headers: &HeaderMap, caller: &Caller) -> Result<WriteRequest, ConfigError> {
-    let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+pub(super) fn write_request(head: &ChangeHead, caller: &Caller) -> Result<WriteRequest, ConfigError> {
+    let text = |name: &HeaderName| head.headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let invalid = |message: &str| ConfigError::Edit(EditError::Invalid(message.to_owned()));
     let expected = match text(&header::IF_MATCH) {
         None | Some("*") => None,

@@ -5,14 +5,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use axum::http::HeaderMap;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 use weft_base::text::sanitize;
 use weft_config::{Edit, EditError, EditFields, keys, without_nulls};
 
-use super::config::{Caller, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional};
+use super::config::{
+    Caller, ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional,
+};
 use super::openapi::{Routes, Schema, post};
 
 /// Builds the route.
@@ -71,10 +72,10 @@ impl<'de> Visitor<'de> for NamedFields {
     }
 }
 
-async fn batch(source: ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+async fn batch(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ignores_null = source.in_force().config.patch_ignores_null;
     let parsed = tokio::task::spawn_blocking(move || parse(&body, ignores_null)).await;
-    change(source, parsed.map_err(|error| ConfigError::Internal(error.to_string()))??, caller, &headers).await
+    change(source, parsed.map_err(|error| ConfigError::Internal(error.to_string()))??, caller, &head).await
 }
 
 fn parse(body: &[u8], ignores_null: bool) -> Result<Edit, EditError> {

@@ -15,6 +15,7 @@ mod balance;
 mod cluster;
 mod config;
 mod config_batch;
+mod config_paths;
 mod console;
 mod drain;
 mod fan_out;
@@ -23,6 +24,7 @@ mod faults;
 mod faults_test;
 mod fleet;
 mod inspect;
+mod links;
 mod list;
 mod move_path;
 mod openapi;
@@ -33,6 +35,7 @@ mod recordings;
 mod revisions;
 mod rows;
 mod secrets_guard;
+mod setup;
 mod shapes;
 mod snapshot;
 mod source;
@@ -41,13 +44,15 @@ mod startup;
 mod tests;
 mod users;
 mod v3;
+mod viewer;
 
 use std::sync::Arc;
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
@@ -69,6 +74,7 @@ pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+pub use config_paths::SourceTrial;
 pub use console::{
     Console, ConsoleBackends, ConsoleSource, HistoryRequest, PathOwnerView, PathOwners, PathTraffic, ReportRequest,
 };
@@ -79,6 +85,7 @@ pub use faults::{
 pub use fleet::{EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView};
 pub use move_path::{MoveTarget, take_source};
 pub use rows::{PeerRequest, answer};
+pub use setup::{SETUP_LINK_LIFETIME, SetupLink};
 pub use shapes::{
     CodecProps, ConversionInfo, PathInfo, PeerRef, ReaderRef, RelayRef, RenditionStatus, StandbyRef, Timestamp,
     TrackInfo,
@@ -111,6 +118,8 @@ pub struct RouterOptions {
     pub config: Option<Arc<dyn ConfigSource>>,
     /// Enables the console and `/cluster/live`.
     pub console: Option<Arc<Console>>,
+    /// Enables `/v3/setup`.
+    pub setup: Option<Arc<SetupLink>>,
     /// The peers whose data is merged into responses. Without them, responses cover only this node.
     pub others: Option<Arc<dyn PeerNodes>>,
     /// Enables `/cluster/inspect` and `/cluster/snapshot`.
@@ -143,6 +152,7 @@ impl Default for RouterOptions {
             balance: None,
             config: None,
             console: None,
+            setup: None,
             others: None,
             services: None,
             recordings: None,
@@ -153,38 +163,24 @@ impl Default for RouterOptions {
 }
 
 /// Builds the API's router.
-pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
-    let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
-    let (node, others) = (source.info().node, access.others.clone());
-    let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
-    let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
-    let playback = access.services.clone().map(|services| console::playback(services, access.trusted_proxies.clone()));
-    let routes = v3::routes(source.clone(), &access)
-        .merge(auth.unwrap_or_default())
-        .merge(cluster.unwrap_or_default())
-        .merge(access.balance.map(balance::routes).unwrap_or_default())
-        .merge(
-            access
-                .services
-                .as_ref()
-                .map(|it| snapshot::routes(it.fabric.clone(), it.snapshots.clone()))
-                .unwrap_or_default(),
-        )
-        .merge(access.services.map(|services| inspect::routes(services, aggregator)).unwrap_or_default())
-        .merge(access.config.map(config::routes).unwrap_or_default())
-        .merge(access.recordings.map(recordings::routes).unwrap_or_default())
-        .merge(access.console.clone().map(console::routes).unwrap_or_default())
-        .merge(access.faults.map(faults::routes).unwrap_or_default());
+pub fn router(source: Arc<dyn ApiSource>, options: RouterOptions) -> Router {
     let rules = Arc::new(access::AccessRules {
-        authenticator: access.authenticator,
-        allow_origins: access.allow_origins,
-        hosts: access.hosts,
-        privileged_networks: access.privileged_networks,
-        trusted_proxies: access.trusted_proxies,
-        client_address_header: access.client_address_header,
+        authenticator: options.authenticator.clone(),
+        allow_origins: options.allow_origins.clone(),
+        hosts: options.hosts.clone(),
+        privileged_networks: options.privileged_networks.clone(),
+        trusted_proxies: options.trusted_proxies.clone(),
+        client_address_header: options.client_address_header.clone(),
     });
-    let probes = probes();
-    let operations: Arc<[_]> = probes.operations.into_iter().chain(routes.operations).collect();
+    let mut open = probes().merge(routes_for_others(&source, &options, &rules).unwrap_or_default());
+    if options.console.is_some() {
+        open.router = open.router.merge(console::assets());
+    }
+    if let Some(services) = options.services.clone() {
+        open.router = open.router.merge(console::media(services, rules.clone()));
+    }
+    let routes = routes_for_administrators(&source, options);
+    let operations: Arc<[_]> = open.operations.into_iter().chain(routes.operations).collect();
     let protected = routes
         .router
         .route("/openapi.json", axum::routing::get(move || async move { Json(openapi::document(&operations)) }))
@@ -193,14 +189,50 @@ pub fn router(source: Arc<dyn ApiSource>, access: RouterOptions) -> Router {
         .layer(map_response(rejection_as_json))
         .layer(from_fn(buffer_body))
         .layer(from_fn_with_state(rules.clone(), access::authenticate));
-    probes
-        .router
-        .merge(access.console.map(console::assets).unwrap_or_default())
-        .merge(playback.unwrap_or_default())
+    open.router
         .merge(protected)
         .layer(from_fn_with_state(rules, access::cross_origin))
         .layer(map_response(no_sniffing))
         .with_state(source)
+}
+
+fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions) -> Routes<Arc<dyn ApiSource>> {
+    let cluster = access.cluster.clone().map(|cluster| cluster::routes(cluster, source.clone(), &access));
+    let (node, others) = (source.info().node, access.others.clone());
+    let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
+    let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
+    let snapshots = access.services.as_ref().map(|it| snapshot::routes(it.fabric.clone(), it.snapshots.clone()));
+    v3::routes(source.clone(), &access)
+        .merge(auth.unwrap_or_default())
+        .merge(cluster.unwrap_or_default())
+        .merge(access.balance.map(balance::routes).unwrap_or_default())
+        .merge(snapshots.unwrap_or_default())
+        .merge(access.services.map(|services| inspect::routes(services, aggregator)).unwrap_or_default())
+        .merge(access.setup.zip(access.config.clone()).map(|(link, config)| link.routes(config)).unwrap_or_default())
+        .merge(access.config.map(config::routes).unwrap_or_default())
+        .merge(access.recordings.map(recordings::routes).unwrap_or_default())
+        .merge(access.console.map(console::routes).unwrap_or_default())
+        .merge(access.faults.map(faults::routes).unwrap_or_default())
+}
+
+/// The routes of viewers, and of the holder of a setup link.
+fn routes_for_others(
+    source: &Arc<dyn ApiSource>,
+    options: &RouterOptions,
+    rules: &Arc<access::AccessRules>,
+) -> Option<Routes<Arc<dyn ApiSource>>> {
+    let config = options.config.clone()?;
+    let aggregator = aggregate::Aggregator::new(source.clone(), options.others.clone());
+    let catalog =
+        viewer::PathCatalog::new(aggregator, options.console.clone()?, config.clone(), options.recordings.clone()?);
+    let mut routes = catalog.routes().merge(links::routes(config.clone()));
+    routes.router =
+        routes.router.route_layer(from_fn_with_state((rules.clone(), options.auth.clone()?), access::identify));
+    let mut routes = routes.merge(options.setup.clone()?.public_routes(config));
+    routes.router = (routes.router.method_not_allowed_fallback(wrong_method))
+        .route_layer(map_response(rejection_as_json))
+        .route_layer(from_fn(buffer_small_body));
+    Some(routes)
 }
 
 fn probes() -> Routes<Arc<dyn ApiSource>> {
@@ -282,6 +314,16 @@ async fn buffer_body(request: Request, next: Next) -> Response {
         let _permit = if is_large { LARGE.acquire().await.ok() } else { None };
         to_bytes(body, HTTP_BODY_BYTES_MAX).await
     };
+    run_buffered(parts, whole, next).await
+}
+
+/// Like [`buffer_body`], for callers who are no administrators and must not take their places.
+async fn buffer_small_body(request: Request, next: Next) -> Response {
+    let (parts, body) = request.into_parts();
+    run_buffered(parts, to_bytes(body, HTTP_BODY_SMALL_BYTES as usize), next).await
+}
+
+async fn run_buffered(parts: Parts, whole: impl Future<Output = Result<Bytes, axum::Error>>, next: Next) -> Response {
     match tokio::time::timeout(HTTP_BODY_TIMEOUT, whole).await {
         Ok(Ok(body)) => next.run(Request::from_parts(parts, Body::from(body))).await,
         Ok(Err(_)) => failure(StatusCode::PAYLOAD_TOO_LARGE, "the request's body is too long, or ended early"),

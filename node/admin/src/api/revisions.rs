@@ -6,7 +6,6 @@ use std::time::{Duration, SystemTime};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
-use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,8 +13,8 @@ use utoipa::ToSchema;
 use weft_config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import};
 
 use super::config::{
-    Caller, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional, tagged,
-    write_request,
+    Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional,
+    tagged, write_request,
 };
 use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
@@ -202,7 +201,7 @@ struct ChangeResponse {
     expires_footage: bool,
 }
 
-async fn import_file(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let ImportRequest { name, text, dry_run } = request(&body, "{\"name\": …, \"text\": …}")?;
     let read = tokio::task::spawn_blocking(move || (import(&name, &text), name)).await;
     let (imported, name) = read.map_err(|error| ConfigError::Internal(error.to_string()))?;
@@ -211,8 +210,8 @@ async fn import_file(State(source): ConfigState, caller: Caller, headers: Header
     apply_change(
         source,
         Edit::Import(name, imported.shared),
-        write_request(&headers, &caller)?,
-        (dry_run, imported.own, warnings),
+        write_request(&head, &caller)?,
+        (dry_run || head.is_dry_run, imported.own, warnings),
     )
     .await
 }
@@ -226,7 +225,7 @@ struct RollbackRequest {
     dry_run: bool,
 }
 
-async fn rollback(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
+async fn rollback(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
     let RollbackRequest { revision, dry_run } = request(&body, "{\"revision\": n}")?;
     let old = source.document(revision).await?;
     let in_force = source.in_force();
@@ -235,10 +234,11 @@ async fn rollback(State(source): ConfigState, caller: Caller, headers: HeaderMap
         return Err(EditError::Invalid(message).into());
     }
     let edit = Edit::Rollback(revision, old.over(&in_force.local.shared));
-    apply_change(source, edit, write_request(&headers, &caller)?, (dry_run, Vec::new(), Vec::new())).await
+    apply_change(source, edit, write_request(&head, &caller)?, (dry_run || head.is_dry_run, Vec::new(), Vec::new()))
+        .await
 }
 
-async fn apply_change(
+pub(super) async fn apply_change(
     source: Arc<dyn ConfigSource>,
     edit: Edit,
     write_request: WriteRequest,
@@ -261,7 +261,7 @@ async fn apply_change(
     ))
 }
 
-fn request<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {
+pub(super) fn request<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> Result<T, ConfigError> {
     let read = serde_json::from_slice(body);
     read.map_err(|error| EditError::Invalid(format!("expected {expected}: {error}")).into())
 }

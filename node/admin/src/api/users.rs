@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
-use axum::http::HeaderMap;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 use uuid::Uuid;
+use weft_config::auth::StoredSecret;
 use weft_config::users::{self, UserEdit};
-use weft_config::{Edit, EditError};
+use weft_config::{Edit, EditError, EditFields, EffectiveConfig};
 
 use super::OK;
 use super::config::{
-    Caller, ChangedBody, ConfigResult, ConfigSource, ConfigState, change, conditional, fields, tagged, write_request,
+    Caller, ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional, fields,
+    tagged, write_request,
 };
 use super::list::PageQuery;
 use super::openapi::{Routes, Schema, delete, get, patch, post};
@@ -46,6 +47,9 @@ struct UserFields {
     pass: Option<String>,
     ips: Option<Vec<String>>,
     permissions: Option<Vec<PermissionView>>,
+    /// Stores `pass` as a salted hash, unless Digest or Adobe's challenge needs it as it is.
+    #[schema(rename = "hashPass")]
+    hash_pass: Option<bool>,
 }
 
 #[derive(ToSchema)]
@@ -98,11 +102,15 @@ fn view((index, (id, mut user)): (usize, (Uuid, Value))) -> Value {
     user
 }
 
-async fn add(State(source): ConfigState, caller: Caller, headers: HeaderMap, body: Bytes) -> ConfigResult {
-    let request = write_request(&headers, &caller)?;
+async fn add(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
+    let request = write_request(&head, &caller)?;
     // A repeated request must get the id of the first.
     let id = request.id.as_deref().map_or_else(Uuid::new_v4, users::id_of);
-    let written = source.write(Edit::User(UserEdit::Add(id, fields(&body)?)), request).await?;
+    let edit = Edit::User(UserEdit::Add(id, user_fields(&body, &*source).await?));
+    if head.is_dry_run {
+        return change(State(source), edit, caller, &head).await;
+    }
+    let written = source.write(edit, request).await?;
     Ok(tagged(written.revision, AddedUserBody { status: OK.status, id: id.to_string() }))
 }
 
@@ -110,22 +118,51 @@ async fn patch_user(
     source: ConfigState,
     caller: Caller,
     Path(id): Path<String>,
-    headers: HeaderMap,
+    head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    change(source, Edit::User(UserEdit::Patch(parse_id(&id)?, fields(&body)?)), caller, &headers).await
+    let edit = UserEdit::Patch(parse_id(&id)?, user_fields(&body, &*source.0).await?);
+    change(source, Edit::User(edit), caller, &head).await
 }
 
 async fn replace(
     source: ConfigState,
     caller: Caller,
     Path(id): Path<String>,
-    headers: HeaderMap,
+    head: ChangeHead,
     body: Bytes,
 ) -> ConfigResult {
-    change(source, Edit::User(UserEdit::Replace(parse_id(&id)?, fields(&body)?)), caller, &headers).await
+    let edit = UserEdit::Replace(parse_id(&id)?, user_fields(&body, &*source.0).await?);
+    change(source, Edit::User(edit), caller, &head).await
 }
 
-async fn delete_user(source: ConfigState, caller: Caller, Path(id): Path<String>, headers: HeaderMap) -> ConfigResult {
-    change(source, Edit::User(UserEdit::Delete(parse_id(&id)?)), caller, &headers).await
+async fn delete_user(source: ConfigState, caller: Caller, Path(id): Path<String>, head: ChangeHead) -> ConfigResult {
+    change(source, Edit::User(UserEdit::Delete(parse_id(&id)?)), caller, &head).await
+}
+
+async fn user_fields(body: &[u8], source: &dyn ConfigSource) -> Result<EditFields, ConfigError> {
+    let mut fields = fields(body)?;
+    match fields.remove("hashPass") {
+        Some(Value::Bool(true)) => hash_password(fields, &source.in_force()).await,
+        None | Some(Value::Null | Value::Bool(false)) => Ok(fields),
+        Some(_) => Err(EditError::Invalid("`hashPass` expects true or false".into()).into()),
+    }
+}
+
+/// Replaces a new password by its hash, if the configuration allows hashes.
+pub(super) async fn hash_password(
+    mut fields: EditFields,
+    in_force: &EffectiveConfig,
+) -> Result<EditFields, ConfigError> {
+    let keys = in_force.shown_global();
+    let has_digest = keys["rtspAuthMethods"].as_array().is_some_and(|methods| methods.contains(&"digest".into()));
+    let password = fields.get("pass").and_then(Value::as_str).filter(|pass| !["", "<redacted>"].contains(pass));
+    if let Some(password) = password.map(str::to_owned).filter(|_| !has_digest && keys["rtmpAuthChallenge"] != true) {
+        let hash = tokio::task::spawn_blocking(move || StoredSecret::hashed(&password)).await.ok().flatten();
+        fields.insert(
+            "pass".into(),
+            hash.ok_or_else(|| ConfigError::Internal("cannot hash the password".into()))?.into(),
+        );
+    }
+    Ok(fields)
 }

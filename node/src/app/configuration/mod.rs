@@ -12,6 +12,7 @@ mod own;
 mod plan;
 mod projector;
 mod stored;
+mod trial;
 mod writer;
 
 use std::sync::Arc;
@@ -21,7 +22,9 @@ use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
-use weft_admin::api::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
+use weft_admin::api::{
+    ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, SourceTrial, WriteRequest, WriteResponse,
+};
 use weft_config::policy::unplaceable;
 use weft_config::{
     Config, Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, Paths, RevisionInfo, RevisionNote,
@@ -33,6 +36,7 @@ use weft_cluster::membership::{Cluster, OwnershipHistory};
 use weft_cluster::ownership::{Entry, EntryResponse, State};
 use weft_cluster::raft::Observer;
 use weft_cluster::trace::Trace;
+use weft_proto::id::PathName;
 use weft_recording::Recording;
 
 use self::guesses::GuessThrottle;
@@ -215,6 +219,10 @@ impl ConfigSource for ConfigManager {
             Ok(DryRunResponse { expiry: self.expiry(&edit, &before, draft.paths()).await, ..response })
         }
         .boxed()
+    }
+
+    fn try_source(&self, edit: Edit, path: PathName, is_privileged: bool) -> ConfigFuture<'_, SourceTrial> {
+        self.trial(edit, path, is_privileged).boxed()
     }
 
     fn revisions(&self) -> ConfigFuture<'_, Vec<Revision>> {

@@ -1,9 +1,6 @@
 //! The console's static files. They contain no data, so they need no authentication.
 
-use std::sync::Arc;
-
 use axum::Router;
-use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use serde::Serialize;
@@ -11,16 +8,15 @@ use utoipa::ToSchema;
 use weft_config::Config;
 use weft_serve::http::page::{CODECS, TIMELINE, TIMELINE_STYLE};
 
-use super::Console;
-
 macro_rules! files {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
 }
 
 const FILES: &[(&str, &str)] = files!(
-    "index.html" "icon.svg" "base.css" "views.css" "actions.js" "api.js" "charts.js" "configuration.js" "details.js"
-    "dom.js" "footage.js" "format.js" "lists.js" "main.js" "overview.js" "player.js" "recordings.js" "route.js" "thumbnails.js"
-    "topology.js" "wall.js"
+    "index.html" "icon.svg" "base.css" "views.css" "cameras.css" "actions.js" "api.js" "camera.js" "cameras.js" "change.js"
+    "charts.js" "connection.js" "configuration.js" "details.js" "dom.js" "fields.js" "footage.js" "format.js" "forwards.js" "links.js"
+    "lists.js" "loaded.js" "main.js" "overview.js" "path-form.js" "retention.js" "route.js" "setup.js" "thumbnails.js" "tiles.js"
+    "topology.js" "users.js" "wall.js"
 );
 
 /// The files that the HLS page has too.
@@ -56,30 +52,27 @@ impl PlayerPort {
     }
 }
 
-pub(in crate::api) fn router<S>(console: Arc<Console>) -> Router<S> {
+pub(in crate::api) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
     // Relative, because a proxy may serve the API under a path prefix.
     let redirect = get(async || Redirect::temporary("console/"));
     let mut router = Router::new().route("/", redirect.clone()).route("/console", redirect);
     for (name, text) in FILES.iter().chain(SHARED_FILES) {
-        let handler = move |State(console): State<Arc<Console>>| async move { file(&console, name, text) };
+        let handler = move || async move { file(name, text) };
         router = router.route(&format!("/console/{}", name.trim_end_matches("index.html")), get(handler));
     }
-    router.with_state(console)
+    router
 }
 
-fn file(console: &Console, name: &str, text: &'static str) -> Response {
+fn file(name: &str, text: &'static str) -> Response {
     let media_type = match name.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
         _ => "text/javascript; charset=utf-8",
     };
-    let players = PlayerPort::all(&console.backends.config.in_force().config);
-    let frames: String = players.iter().map(|player| format!(" {}://*:{}", player.scheme, player.port)).collect();
-    let policy = format!("{POLICY}; frame-src{frames}");
     let headers = [
         ("content-type", media_type),
-        ("content-security-policy", &policy),
+        ("content-security-policy", POLICY),
         ("x-frame-options", "DENY"),
         ("referrer-policy", "same-origin"),
         ("cache-control", "no-cache"),

@@ -9,8 +9,8 @@ mod assets;
 mod frame;
 mod inventory;
 mod journal;
+mod media;
 mod meter;
-mod playback;
 mod report;
 mod stream;
 #[cfg(test)]
@@ -32,9 +32,9 @@ pub(super) use self::assets::router as assets;
 use self::frame::LiveQuery;
 use self::inventory::{Inventory, ReportCache};
 use self::journal::{ClusterEvent, Journal};
+pub(super) use self::media::router as media;
 pub use self::meter::PathTraffic;
 use self::meter::{MediaLoad, Meter};
-pub(super) use self::playback::router as playback;
 use self::report::NodeReport;
 pub use self::report::{HistoryRequest, ReportRequest};
 pub(super) use self::stream::routes;
@@ -133,6 +133,12 @@ impl Console {
         actix_rt::spawn(console.clone().keep_history());
         actix_rt::spawn(console.clone().keep_inventory());
         console
+    }
+
+    /// The paths that have an owner or are configured by name. Blocks.
+    pub(super) fn path_names(&self) -> impl Iterator<Item = PathName> {
+        let configured = self.backends.node.configured_paths().into_iter().flat_map(|name| PathName::new(&name));
+        self.backends.paths.owners().into_keys().chain(configured)
     }
 
     /// Builds this node's report for a peer that may see the paths of `scope`. Returns `None` if the node is too busy.

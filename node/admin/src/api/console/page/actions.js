@@ -2,41 +2,64 @@
 // Actions that change the cluster. Each one describes its effect and asks for confirmation.
 
 /** @import { Child, Member, Path, Session } from './types.js' */
-import { explain, post } from './api.js';
+import { ApiError, explain, post } from './api.js';
 import { byId, h } from './dom.js';
+import { choice } from './fields.js';
 import { protocol } from './format.js';
 
 /** How long a toast is shown, in milliseconds. */
 const TOAST = 5000;
 
 /**
- * Opens a dialog with the focus on Cancel. An error stays in the dialog.
+ * Opens a dialog with a form. An error stays in the dialog.
+ * @param {string} title
+ * @param {(close: () => void) => Child} content it needs a submit button, and may have a `.problem[role=alert]`
+ * @param {(form: FormData, close: () => void) => Promise<void>} submit
+ */
+export function openDialog(title, content, submit) {
+  const close = () => dialog.close();
+  const onsubmit = async (/** @type {SubmitEvent} */ event) => {
+    event.preventDefault();
+    if (form.hasAttribute('aria-busy')) return;
+    const problem = (/** @type {string} */ text) => form.querySelector('[role=alert]')?.replaceChildren(text);
+    // Not `disabled`, which would drop the keyboard focus.
+    form.setAttribute('aria-busy', 'true');
+    problem('');
+    try {
+      await submit(new FormData(/** @type {HTMLFormElement} */ (form)), close);
+    } catch (error) {
+      if (!(error instanceof ApiError)) console.error(error);
+      if (dialog.open) problem(explain(error));
+      else toast(explain(error));
+    }
+    form.removeAttribute('aria-busy');
+  };
+  const form = h('form', { onsubmit }, h('h2', {}, title), content(close));
+  const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', { 'aria-label': title, onclose: () => dialog.remove() }, form));
+  document.body.append(dialog);
+  dialog.showModal();
+}
+
+/** The end of a dialog: the place for errors, and the buttons. */
+export const footer = (/** @type {Child[]} */ ...buttons) => h('div.footer', {}, h('p.problem', { role: 'alert' }), h('div.buttons', {}, buttons));
+
+/**
+ * Asks for confirmation, with the focus on Cancel.
  * @param {string} title
  * @param {string} verb the button's label
  * @param {Child} content
  * @param {(form: FormData) => Promise<string>} act returns the success message
  */
 export function confirmAction(title, verb, content, act) {
-  const [problem, submit] = [h('p.problem', { role: 'alert' }), h('button.primary', {}, verb)];
-  const onsubmit = async (/** @type {SubmitEvent} */ event) => {
-    event.preventDefault();
-    submit.toggleAttribute('disabled', true);
-    try {
-      toast(await act(new FormData(/** @type {HTMLFormElement} */ (event.target))));
-      dialog.close();
-    } catch (error) {
-      if (dialog.open) problem.textContent = explain(error);
-      else toast(explain(error));
-    }
-    submit.toggleAttribute('disabled', false);
-  };
-  const cancel = h('button', { type: 'button', autofocus: true, onclick: () => dialog.close() }, 'Cancel');
-  const form = h('form', { onsubmit }, h('h2', {}, title), content, problem, h('div.buttons', {}, cancel, submit));
-  /** @type {HTMLDialogElement} */
-  const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', { 'aria-label': title, onclose: () => dialog.remove() }, form));
-  document.body.append(dialog);
-  dialog.showModal();
+  const cancel = (/** @type {() => void} */ onclick) => h('button', { type: 'button', autofocus: true, onclick }, 'Cancel');
+  openDialog(title, (close) => [content, footer(cancel(close), h('button.primary', {}, verb))], async (form, close) => {
+    toast(await act(form));
+    close();
+  });
 }
+
+/** Wraps the handler of a button that loads something before it opens a dialog. */
+export const reporting = (/** @type {() => Promise<unknown>} */ open) => () => open().catch((error) => toast(explain(error)));
 
 export function toast(/** @type {string} */ text) {
   const line = h('p', {}, text);
@@ -93,6 +116,3 @@ export function move(path, members) {
  * @type {(node: string, members: Member[]) => Member[]}
  */
 export const alternatives = (node, members) => members.filter(({ name, state, role }) => name !== node && state === 'up' && role !== 'witness');
-
-/** @type {(label: string, name: string, options: string[][]) => HTMLElement} */
-const choice = (label, name, options) => h('label', {}, label, h('select', { name }, options.map(([value, text]) => h('option', { value }, text))));

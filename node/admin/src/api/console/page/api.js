@@ -9,10 +9,10 @@ const CREDENTIALS = `weft-console ${location.pathname}`;
 /** Milliseconds without a frame after which the node counts as lost. A machine that loses power closes no connection. */
 const SILENCE = 6000;
 
-/** Milliseconds for any other request; moving a source takes up to ten seconds. */
-const REQUEST_TIMEOUT = 20000;
+/** Milliseconds for any other request; moving a source takes up to ten seconds, and trying one somewhat longer. */
+const REQUEST_TIMEOUT = 30000;
 
-/** An error response from the API. */
+/** An error response from the API, or input that a form refuses by itself. */
 export class ApiError extends Error {
   constructor(/** @type {number} */ status, /** @type {string} */ message) {
     super(sentence(message));
@@ -41,6 +41,9 @@ let authorization = stored('sessionStorage', CREDENTIALS);
 
 export const hasCredentials = () => authorization !== '';
 
+/** For `<weft-player>`. */
+export const authorizationHeader = () => authorization;
+
 /** The headers of every request. `login=form` suppresses the browser's own login dialog. */
 export const credentials = () => ({ Accept: '*/*; login=form', ...(authorization && { Authorization: authorization }) });
 
@@ -54,16 +57,29 @@ export function setCredentials(user = '', secret = '') {
   authorization = stored('sessionStorage', CREDENTIALS, header);
 }
 
-/** @type {(path: string) => Promise<any>} */
-export const get = async (path) => (await request(path, {})).json();
+/** The path name as part of a URL. */
+export const inUrl = (/** @type {string} */ name) => name.split('/').map(encodeURIComponent).join('/');
+
+/** @type {(path: string, signal?: AbortSignal) => Promise<any>} */
+export const get = async (path, signal) => (await request(path, signal ? { signal: AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT)]) } : {})).json();
+
+/** Returns a part of the configuration with its revision. */
+export async function getTagged(/** @type {string} */ path) {
+  const response = await request(path, {});
+  // A proxy that compresses the response weakens the tag, which the node accepts.
+  return { body: await response.json(), tag: response.headers.get('ETag') || '*' };
+}
 
 /** @type {(path: string) => Promise<Blob>} */
 export const getBlob = async (path) => (await request(path, {})).blob();
 
-/** @type {(path: string, body?: object, headers?: Record<string, string>) => Promise<any>} */
-export async function post(path, body = {}, headers = {}) {
-  return (await request(path, { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json', ...headers } })).json();
+/** @type {(method: string, path: string, body?: object, headers?: Record<string, string>) => Promise<any>} */
+export async function send(method, path, body = {}, headers = {}) {
+  return (await request(path, { method, body: JSON.stringify(body), headers: { 'Content-Type': 'application/json', ...headers } })).json();
 }
+
+/** @type {(path: string, body?: object, headers?: Record<string, string>) => Promise<any>} */
+export const post = (path, body, headers) => send('POST', path, body, headers);
 
 /**
  * Yields the frames of one event stream. `EventSource` cannot send credentials.

@@ -85,7 +85,7 @@ function content({ history, shown, settings, inForce, changes }, frame) {
     panel('History', null, history.map(entry)));
 }
 
-function differences(/** @type {Difference[]} */ all) {
+export function differences(/** @type {Difference[]} */ all) {
   if (!all.length) return empty('No differences.');
   const lines = all.slice(0, PAGE_ROWS).map(({ key, from, to }) => [
     from !== null && h('del', {}, `− ${key}: ${text(from)}`),

@@ -3,11 +3,11 @@
 
 /** @import { Child, Frame, Load, Member, Path, View } from './types.js' */
 import { alternatives, drain, move, undrain } from './actions.js';
+import { cameraPage, closeCamera } from './camera.js';
 import { POINTS, STEP, charts } from './charts.js';
 import { badge, empty, h, panel } from './dom.js';
 import { age, bitrate, count, milliseconds, number, percent, sentence } from './format.js';
 import { eventList, pathTable, sessionTable, sourceOf, table } from './lists.js';
-import { player, recordedPlayer, resetPlayer } from './player.js';
 import { href, nodeLink, route } from './route.js';
 import { LOSSY, topology } from './topology.js';
 
@@ -17,24 +17,29 @@ const recorded = { step: 0, loads: /** @type {Load[]} */ ([]) };
 /** @type {View} */
 export const pathView = {
   section: 'Paths',
+  opensTo: 'staff',
+  lists: () => ({ names: route().parameters.path || ',' }),
   wants: { paths: 1, sessions: 10, events: 12 },
   leave() {
     recorded.loads = [];
-    resetPlayer();
+    closeCamera();
+  },
+  lead(viewer, frame) {
+    const [path, nodes] = [frame && openPath(frame), frame?.status.nodes ?? []];
+    const canMove = path?.pulled && alternatives(path.node, nodes).length > 0;
+    return cameraPage(viewer, path && badge(path.state), path && canMove && h('button', { onclick: () => move(path, nodes) }, 'Move…'));
   },
   render(frame) {
-    const [name, { nodes }] = [route().parameters.path, frame.status];
-    const path = frame.paths.find((path) => path.name === name);
-    if (!path) return absent(name, 'This path has no publisher or readers.', frame, recordedPlayer(name));
-    const canMove = path.pulled && alternatives(path.node, nodes).length > 0;
+    const path = openPath(frame);
+    if (!path) return events(frame);
+    const { name } = path;
     return [
-      h('div.title', {}, h('h1', {}, name), badge(path.state), canMove && h('button.end', { onclick: () => move(path, nodes) }, 'Move…')),
       path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
       path.record === 'stopped' && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'This path is not being recorded. '), h('a', { href: href('recordings', { search: name }) }, 'See why')),
       h('div.columns', {}, panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
-      h('div.columns', {}, player(frame, path), events(frame)),
       charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),
       panel('Sessions', h('a', { href: href('sessions', { path: name }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
+      events(frame),
     ];
   },
 };
@@ -48,7 +53,7 @@ export const nodeView = {
     // A reinstalled machine can have the same name as a dead member.
     const named = nodes.filter(({ name }) => name === node);
     const [member, load] = [named.find(({ state }) => state !== 'down') || named[0], frame.loads[node]];
-    if (!member) return absent(node, 'The cluster has no node with this name.', frame);
+    if (!member) return [h('div.title', {}, h('h1', {}, node)), h('p.alert', {}, 'The cluster has no node with this name.'), events(frame)];
     const note = member.state === 'down' ? '' : !load ? 'This node reports no statistics: it is unreachable, busy, or running an older release.'
       : member.state === 'draining' && `Draining: ${count(member.paths, 'path')} and ${count(load.readers, 'reader')} are left.`;
     return [
@@ -65,8 +70,7 @@ export const nodeView = {
   },
 };
 
-/** @type {(name: string, text: string, frame: Frame, more?: Child) => Child} */
-const absent = (name, text, frame, more) => [h('div.title', {}, h('h1', {}, name)), h('p.alert', {}, text), more, events(frame)];
+const openPath = (/** @type {Frame} */ { paths }) => paths.find(({ name }) => name === route().parameters.path);
 
 const events = (/** @type {Frame} */ frame) => panel('Events', null, h('div.scroll', { tabindex: 0 }, eventList(frame.events)));
 

@@ -4,7 +4,7 @@
 /** @import { Child } from './types.js' */
 
 const SVG_TAGS = new Set(['svg', 'g', 'path']);
-const HANDLERS = ['onclick', 'oninput', 'onchange', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
+const PROPERTIES = ['authorization', 'onclick', 'oninput', 'onchange', 'onsubmit', 'onclose', 'onpointermove', 'onpointerleave'];
 
 /**
  * Creates an element. `data-key` identifies it among its siblings; attributes that are `false` are omitted.
@@ -17,7 +17,7 @@ export function h(selector, attributes = {}, ...children) {
   const element = SVG_TAGS.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
   element.classList.add(...classes);
   for (const [name, value] of Object.entries(attributes)) {
-    if (HANDLERS.includes(name)) Reflect.set(element, name, value);
+    if (PROPERTIES.includes(name)) Reflect.set(element, name, value);
     else if (value !== false) setAttribute(element, name, String(value));
   }
   element.append(...nodes(children));
@@ -58,6 +58,9 @@ export const panel = (title, aside, ...content) => h('section.panel', { 'data-ke
 /** A coloured label for a state. */
 export const badge = (/** @type {string} */ state) => h('span.badge', { 'data-state': state }, state);
 
+/** @type {(state: string, ...content: Child[]) => HTMLElement} */
+export const alert = (state, ...content) => h('p.alert', { 'data-state': state }, content);
+
 export const empty = (/** @type {string} */ text) => h('p.empty', {}, text);
 
 /** @type {(child: Child) => Node[]} */
@@ -82,7 +85,7 @@ function update(node, fresh) {
   if (!(node instanceof Element && fresh instanceof Element)) return;
   for (const name of node.getAttributeNames()) if (!fresh.hasAttribute(name)) node.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (node.getAttribute(name) !== value) setAttribute(node, name, value);
-  for (const name of HANDLERS) Reflect.set(node, name, Reflect.get(fresh, name));
+  for (const name of PROPERTIES) if (Reflect.get(node, name) !== Reflect.get(fresh, name)) Reflect.set(node, name, Reflect.get(fresh, name));
   if (node instanceof HTMLInputElement && node !== document.activeElement) node.value = node.defaultValue;
   // The content of a slot has another owner.
   if (!node.hasAttribute('data-slot')) patch(node, [...fresh.childNodes]);

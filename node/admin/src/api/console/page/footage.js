@@ -2,11 +2,12 @@
 // The state of recordings: their problems, and the footage of each path, disk and second storage.
 
 /** @import { Amount, Child, Frame, PathFootage, RecordingStatus, View } from './types.js' */
-import { confirmAction } from './actions.js';
+import { confirmAction, reporting } from './actions.js';
 import { explain, get, post } from './api.js';
 import { badge, empty, h, panel, redraw } from './dom.js';
 import { age, bytes, count, number, sentence } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
+import { editRecordingDefaults } from './retention.js';
 import { nodeLink, pathLink, route, toQuery } from './route.js';
 
 /** Milliseconds between two requests. The nodes count their files for each. */
@@ -26,7 +27,7 @@ export const footageView = {
     refresh(frame);
     const { status, error } = state;
     return [
-      h('div.title', {}, h('h1', {}, 'Recordings'), searchBox('Search name, state')),
+      h('div.title', {}, h('h1', {}, 'Recordings'), h('button.end', { onclick: reporting(editRecordingDefaults) }, 'Defaults…'), searchBox('Search name, state')),
       error && h('p.alert', { 'data-state': 'error' }, error),
       status ? content(status, frame) : !error && empty('Loading…'),
     ];
@@ -75,7 +76,7 @@ function content({ paths, disks, storages, problems, missingNodes }, frame) {
 
 /** @type {(paths: PathFootage[], frame: Frame) => Child} */
 function footageTable(paths, frame) {
-  if (!paths.length) return nothing('No path is recorded. Set record: yes.');
+  if (!paths.length) return nothing('No path is recorded. Turn that on in a path’s settings, or in the defaults.');
   const note = (/** @type {PathFootage} */ { state, reason, missingCopies }) => (
     missingCopies > 0 ? h('small.problem', {}, 'Its copy is missing.') : reason && h(state === 'stopped' ? 'small.problem' : 'small', {}, sentence(reason)));
   return table(paths, ({ name }) => name, [

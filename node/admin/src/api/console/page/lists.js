@@ -6,7 +6,8 @@ import { kick } from './actions.js';
 import { badge, empty, h } from './dom.js';
 import { age, bitrate, bytes, number, protocol, time } from './format.js';
 import { nodeLink, pathLink, refine, route } from './route.js';
-import { isWall, layoutControls, wall } from './wall.js';
+import { addCameraButton } from './setup.js';
+import { hasTiles, layoutControls, tiles } from './tiles.js';
 
 export const PAGE_ROWS = 50;
 
@@ -54,7 +55,7 @@ export function pathTable({ paths }, isSortable) {
 }
 
 function pathList(/** @type {Frame} */ frame) {
-  return isWall() && frame.paths.length > 0 ? wall(frame.paths) : pathTable(frame, true);
+  return hasTiles() && frame.paths.length > 0 ? tiles(frame.paths) : pathTable(frame, true);
 }
 
 export function sourceOf(/** @type {Path} */ { source, pulled, state }) {
@@ -110,7 +111,8 @@ function listView(section, placeholder, list) {
     return [
       h('div.title', {},
         h('h1', {}, section, path && [' of ', pathLink(path)], node && [' on ', nodeLink(node)]),
-        h('span.badge', {}, number(total)), section === 'Paths' && layoutControls(), searchBox(placeholder)),
+        h('span.badge', {}, number(total)), section === 'Paths' && layoutControls(), searchBox(placeholder),
+        section === 'Paths' && addCameraButton()),
       section !== 'Events' && gaps(frame).map((text) => text && h('p.alert', { 'data-state': 'warning' }, text)),
       h('section.panel', {}, rows, pager(total)),
     ];

@@ -1,85 +1,110 @@
 // @ts-check
-// The console's shell: connection, login, menu and alerts. Each frame from the node redraws the current view.
+// The console's shell: login, menu and alerts. Each response from the node redraws the current view.
 
-/** @import { Frame, View } from './types.js' */
+/** @import { Frame, View, Viewer } from './types.js' */
 import { toast } from './actions.js';
-import { ApiError, explain, frames, hasCredentials, setCredentials, stored } from './api.js';
+import { ApiError, explain, hasCredentials, setCredentials, stored } from './api.js';
+import { mountTimeline } from './camera.js';
 import { configurationView } from './configuration.js';
+import { follow } from './connection.js';
 import { nodeView, pathView } from './details.js';
 import { byId, empty, h, patch } from './dom.js';
 import { footageView } from './footage.js';
 import { sentence, time } from './format.js';
+import { linksView } from './links.js';
 import { eventsView, pathsView, sessionsView } from './lists.js';
 import { overviewView, problems } from './overview.js';
-import { mountRecordings } from './recordings.js';
-import { href, route, toQuery } from './route.js';
+import { href, route } from './route.js';
+import { setupView } from './setup.js';
 import { updateThumbnails } from './thumbnails.js';
 import { measureTopology } from './topology.js';
+import { usersView } from './users.js';
+import { toggleFullScreen, wallView } from './wall.js';
 
-const MENU = { overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView, recordings: footageView };
-const VIEWS = new Map(Object.entries({ ...MENU, path: pathView, node: nodeView }));
+/** A page's position is its key. */
+const MENU = {
+  wall: wallView, overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView, recordings: footageView,
+  users: usersView, links: linksView,
+};
+const VIEWS = new Map(Object.entries({ ...MENU, path: pathView, node: nodeView, setup: setupView }));
 
-/** Milliseconds between attempts to connect. */
-const RETRY = 1000;
+/** Stands for the viewer on a page that needs no login. @type {Viewer} */
+const STRANGER = { user: null, isAdministrator: false, needsSetup: false, linkExpires: null, groups: [], itemCount: 0, items: [] };
 
 const [main, login] = [byId('main'), /** @type {HTMLFormElement} */ (byId('login'))];
 
+/** @type {Viewer | null} */
+let viewer = null;
 /** @type {Frame | null} */
 let frame = null;
 let view = overviewView;
 /** The page, with its path or node. */
 let subject = '';
-/** Whether the current frame belongs to a previous subject. */
-let isLoading = true;
-/** Why there are no new frames. */
+/** Whether `viewer` and `frame` belong to the present subject. */
+let isCurrent = { viewer: false, frame: false };
+/** Why there are no new responses. */
 let failure = '';
 let connection = new AbortController();
 
 function navigate() {
-  const { page, parameters: { path, node } } = route();
-  const next = JSON.stringify([page, path, node]);
+  const { page, parameters: { token, ...parameters } } = route();
+  const wanted = VIEWS.get(page) || overviewView;
+  if (wanted.opensTo === 'everybody') login.hidden = true;
+  else if (token) {
+    // A link that expires is a login, and leaves the address so that it is not passed on by accident.
+    setCredentials('', token);
+    history.replaceState(null, '', href(page, parameters));
+    [viewer, frame, subject, login.hidden] = [null, null, '', true];
+  }
+  const next = JSON.stringify([page, parameters.path, parameters.node]);
   if (next !== subject) {
     view.leave?.();
     if (subject) main.focus();
     window.scrollTo(0, 0);
-    [view, subject, isLoading] = [VIEWS.get(page) || overviewView, next, true];
+    [view, subject, isCurrent] = [wanted, next, { viewer: false, frame: false }];
+    if (!view.wants) frame = null;
   }
   draw();
   connect();
 }
 
-/** Follows the stream for this view. A hidden tab has none, so it costs the cluster nothing. */
-async function connect() {
+/** A hidden tab has no connection, so it costs the cluster nothing. */
+function connect() {
   connection.abort();
   connection = new AbortController();
-  const { signal } = connection;
-  while (!signal.aborted && !document.hidden && login.hidden) {
-    try {
-      for await (const next of frames(toQuery({ ...route().parameters, ...view.wants }), signal)) {
-        if (!frame && hasCredentials() && next.user === null) toast('Your credentials were not verified. This address needs none.');
-        [frame, isLoading, failure] = [next, false, ''];
-        draw();
-      }
-    } catch (error) {
-      if (signal.aborted) return;
+  if (document.hidden || !login.hidden || view.opensTo === 'everybody') return;
+  follow(view, connection.signal, {
+    viewer(next) {
+      if (!viewer && hasCredentials() && next.user === null) toast('Your credentials were not verified. This address needs none.');
+      [viewer, isCurrent.viewer] = [next, true];
+      if (!next.isAdministrator) frame = null;
+      if (!next.isAdministrator || !view.wants) failure = '';
+      if (next.isAdministrator || view.opensTo) draw();
+      else location.replace(href('wall'));
+    },
+    frame(next) {
+      [frame, isCurrent.frame, failure] = [next, true, ''];
+      draw();
+    },
+    failure(error) {
       if (error instanceof ApiError && [401, 429].includes(error.status)) return askForLogin(hasCredentials() ? error.message : '');
       failure = explain(error);
-      draw();
-    }
-    await new Promise((done) => { setTimeout(done, RETRY); });
-  }
+      return draw();
+    },
+  });
 }
 
 /** Clears the credentials and all data loaded with them, then shows the login form. */
 function askForLogin(refusal = '') {
   connection.abort();
   // A viewer who was admitted by address can cancel.
-  login.cancel.hidden = frame?.user !== null;
+  login.cancel.hidden = viewer?.user !== null;
   setCredentials();
   view.leave?.();
   document.querySelector('dialog')?.close();
-  [frame, failure, login.hidden] = [null, '', false];
+  [viewer, frame, failure, login.hidden] = [null, null, '', false];
   byId('refusal').textContent = refusal;
+  byId('toast').replaceChildren();
   draw();
   (login.user.value ? login.secret : login.user).focus();
 }
@@ -91,24 +116,39 @@ function draw() {
   main.classList.toggle('stale', failure !== '');
   patch(byId('header'), header());
   patch(byId('alerts'), alerts());
-  patch(main, frame && !isLoading ? view.render(frame) : !failure && empty('Loading…'));
-  if (frame && measureTopology()) patch(main, view.render(frame));
+  patch(main, content());
+  if (frame && measureTopology()) patch(main, content());
   updateThumbnails();
-  mountRecordings();
+  mountTimeline();
   // A row loses focus when it moves.
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
+}
+
+function content() {
+  if (view.opensTo === 'everybody') return view.lead?.(STRANGER, null);
+  const current = isCurrent.frame ? frame : null;
+  const parts = viewer && isCurrent.viewer ? [view.lead?.(viewer, current), current && view.render?.(current)] : [];
+  return parts.some(Boolean) ? parts : !failure && empty('Loading…');
+}
+
+/** The pages that the viewer may open. */
+function pages() {
+  if (!viewer || viewer.linkExpires) return [];
+  return Object.entries(MENU).filter(([, { opensTo }]) => opensTo || viewer?.isAdministrator);
 }
 
 function header() {
   const entry = (/** @type {[string, View]} */ [page, { section }]) => (
     h('a', { href: href(page), 'aria-current': section === view.section && 'page' }, section));
+  const status = failure ? 'Offline' : frame && `Live from ${frame.status.node}`;
   return [
     h('span.brand', {}, h('img', { src: 'icon.svg', alt: '', width: 26, height: 26 }), 'Weft'),
-    h('nav', {}, Object.entries(MENU).map(entry)),
+    pages().length > 0 && h('nav', {}, pages().map(entry)),
     h('div.tools', {},
-      frame && h('span.dot', { 'data-state': failure ? 'down' : 'up' }, failure ? 'Offline' : `Live from ${frame.status.node}`),
+      viewer?.linkExpires && h('span', {}, `Link valid until ${time(viewer.linkExpires)}`),
+      viewer && status && h('span.dot', { 'data-state': failure ? 'down' : 'up' }, status),
       h('button.theme', { onclick: switchTheme, 'aria-label': 'Switch between light and dark', title: 'Light or dark' }),
-      frame && h('button.account', { onclick: () => askForLogin(), title: frame.user || false }, frame.user === null ? 'Log in' : 'Log out')),
+      viewer && h('button.account', { onclick: () => askForLogin(), title: viewer.user || false }, viewer.user === null ? 'Log in' : 'Log out')),
   ];
 }
 
@@ -133,11 +173,12 @@ function switchTheme() {
 }
 
 function onKey(/** @type {KeyboardEvent} */ event) {
-  const isTyping = event.target instanceof Element && event.target.closest('input, dialog, form');
+  const isTyping = event.target instanceof Element && event.target.closest('input, select, dialog, form');
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const page = Object.keys(MENU)[Number(event.key) - 1];
+  const page = /^\d$/.test(event.key) && Object.keys(MENU)[Number(event.key)];
   const search = /** @type {HTMLInputElement | null} */ (main.querySelector('input[type=search]'));
-  if (page) location.hash = href(page);
+  if (page && pages().some(([name]) => name === page)) location.hash = href(page);
+  if (event.key === 'f') toggleFullScreen();
   if (event.key === '/' && search) {
     event.preventDefault();
     search.focus();
@@ -159,6 +200,7 @@ window.addEventListener('hashchange', navigate);
 window.addEventListener('keydown', onKey);
 window.addEventListener('resize', draw);
 window.addEventListener('redraw', draw);
+window.addEventListener('changed', connect);
 document.addEventListener('visibilitychange', connect);
 document.documentElement.style.colorScheme = stored('localStorage', 'weft-theme');
 navigate();

@@ -7,6 +7,7 @@ import { h, panel } from './dom.js';
 import { count, number, sentence } from './format.js';
 import { eventList, pathTable, table } from './lists.js';
 import { href, nodeLink } from './route.js';
+import { welcome } from './setup.js';
 import { legend, topology } from './topology.js';
 
 const RECORDING_PROBLEMS = new Map([
@@ -20,6 +21,7 @@ export const overviewView = {
   section: 'Overview',
   // The diagram needs the names of more paths than the table shows.
   wants: { paths: 30, events: 12, sort: 'readers' },
+  lead: (viewer, frame) => frame?.pathCount === 0 && welcome(viewer),
   render: (frame) => [
     summary(frame),
     charts(frame.history, Object.values(frame.loads)),

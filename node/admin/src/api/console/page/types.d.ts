@@ -49,6 +49,40 @@ export interface Frame {
   paths: Path[]; pathCount: number; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
 }
 
+/** A path as its viewer may know it. */
+export interface Camera {
+  name: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
+}
+
+export interface Viewer {
+  user: string | null; isAdministrator: boolean; needsSetup: boolean; linkExpires: string | null; groups: string[]; itemCount: number; items: Camera[];
+}
+
+export interface AccessLink { id: string; path: string; action: string; expires: string; user: string; note: string }
+
+export interface Permission { action: string; path: string }
+
+export interface InternalUser { id: string; user: string; pass: string; ips: string[]; permissions: Permission[] }
+
+/** The keys of a path, or of `pathDefaults`. */
+export type Keys = Record<string, any>;
+
+/** A request that changes the configuration. */
+export interface Step { method: string; path: string; body?: object }
+
+/** What a form is about to do. */
+export interface Plan {
+  steps: Step[];
+  /** Its consequences in words, beside those that the node reports. */
+  effects?: Child;
+  /** Replaces the label of the button that confirms it. */
+  verb?: string;
+  /** Hides the changed keys, if the effects say it better. */
+  hidesKeys?: boolean;
+  /** Called afterwards; returns the message. */
+  done(): string;
+}
+
 export interface Revision { revision: number; time: string | null; node: string; user: string | null; what: string }
 
 export interface Difference { key: string; from: unknown; to: unknown }
@@ -61,9 +95,15 @@ export type Parameters = Record<string, string | number>;
 export interface View {
   /** The menu entry that it belongs to. */
   section: string;
-  /** Parameters for `/cluster/live`, in addition to those in the URL. */
-  wants: Parameters;
-  render(frame: Frame): Child;
+  /** Who may open it, besides administrators. */
+  opensTo?: 'staff' | 'everybody';
+  /** Parameters for `/v3/viewer/paths`, which is then requested again every few seconds. */
+  lists?(): Parameters;
+  /** The part that needs no frame, and comes first. Staff get no frames. */
+  lead?(viewer: Viewer, frame: Frame | null): Child;
+  /** Parameters for `/cluster/live`, in addition to those in the URL. Without them, the view gets no frames. */
+  wants?: Parameters;
+  render?(frame: Frame): Child;
   /** Clears the view's state. */
   leave?(): void;
 }

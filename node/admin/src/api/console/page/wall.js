@@ -1,53 +1,121 @@
 // @ts-check
-// The list of paths as a wall of thumbnails.
+// The live wall. Its address holds the group or the chosen paths, the number of tiles, and the page.
 
-/** @import { Child, Path } from './types.js' */
-import { badge, h } from './dom.js';
-import { bitrate, count } from './format.js';
+/** @import { Camera, Child, View, Viewer } from './types.js' */
+import { footer, openDialog, reporting } from './actions.js';
+import { get, stored } from './api.js';
+import { hasVideo, livePlayer, recordingMark } from './cameras.js';
+import { invalid } from './change.js';
+import { empty, h } from './dom.js';
+import { checkbox, field, textOf } from './fields.js';
+import { count, number } from './format.js';
 import { href, refine, route } from './route.js';
-import { thumbnailOf } from './thumbnails.js';
+import { addCameraButton, welcome } from './setup.js';
 
-const VIDEO = /^(H26[45]|AV1|VP[89]|M-JPEG|MPEG-\S+ Video)/;
+const TILE_COUNTS = [1, 4, 9, 16, 25, 36];
+const USUAL_TILES = 16;
 
-const ORDERS = { '': 'By name', readers: 'Most readers', inbound: 'Most inbound', outbound: 'Most outbound' };
+/** A WebSocket starts at once from the last keyframe, needs no UDP, and costs a browser less than a peer connection. */
+const TILE_TRANSPORTS = 'websocket webrtc hls mjpeg';
 
-/** Why a path in this state has no thumbnail. */
-const REASONS = new Map([['idle', 'Not started'], ['waiting', 'No publisher'], ['failing', 'No signal'], ['unknown', 'No report from its node']]);
-
-export const isWall = () => route().parameters.layout !== 'table';
-
-export const wall = (/** @type {Path[]} */ paths) => h('div.wall', {}, paths.map(tile));
-
-/** The choice between wall and table. The table is sorted by its headings. */
-export function layoutControls() {
-  const { sort = '', offset = 0 } = route().parameters;
-  const onchange = (/** @type {{ target: HTMLSelectElement }} */ { target }) => refine({ sort: target.value });
-  /** @type {(title: string, layout: string) => HTMLElement} */
-  const choice = (title, layout) => h('button', { 'aria-pressed': String(isWall() === !layout), onclick: () => refine({ layout, offset }) }, title);
-  return h('div.layout', {},
-    isWall() && h('select', { 'aria-label': 'Order', onchange },
-      Object.entries(ORDERS).map(([value, title]) => h('option', { value, selected: value === sort }, title))),
-    h('div.switch', {}, choice('Wall', ''), choice('Table', 'table')));
+function layout() {
+  const { group = '', paths = '', tiles, page } = route().parameters;
+  return { group, paths, tiles: TILE_COUNTS.includes(Number(tiles)) ? Number(tiles) : USUAL_TILES, page: Math.max(Math.floor(Number(page)) || 0, 0) };
 }
 
-function tile(/** @type {Path} */ path) {
-  const { name, state, node, tracks, error, load, record } = path;
-  const figures = [node && `Node ${node}`, record === 'recording' && 'Recording', (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
-  return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
-    preview(path),
-    h('div.about', {},
-      h('strong', { title: name }, name),
-      badge(state),
-      error ? h('small.problem', { title: error }, error) : h('small', {}, tracks.join(' · ')),
-      record === 'stopped' && h('small.problem', {}, 'Not being recorded'),
-      h('small.figures', {}, figures.map((figure) => figure && h('span', {}, figure)))));
+/** @type {View} */
+export const wallView = {
+  section: 'Wall',
+  opensTo: 'staff',
+  lists() {
+    const { group, paths, tiles, page } = layout();
+    // Chosen paths keep their order, so the page is cut here.
+    const names = paths && (paths.split(',').slice(page * tiles, (page + 1) * tiles).join() || ',');
+    return { names, group, itemsPerPage: tiles, page: paths ? 0 : page };
+  },
+  lead(viewer) {
+    const { group, paths, tiles, page } = layout();
+    const chosen = paths.split(',').filter(Boolean);
+    const total = paths ? chosen.length : viewer.itemCount;
+    if (!total && !group) return viewer.isAdministrator ? welcome(viewer) : empty('There are no cameras that you may watch yet.');
+    const cameras = [...viewer.items].sort((a, b) => chosen.indexOf(a.name) - chosen.indexOf(b.name));
+    const columns = Math.ceil(Math.sqrt(Math.min(tiles, total)));
+    const rows = Math.ceil(Math.min(tiles, total) / columns);
+    /** @type {(label: string, to: number) => HTMLElement} */
+    const turn = (label, to) => h('button', { 'aria-disabled': String(to < 0 || to * tiles >= total), onclick: () => to >= 0 && to * tiles < total && refine({ page: to }) }, label);
+    return [
+      h('div.title', {},
+        h('h1', {}, 'Wall'),
+        total > tiles && h('div.buttons', {}, turn('Previous', page - 1), turn('Next', page + 1)),
+        h('span.soft', {}, total > tiles ? `${number(page * tiles + 1)}–${number(Math.min(total, (page + 1) * tiles))} of ${number(total)}` : count(total, 'camera')),
+        h('div.buttons.end', {},
+          groupChoice(viewer),
+          menu('Tiles', TILE_COUNTS.map((one) => [String(one), count(one, 'tile')]), String(tiles), (value) => refine({ tiles: value, page: 0 })),
+          h('button', { onclick: reporting(() => choose(viewer)) }, 'Choose…'),
+          document.fullscreenEnabled && h('button', { onclick: toggleFullScreen, 'aria-keyshortcuts': 'f' }, 'Full screen'),
+          viewer.isAdministrator && addCameraButton())),
+      cameras.length ? h('div.live-wall', { style: `--columns: ${columns}; --rows: ${rows}`, 'data-columns': columns }, cameras.map(tile)) : empty('No camera is left here.'),
+    ];
+  },
+};
+
+export function toggleFullScreen() {
+  if (document.fullscreenElement) document.exitFullscreen();
+  else document.querySelector('.live-wall')?.requestFullscreen();
 }
 
-/** Only live paths are asked for a snapshot. */
-function preview(/** @type {Path} */ { name, state, tracks }) {
-  if (state !== 'live') return h('div.preview', {}, REASONS.get(state));
-  if (!tracks.some((track) => VIDEO.test(track))) return h('div.preview', {}, 'No video');
-  const { url, problem } = thumbnailOf(name) || {};
-  const content = url ? h('img', { src: url, alt: '', decoding: 'sync' }) : problem && h('span', { title: problem }, 'No thumbnail');
-  return h('div.preview', { 'data-thumbnail': name }, content);
+function tile(/** @type {Camera} */ camera) {
+  const { name, actions, tracks } = camera;
+  const note = !actions.includes('read') ? actions.includes('playback') ? 'Recordings only' : 'You lack the permission to watch' : tracks.length > 0 && !hasVideo(tracks) && 'Audio only';
+  return h('a.cell', { 'data-key': name, href: href('path', { path: name }) },
+    note ? h('div.screen', {}, note) : livePlayer(camera, { transports: TILE_TRANSPORTS, 'no-audio': true }),
+    h('div.caption', {}, h('strong', {}, name), recordingMark(camera)));
+}
+
+/** @type {(label: string, options: string[][], current: string, change: (value: string) => void) => HTMLElement} */
+export function menu(label, options, current, change) {
+  const onchange = (/** @type {{ target: HTMLSelectElement }} */ { target }) => change(target.value);
+  return h('select', { 'aria-label': label, onchange }, options.map(([value, text]) => h('option', { 'data-key': value, value, selected: value === current }, text)));
+}
+
+/**
+ * The groups that this user has saved in this browser: the paths by name. With `groups`, they are replaced.
+ * @type {(viewer: Viewer, groups?: Map<string, string>) => Map<string, string>}
+ */
+const savedGroups = ({ user }, groups) => new Map(JSON.parse(stored('localStorage', `weft-groups ${location.pathname} ${user}`, groups && JSON.stringify([...groups])) || '[]'));
+
+/** @returns {Child} */
+function groupChoice(/** @type {Viewer} */ viewer) {
+  const { group, paths } = layout();
+  const current = paths ? `paths=${paths}` : `group=${group}`;
+  const options = [['group=', 'All cameras'], ...viewer.groups.map((name) => [`group=${name}`, name]), ...[...savedGroups(viewer)].map(([name, all]) => [`paths=${all}`, name])];
+  if (!options.some(([value]) => value === current)) options.push([current, group || 'Chosen cameras']);
+  const change = (/** @type {string} */ value) => refine({ group: '', paths: '', page: 0, ...Object.fromEntries([value.split('=')]) });
+  return options.length > 1 && menu('Group', options, current, change);
+}
+
+async function choose(/** @type {Viewer} */ viewer) {
+  const { paths } = layout();
+  const groups = savedGroups(viewer);
+  const [known = ''] = [...groups].find(([, all]) => all === paths) || [];
+  const chosen = paths ? paths.split(',') : [];
+  const names = new Set([...chosen, ...viewer.items.map(({ name }) => name), .../** @type {Viewer} */ (await get('v3/viewer/paths')).items.map(({ name }) => name)]);
+  const show = (/** @type {string} */ selection, /** @type {() => void} */ close) => {
+    savedGroups(viewer, groups);
+    close();
+    refine({ group: '', paths: selection, page: 0 });
+    window.dispatchEvent(new Event('changed'));
+  };
+  const content = (/** @type {() => void} */ close) => [
+    h('div.choices', {}, [...names].map((name) => checkbox(name, 'path', chosen.includes(name), name))),
+    field('Save as a group', 'group', { value: known, maxlength: 40, placeholder: 'Name' }, 'Groups are kept in this browser. The wall’s address holds the choice too.'),
+    footer(known && h('button', { type: 'button', onclick: () => groups.delete(known) && show('', close) }, 'Remove group'),
+      h('button', { type: 'button', onclick: close }, 'Cancel'), h('button.primary', {}, 'Show')),
+  ];
+  openDialog('Choose cameras', content, async (form, close) => {
+    const selection = form.getAll('path').join();
+    if (!selection) throw invalid('Choose at least one camera');
+    if (textOf(form, 'group')) groups.set(textOf(form, 'group'), selection);
+    show(selection, close);
+  });
 }

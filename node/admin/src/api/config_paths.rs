@@ -1,0 +1,82 @@
+//! Routes below `/v3/config/paths` that MediaMTX lacks: renaming a path, and trying a source before it is saved.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::response::IntoResponse as _;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use weft_config::{Edit, EditError};
+use weft_proto::id::PathName;
+
+use super::config::{
+    Caller, ChangeHead, ChangedBody, ConfigResult, ConfigSource, ConfigState, change, conditional, fields,
+    is_privileged,
+};
+use super::openapi::{KeyLevelSchema, Routes, Schema, post};
+use super::revisions::request;
+
+/// What a source has delivered.
+#[derive(Debug, Default)]
+pub struct SourceTrial {
+    /// The codecs.
+    pub tracks: Vec<&'static str>,
+    /// A JPEG image of its video.
+    pub image: Option<Bytes>,
+    /// Why there are no tracks, or no image of its video.
+    pub error: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct SourceTrialView {
+    /// The codecs; empty if the source cannot be pulled.
+    tracks: Vec<&'static str>,
+    /// A JPEG image in Base64.
+    image: Option<String>,
+    /// Why there are no tracks, or no image of the video.
+    error: Option<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RenameRequest {
+    /// The new name.
+    name: String,
+}
+
+pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
+    let renames =
+        conditional(post("/v3/config/paths/rename/{*name}", "Rename a path; its recordings keep the old name"));
+    let tries = post("/v3/config/paths/try/{*name}", "Pull the source of a new or patched path once, and save nothing");
+    Routes::default()
+        .route(renames.takes(Schema::of::<RenameRequest>()).returns(Schema::of::<ChangedBody>()), rename)
+        .route(
+            tries.may_take(Schema::Keys(KeyLevelSchema::PathConf)).returns(Schema::of::<SourceTrialView>()),
+            try_source,
+        )
+}
+
+async fn rename(
+    source: ConfigState,
+    caller: Caller,
+    Path(from): Path<String>,
+    head: ChangeHead,
+    body: Bytes,
+) -> ConfigResult {
+    let RenameRequest { name } = request(&body, "{\"name\": …}")?;
+    change(source, Edit::RenamePath(from, name), caller, &head).await
+}
+
+async fn try_source(State(source): ConfigState, caller: Caller, Path(name): Path<String>, body: Bytes) -> ConfigResult {
+    let path = PathName::new(&name).map_err(|error| EditError::Invalid(error.to_string()))?;
+    let mut fields = fields(&body)?;
+    fields.extend(["sourceOnDemand", "disabled"].map(|key| (key.to_owned(), false.into())));
+    let exists = source.in_force().shared.paths.contains_key(&name);
+    let edit = if exists { Edit::PatchPath(name, fields) } else { Edit::AddPath(name, fields) };
+    let SourceTrial { tracks, image, error } = source.try_source(edit, path, is_privileged(&caller)).await?;
+    Ok(Json(SourceTrialView { tracks, image: image.map(|image| STANDARD.encode(image)), error }).into_response())
+}

@@ -1,0 +1,56 @@
+//! Passes the console's requests for media on, so that its own port is the only one that a browser must reach.
+//!
+//! `/console/media/PATH/FILE` goes to the servers of the player, and `/console/playback/ROUTE` to the playback server.
+//! They check `read` or `playback` instead of `api`, as on their own ports.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN};
+use axum::middleware::map_response;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{any, get};
+use weft_serve::http::{PLAYER_SCRIPT, PROTOCOL_OFF, PageRequest};
+use weft_serve::session::Services;
+
+use crate::api::access::{AccessRules, socket_peer};
+
+const MEDIA: &str = "/console/media";
+
+type MediaState = State<(Arc<Services>, Arc<AccessRules>)>;
+
+pub(in crate::api) fn router<S>(services: Arc<Services>, rules: Arc<AccessRules>) -> Router<S> {
+    Router::new()
+        .route(&format!("/console/{PLAYER_SCRIPT}"), get(script))
+        .route(&format!("{MEDIA}/{{*file}}"), any(live))
+        .route("/console/playback/{route}", get(recorded))
+        .layer(map_response(without_cors))
+        .with_state((services, rules))
+}
+
+async fn script(State((services, _)): MediaState) -> Response {
+    let headers = [("content-type", "text/javascript; charset=utf-8"), ("cache-control", "no-cache")];
+    (headers, axum::body::Body::new(services.player.script())).into_response()
+}
+
+async fn live(State((services, rules)): MediaState, mut request: Request) -> Response {
+    let (peer, client) = (socket_peer(&request), rules.client(&request));
+    let target = request.uri().path_and_query().and_then(|target| target.as_str().strip_prefix(MEDIA)?.parse().ok());
+    *request.uri_mut() = target.unwrap_or_default();
+    let response = services.player.pass(request, peer, client).await;
+    response.unwrap_or_else(|| (StatusCode::NOT_FOUND, PROTOCOL_OFF).into_response())
+}
+
+async fn recorded(State((services, rules)): MediaState, request: Request) -> Response {
+    let (peer, trusted_proxies) = (socket_peer(&request), rules.trusted_proxies.clone());
+    services.playback.answer(PageRequest { head: request.into_parts().0, peer, trusted_proxies }).await
+}
+
+/// On this port, the API's rules decide which other origins may read a response.
+async fn without_cors(mut response: Response) -> Response {
+    response.headers_mut().remove(ACCESS_CONTROL_ALLOW_ORIGIN);
+    response.headers_mut().remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
+    response
+}

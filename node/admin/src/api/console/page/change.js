@@ -1,0 +1,101 @@
+// @ts-check
+// The course of every form that changes the configuration: fill it in, see what it will do, confirm.
+//
+// A form sends only what its user has changed, and only if the thing that it edits is still as the form has loaded it.
+
+/** @import { Child, Plan, Step } from './types.js' */
+import { footer, openDialog, toast } from './actions.js';
+import { ApiError, getTagged, send } from './api.js';
+import { differences } from './configuration.js';
+import { alert, h } from './dom.js';
+import { sentence } from './format.js';
+
+/** A node of an earlier release ignores `dryRun`. This condition keeps it from making the change. */
+const NEVER = { 'If-Match': '"18446744073709551615"' };
+
+/** How often a change is repeated while others change something else. */
+const ATTEMPTS = 5;
+
+/** @typedef {{ path: string, body: any }} Original the route of what a form edits, and its response */
+
+/** @type {(path: string) => Promise<Original>} */
+export const original = async (path) => ({ path, body: (await getTagged(path)).body });
+
+/** Refuses a form's input. */
+export const invalid = (/** @type {string} */ message) => new ApiError(400, message);
+
+/**
+ * @param {object} form
+ * @param {string} form.title
+ * @param {string} form.verb the label of the button that confirms it
+ * @param {Child} form.fields without any, it begins with the review
+ * @param {Original | null} form.edits
+ * @param {(form: FormData, progress: (text: string) => void) => Promise<Plan>} form.plan
+ */
+export function openChange({ title, verb, fields, edits, plan }) {
+  const [inputs, review, status] = [h('fieldset', {}, fields), h('div.review', { hidden: true, tabindex: -1 }), h('p.soft', { role: 'status' })];
+  const submit = h('button.primary', {}, 'Next');
+  const back = h('button', { type: 'button', hidden: true, onclick: () => show(null) }, 'Back');
+  /** @type {Plan | null} */
+  let reviewed = null;
+  const show = (/** @type {Plan | null} */ next) => {
+    reviewed = next;
+    [inputs.hidden, review.hidden, back.hidden] = [next !== null, !next, !next || !fields];
+    submit.textContent = next ? next.verb || verb : 'Next';
+    // Not on the button, so that a second Enter does not confirm it unread.
+    (next ? review : inputs.querySelector('input'))?.focus();
+  };
+  const cancel = (/** @type {() => void} */ onclick) => h('button', { type: 'button', onclick }, 'Cancel');
+  openDialog(title, (close) => [inputs, review, status, footer(back, cancel(close), submit)], async (form, close) => {
+    if (reviewed) {
+      await apply(reviewed.steps, edits);
+      close();
+      toast(reviewed.done());
+      window.dispatchEvent(new Event('changed'));
+      return;
+    }
+    try {
+      const next = await plan(form, (text) => status.replaceChildren(text));
+      if (!next.steps.length) throw invalid('Nothing has been changed');
+      await assertUnchanged(edits);
+      review.replaceChildren(h('div.stack', {}, next.effects, await preview(next)));
+      show(next);
+    } finally {
+      status.replaceChildren();
+    }
+  });
+  if (!fields) submit.click();
+}
+
+/** What the node says that the first step would do. */
+async function preview(/** @type {Plan} */ { steps: [{ method, path, body }], hidesKeys }) {
+  const trial = await send(method, `${path}?dryRun=true`, body, NEVER);
+  const warnings = /** @type {string[]} */ (trial.warnings).map((text) => alert(/will be deleted/.test(text) ? 'error' : 'warning', sentence(text)));
+  return [warnings, !hidesKeys && trial.differences.length > 0 && differences(trial.differences)];
+}
+
+/** Returns the present revision's tag. */
+async function assertUnchanged(/** @type {Original | null} */ edits) {
+  if (!edits) return '*';
+  const conflict = new ApiError(412, 'Somebody else has changed this since you opened the form, so nothing was saved. Open it again to see their change');
+  const { body, tag } = await getTagged(edits.path).catch((error) => { throw error.status === 404 ? conflict : error; });
+  // A user's position moves when another is removed.
+  if (JSON.stringify({ ...body, pos: 0 }) !== JSON.stringify({ ...edits.body, pos: 0 })) throw conflict;
+  return tag;
+}
+
+/** @type {(steps: Step[], edits: Original | null) => Promise<void>} */
+async function apply([first, ...others], edits) {
+  for (let attempt = 1; ; attempt += 1) {
+    const tag = await assertUnchanged(edits);
+    try {
+      await send(first.method, first.path, first.body, { 'If-Match': tag });
+      break;
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 412) || attempt === ATTEMPTS) throw error;
+    }
+  }
+  for (const { method, path, body } of others) {
+    await send(method, path, body).catch((error) => { throw new ApiError(error.status, `The change is saved, but a part of it has failed: ${error.message}`); });
+  }
+}

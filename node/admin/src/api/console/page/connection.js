@@ -1,0 +1,46 @@
+// @ts-check
+// Keeps the open view supplied: with the viewer's paths, and for administrators with the cluster's frames.
+
+/** @import { Frame, View, Viewer } from './types.js' */
+import { frames, get } from './api.js';
+import { route, toQuery } from './route.js';
+
+/** Milliseconds between attempts to connect, and between two requests for the viewer's paths. */
+const [RETRY, LIST_INTERVAL] = [1000, 3000];
+
+const sleep = (/** @type {number} */ milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
+
+/**
+ * Runs until `signal` aborts it. After a failure it starts over.
+ * @param {View} view
+ * @param {AbortSignal} signal
+ * @param {{ viewer: (viewer: Viewer) => void, frame: (frame: Frame) => void, failure: (error: unknown) => void }} on
+ */
+export async function follow(view, signal, on) {
+  while (!signal.aborted) {
+    const attempt = new AbortController();
+    const both = AbortSignal.any([signal, attempt.signal]);
+    const list = async () => {
+      /** @type {Viewer} */
+      const viewer = await get(`v3/viewer/paths${toQuery(view.lists?.() ?? { itemsPerPage: 1 })}`, both);
+      both.throwIfAborted();
+      on.viewer(viewer);
+      return viewer;
+    };
+    const keepListing = async () => {
+      for (;;) await sleep(LIST_INTERVAL).then(list);
+    };
+    const keepStreaming = async () => {
+      for await (const frame of frames(toQuery({ ...route().parameters, ...view.wants }), both)) on.frame(frame);
+    };
+    try {
+      const { isAdministrator } = await list();
+      const streams = isAdministrator && view.wants;
+      await Promise.race([...(streams ? [keepStreaming()] : []), ...(view.lists || !streams ? [keepListing()] : [])]);
+    } catch (error) {
+      if (!signal.aborted) on.failure(error);
+    }
+    attempt.abort();
+    await sleep(RETRY);
+  }
+}

@@ -1,0 +1,179 @@
+// @ts-check
+// The forms that add, change, rename and remove a camera.
+
+/** @import { Child, InternalUser, Keys, Step } from './types.js' */
+import { ApiError, get, inUrl, post } from './api.js';
+import { invalid, openChange, original } from './change.js';
+import { alert, h } from './dom.js';
+import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
+import { sentence } from './format.js';
+import { retentionChanges, retentionFields } from './retention.js';
+import { href } from './route.js';
+
+const REDACTED = '<redacted>';
+
+const NAME = {
+  ...VERBATIM, required: true, maxlength: 200, pattern: '[\\w.\\-]+(/[\\w.\\-]+)*', title: 'Letters from a to z, digits, _ . and -, with / between folders',
+};
+
+/** @type {(verb: string, name: string) => string} */
+const route = (verb, name) => `v3/config/paths/${verb}/${inUrl(name)}`;
+
+/** Loads a path's entry. Returns null if it has none of its own. */
+export async function entryOf(/** @type {string} */ name) {
+  return original(route('get', name)).catch((error) => {
+    if (error instanceof ApiError && error.status === 404) return null;
+    throw error;
+  });
+}
+
+/** Splits a source into its address and its login. A password may contain `@` and `/`, so the last `@` before a host ends it. */
+function splitSource(/** @type {string} */ source) {
+  const [, scheme, user, password = '', rest] = source.match(/^([\w+]+:\/\/)([^:/@]*)(?::(?!\d+\/)(.*))?@([^@]*)$/) || [];
+  if (!scheme) return { address: source === 'publisher' ? '' : source, user: '', password: '' };
+  const decoded = (/** @type {string} */ text) => {
+    try {
+      return decodeURIComponent(text);
+    } catch {
+      return text;
+    }
+  };
+  return { address: scheme + rest, user: decoded(user), password: decoded(password) };
+}
+
+/** @type {(form: FormData, before: string) => string} */
+function sourceOf(form, before) {
+  const [old, typed] = [splitSource(before), splitSource(textOf(form, 'address'))];
+  const user = typed.user || textOf(form, 'user');
+  const password = typed.password || String(form.get('password'));
+  if (typed.address === old.address && user === old.user && !password) return before;
+  if (!typed.address) return 'publisher';
+  if (!typed.address.includes('://')) throw invalid(`The address needs its protocol, as in rtsp://${typed.address}`);
+  // The stored password must not go to an address that it was not meant for.
+  if (user && !password && old.password === REDACTED) throw invalid('Enter the password again, because the address or the user has changed');
+  const login = user || password ? `${encodeURIComponent(user)}:${encodeURIComponent(password)}@` : '';
+  return typed.address.replace('://', () => `://${login}`);
+}
+
+/** Without a name, it adds a camera. */
+export async function editCamera(name = '') {
+  const edits = name ? await entryOf(name) : null;
+  /** @type {Keys} */
+  const keys = edits?.body ?? await get('v3/config/path-defaults/get');
+  const { address, user, password } = splitSource(keys.source);
+  const fields = [
+    !name && field('Name', 'name', { ...NAME, placeholder: 'shop/door' }, 'It is part of its URLs. A folder makes a group on the wall.'),
+    field('Address', 'address', { ...VERBATIM, value: address, inputmode: 'url', placeholder: 'rtsp://192.168.1.20/stream1' },
+      'RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
+    pair(field('User', 'user', { ...VERBATIM, value: user }),
+      field('Password', 'password', { type: 'password', autocomplete: 'new-password', placeholder: password && 'Unchanged' })),
+    checkbox('Connect only while somebody watches', 'sourceOnDemand', keys.sourceOnDemand),
+    retentionFields(keys),
+  ];
+  openChange({
+    title: name ? `Settings of ${name}` : 'Add a camera',
+    verb: name ? 'Save' : 'Add',
+    fields,
+    edits,
+    async plan(form, progress) {
+      const path = name || textOf(form, 'name');
+      if (!name && await entryOf(path)) throw invalid(`There is a path named ${path} already`);
+      const source = sourceOf(form, keys.source);
+      const isPulled = source.includes('://');
+      const recording = await retentionChanges(form, keys);
+      const sourceKeys = Object.entries({ source, sourceOnDemand: isPulled && form.has('sourceOnDemand') }).filter(([key, value]) => value !== keys[key]);
+      const body = { ...Object.fromEntries(sourceKeys), ...recording.changes };
+      if (name && !Object.keys(body).length) throw invalid('Nothing has been changed');
+      const isTried = isPulled && source !== keys.source;
+      if (isTried) progress('Trying the camera…');
+      const trial = isTried ? await post(route('try', path), { source }) : null;
+      return {
+        steps: [edits ? { method: 'PATCH', path: route('patch', path), body } : { method: 'POST', path: route('add', path), body }, ...recording.steps],
+        verb: trial?.tracks.length === 0 ? `${name ? 'Save' : 'Add'} anyway` : '',
+        hidesKeys: !name,
+        effects: [
+          trial && trialResult(trial),
+          !isPulled && !name && h('p', {}, `Publish to it over any protocol, such as rtsp://${location.hostname}:8554/${path} with the default port.`),
+          name && !edits && alert('warning', `${name} gets an entry of its own, and no longer takes the settings of a pattern such as all_others.`),
+          form.has('record') && form.has('sourceOnDemand') && isPulled && alert('warning', 'It is recorded only while somebody watches.'),
+          recording.effects,
+        ],
+        done() {
+          if (!name) location.hash = href('path', { path });
+          return name ? 'Saved.' : `Added ${path}.`;
+        },
+      };
+    },
+  });
+}
+
+/** @type {(trial: { tracks: string[], image: string | null, error: string | null }) => Child} */
+function trialResult({ tracks, image, error }) {
+  if (!tracks.length) return alert('error', h('strong', {}, 'The camera cannot be read from this node. '), sentence(error || ''));
+  const picture = image && /** @type {HTMLImageElement} */ (h('img.trial', { alt: 'The picture of the camera' }));
+  if (picture) {
+    picture.src = URL.createObjectURL(new Blob([Uint8Array.from(atob(image), (byte) => byte.charCodeAt(0))], { type: 'image/jpeg' }));
+    picture.onload = () => URL.revokeObjectURL(picture.src);
+  }
+  return [picture, alert(error ? 'warning' : 'ok', h('strong', {}, 'The camera works. '), `It sends ${tracks.map(codecName).join(' and ')}.`, error && ` There is no picture: ${error}.`)];
+}
+
+/** The users who have a permission for exactly this path. */
+async function usersOf(/** @type {string} */ name) {
+  /** @type {InternalUser[]} */
+  const users = (await get('v3/config/internal-users/list?itemsPerPage=100000')).items;
+  return users.filter(({ permissions }) => permissions.some(({ path }) => path === name));
+}
+
+/** @type {(name: string) => Promise<import('./change.js').Original>} */
+async function ownEntry(name) {
+  const edits = await entryOf(name);
+  if (!edits) throw invalid(`${name} has no entry of its own: its publisher has chosen the name`);
+  return edits;
+}
+
+export async function renameCamera(/** @type {string} */ name) {
+  const edits = await ownEntry(name);
+  openChange({
+    title: `Rename ${name}`,
+    verb: 'Rename',
+    fields: field('New name', 'name', { ...NAME, value: name }),
+    edits,
+    async plan(form) {
+      const [to, users] = [textOf(form, 'name'), await usersOf(name)];
+      if (to === name) throw invalid('Nothing has been changed');
+      /** @type {Step[]} */
+      const grants = users.map(({ id, permissions }) => {
+        const kept = permissions.filter(({ action, path }) => path !== name || action === 'playback');
+        const moved = permissions.filter(({ path }) => path === name).map(({ action }) => ({ action, path: to }));
+        return { method: 'PATCH', path: `v3/config/internal-users/patch/${id}`, body: { permissions: [...kept, ...moved] } };
+      });
+      return {
+        steps: [{ method: 'POST', path: route('rename', name), body: { name: to } }, ...grants],
+        effects: [
+          h('p', {}, 'Its URLs change. Viewers, publishers and links that use the old name stop working.'),
+          h('p', {}, `What has been recorded stays under ${name} until it expires.`),
+          users.length > 0 && h('p', {}, `These users get their permissions for the new name: ${users.map(({ user }) => user).join(', ')}.`),
+        ],
+        done() {
+          location.replace(href('path', { path: to }));
+          return `Renamed ${name} to ${to}.`;
+        },
+      };
+    },
+  });
+}
+
+export async function removeCamera(/** @type {string} */ name) {
+  const [edits, users] = await Promise.all([ownEntry(name), usersOf(name)]);
+  const effects = [
+    h('p', {}, 'Its viewers are disconnected, and its settings are removed. What has been recorded stays until it expires.'),
+    users.length > 0 && h('p', {}, `These users keep their permissions for the name: ${users.map(({ user }) => user).join(', ')}.`),
+  ];
+  const done = () => {
+    location.hash = href('paths');
+    return `Removed ${name}.`;
+  };
+  const plan = async () => ({ steps: [{ method: 'DELETE', path: route('delete', name) }], effects, done });
+  openChange({ title: `Remove ${name}?`, verb: 'Remove', fields: null, edits, plan });
+}

@@ -1,0 +1,75 @@
+// @ts-check
+// The fields for recording and retention, and the form that sets them for all paths.
+
+/** @import { Child, Keys, Step } from './types.js' */
+import { get } from './api.js';
+import { invalid, openChange, original } from './change.js';
+import { h } from './dom.js';
+import { checkbox, choice, field, pair } from './fields.js';
+import { count } from './format.js';
+
+const UNITS = { d: 86400, h: 3600, m: 60, s: 1 };
+
+/** The length of a duration as the API writes it, such as `2d12h0m0s`. */
+function secondsOf(/** @type {string} */ duration) {
+  const parts = [...duration.matchAll(/([\d.]+)([dhms])(?!s)/g)];
+  return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * UNITS[/** @type {keyof UNITS} */ (unit)], 0);
+}
+
+/** @returns {[number, keyof UNITS]} */
+function inLargestUnit(/** @type {number} */ seconds) {
+  const unit = /** @type {const} */ (['d', 'h', 'm']).find((name) => seconds % UNITS[name] === 0) || 's';
+  return [seconds / UNITS[unit], unit];
+}
+
+const UNIT_NAMES = { d: 'day', h: 'hour', m: 'minute', s: 'second' };
+
+export function retentionFields(/** @type {Keys} */ { record, recordDeleteAfter }) {
+  const seconds = secondsOf(recordDeleteAfter);
+  const [amount, unit] = inLargestUnit(seconds);
+  const units = [...new Set(/** @type {const} */ (['h', 'd', unit]))].map((name) => [name, `${UNIT_NAMES[name]}s`]);
+  return [
+    checkbox('Record', 'record', record),
+    pair(field('Keep recordings for', 'keep', { type: 'number', min: 1, max: 99999, value: amount || 30, required: true }),
+      choice('Unit', 'unit', [...units, ['forever', 'for ever']], seconds ? unit : 'forever')),
+  ];
+}
+
+/**
+ * The keys that differ from `keys`, and their effects.
+ * @type {(form: FormData, keys: Keys) => Promise<{ changes: Keys, effects: Child, steps: Step[] }>}
+ */
+export async function retentionChanges(form, keys) {
+  const [record, unit, amount] = [form.has('record'), /** @type {keyof UNITS | 'forever'} */ (form.get('unit')), Number(form.get('keep'))];
+  const recordDeleteAfter = unit === 'forever' ? '0s' : `${amount}${unit}`;
+  const starts = record && !keys.record;
+  const changes = {
+    ...(record !== keys.record && { record }),
+    // A stated value stays when the default changes.
+    ...((starts || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
+  };
+  const needsPlayback = record && Object.keys(changes).length > 0 && !(await get('v3/config/global/get')).playback;
+  const kept = unit === 'forever' ? 'are never deleted' : `are deleted after ${count(amount, UNIT_NAMES[unit])}`;
+  const effects = [
+    starts && h('p', {}, 'Recording starts.'),
+    keys.record && !record && h('p', {}, 'Recording stops. What has been recorded stays until it expires.'),
+    'recordDeleteAfter' in changes && h('p', {}, `Recordings ${kept}.`),
+    needsPlayback && h('p', {}, 'This node starts its playback server, so that the timeline can play recordings. They are open to whoever has the permission playback.'),
+  ];
+  return { changes, effects, steps: needsPlayback ? [{ method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } }] : [] };
+}
+
+export async function editRecordingDefaults() {
+  const edits = await original('v3/config/path-defaults/get');
+  openChange({
+    title: 'Recording of all paths',
+    verb: 'Save',
+    fields: [h('p.soft', {}, 'These settings apply to every path that has none of its own.'), retentionFields(edits.body)],
+    edits,
+    async plan(form) {
+      const { changes, effects, steps } = await retentionChanges(form, edits.body);
+      if (!Object.keys(changes).length) throw invalid('Nothing has been changed');
+      return { steps: [{ method: 'PATCH', path: 'v3/config/path-defaults/patch', body: changes }, ...steps], effects, done: () => 'Saved.' };
+    },
+  });
+}

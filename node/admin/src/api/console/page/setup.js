@@ -1,0 +1,83 @@
+// @ts-check
+// The first steps on a new node: the page behind the setup link, and the way to the first camera.
+
+/** @import { Child, InternalUser, View, Viewer } from './types.js' */
+import { reporting } from './actions.js';
+import { explain, post, setCredentials } from './api.js';
+import { invalid } from './change.js';
+import { alert, empty, h } from './dom.js';
+import { VERBATIM, checkbox, field, textOf } from './fields.js';
+import { Loaded } from './loaded.js';
+import { editCamera } from './path-form.js';
+import { href, route } from './route.js';
+
+/** What each action lets a client without credentials do. */
+const ANONYMOUS_ACTIONS = new Map([
+  ['publish', 'Publishing streams'], ['read', 'Watching live'], ['playback', 'Playing recordings'], ['api', 'The API and this console'], ['metrics', 'Metrics'],
+]);
+
+/** @type {Loaded<{ anonymous: InternalUser[] }>} */
+const checked = new Loaded();
+
+/** @type {View} */
+export const setupView = {
+  section: 'Setup',
+  opensTo: 'everybody',
+  leave: () => checked.clear(),
+  lead() {
+    const { token = '' } = route().parameters;
+    const { value, error } = checked.use(`token ${token}`, () => post('v3/setup/check', { token }));
+    if (error) return h('div.panel.card', {}, h('h1', {}, 'Set up Weft'), alert('error', error), h('a', { href: href('overview') }, 'Go to the console'));
+    return value ? setupForm(token, value.anonymous) : empty('Loading…');
+  },
+};
+
+/** @type {(token: string, anonymous: InternalUser[]) => Child} */
+function setupForm(token, anonymous) {
+  const open = [...ANONYMOUS_ACTIONS].flatMap(([action, title]) => {
+    const entries = anonymous.filter(({ permissions }) => permissions.some((one) => one.action === action));
+    const ips = entries.flatMap((entry) => entry.ips);
+    const where = entries.some((entry) => !entry.ips.length) ? 'anywhere' : ips.every((ip) => ['127.0.0.1', '::1'].includes(ip)) ? 'the node’s machine' : ips.join(', ');
+    return entries.length ? [checkbox(`${title}, from ${where}`, 'keep', action === 'metrics', action)] : [];
+  });
+  const problem = h('p.problem', { role: 'alert' });
+  const onsubmit = async (/** @type {SubmitEvent} */ event) => {
+    event.preventDefault();
+    const form = new FormData(/** @type {HTMLFormElement} */ (event.target));
+    const [user, pass] = [textOf(form, 'user'), String(form.get('pass'))];
+    try {
+      if (pass !== form.get('again')) throw invalid('The two passwords differ');
+      await post('v3/setup/administrator', { token, user, pass, keep: form.getAll('keep') });
+      setCredentials(user, pass);
+      location.replace(href('wall'));
+    } catch (error) {
+      /** @type {HTMLElement} */ (event.target).querySelector('[role=alert]')?.replaceChildren(explain(error));
+    }
+  };
+  const password = { type: 'password', autocomplete: 'new-password', required: true, minlength: 8 };
+  // As a slot, it keeps what has been typed.
+  return h('form.panel.card', { onsubmit, 'data-slot': 'setup' },
+    h('h1', {}, 'Create the administrator'),
+    field('Name', 'user', { ...VERBATIM, autocomplete: 'username', value: 'admin', required: true }),
+    field('Password', 'pass', password, 'At least 8 characters.'),
+    field('Password again', 'again', password),
+    open.length > 0 && h('fieldset', {}, h('legend', {}, 'Access without a login'),
+      h('p.soft', {}, 'All of this is open now, and ends unless you tick it. Encoders and players that use it will need a login.'), open),
+    problem,
+    h('button.primary', {}, 'Create'));
+}
+
+export const setupNotice = (/** @type {Viewer} */ { needsSetup }) => needsSetup && alert('warning', h('strong', {}, 'There is no administrator yet. '),
+  'To create one, open the setup link that the node has printed, or run ', h('code', {}, 'weft setup'), ' on its machine for a new one.');
+
+export const addCameraButton = (classes = '') => h(`button.primary${classes}`, { onclick: reporting(() => editCamera()) }, 'Add camera…');
+
+/** Shown in place of the paths while there are none. */
+export const welcome = (/** @type {Viewer} */ viewer) => [
+  h('section.panel.welcome', {},
+    h('h2', {}, 'Add your first camera'),
+    h('p', {}, 'You need its address and its password. Weft tries it, and shows you its picture before it saves anything.'),
+    addCameraButton(),
+    h('p.soft', {}, 'An encoder such as OBS can also publish to ', h('code', {}, `rtmp://${location.hostname}/NAME`), '.')),
+  setupNotice(viewer),
+];

@@ -1,0 +1,151 @@
+//! `/v3/links`: links that grant one action on one path until they expire. The routes need no permission `api`.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use axum::body::Bytes;
+use axum::extract::{Path, Query, State};
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::ToSchema;
+use weft_config::Edit;
+use weft_config::auth::{AccessLink, LinkEdit};
+use weft_proto::id::PathName;
+use weft_serve::auth::{Action, Rights};
+
+use super::list::{Page, PageQuery};
+use super::openapi::{Routes, Schema, delete, get, post};
+use super::revisions::request;
+use super::shapes::Timestamp;
+use super::v3::parse_id;
+use super::viewer::ViewerError;
+use super::{ApiError, ConfigSource, OK, OkBody, WriteRequest, failure};
+
+const LIFETIME_SECONDS_MAX: u64 = 366 * 86_400;
+
+const NOTE_CHARS_MAX: usize = 100;
+
+const NOT_PERMITTED: &str = "a link needs its maker's own permission for that action and path; without the permission \
+     `api`, that must be an internal user with a password and no `ips`";
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct LinkRequest {
+    path: String,
+    /// `read`, `playback` or `publish`.
+    action: String,
+    /// At most 366 days.
+    valid_for_seconds: u64,
+    /// What it is for, in up to 100 characters.
+    #[serde(default)]
+    note: String,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = AccessLink)]
+struct AccessLinkView {
+    id: String,
+    path: String,
+    action: &'static str,
+    expires: Timestamp,
+    /// Its maker; empty if that was admitted by address.
+    user: String,
+    note: String,
+    /// Only when it is made. Any protocol takes it as `?token=`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<String>,
+}
+
+pub(super) fn routes<S>(config: Arc<dyn ConfigSource>) -> Routes<S> {
+    let link = Schema::of::<AccessLinkView>;
+    Routes::default()
+        .route(get("/v3/links/list", "List the caller's links; an administrator gets all").lists(link()), list)
+        .route(
+            post("/v3/links/add", "Make a link that expires").takes(Schema::of::<LinkRequest>()).returns(link()),
+            add,
+        )
+        .route(
+            delete("/v3/links/delete/{id}", "Revoke a link, and end its sessions").returns(Schema::of::<OkBody>()),
+            revoke,
+        )
+        .with_state(config)
+}
+
+async fn list(
+    Extension(rights): Extension<Arc<Rights>>,
+    Query(query): Query<PageQuery>,
+) -> Result<Json<Page>, ViewerError> {
+    rights.confirm().await?;
+    Ok(Json(query.window()?.page_of(rights.links(), |link| json!(AccessLinkView::of(link)))))
+}
+
+async fn add(
+    State(config): State<Arc<dyn ConfigSource>>,
+    Extension(rights): Extension<Arc<Rights>>,
+    body: Bytes,
+) -> Result<Json<AccessLinkView>, ViewerError> {
+    rights.confirm().await?;
+    let request: LinkRequest = request(&body, "{\"path\": …, \"action\": …, \"validForSeconds\": …}")?;
+    let (action, path) = request.check().map_err(ApiError::BadRequest)?;
+    if !rights.may_share(action, &path).await? {
+        return Err(ViewerError::Other(Box::new(failure(StatusCode::FORBIDDEN, NOT_PERMITTED))));
+    }
+    let now = SystemTime::now();
+    let maker = rights.maker(action, &path);
+    let (mut link, token) = AccessLink::new(action, path, now + Duration::from_secs(request.valid_for_seconds), maker);
+    link.user = rights.user.as_deref().unwrap_or_default().to_owned();
+    link.note = request.note;
+    let view = AccessLinkView { token: Some(token), ..AccessLinkView::of(&link) };
+    write(&*config, &rights, LinkEdit::Add(Box::new(link), now)).await?;
+    Ok(Json(view))
+}
+
+async fn revoke(
+    State(config): State<Arc<dyn ConfigSource>>,
+    Extension(rights): Extension<Arc<Rights>>,
+    Path(id): Path<String>,
+) -> Result<Json<OkBody>, ViewerError> {
+    rights.confirm().await?;
+    let id = parse_id(&id)?;
+    if !rights.links().any(|link| link.id == id) {
+        return Err(ApiError::NotFound("link not found".into()).into());
+    }
+    write(&*config, &rights, LinkEdit::Revoke(id)).await?;
+    Ok(Json(OK))
+}
+
+async fn write(config: &dyn ConfigSource, rights: &Rights, edit: LinkEdit) -> Result<(), ViewerError> {
+    let user = rights.user.as_deref().map(str::to_owned);
+    config.write(Edit::Link(edit), WriteRequest { user, is_privileged: true, ..WriteRequest::default() }).await?;
+    Ok(())
+}
+
+impl LinkRequest {
+    fn check(&self) -> Result<(Action, PathName), String> {
+        if !(1..=LIFETIME_SECONDS_MAX).contains(&self.valid_for_seconds) {
+            return Err(format!("`validForSeconds` expects a number from 1 to {LIFETIME_SECONDS_MAX}"));
+        }
+        if self.note.chars().count() > NOTE_CHARS_MAX || self.note.contains(char::is_control) {
+            return Err(format!("`note` expects one line of at most {NOTE_CHARS_MAX} characters"));
+        }
+        let action = Action::from_name(&self.action).filter(|action| action.concerns_path());
+        let action = action.ok_or("`action` expects read, playback or publish")?;
+        Ok((action, PathName::new(&self.path).map_err(|error| error.to_string())?))
+    }
+}
+
+impl AccessLinkView {
+    fn of(link: &AccessLink) -> Self {
+        Self {
+            id: link.id.to_string(),
+            path: link.path.to_string(),
+            action: link.action.as_str(),
+            expires: Timestamp(link.expires),
+            user: link.user.clone(),
+            note: link.note.clone(),
+            token: None,
+        }
+    }
+}
