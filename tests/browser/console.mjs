@@ -3,34 +3,16 @@
 //     node console.mjs URL HOSTILE_TEXT FOLDER_FOR_SCREENSHOTS
 
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
-import { openPage } from './chromium.mjs';
+import { DESKTOP, openConsole } from './steps.mjs';
 
 const [url, hostile, folder] = process.argv.slice(2);
-const DESKTOP = { width: 1280, height: 800 };
-const PATIENCE = 60000;
-mkdirSync(folder, { recursive: true });
-const page = await openPage(DESKTOP, `${folder}/console.png`);
-page.setDefaultTimeout(PATIENCE);
-const errors = [];
-page.on('pageerror', (error) => errors.push(error.message));
-page.on('console', (message) => /Content Security Policy/.test(message.text()) && errors.push(message.text()));
-
-const until = (condition, ...values) => page.waitForFunction(condition, { polling: 50 }, ...values);
-const find = (selector, text) => [...document.querySelectorAll(selector)].find((one) => one.checkVisibility() && one.textContent.includes(text));
-const sees = (selector, text = '') => until(find, selector, text);
-const lacks = (selector) => until((selector) => !document.querySelector(selector), selector);
-const go = (hash) => page.evaluate((hash) => { location.hash = hash; }, hash);
-const shot = (name) => page.screenshot({ path: `${folder}/console-${name}.png` });
-
-/** Everything is done by keyboard. */
-const press = async (selector, text) => (await sees(selector, text)).press('Enter');
+const { page, until, sees, lacks, go, shot, press, plays, run } = await openConsole(folder, 'console');
 
 /** A busy node may miss the API's 200 ms. The dialog says so, and a person tries again. */
 async function confirm(verb) {
   for (let attempt = 0; attempt < 5; attempt += 1) {
     await press('dialog button', verb);
-    await lacks('dialog :disabled');
+    await lacks('dialog [aria-busy]');
     if (!await page.$('dialog[open]')) break;
   }
   await page.keyboard.press('Escape');
@@ -45,12 +27,6 @@ async function search(text) {
 async function assertOnlyText(selector) {
   await sees(selector, hostile);
   assert.equal(await page.$('main img'), null);
-}
-
-async function plays(protocol) {
-  await sees('[aria-pressed=true]', protocol);
-  const frame = await (await sees('iframe')).contentFrame();
-  await frame.waitForFunction(() => document.body?.dataset.cause === '', { polling: 100, timeout: PATIENCE });
 }
 
 const steps = {
@@ -109,20 +85,17 @@ const steps = {
   },
   async play() {
     await go('path?path=stage');
-    await press('button', 'Play');
-    // Chosen, so that a slow machine does not fall back.
-    await press('button', 'WebRTC');
-    await plays('WebRTC');
+    await plays(1);
   },
-  async 'fall back to HLS'() {
+  async 'fall back from WebRTC'() {
     await go('path?path=aac');
-    await press('button', 'Play');
-    await plays('HLS');
+    await sees('h1', 'aac');
+    await plays(1, 'websocket');
   },
   async move() {
     await go('path?path=door');
-    await press('button', 'Move');
-    const [target] = await page.$eval('option', (option) => option.text.split(' '));
+    await press('.manage button', 'Move');
+    const [target] = await page.$eval('dialog option', (option) => option.text.split(' '));
     await confirm('Move');
     await sees(`.node[title=${target}]`, 'owner');
     await sees('.events li', 'its source was moved');
@@ -156,18 +129,7 @@ const steps = {
     await lacks('.stale');
     await press('button', 'Log out');
     await lacks('.node');
-    assert.deepEqual(errors, []);
   },
 };
 
-try {
-  for (const [name, step] of Object.entries(steps)) {
-    const start = Date.now();
-    await step();
-    console.log(`done: ${name} (${Date.now() - start} ms)`);
-  }
-} catch (error) {
-  console.error(page.url(), error, await page.evaluate(() => document.body.innerText));
-} finally {
-  process.kill(process.pid, 'SIGTERM');
-}
+await run(steps);

@@ -25,18 +25,22 @@ page.on('console', (message) => /Content Security Policy/.test(message.text()) &
 page.on('request', (request) => request.url().includes('playback/') && requests.push(new URL(request.url())));
 
 await page.evaluateOnNewDocument(() => {
+  /** Reads the date in a frame that covers these columns of an image. */
+  window.clockIn = (image, left, width) => {
+    const context = new OffscreenCanvas(160, 120).getContext('2d', { willReadFrequently: true });
+    context.drawImage(image, left, 0, width, image.videoHeight || image.height, 0, 0, 160, 120);
+    const { data } = context.getImageData(0, 5, 160, 1);
+    let tenths = 0;
+    for (let bit = 0; bit < 16; bit += 1) if (data[(bit * 10 + 5) * 4] > 128) tenths += 2 ** bit;
+    const period = 2 ** 16 * 100;
+    return tenths * 100 + Math.floor((Date.now() + 60000 - tenths * 100) / period) * period;
+  };
   /** Returns the dates in the picture and on the timeline, or null while there is no frame. */
   window.clocks = () => {
     const video = [...document.querySelectorAll('video')].find((one) => one.checkVisibility());
     const shown = Date.parse(document.querySelector('.tl time')?.dateTime);
     if (!video || video.readyState < 2 || video.seeking || !shown) return null;
-    const context = new OffscreenCanvas(160, 120).getContext('2d', { willReadFrequently: true });
-    context.drawImage(video, 0, 0, 160, 120);
-    const { data } = context.getImageData(0, 5, 160, 1);
-    let tenths = 0;
-    for (let bit = 0; bit < 16; bit += 1) if (data[(bit * 10 + 5) * 4] > 128) tenths += 2 ** bit;
-    const period = 2 ** 16 * 100;
-    return { picture: tenths * 100 + Math.floor((Date.now() + 60000 - tenths * 100) / period) * period, shown };
+    return { picture: window.clockIn(video, 0, video.videoWidth), shown };
   };
   // Times each seek from the input to the first frame that is presented.
   window.seeks = [];
@@ -184,8 +188,41 @@ await click(start + 100000);
 // The console redraws each second, which must not disturb the video.
 await shows(start + 103000, start + 130000);
 await shot('console');
+assert.ok(await page.$eval('.tl', (one) => one.getBoundingClientRect().bottom <= innerHeight && scrollY === 0), 'the timeline is on the first screen');
+
+// At the highest speed only keyframes are loaded, and the gap is crossed.
+await page.select('.tl-rate', '16');
+const began = await until(() => window.clocks()?.picture && { ...window.clocks(), at: performance.now() });
+const ended = await until((date) => window.clocks()?.picture > date && { ...window.clocks(), at: performance.now() }, start + 420000);
+console.log(`speed at 16 times: ${(ended.picture - began.picture - 60000) / (ended.at - began.at)}`);
+assert.ok(requests.some(({ pathname }) => pathname.endsWith('/keyframes.mp4')));
+await page.select('.tl-rate', '1');
+
+// The preview shows the frame under the pointer.
+await page.mouse.move(...await point(start + 150000));
+await sees('.tl-tip canvas');
+await until((date) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < 10000, start + 150000);
+await shot('preview');
+
+// The address is a link to the moment, and another camera opens at the same time.
+await page.goto(`${consoleUrl}#path?path=cam&at=${new Date(start + 50000).toISOString()}`);
+await plays(start + 50000);
+await page.select('[aria-label=Camera]', 'other');
+await until(() => document.querySelector('h1').textContent === 'other');
+assert.ok(Math.abs(Date.parse(new URLSearchParams(page.url().split('?')[1]).get('at')) - (start + 55000)) < 15000);
+await page.goBack();
+await plays(start + 55000);
+
+await page.click('.tl-save');
+await page.click('.tl-secondary');
+await until(() => /Protected from deletion: [1-9]/.test(document.querySelector('.tl-clip .tl-status').textContent));
+
+// The test has started an event just before the failover.
+await sees('.tl-events i');
+await page.click('.tl-next');
+await shows(failover - 4000, failover + 10000);
 await page.click('.tl-live');
-await sees('iframe.screen');
+await sees('weft-player');
 
 for (const { pathname, searchParams } of requests) {
   if (pathname.endsWith('/list')) assert.ok(searchParams.has('start') && searchParams.has('end'));

@@ -190,3 +190,18 @@ pub fn screenshot(name: &str) -> PathBuf {
 pub fn number(state: &Value, name: &str) -> f64 {
     state[name].as_f64().unwrap_or_default()
 }
+
+/// The command that runs a script of `tests/browser`.
+pub fn script(name: &str) -> Command {
+    let mut command = Command::new(tools::node());
+    command.arg(rust_files::root().join("tests/browser").join(name)).env("WEFT_CHROMIUM", tools::chromium());
+    command
+}
+
+/// Runs such a command, which must print `done: all`.
+pub fn finish_script(command: Command, seconds: u64) {
+    let mut browser = Process::start("the browser", command);
+    browser.wait(seconds);
+    assert!(browser.log().contains("done: all\n"), "{}", browser.log());
+    crate::figures::print_figure(&browser.log());
+}

@@ -13,7 +13,7 @@ use weft_tests::process::Process;
 use weft_tests::rtsp::Player;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
-use weft_tests::{http, media, publisher, rust_files, tools, wait};
+use weft_tests::{browser, http, media, publisher, tools, wait};
 
 use super::send;
 
@@ -52,10 +52,9 @@ fn console_works_in_browser() {
         cluster.nodes[0].send("POST", &format!("/v3/config/paths/add/~{escaped}"), &json!({})).status != 503
     });
 
-    let mut command = Command::new(tools::node());
-    command.arg(rust_files::root().join("tests/browser/console.mjs"));
+    let mut command = browser::script("console.mjs");
     command.arg(format!("http://{}/", cluster.nodes[0].api_address())).arg(HOSTILE);
-    command.arg(tools::target().join("screenshots")).env("WEFT_CHROMIUM", tools::chromium());
+    command.arg(tools::target().join("screenshots"));
     let mut browser = Process::start("the browser", command);
     while reader.next(Instant::now() + Duration::from_secs(1)).is_ok() {
         browser.assert_running();
@@ -73,7 +72,7 @@ fn console_works_in_browser() {
     after("no connection");
     cluster.nodes[0].start();
     browser.wait(90);
-    assert!(browser.log().contains("done: reconnect"), "{}", browser.log());
+    assert!(browser.log().contains("done: all\n"), "{}", browser.log());
     println!("{}", browser.log());
 }
 

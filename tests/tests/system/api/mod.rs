@@ -2,6 +2,8 @@
 
 mod compatibility;
 pub(crate) mod console;
+mod first_administrator;
+mod forms;
 mod guarded_keys;
 mod kick;
 mod last_node;
@@ -11,6 +13,7 @@ mod path_parts;
 mod privileged_callers;
 mod reader_limit;
 mod users;
+mod wall;
 
 use std::time::Duration;
 

@@ -95,7 +95,7 @@ fn assert_admitted(keys: &str, table: &[(&str, [bool; 6])]) {
     });
 }
 
-fn start_nginx(server: &Server, playback: SocketAddr, directives: &str) -> (Process, SocketAddr) {
+pub(crate) fn start_nginx(server: &Server, playback: SocketAddr, directives: &str) -> (Process, SocketAddr) {
     let address = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
     let upstreams = [
         ("hls", server.hls_address()),

@@ -20,6 +20,10 @@ use weft_tests::{decoded, http, signal, tools, wait};
 const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
                        Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
+/// The options with which ffmpeg publishes M-JPEG.
+pub(crate) const M_JPEG: &str =
+    "-c:v mjpeg -pix_fmt yuvj420p -huffman default -force_duplicated_matrix 1 -an -f rtsp -rtsp_transport tcp";
+
 const AUDIO_TAG: u8 = 8;
 const VIDEO_TAG: u8 = 9;
 
@@ -138,6 +142,38 @@ fn stalled_reader_gets_no_backlog() {
 }
 
 #[test]
+fn large_first_group_is_paced() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::start();
+    // Noise without loss: about 3 MB a second, in groups of 6 MB.
+    let options = "-vf scale=320:240,noise=alls=100:allf=t -r 25 -c:v libx264 -preset ultrafast -qp 0 -g 50 -an";
+    let _publisher = signal::publish(&format!("{options} -f rtsp -rtsp_transport tcp"), 1, &server.rtsp("cam"));
+    server.wait_ready("cam");
+    for _ in 0..8 {
+        let began = Instant::now();
+        let (_, mut reader) = open(server.hls_address(), "/cam/stream.mp4", "");
+        take(&mut reader, 3_000_000);
+        assert!(began.elapsed() > Duration::from_millis(150), "a player's buffer of 2 MB overflows");
+    }
+}
+
+#[test]
+fn default_nginx_adds_no_delay() {
+    let _limit = Deadline::seconds(90);
+    let server = Server::start();
+    // So few bytes would stay in the proxy's buffer for seconds.
+    let options = format!("{} -r 5 -b:v 8k -an -f rtsp -rtsp_transport tcp", signal::H264);
+    let _publisher = signal::publish(&options, 1, &server.rtsp("cam"));
+    server.wait_ready("cam");
+    let (_nginx, proxy) = crate::auth::nginx_proxy::start_nginx(&server, server.api_address(), "");
+    let (_, mut reader) = open(proxy, "/hls/cam/stream.flv", "");
+    take(&mut reader, 13);
+    let arrivals = std::iter::repeat_with(|| tag(&mut reader)).map(|_| Instant::now()).take(25).collect::<Vec<_>>();
+    let longest = arrivals.windows(2).map(|pair| pair[1] - pair[0]).max().expect("frames");
+    assert!(longest < Duration::from_secs(1), "[timing] a frame came after {longest:?}");
+}
+
+#[test]
 fn websocket_follows_the_access_rules() {
     let _limit = Deadline::seconds(90);
     let users = "authInternalUsers: [{user: any, permissions: [{action: publish}, {action: api}]}, \
@@ -175,10 +211,8 @@ fn websocket_follows_the_access_rules() {
 fn m_jpeg_is_served_only_of_m_jpeg() {
     let _limit = Deadline::seconds(90);
     let server = Server::start();
-    let options =
-        "-c:v mjpeg -pix_fmt yuvj420p -huffman default -force_duplicated_matrix 1 -an -f rtsp -rtsp_transport tcp";
     let _publishers =
-        [signal::publish(options, 1, &server.rtsp("jpeg")), publish(&server, "cam", Video::H264, Audio::Aac)];
+        [signal::publish(M_JPEG, 1, &server.rtsp("jpeg")), publish(&server, "cam", Video::H264, Audio::Aac)];
     ["jpeg", "cam"].iter().for_each(|path| server.wait_ready(path));
     let mut ffprobe = Command::new(tools::ffprobe());
     ffprobe.args("-v error -read_intervals %+#10 -show_entries frame=width -of csv=p=0".split(' '));

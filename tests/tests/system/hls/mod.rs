@@ -5,7 +5,7 @@ mod cluster_playlists;
 mod codecs;
 mod conformance;
 mod directory;
-mod http_streams;
+pub(crate) mod http_streams;
 mod request_limits;
 mod third_party_players;
 mod timestamps;

@@ -3,13 +3,15 @@
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use serde_json::Value;
+use weft_tests::browser::{finish_script, script};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::media::QUIET;
 use weft_tests::process::Process;
 use weft_tests::server::Server;
 use weft_tests::urls::Urls as _;
-use weft_tests::{http, rust_files, tools, wait};
+use weft_tests::{http, tools, wait};
 
 use super::footage::{Footage, RECORD_PATH, date};
 use super::{decode, download, files, playback_address};
@@ -21,14 +23,14 @@ const USERS: &str = "authInternalUsers:
 ";
 
 #[test]
-#[expect(clippy::print_stdout, reason = "prints measurements")]
 fn browser_rewinds_across_a_failover() {
     let _limit = Deadline::seconds(400);
     let start = now_millis() / 1000 - 620;
     let past = Footage::encoded(620, &format!("-af volume=0 -vf {}", clock(&format!("{start}+T"))));
     let past = [0..200, 260..620].map(|seconds| past.during(seconds).dated(start));
     let keys = format!("record: yes, recordPartDuration: 200ms, recordPath: '{RECORD_PATH}'");
-    let [a, b, c] = ["a", "b", "c"].map(|name| Setup::new(name).with(USERS).with_path("cam", &keys));
+    let [a, b, c] =
+        ["a", "b", "c"].map(|name| Setup::new(name).with(USERS).with_path("cam", &keys).with_path("other", ""));
     let c = c.with_all_protocols().with(&playback_address().1);
     let mut cluster = Cluster::with_real_timers(&[a, b, c]);
     let folder = cluster.nodes[0].data().parent().unwrap().to_owned();
@@ -42,6 +44,7 @@ fn browser_rewinds_across_a_failover() {
         let written = files(&folder.join("recordings/cam")).first()?.metadata().ok()?.modified().ok()?;
         (unix_millis(written) > began + 6000).then_some(())
     });
+    assert_eq!(cluster.nodes[2].send("POST", "/v3/recordings/events/start/cam?after=5", &Value::Null).status, 200);
     let killed = now_millis();
     cluster.nodes[0].kill();
     cluster.wait_owner("cam", Some("b"));
@@ -53,15 +56,11 @@ fn browser_rewinds_across_a_failover() {
     cluster.wait("the node to return", |cluster| cluster.sees(2, 0, "up"));
 
     let (node, downloads) = (&cluster.nodes[2], tempfile::tempdir().unwrap());
-    let mut command = Command::new(tools::node());
-    command.arg(rust_files::root().join("tests/browser/timeline.mjs")).env("WEFT_CHROMIUM", tools::chromium());
+    let mut command = script("timeline.mjs");
     command.arg(node.hls("cam").trim_end_matches("index.m3u8")).arg(format!("http://{}/console/", node.api_address()));
     command.args([start * 1000, killed].map(|millis| millis.to_string()));
     command.arg(downloads.path()).arg(tools::target().join("screenshots"));
-    let mut browser = Process::start("the browser", command);
-    browser.wait(300);
-    assert!(browser.log().contains("done: all"), "{}", browser.log());
-    println!("{}", browser.log());
+    finish_script(command, 300);
     // The browser chose 80 s that contain the gap of 60 s.
     assert_eq!(files(downloads.path()).iter().map(|file| decode(file)).collect::<Vec<_>>(), [20 * 25]);
 }
@@ -90,7 +89,7 @@ fn pages_reach_recordings_with_the_permission() {
         }
 
         let link = ask("link", &format!("path=cam&{interval}"), "viewer");
-        let link: serde_json::Value = serde_json::from_slice(&link.body).unwrap();
+        let link: Value = serde_json::from_slice(&link.body).unwrap();
         let (session, clip) = (link["query"].as_str().unwrap(), server.folder().join("clip.mp4"));
         download(&format!("http://{address}{folder}/get?{session}&{interval}&format=mp4"), &clip);
         assert_eq!(decode(&clip), 50);

@@ -6,6 +6,7 @@ mod hls_low_latency;
 mod hls_pull;
 mod last_frames;
 mod listeners;
+mod mjpeg_pull;
 mod pull;
 mod rebalancing;
 mod socket_sources;

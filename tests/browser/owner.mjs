@@ -1,0 +1,199 @@
+// Sets a new node up as the owner of two cameras does, and then uses it as an employee. No step needs a terminal.
+//
+//     node owner.mjs SETUP_LINK CAMERA_SERVER_URL FOLDER_FOR_DOWNLOADS FOLDER_FOR_SCREENSHOTS
+
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { openConsole } from './steps.mjs';
+
+const [link, cameras, downloads, folder] = process.argv.slice(2);
+const { page, until, sees, lacks, go, shots, press, fill, plays, run } = await openConsole(folder, 'owner');
+const HOSTILE = '<img src=x onerror=alert(1)>';
+const [ADMIN, GUARD] = ['admin:sécret pass', 'guard:watch & see'];
+let [sharedLink, moment] = ['', ''];
+
+const api = (login, method, route, body) => fetch(new URL(`../${route}`, link), {
+  method, body: JSON.stringify(body), headers: { Authorization: `Basic ${Buffer.from(login).toString('base64')}` },
+});
+
+async function confirm(verb) {
+  await sees('dialog .review');
+  await press('dialog .primary', verb);
+  await lacks('dialog');
+}
+
+async function logIn(login) {
+  await press('.account', 'Log out');
+  const [user, secret] = login.split(':');
+  await fill({ user, secret: `${secret}\n` });
+}
+
+await run({
+  async 'create the administrator'() {
+    await page.goto(link);
+    await sees('legend', 'Access without a login');
+    await sees('label', 'Watching live, from anywhere');
+    await shots('setup');
+    await fill({ pass: 'sécret pass', again: 'sécret pass\n' });
+    await sees('h2', 'Add your first camera');
+    await shots('welcome');
+  },
+  async 'a wrong password shows its cause'() {
+    await press('button', 'Add camera');
+    await fill({ name: 'shop/door', address: `${cameras}/door`, user: 'cam', password: 'wrong' });
+    await press('[name=record]', '', 'Space');
+    await fill({ keep: '30' });
+    await shots('add');
+    await page.keyboard.press('Enter');
+    await sees('dialog [data-state=error]', 'password');
+    await sees('dialog .primary', 'Add anyway');
+  },
+  async 'add the first camera'() {
+    await press('dialog button', 'Back');
+    await fill({ password: 'p@ss/w:rd\n' });
+    await until(() => document.querySelector('dialog img')?.naturalWidth > 0);
+    await sees('dialog p', 'deleted after 30 days');
+    await shots('trial');
+    await confirm('Add');
+    await sees('h1', 'shop/door');
+    await plays(1);
+  },
+  async 'add the second camera'() {
+    await page.keyboard.press('0');
+    await sees('h1', 'Wall');
+    await press('button', 'Add camera');
+    await fill({ name: 'office', address: `${cameras.replace('://', '://cam:p@ss/w:rd@')}/office\n` });
+    await sees('dialog strong', 'The camera works');
+    await confirm('Add');
+    await sees('h1', 'office');
+  },
+  async 'turn on recording'() {
+    await press('button', 'Settings');
+    await press('[name=record]', '', 'Space');
+    await page.keyboard.press('Enter');
+    await confirm('Save');
+    await sees('.recording', 'Recording');
+  },
+  async 'two people edit at once'() {
+    await press('button', 'Settings');
+    await fill({ keep: '7\n' });
+    await sees('dialog .review');
+    await api(ADMIN, 'PATCH', 'v3/config/paths/patch/office', { recordDeleteAfter: '90d' });
+    await press('dialog .primary', 'Save');
+    await sees('dialog [role=alert]', 'Somebody else has changed this');
+    await page.keyboard.press('Escape');
+    await lacks('dialog');
+    await press('button', 'Settings');
+    await fill({ keep: '60\n' });
+    await sees('dialog del', '90d');
+    await api(ADMIN, 'PATCH', 'v3/config/paths/patch/shop/door', { maxReaders: 50 });
+    await confirm('Save');
+  },
+  async 'add, switch off and remove a forward'() {
+    const forwards = async () => (await (await api(ADMIN, 'GET', 'v3/config/paths/get/office?secrets=true')).json()).forward;
+    const dest = `rtmp://${new URL(cameras).host}/live#secret-key`;
+    await press('button', 'Forwards');
+    await fill({ dest: `${dest}\n` });
+    await confirm('Save');
+    for (const [box, expected] of [['on0', [[dest, true]]], ['remove0', []]]) {
+      await press('button', 'Forwards');
+      await press(`[name=${box}]`, '', 'Space');
+      await page.keyboard.press('Enter');
+      await sees('dialog .review');
+      assert.doesNotMatch(await page.$eval('dialog', (dialog) => dialog.innerHTML), /secret-key/);
+      await confirm('Save');
+      assert.deepEqual((await forwards()).map((one) => [one.dest, one.disabled]), expected);
+    }
+  },
+  async 'add a user for one camera'() {
+    await go('users');
+    await press('button', 'Add user');
+    await fill({ user: 'guard', pass: 'watch & see' });
+    for (const column of ['Live', 'Recordings']) await press(`[aria-label="${column}: shop/door"]`, '', 'Space');
+    await shots('user');
+    await page.keyboard.press('Enter');
+    await sees('dialog p', 'guard may watch shop/door; play back shop/door');
+    await confirm('Add');
+    await api(ADMIN, 'POST', 'v3/config/internal-users/add', { user: HOSTILE, pass: 'x', permissions: [{ action: 'read', path: 'office' }] });
+    await sees('td', HOSTILE);
+    assert.equal(await page.$('main img'), null);
+    await shots('users');
+  },
+  async 'removing oneself warns'() {
+    await press('[aria-label="Remove admin"]');
+    await sees('dialog [data-state=error]', 'You lose your own access');
+    await page.keyboard.press('Escape');
+    await lacks('dialog');
+  },
+  async 'renaming carries permissions over'() {
+    await go('path?path=office');
+    await press('button', 'Rename');
+    await fill({ name: 'back-office\n' });
+    await sees('dialog p', HOSTILE);
+    await confirm('Rename');
+    await sees('h1', 'back-office');
+    await plays(1);
+    assert.deepEqual((await (await api(`${HOSTILE}:x`, 'GET', 'v3/viewer/paths')).json()).items.map(({ name }) => name), ['back-office']);
+  },
+  async 'the employee sees one camera'() {
+    await logIn(GUARD);
+    await sees('.alert', 'no such camera');
+    await go('overview');
+    await sees('.cell .recording', 'Recording');
+    await plays(1, 'websocket');
+    assert.deepEqual(await page.$$eval('nav a, .cell strong', (all) => all.map((one) => one.textContent)), ['Wall', 'Links', 'shop/door']);
+    assert.doesNotMatch(await page.content(), /office/);
+  },
+  async 'go back'() {
+    await press('.cell');
+    await plays(1);
+    await sees('.tl-band i');
+    assert.equal(await page.$('.manage'), null);
+    await press('.tl-slider', '', 'ArrowLeft');
+    await until(() => document.querySelector('.tl-screen video')?.getVideoPlaybackQuality().totalVideoFrames > 10 && location.hash.includes('at='));
+  },
+  async 'export a clip'() {
+    await (await page.createCDPSession()).send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: downloads });
+    await press('.tl-save');
+    assert.equal(await page.$('.tl-secondary'), null, 'only administrators protect clips');
+    await press('.tl-clip .tl-primary');
+    await sees('.tl-clip .tl-status', 'has started');
+    while (!readdirSync(downloads).some((file) => file.endsWith('.mp4'))) await new Promise((done) => { setTimeout(done, 100); });
+    await shots('camera');
+  },
+  async 'share the moment'() {
+    await press('button', 'Share');
+    await fill({ note: HOSTILE });
+    await shots('share');
+    await page.keyboard.press('Enter');
+    await sees('dialog p', 'It works until');
+    [moment, sharedLink] = await page.$$eval('.copyable input', (all) => all.map((input) => input.value));
+    assert.match(moment, /at=20/);
+    await page.keyboard.press('Escape');
+  },
+  async 'the link plays until it is revoked'() {
+    const stranger = await (await page.browser().createBrowserContext()).newPage();
+    await stranger.goto(sharedLink);
+    await stranger.waitForFunction(() => document.querySelector('.tl-screen video')?.getVideoPlaybackQuality().totalVideoFrames > 10, { polling: 50 });
+    assert.doesNotMatch(stranger.url(), /token/);
+    await go('links');
+    await sees('td small', HOSTILE);
+    await shots('links');
+    await press('button', 'Revoke');
+    await press('dialog .primary', 'Revoke');
+    await sees('.empty', 'There are none');
+    await stranger.waitForFunction(() => document.querySelector('#refusal').textContent.includes('revoked'), { polling: 50 });
+    await stranger.close();
+  },
+  async 'remove a camera and a user'() {
+    await logIn(ADMIN);
+    await sees('nav a', 'Users');
+    await go('path?path=back-office');
+    await press('button', 'Remove');
+    await confirm('Remove');
+    await go('users');
+    await press('[aria-label^="Remove <img"]');
+    await confirm('Remove');
+    assert.equal((await api(ADMIN, 'GET', 'v3/config/paths/get/back-office')).status, 404);
+  },
+});

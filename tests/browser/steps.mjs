@@ -1,0 +1,74 @@
+// What the scripts that use the console share: finding things by their text, and running named steps.
+
+import assert from 'node:assert/strict';
+import { mkdirSync } from 'node:fs';
+import { openPage } from './chromium.mjs';
+
+export const [DESKTOP, PHONE] = [{ width: 1366, height: 768 }, { width: 390, height: 844 }];
+
+/** Opens a page. Screenshots go to `FOLDER/NAME-….png`. */
+export async function openConsole(folder, name) {
+  mkdirSync(folder, { recursive: true });
+  const page = await openPage(DESKTOP, `${folder}/${name}.png`);
+  page.setDefaultTimeout(60000);
+  const errors = [];
+  page.on('pageerror', (error) => errors.push(error.message));
+  page.on('console', (message) => /Content Security Policy/.test(message.text()) && errors.push(message.text()));
+
+  const until = (condition, ...values) => page.waitForFunction(condition, { polling: 50 }, ...values);
+  const find = (selector, text) => [...document.querySelectorAll(selector)].find((one) => one.checkVisibility() && one.textContent.includes(text));
+  const sees = (selector, text = '') => until(find, selector, text);
+  const shot = (suffix) => page.screenshot({ path: `${folder}/${name}-${suffix}.png` });
+  /** Everything is done by keyboard. */
+  const press = async (selector, text, key = 'Enter') => (await sees(selector, text)).press(key);
+  return {
+    page, until, sees, shot, press,
+    lacks: (selector) => until((selector) => !document.querySelector(selector), selector),
+    go: (hash) => page.evaluate((hash) => { location.hash = hash; }, hash),
+
+    /** Replaces the text of fields, by their names. */
+    async fill(fields) {
+      for (const [field, text] of Object.entries(fields)) {
+        await (await sees(`input[name=${field}]`)).evaluate((input) => { input.focus(); input.select(); });
+        await page.keyboard.press('Backspace');
+        await page.keyboard.type(text);
+      }
+    },
+
+    /** Waits until this many players show new frames. */
+    async plays(count, transport = '') {
+      await until((count, transport) => [...document.querySelectorAll('weft-player')].filter((player) => player.state === 'playing'
+        && player.transport.startsWith(transport) && (player.video.getVideoPlaybackQuality().totalVideoFrames > 5 || (!player.video.videoWidth && player.video.currentTime > 0))).length === count, count, transport);
+    },
+
+    /** Takes screenshots on a desktop and, in the dark theme, on a phone, and checks that nothing is wider than that. */
+    async shots(suffix) {
+      await shot(suffix);
+      await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: 'dark' }]);
+      await page.setViewport(PHONE);
+      await until(() => [document.documentElement, ...document.querySelectorAll('dialog')].every((one) => one.scrollWidth <= one.clientWidth));
+      await shot(`${suffix}-phone`);
+      await page.setViewport(DESKTOP);
+      await page.emulateMediaFeatures([]);
+    },
+
+    /** Prints `done: STEP` after each step, and `done: all` at the end. */
+    async run(steps) {
+      try {
+        for (const [title, step] of Object.entries(steps)) {
+          const start = Date.now();
+          await step();
+          console.log(`done: ${title} (${Date.now() - start} ms)`);
+        }
+        assert.deepEqual(errors, []);
+        console.log('done: all');
+      } catch (error) {
+        await shot('failure');
+        const players = () => [...document.querySelectorAll('weft-player')].map((one) => `${one.state} ${one.transport} ${one.message}`);
+        console.error(page.url(), error, await page.evaluate(() => document.body.innerText), await page.evaluate(players));
+      } finally {
+        process.kill(process.pid, 'SIGTERM');
+      }
+    },
+  };
+}
