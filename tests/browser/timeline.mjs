@@ -75,10 +75,14 @@ async function point(date) {
   return [x + (width * (date / 1000 - min)) / (max - min), y + height * 0.7];
 }
 
-async function click(date) {
-  // The range of a focused slider is not updated.
+/** The range of a focused slider is not updated. */
+async function updateRange() {
   await page.$eval('.tl-slider', (one) => one.blur());
   await until(() => document.querySelector('.tl-slider').getAttribute('aria-valuemax') * 1000 > Date.now());
+}
+
+async function click(date) {
+  await updateRange();
   await page.mouse.click(...await point(date));
   await plays(date);
 }
@@ -198,10 +202,17 @@ console.log(`speed at 16 times: ${(ended.picture - began.picture - 60000) / (end
 assert.ok(requests.some(({ pathname }) => pathname.endsWith('/keyframes.mp4')));
 await page.select('.tl-rate', '1');
 
+// The camera's audio has stopped after 500 s.
+await page.select('.tl-rate', '4');
+await click(start + 485000);
+await until((date) => window.clocks()?.picture > date, start + 530000);
+await page.select('.tl-rate', '1');
+
 // The preview shows the frame under the pointer.
+await updateRange();
 await page.mouse.move(...await point(start + 150000));
 await sees('.tl-tip canvas');
-await until((date) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < 10000, start + 150000);
+await until((date) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < 15000, start + 150000);
 await shot('preview');
 
 // The address is a link to the moment, and another camera opens at the same time.

@@ -5,7 +5,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
-use http_auth::{PasswordClient, PasswordParams};
 use http_body::Body as _;
 use hyper::body::Incoming;
 use hyper::header::{
@@ -15,6 +14,9 @@ use hyper::header::{
 use hyper::{Request, Response, StatusCode};
 use tracing::debug;
 use url::Url;
+use uuid::Uuid;
+use weft_proto::rtsp::Method;
+use weft_proto::rtsp::auth::Challenge;
 use weft_serve::pull::http::{AGENT, HttpClientConnection, basic, broken, host, secret};
 use weft_serve::pull::{PullContext, SourceEnd, login};
 
@@ -28,8 +30,8 @@ const REDIRECTS_MAX: usize = 10;
 pub(super) struct HttpContext {
     /// The source's URL. Its login is sent only to its origin.
     url: Url,
-    /// The last Digest challenge. Until there is one, the login is sent as Basic.
-    digest: RefCell<Option<PasswordClient>>,
+    /// The last Digest challenge, and how often it was answered. Until there is one, the login is sent as Basic.
+    digest: RefCell<Option<(Challenge, u32)>>,
     cookies: CookieJar,
 }
 
@@ -42,19 +44,20 @@ impl HttpContext {
     /// Notes the Digest challenge of a refusal. Returns whether there is one that the login can answer.
     fn take_challenge(&self, url: &Url, headers: &HeaderMap) -> bool {
         let challenges = headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
-        let mut clients = challenges.filter_map(|value| PasswordClient::try_from(value).ok());
-        let digest = clients.find(|client| matches!(client, PasswordClient::Digest(_)));
+        let digest = Challenge::choose(challenges).filter(|challenge| *challenge != Challenge::Basic);
         let digest = digest.filter(|_| url.origin() == self.url.origin() && login(&self.url).is_some());
         digest.is_some_and(|digest| {
-            self.digest.replace(Some(digest));
+            self.digest.replace(Some((digest, 0)));
             true
         })
     }
 
     fn authorization(&self, url: &Url, uri: &str) -> Option<HeaderValue> {
-        let (username, password) = &login(&self.url).filter(|_| url.origin() == self.url.origin())?;
-        let Some(digest) = &mut *self.digest.borrow_mut() else { return basic(&self.url) };
-        secret(&digest.respond(&PasswordParams { username, password, uri, method: "GET", body: Some(&[]) }).ok()?)
+        let (user, password) = &login(&self.url).filter(|_| url.origin() == self.url.origin())?;
+        let Some((digest, count)) = &mut *self.digest.borrow_mut() else { return basic(&self.url) };
+        *count = count.saturating_add(1);
+        let nonce = Uuid::new_v4().simple().to_string();
+        secret(&digest.answer(&Method::from_name("GET"), uri, user, password, (&nonce, *count)).to_header())
     }
 }
 

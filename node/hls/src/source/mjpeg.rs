@@ -23,19 +23,23 @@ pub(super) async fn publish(
     mut response: StreamingResponse,
     first: &[u8],
 ) -> Result<SourceEnd, SourceEnd> {
-    if response.content_type.starts_with("image/") && response.has_length() {
-        return Ok(SourceEnd::Server("the URL gives a single image: use that of the camera's M-JPEG stream".into()));
+    let single = || SourceEnd::Server("the URL gives a single image: use that of the camera's M-JPEG stream".into());
+    let is_image = response.content_type.starts_with("image/");
+    if is_image && response.has_length() {
+        return Ok(single());
     }
+    let mut count = 0_u64;
     let mut images = ImagePublisher { pull, publication: None, last_pts: i64::MIN, has_warned: false };
     let mut splitter = JpegSplitter::default();
     splitter.push(first);
     loop {
         while let Some(image) = splitter.next_image().map_err(|error| SourceEnd::Server(error.to_string()))? {
             images.publish(&image).await?;
+            count += 1;
         }
         tokio::select! {
             end = publication_end(images.publication.as_mut()) => return Ok(end),
-            chunk = response.next(pull) => splitter.push(&chunk?.ok_or(SourceEnd::Closed)?),
+            chunk = response.next(pull) => splitter.push(&chunk?.ok_or_else(|| if is_image && count <= 1 { single() } else { SourceEnd::Closed })?),
         }
     }
 }

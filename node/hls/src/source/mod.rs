@@ -57,7 +57,7 @@ async fn run(pull: &PullContext) -> Result<(), SourceEnd> {
     let mut client = Client::new(Rc::new(HttpContext::of(&url)));
     let asked = pull.fabric.clock().now();
     debug!(path = %pull.path, "downloading the primary playlist");
-    let mut response = client.get(pull, "the playlist", &url, None).await?;
+    let mut response = client.get(pull, "the stream", &url, None).await?;
     let first = response.next(pull).await?.unwrap_or_default();
     if mjpeg::is_mjpeg(&response, &first) {
         return Err(mjpeg::publish(pull, response, &first).await?);

@@ -18,7 +18,11 @@ const SOCKET_HISTORY = 30;
 /** Milliseconds for which fragments may arrive without adding playable time. That happens when one track has no frames. */
 const STARVATION_TIMEOUT = 2500;
 
+/** Seconds by which the newest fragment may fall behind. The node cannot skip what a proxy has already buffered. */
+const LAG_MAX = 5;
+
 class StarvedTrack extends Error {}
+class LaggingSocket extends Error {}
 
 /** Bytes that may wait for a decoder that cannot keep up. */
 const SOCKET_BACKLOG_MAX = 32e6;
@@ -69,6 +73,10 @@ class LiveBuffer {
   #bufferedEnd = 0;
   /** The arrival of the first fragment that has not moved the end. */
   #starvedSince = Infinity;
+  /** The least difference between the clock and the end of the media, in seconds. */
+  #leastOffset = Infinity;
+  /** The position of the last stall. A browser reports one stall many times. */
+  #stalledAt = -Infinity;
 
   /**
    * @param {TransportHost} host
@@ -86,7 +94,8 @@ class LiveBuffer {
     video.src = url;
     source.addEventListener('sourceopen', () => this.#feed(), { signal });
     video.addEventListener('waiting', () => {
-      if (!video.seeking && video.played.length) this.#reserve = Math.min(this.#reserve + RESERVE.step, RESERVE.max);
+      if (video.seeking || !video.played.length || video.currentTime - this.#stalledAt < RESERVE.step) return;
+      [this.#stalledAt, this.#reserve] = [video.currentTime, Math.min(this.#reserve + RESERVE.step, RESERVE.max)];
     }, { signal });
     signal.addEventListener('abort', () => {
       this.#queue = [];
@@ -119,7 +128,7 @@ class LiveBuffer {
       this.#queuedBytes -= joined.length;
       if (joined.length) this.#buffer.appendBuffer(joined);
     } catch (error) {
-      this.fail(error instanceof Trouble ? error : Trouble.of('undecodable'));
+      this.fail(error instanceof Trouble || error instanceof LaggingSocket ? error : Trouble.of('undecodable'));
     }
   }
 
@@ -138,7 +147,11 @@ class LiveBuffer {
     if (!buffered.length) return false;
     const [start, end] = [buffered.start(buffered.length - 1), buffered.end(buffered.length - 1)];
     const now = performance.now();
-    if (end !== this.#bufferedEnd) [this.#bufferedEnd, this.#starvedSince] = [end, Infinity];
+    if (end !== this.#bufferedEnd) {
+      const offset = now / 1000 - end;
+      [this.#bufferedEnd, this.#starvedSince, this.#leastOffset] = [end, Infinity, Math.min(this.#leastOffset, offset)];
+      if (offset - this.#leastOffset > LAG_MAX) throw new LaggingSocket();
+    }
     this.#reserve = Math.max(RESERVE.min, this.#reserve - ((now - this.#steeredAt) / 1000) * RESERVE.decayPerSecond);
     this.#steeredAt = now;
     const excess = end - currentTime - this.#reserve;
@@ -163,17 +176,16 @@ const playSocket = (host) => new Promise((_, fail) => {
   readSocket(host, url, (data) => (buffer ??= new LiveBuffer(host, new Source(), fail)).push(data)).catch(fail);
 });
 
-// Cameras announce audio that they never send, and a browser plays only while all tracks have frames.
 TRANSPORTS.set('websocket', async (host) => {
-  for (const wantsAudio of new Set([host.wantsAudio, false])) {
+  for (let { wantsAudio, leaveOut } = host; !host.signal.aborted;) {
     const connection = new AbortController();
     host.signal.addEventListener('abort', () => connection.abort(), { signal: connection.signal });
-    const leaveOut = wantsAudio === host.wantsAudio ? host.leaveOut : () => {};
     const error = await playSocket({ ...host, wantsAudio, leaveOut, signal: connection.signal }).catch((failure) => failure);
-    if (!(error instanceof StarvedTrack)) throw error;
+    // Cameras announce audio that they never send, and a browser plays only while all tracks have frames.
+    if (error instanceof StarvedTrack && wantsAudio) [wantsAudio, leaveOut] = [false, () => {}];
+    else if (!(error instanceof LaggingSocket)) throw error instanceof StarvedTrack ? Trouble.of('still') : error;
     connection.abort();
   }
-  throw Trouble.of('still');
 });
 
 TRANSPORTS.set('mjpeg', async (host) => {

@@ -26,7 +26,7 @@ const USERS: &str = "authInternalUsers:
 fn browser_rewinds_across_a_failover() {
     let _limit = Deadline::seconds(400);
     let start = now_millis() / 1000 - 620;
-    let past = Footage::encoded(620, &format!("-af volume=0 -vf {}", clock(&format!("{start}+T"))));
+    let past = Footage::encoded(620, &format!("-af volume=0,atrim=end=500 -vf {}", clock(&format!("{start}+T"))));
     let past = [0..200, 260..620].map(|seconds| past.during(seconds).dated(start));
     let keys = format!("record: yes, recordPartDuration: 200ms, recordPath: '{RECORD_PATH}'");
     let [a, b, c] =

@@ -44,7 +44,7 @@ fn serve(mut socket: TcpStream, [usual, unusual]: &[Vec<u8>; 2]) -> io::Result<(
     let exact = |image: &[u8]| part(&format!("\r\n--b\r\nContent-Length: {}\r\n\r\n", image.len()), image);
     let (fields, bytes) = match habit {
         "digest" if !(head.contains("Digest username=\"me\"") && head.contains("uri=\"/digest\"")) => {
-            let challenge = "WWW-Authenticate: Digest realm=\"cam\", nonce=\"1\", qop=\"auth\"";
+            let challenge = "WWW-Authenticate: Digest realm=\"cam\", nonce=\"1\", qop=\"auth\", algorithm=md5";
             return write!(socket, "HTTP/1.1 401 No\r\n{challenge}\r\nContent-Length: 0\r\n\r\n");
         }
         "chunked" => {

@@ -149,6 +149,12 @@ function blank(bytes, ids) {
   }
 }
 
+/** The ids of the tracks that have samples in parts of a segment. */
+function tracksWithSamples(/** @type {Uint8Array} */ bytes) {
+  const fragments = [...boxes(bytes)].filter(([type]) => type === 'moof').flatMap(([, content]) => [...boxes(content)]);
+  return new Set(fragments.filter(([type]) => type === 'traf').map(([, content]) => number(find(content, 'tfhd'), 4)));
+}
+
 const isVideo = (/** @type {string} */ codec) => /^(avc|hvc|hev|av01|vp0)/.test(codec);
 
 /**

@@ -38,6 +38,8 @@ class Recordings {
   events = [];
   /** The node's clock minus the viewer's. */
   #skew = 0;
+  /** Whether a response has told the node's time. */
+  knowsTime = false;
   /** The time of the last request that reached the present. */
   #checked = 0;
   /** The nodes that did not answer the last request. */
@@ -111,6 +113,7 @@ class Recordings {
     // The node read its clock between the request and the response, so correct only what contradicts that.
     const now = Number(response.headers.get('weft-now')) || this.now();
     this.#skew = Math.min(Math.max(this.#skew, now - Date.now()), now - asked);
+    this.knowsTime = true;
     this.missingNodes = response.headers.get('weft-missing-nodes') || '';
     const found = Recordings.#within(Recordings.#parse(await response.json()), { start, end });
     const [before, after] = [{ start: -Infinity, end: start }, { start: end, end: Infinity }];

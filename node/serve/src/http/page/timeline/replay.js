@@ -196,23 +196,25 @@ class Replay {
     const origin = first.start - MINUTE;
     /** @type {SourceBuffer | undefined} */
     let buffer;
-    let [map, families, leftOut] = [/** @type {URL | null} */ (null), '', /** @type {number[]} */ ([])];
+    let [map, init, families] = [/** @type {URL | null} */ (null), new Uint8Array(), ''];
     /** @type {LoadingChunk | void} */
     let chunk = first;
     for (; chunk; chunk = (await chunks.next()).value) {
       if (!chunk.map) break;
-      const [init, media] = await Promise.all([chunk.map.href !== map?.href && loadBytes(chunk.map, signal), chunk.media(), opened]);
+      const [newInit, media] = await Promise.all([chunk.map.href !== map?.href && loadBytes(chunk.map, signal), chunk.media(), opened]);
       signal.throwIfAborted();
-      if (init) {
-        const tracks = this.#playable(init);
-        // Decoders cannot change to other codecs or tracks.
-        if (buffer && tracks.families !== families) break;
-        if (!tracks.families) throw new RecordingsError(this.unplayable || 'This recording has no video: choose a lower speed.', 415);
-        [map, families, leftOut] = [chunk.map, tracks.families, tracks.leftOut];
-        buffer?.changeType(tracks.type);
-        buffer ??= source.addSourceBuffer(tracks.type);
-        blank(init, leftOut);
-        await Replay.#append(buffer, init, signal);
+      [map, init] = [chunk.map, newInit || init];
+      const { type, leftOut, ...tracks } = this.#playable(init, tracksWithSamples(media));
+      // Decoders cannot change to other codecs or tracks.
+      if (buffer && tracks.families !== families) break;
+      if (!tracks.families) throw new RecordingsError(this.unplayable || 'This recording has no video: choose a lower speed.', 415);
+      families = tracks.families;
+      if (newInit) {
+        buffer?.changeType(type);
+        buffer ??= source.addSourceBuffer(type);
+        const kept = newInit.slice();
+        blank(kept, leftOut);
+        await Replay.#append(buffer, kept, signal);
       }
       if (!buffer) break;
       if (chunk === first) {
@@ -235,12 +237,18 @@ class Replay {
     return chunk ? Math.max(chunk.start, this.date) + 1 : null;
   }
 
-  /** Sorts the tracks of an initialization segment by whether this browser can play them. */
-  #playable(/** @type {Uint8Array} */ init) {
+  /**
+   * Sorts the tracks of an initialization segment by whether this browser can play them. It would wait for audio that a
+   * camera has stopped sending, so that is left out too.
+   * @param {Uint8Array} init
+   * @param {Set<number>} present the tracks that have samples
+   */
+  #playable(init, present) {
     const tracks = describeTracks(init);
     const unplayable = tracks.filter(({ codec }) => !this.#Source.isTypeSupported(mediaType([codec.toLowerCase()])));
     const video = tracks.find(({ codec }) => isVideo(codec));
-    const played = tracks.filter((track) => !unplayable.includes(track) && (this.rate < KEYFRAME_RATE || track === video));
+    const isSilent = (/** @type {Described} */ { id }) => video !== undefined && !unplayable.includes(video) && !present.has(id);
+    const played = tracks.filter((track) => !unplayable.includes(track) && (track === video || (this.rate < KEYFRAME_RATE && !isSilent(track))));
     this.unplayable = unplayable.length ? `This browser cannot play ${missing(unplayable.map(({ codec }) => codecName(codec)))}.` : '';
     return {
       type: mediaType(played.map(({ codec }) => codec)),

@@ -122,7 +122,9 @@ class Ruler {
     tip.hidden = this.#pointers.size > 1;
     this.on.pointed(tip.hidden || this.dragged !== null ? null : date);
     this.#tipText.textContent = DATE_FORMATS[this.scale.length > 6 * HOUR ? 'full' : 'second'].format(date);
-    tip.style.left = `${Math.max(Math.min(x - left - tip.offsetWidth / 2, width - tip.offsetWidth), 0)}px`;
+    // The preview may still widen it.
+    const half = Math.max(tip.offsetWidth, PREVIEW_SIZE.width + 4) / 2;
+    tip.style.left = `${Math.max(Math.min(x - left, width - half), half)}px`;
   }
 
   /** @param {WheelEvent} event */

@@ -139,7 +139,8 @@ class Timeline {
 
   /** Plays from a date, or from the next footage after it. */
   seek(/** @type {number} */ date) {
-    if (date > this.scale.now() - LIVE_WITHIN) return this.goLive();
+    // A link may open before the node has told its time, and the browser's clock may be behind.
+    if (this.recordings.knowsTime && date > this.scale.now() - LIVE_WITHIN) return this.goLive();
     const wasLive = !this.replay.isActive;
     this.replay.seek(Math.max(date, 0));
     this.scale.reveal(date);
