@@ -76,14 +76,52 @@ impl PathName {
     pub fn split_transcoded(&self) -> Option<(Self, &str)> {
         self.0.split_once(TRANSCODED).map(|(original, output)| (Self(original.into()), output))
     }
+
+    /// The path that carries a further profile of this path's camera. `None` if the name would be too long.
+    pub fn profile(&self, number: u8) -> Option<Self> {
+        Self::new(&format!("{self}{PROFILE}{number}")).ok()
+    }
+
+    /// The number of the profile, for the path of one.
+    pub fn profile_number(&self) -> Option<u8> {
+        self.0[original_name(&self.0).len()..].strip_prefix(PROFILE)?.parse().ok()
+    }
+
+    /// The path that carries audio to this path's camera. `None` if the name would be too long.
+    pub fn talk(&self) -> Option<Self> {
+        Self::new(&format!("{self}{TALK}")).ok()
+    }
+
+    /// Whether this is such a path.
+    pub fn is_talk(&self) -> bool {
+        self.0[original_name(&self.0).len()..] == *TALK
+    }
+
+    /// Whether the name is reserved for a hidden path that belongs to another: a transcoded output, a profile, or talk.
+    pub fn is_companion(&self) -> bool {
+        original_name(&self.0).len() < self.0.len()
+    }
+
+    /// The path that a companion belongs to, or else this path.
+    #[must_use]
+    pub fn original(&self) -> Self {
+        if self.is_companion() { Self(original_name(&self.0).into()) } else { self.clone() }
+    }
 }
 
 /// Separates a path's name from that of its transcoded output.
 const TRANSCODED: &str = "/.transcode/";
 
-/// Returns the name of a path without any transcoded output.
+/// Separates it from the number of its camera's profile.
+const PROFILE: &str = "/.profile/";
+
+/// Follows it in the name of the path that carries audio to its camera.
+const TALK: &str = "/.talk";
+
+/// Returns the name of the path that a companion belongs to. Any other name stays as it is.
 pub fn original_name(path: &str) -> &str {
-    path.split_once(TRANSCODED).map_or(path, |(original, _)| original)
+    let split = [TRANSCODED, PROFILE].into_iter().filter_map(|separator| path.find(separator)).min();
+    split.map(|at| &path[..at]).or_else(|| path.strip_suffix(TALK)).unwrap_or(path)
 }
 
 impl Encode for PathName {

@@ -114,3 +114,15 @@ pub const RELAY_HEAD_BYTES_MAX: usize = 640 << 10;
 /// Maximum size in bytes of a recording part, regardless of `recordMaxPartSize`, and of the frames that a clip needs
 /// before its start. Each becomes one fragment, whose offsets have 31 bits.
 pub const RECORDING_PART_BYTES_MAX: usize = 256 << 20;
+
+/// Maximum size of a camera's XML in bytes. A recorder with 64 channels describes its profiles in under a megabyte.
+pub const XML_BYTES_MAX: usize = 2 << 20;
+
+/// Maximum number of elements and attributes in it.
+pub const XML_NODES_MAX: usize = 100_000;
+
+/// Maximum nesting of its elements.
+pub const XML_DEPTH_MAX: usize = 32;
+
+/// Maximum number of events that are tracked for one camera.
+pub const CAMERA_EVENTS_MAX: usize = 64;

@@ -51,7 +51,7 @@ pub fn query_value(query: &str, name: &str) -> Option<String> {
 }
 
 /// Decodes percent escapes and plus signs (application/x-www-form-urlencoded).
-fn decode(text: &str) -> String {
+pub(crate) fn decode(text: &str) -> String {
     let mut bytes = text.as_bytes().iter();
     let mut decoded = Vec::with_capacity(text.len());
     while let Some(&byte) = bytes.next() {

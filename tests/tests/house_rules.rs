@@ -146,6 +146,7 @@ fn proto_dependencies_are_sans_io() {
         "hmac",
         "md-5",
         "memchr",
+        "quick-xml",
         "sdp-types",
         "sha1",
         "sha2",
@@ -209,12 +210,12 @@ fn node_modules_use_only_lower_layers() {
         "io::client",
         "io::telemetry io::worker",
         "auth",
-        "hooks",
+        "hooks camera",
         "http",
         "session",
         "pull",
         "forward",
-        "server snapshot",
+        "ptz server snapshot",
     ];
     assert_layers("node/serve/src", &serve);
     assert_layers(
@@ -256,7 +257,7 @@ fn cluster_modules_use_only_lower_layers() {
 fn proto_modules_use_only_lower_layers() {
     let layers = [
         "limits bits query time websocket",
-        "id credentials forwarded",
+        "id credentials forwarded onvif",
         "media",
         "bitstream",
         "rtp",

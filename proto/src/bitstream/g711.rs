@@ -30,6 +30,20 @@ pub const fn expand(law: G711Law, byte: u8) -> i16 {
     if is_negative { -magnitude } else { magnitude }
 }
 
+/// Compresses a linear 16-bit sample to a byte.
+pub const fn compress(law: G711Law, sample: i16) -> u8 {
+    let (magnitude, is_negative) = (sample.unsigned_abs(), sample < 0);
+    let biased = if matches!(law, G711Law::Mu) { magnitude + 132 } else { magnitude };
+    let biased = if biased > 0x7fff { 0x7fff } else { biased };
+    let segment = (biased | 0xff).ilog2() - 7;
+    let shift = if segment == 0 && matches!(law, G711Law::A) { 4 } else { segment + 3 };
+    let code = (segment << 4) as u8 | (biased >> shift & 0x0f) as u8;
+    match law {
+        G711Law::A => (code | (!is_negative as u8) << 7) ^ 0x55,
+        G711Law::Mu => !(code | (is_negative as u8) << 7),
+    }
+}
+
 /// Returns the static payload type, if the rate and channels match one in RFC 3551 section 6.
 pub const fn payload_type(law: G711Law, layout: AudioLayout) -> Option<u8> {
     match (law, layout.sample_rate, layout.channels) {
@@ -42,6 +56,15 @@ pub const fn payload_type(law: G711Law, layout: AudioLayout) -> Option<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn compress_inverts_expand() {
+        for law in [G711Law::A, G711Law::Mu] {
+            (0..=255).for_each(|byte| assert_eq!(expand(law, compress(law, expand(law, byte))), expand(law, byte)));
+            assert_eq!(compress(law, 0), silence(law));
+            assert!(expand(law, compress(law, i16::MIN)) < -32_000 && expand(law, compress(law, i16::MAX)) > 32_000);
+        }
+    }
 
     #[test]
     fn expansion_spans_the_range() {

@@ -107,6 +107,9 @@ pub const SCALE_LEVEL: u32 = 4;
 /// The first level for fleets. An edge that supports it follows a view as soon as all core nodes do.
 pub const FLEET_LEVEL: u32 = 5;
 
+/// The first level at which all nodes know the actions `ptz` and `talk`, and sources with `onvif://`.
+pub const CAMERAS_LEVEL: u32 = FLEET_LEVEL;
+
 /// Defines an enum of messages with stable kind numbers.
 macro_rules! messages {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $number:literal => $variant:ident($body:ty),)* }) => {

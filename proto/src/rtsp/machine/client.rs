@@ -23,6 +23,7 @@ pub struct ClientMachine {
     urls: SessionUrls,
     user_info: Option<UserInfo>,
     agent: Option<String>,
+    wants_back_channel: bool,
     client_nonce: String,
     cseq: u32,
     challenge: Option<(Challenge, u32)>,
@@ -63,6 +64,7 @@ impl ClientMachine {
             urls: SessionUrls::of(&without_user_info(uri)),
             user_info: RequestUri::parse(uri).ok().and_then(|uri| uri.user_info),
             agent: None,
+            wants_back_channel: false,
             client_nonce: client_nonce.into(),
             cseq: 0,
             challenge: None,
@@ -76,6 +78,11 @@ impl ClientMachine {
     pub fn with_agent(mut self, agent: impl Into<String>) -> Self {
         self.agent = Some(agent.into());
         self
+    }
+
+    /// Makes all further requests ask for the back channel (ONVIF Streaming Specification section 5.3).
+    pub const fn require_back_channel(&mut self) {
+        self.wants_back_channel = true;
     }
 
     /// Returns the target URL if `response` is a redirect (RFC 2326 section 11.3). The credentials in `from` are kept
@@ -263,6 +270,9 @@ impl ClientMachine {
         request.headers.set("CSeq", self.cseq.to_string());
         if let Some(agent) = &self.agent {
             request.headers.set("User-Agent", agent.clone());
+        }
+        if self.wants_back_channel {
+            request.headers.set("Require", "www.onvif.org/ver20/backchannel");
         }
         if let Some(session) = &self.session {
             request.headers.set("Session", session.id.clone());
