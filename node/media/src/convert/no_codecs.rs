@@ -1,9 +1,13 @@
 //! Replaces `codecs` in builds without the feature `convert-audio`. Nothing is decodable, so nothing is converted.
 
+use bytes::Bytes;
 use weft_config::audio::AudioTarget;
 use weft_proto::media::{Codec, Track, Unit};
 
+pub use NoSpeechConverter as SpeechConverter;
 pub(super) use NoTranscoder as Transcoder;
+
+const MISSING: &str = "this build lacks the feature `convert-audio`";
 
 pub(super) const fn is_decodable(_: &Codec) -> bool {
     false
@@ -25,6 +29,26 @@ impl NoTranscoder {
     }
 
     pub(super) fn push(&mut self, _: &Track, _: u32, _: &Unit, _: &mut Vec<Unit>) -> Result<(), String> {
-        Err("this build lacks the feature `convert-audio`".into())
+        Err(MISSING.into())
+    }
+}
+
+/// Cannot be created.
+pub enum NoSpeechConverter {}
+
+impl NoSpeechConverter {
+    /// Always false.
+    pub const fn can_encode(_: &Codec) -> bool {
+        false
+    }
+
+    /// Always fails.
+    pub fn new(_: &Codec, _: &Codec) -> Result<Self, String> {
+        Err(MISSING.into())
+    }
+
+    /// Is never called.
+    pub const fn push(&mut self, _: &[u8], _: &mut Vec<(Bytes, u32)>) -> Result<(), String> {
+        match *self {}
     }
 }

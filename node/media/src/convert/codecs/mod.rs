@@ -1,12 +1,14 @@
 //! Turns the units of one audio track into AAC or Opus: `decode`, `resample`, `encode`. Does no I/O.
 //!
-//! `timing` decides where audio is missing or surplus, and `splice` hides those places.
+//! `timing` decides where audio is missing or surplus, and `splice` hides those places. `speech` makes audio for a
+//! camera's speaker instead.
 
 mod decode;
 mod encode;
 mod libopus;
 mod rate;
 mod resample;
+mod speech;
 mod splice;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ pub(super) use self::decode::{is_decodable, unsupported_configuration};
 use self::encode::AudioEncoder;
 use self::rate::RateMeter;
 use self::resample::TimedResampler;
+pub use self::speech::SpeechConverter;
 use self::timing::TimingAction;
 
 /// The output ticks that are added before a pause, to fade the audio out and push it through the encoder.
