@@ -163,6 +163,8 @@ authHTTPCacheDuration: 0s
 authHTTPRecheckInterval: 0s
 # Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.
 authHTTPStreamKeys: no
+# Ask the server about `ptz` and `talk`, instead of refusing them.
+authHTTPCameraActions: no
 # URL of the JWKS, for `jwt`.
 authJWTJWKS: ''
 # Fingerprint of that server's certificate.
@@ -495,7 +497,7 @@ pathDefaults:
   # alwaysAvailableRecorded: no
   # Where readers are sent if there is no publisher: `/path` or a URL.
   fallback: ''
-  # Other versions of the video, best first: paths such as `[door-sub]`, or video tracks such as `[{name: low, track: 2}]`.
+  # Other versions of the video, best first: paths such as `[door-sub]`, or video tracks such as `[{name: low, track: 2}]`. An `onvif://` source has `[{name: sub, profile: 2}]` by default.
   renditions: []
   # Renditions that ffmpeg makes while they are read: `[720p, 360p]`, or `[h264]` for readers that cannot take the original.
   transcode: []
@@ -593,6 +595,8 @@ pathDefaults:
   rtspScale: ''
   # Local ports for pulling over UDP.
   rtspUDPSourcePortRange: [32768, 60999]
+  # The events of an `onvif://` source that start clips and reach webhooks. With `[]`, Weft does not subscribe.
+  onvifEvents: [motion, person, vehicle, animal, doorbell, sound, tamper, input, rule]
 
   ###############################################
   # WebRTC

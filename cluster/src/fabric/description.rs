@@ -86,18 +86,18 @@ impl Fabric {
         self.inner.directory.find(path).map(|shared| shared.stream.clone())
     }
 
-    /// The names of all live paths but transcoded outputs, in order.
+    /// The names of all live paths but companions, in order.
     pub fn names(&self) -> Vec<PathName> {
-        self.inner.directory.paths.read().keys().filter(|path| !path.is_transcoded()).cloned().collect()
+        self.inner.directory.paths.read().keys().filter(|path| !path.is_companion()).cloned().collect()
     }
 
-    /// Describes all live paths but transcoded outputs, sorted by name.
+    /// Describes all live paths but companions, sorted by name.
     pub fn list(&self) -> Vec<PathDescription> {
         self.inner
             .directory
             .list()
             .iter()
-            .filter(|shared| !shared.stream.path().is_transcoded())
+            .filter(|shared| !shared.stream.path().is_companion())
             .map(|shared| self.description(shared))
             .collect()
     }

@@ -1,7 +1,8 @@
 //! Builds the typed configuration from the layers. Unset keys get their defaults from the table of keys.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use weft_cluster::stream::StartMode;
 
@@ -205,6 +206,7 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
     };
     let mut config = PathConfig {
         transcoded: None,
+        camera_profiles: None,
         is_disabled: view.is_set("disabled") && view.bool("disabled"),
         // The rules report mistakes in these four.
         filler: FillerConfig::of(&view).ok().flatten(),
@@ -234,22 +236,49 @@ fn path(defaults: &Values, own: &Values, default_record: &Arc<RecordConfig>) -> 
     if config.renditions.iter().any(|entry| entry.profile().is_some()) {
         config.transcoded = Some(Box::new(transcoded(&config, &view)));
     }
+    if let PathSource::Pulled(source) = &config.source
+        && config.renditions.iter().any(|entry| entry.camera_profile().is_some())
+    {
+        let source = SourceConfig { on_demand: Some(on_demand(&view)), ..source.as_ref().clone() };
+        let (source_zone, source_nodes) = (config.source_zone.clone(), config.source_nodes.clone());
+        config.camera_profiles = Some(Box::new(PathConfig { source_zone, source_nodes, ..companion(&config, source) }));
+    }
     config
 }
 
-/// The settings of a transcoded output's path. It inherits only those that concern readers.
-fn transcoded(original: &PathConfig, view: &KeySet) -> PathConfig {
+fn default_path() -> PathConfig {
     let none = Values::default();
-    let plain = path(&none, &none, &Arc::new(RecordConfig::of(&none, &none)));
+    path(&none, &none, &Arc::new(RecordConfig::of(&none, &none)))
+}
+
+/// The settings of every path that carries audio to a camera. It has one publisher at a time, and ends with it.
+pub(super) static TALK: LazyLock<PathConfig> =
+    LazyLock::new(|| PathConfig { override_publisher: false, reader_hold: Duration::ZERO, ..default_path() });
+
+/// The settings of a transcoded output's path.
+fn transcoded(original: &PathConfig, view: &KeySet) -> PathConfig {
+    let source = transcode::source(default_path().protocol_keys);
+    PathConfig { source_nodes: view.texts("transcodeNodes"), ..companion(original, source) }
+}
+
+/// The settings of a rendition's hidden path. It inherits only those that concern readers.
+fn companion(original: &PathConfig, source: SourceConfig) -> PathConfig {
+    let plain = default_path();
     PathConfig {
         is_disabled: original.is_disabled,
-        source: PathSource::Pulled(Box::new(transcode::source(plain.protocol_keys.clone()))),
-        source_nodes: view.texts("transcodeNodes"),
+        source: PathSource::Pulled(Box::new(source)),
         max_readers: original.max_readers,
         reader_start: original.reader_start,
         audio: original.audio,
         reader_hold: original.reader_hold.max(plain.reader_hold),
         ..plain
+    }
+}
+
+fn on_demand(view: &KeySet) -> OnDemandConfig {
+    OnDemandConfig {
+        start_timeout: view.duration("sourceOnDemandStartTimeout"),
+        close_after: view.duration("sourceOnDemandCloseAfter"),
     }
 }
 
@@ -259,10 +288,7 @@ fn source(view: &KeySet, url: String, kind: &'static SourceKind, protocol_keys: 
         kind,
         // The rules report an invalid fingerprint.
         fingerprint: sources::fingerprint(&view.text("sourceFingerprint")),
-        on_demand: view.bool("sourceOnDemand").then(|| OnDemandConfig {
-            start_timeout: view.duration("sourceOnDemandStartTimeout"),
-            close_after: view.duration("sourceOnDemandCloseAfter"),
-        }),
+        on_demand: view.bool("sourceOnDemand").then(|| on_demand(view)),
         exclusive: view.bool("sourceExclusive"),
         protocol_keys,
     }

@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde_json::Value as Json;
 use weft_base::text::sanitize;
 
+use super::auth::Action;
 use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit, EditError};
 use super::effective::EffectiveConfig;
 use super::error::{Origin, Problem};
 use super::paths::{Paths, is_catch_all};
-use super::shared::{Difference, SharedConfig};
+use super::shared::{Difference, KeyValues, SharedConfig};
+use super::sources::is_onvif;
 use super::{compatibility, protected};
 
 /// A revision with the edits that have been accepted so far.
@@ -54,6 +57,12 @@ impl Draft {
     pub fn protected_key(&self, edit: &DraftEdit) -> Option<String> {
         let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched);
         protected::shared_changes(&before, &after).into_iter().next()
+    }
+
+    /// Whether the edit adds an action or a source that releases before 0.3.0 cannot read. They would drop the whole user.
+    pub fn adds_camera_control(&self, edit: &DraftEdit) -> bool {
+        let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched).map(|part| camera_control_uses(&part));
+        after > before
     }
 
     /// Validates an edit like a file, and adds it to the draft. Returns its warnings.
@@ -129,4 +138,20 @@ impl Draft {
 
 fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {
     sides.map(|shared| shared.only(names.iter().map(String::as_str)))
+}
+
+fn camera_control_uses(shared: &SharedConfig) -> usize {
+    fn actions(value: &Json) -> usize {
+        match value {
+            Json::Array(items) => items.iter().map(actions).sum(),
+            Json::Object(fields) => {
+                let action = fields.get("action").and_then(Json::as_str).and_then(Action::from_name);
+                usize::from(action.is_some_and(Action::controls_camera)) + fields.values().map(actions).sum::<usize>()
+            }
+            _ => 0,
+        }
+    }
+    let has_onvif = |keys: &KeyValues| keys.get("source").and_then(Json::as_str).is_some_and(is_onvif);
+    let sources = shared.paths.values().filter(|keys| has_onvif(&keys.values())).count();
+    shared.global.values().map(actions).sum::<usize>() + usize::from(has_onvif(&shared.path_defaults)) + sources
 }

@@ -298,6 +298,8 @@ pub struct PathConfig {
     pub renditions: Vec<super::renditions::RenditionEntry>,
     /// The settings of the paths that carry its transcoded outputs, if it has any.
     pub transcoded: Option<Box<Self>>,
+    /// The settings of the paths that carry its camera's further profiles, if it uses any.
+    pub camera_profiles: Option<Box<Self>>,
     /// `recordRendition`, as a position among the video tracks; `None` records all.
     pub recorded_track: Option<u8>,
     /// `sourceRedirect` or `fallback`; see [`Config::redirect`].

@@ -10,7 +10,7 @@ use regex::Regex;
 use weft_cluster::ownership::{PathScope, SourceRule, State};
 use weft_proto::id::PathName;
 
-use super::build::PathDefaults;
+use super::build::{self, PathDefaults};
 use super::hooks::HookKind;
 use super::model::PathConfig;
 use super::record::RecordConfig;
@@ -138,17 +138,28 @@ impl Paths {
 
     /// See [`Config::path`](super::Config::path).
     pub(crate) fn lookup(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
-        let Some((original, output)) = name.split_transcoded() else {
-            return self.entry(name).map(|(name, entry)| (name, entry.config()));
+        let original = Some(name.original()).filter(|original| !original.is_companion())?;
+        let (entry, original) = self.entry(&original).map(|(name, entry)| (name, entry.config()))?;
+        let mut renditions = original.renditions.iter();
+        let config = if !name.is_companion() {
+            original
+        } else if let Some(number) = name.profile_number() {
+            renditions.find(|entry| entry.camera_profile() == Some(number))?;
+            original.camera_profiles.as_deref()?
+        } else if name.is_talk() {
+            original.pulled().filter(|source| source.may_take_talk() && !original.is_disabled)?;
+            &build::TALK
+        } else {
+            let (_, output) = name.split_transcoded().filter(|(own, _)| !own.is_companion())?;
+            renditions.filter_map(RenditionEntry::profile).find(|profile| profile.name == output)?;
+            original.transcoded.as_deref()?
         };
-        let (name, config) = self.lookup(&original)?;
-        config.renditions.iter().filter_map(RenditionEntry::profile).find(|profile| profile.name == output)?;
-        Some((name, config.transcoded.as_deref()?))
+        Some((entry, config))
     }
 
     /// Finds a path's recording settings and the name of its entry, without building its other settings.
     pub fn record(&self, name: &PathName) -> Option<(&str, &RecordConfig)> {
-        if name.is_transcoded() {
+        if name.is_companion() {
             return self.lookup(name).map(|(name, config)| (name, &*config.record));
         }
         self.entry(name).map(|(name, entry)| (name, entry.record()))
@@ -250,7 +261,7 @@ impl PartialEq for Paths {
 
 /// The path that an entry names, unless it is a pattern.
 fn plain_name(entry: &str) -> Option<PathName> {
-    PathName::new(entry).ok().filter(|name| !is_last(entry) && !name.is_transcoded())
+    PathName::new(entry).ok().filter(|name| !is_last(entry) && !name.is_companion())
 }
 
 /// Whether an entry is tried after all others. `~^.*$` is not: it keeps its position among the expressions.

@@ -11,7 +11,7 @@ use weft_cluster::{PathPolicy, Policy, PulledSource};
 use weft_proto::id::PathName;
 
 use crate::hooks::HookKind;
-use crate::{Config, Mode, PathConfig, PathSet, PathSource};
+use crate::{Config, Mode, PathConfig, PathSet, PathSource, SourceConfig};
 
 /// Minimum `readerHold` for an always-available path, whose readers must wait until some node plays the filler.
 const FILLER_HOLD: Duration = Duration::from_secs(10);
@@ -62,10 +62,7 @@ impl Policy for ConfigPolicy {
         if found.is_disabled || matches!(found.source, PathSource::Redirect | PathSource::NotServed(_)) {
             return None;
         }
-        let pulled = match &found.source {
-            PathSource::Pulled(source) => Some(source),
-            _ => None,
-        };
+        let (pulled, original) = (found.pulled(), path.original());
         let stream = &config.stream;
         let bytes = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
         Some(PathPolicy {
@@ -102,7 +99,7 @@ impl Policy for ConfigPolicy {
             source: match pulled {
                 Some(source) => Some(PulledSource {
                     kind: source.kind.name,
-                    url: source.url_for(path.as_str(), &config.paths.groups(conf_name, path))?,
+                    url: source.url_for(original.as_str(), &config.paths.groups(conf_name, &original))?,
                     exclusive: source.exclusive,
                 }),
                 None => hosted(found),
@@ -143,8 +140,13 @@ impl Policy for ConfigPolicy {
 }
 
 impl PathConfig {
+    /// Its source, if that is pulled.
+    pub fn pulled(&self) -> Option<&SourceConfig> {
+        if let PathSource::Pulled(source) = &self.source { Some(source) } else { None }
+    }
+
     /// The nodes that the path names.
-    pub(crate) fn node_rule(&self) -> SourceRule {
+    pub fn node_rule(&self) -> SourceRule {
         SourceRule { zone: self.source_zone.clone(), nodes: self.source_nodes.clone(), ..SourceRule::default() }
     }
 }

@@ -1,7 +1,7 @@
 //! The `renditions` key: other versions of a path's video, and the rules for them.
 //!
-//! A rendition is a video track of the path itself, the first video track of another path, or an output of `transcode`.
-//! The other path's own renditions do not count.
+//! A rendition is a video track of the path itself, the first video track of another path, a further profile of its
+//! camera, or an output of `transcode`. The other path's own renditions do not count.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use super::model::Config;
 use super::rules::report;
 use super::section::Violation;
 use super::source_url;
+use super::sources::is_onvif;
 use super::transcode::{self, TranscodeProfile};
 use super::tree::{YamlEntry, YamlNode, YamlValue};
 use crate::limits::RENDITIONS_PER_PATH_MAX;
@@ -40,13 +41,15 @@ pub struct VideoRendition {
 }
 
 /// An entry of `renditions`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RenditionEntry {
     /// `name`, or empty to use the name of the path.
     name: String,
     /// `path` with its variables, or empty for a track.
     path: String,
     track: u8,
+    /// `profile`: the position among the streams of an ONVIF camera, from 2.
+    camera_profile: Option<u8>,
     profile: Option<TranscodeProfile>,
 }
 
@@ -71,13 +74,18 @@ impl RenditionEntry {
         }
         let numbered = |(number, record)| Self::of(record).map_err(|why| format!("entry {number} of `{KEY}` {why}"));
         let mut entries: Vec<Self> = (1..).zip(&records).map(numbered).collect::<Result<_, _>>()?;
-        let original = Self { name: ORIGINAL.to_owned(), path: String::new(), track: 0, profile: None };
+        let is_onvif = keys.is_set("source") && is_onvif(&keys.text("source"));
+        if is_onvif && !keys.is_set(KEY) {
+            entries.push(Self { name: "sub".to_owned(), camera_profile: Some(2), ..Self::default() });
+        } else if !is_onvif && entries.iter().any(|entry| entry.camera_profile.is_some()) {
+            return Err(format!("`profile` in `{KEY}` needs a `source` with onvif://"));
+        }
+        let original = Self { name: ORIGINAL.to_owned(), ..Self::default() };
         let profiles = TranscodeProfile::list(keys)?;
         if entries.len() + profiles.len() > 0 && !entries.iter().any(|entry| entry.has_source_of(&original)) {
             entries.insert(0, original);
         }
-        let output =
-            |it: TranscodeProfile| Self { name: it.name.clone(), path: String::new(), track: 0, profile: Some(it) };
+        let output = |it: TranscodeProfile| Self { name: it.name.clone(), profile: Some(it), ..Self::default() };
         let after_first = entries.len().min(1);
         entries.splice(after_first..after_first, profiles.into_iter().map(output));
         for (index, entry) in entries.iter().enumerate() {
@@ -94,13 +102,15 @@ impl RenditionEntry {
     fn of(record: &Json) -> Result<Self, String> {
         let text = |field: &str| record[field].as_str().unwrap_or_default().to_owned();
         let (name, path) = (text("name"), text("path"));
-        let track = match (&record["track"], path.is_empty()) {
-            (Json::Null, false) => 0,
-            (Json::Null, true) | (_, false) => return Err("needs either `path` or `track`".to_owned()),
-            (number, true) => {
-                let number = number.as_u64().filter(|number| (1..=TRACKS_MAX as u64).contains(number));
-                number.ok_or(format!("expects a `track` from 1 to {TRACKS_MAX}, counting only video"))? as u8 - 1
-            }
+        let number = |field: &str, least: u64, note: &str| {
+            let number = record[field].as_u64().filter(|number| (least..=TRACKS_MAX as u64).contains(number));
+            number.map(|number| number as u8).ok_or(format!("expects a `{field}` from {least} to {TRACKS_MAX}{note}"))
+        };
+        let (track, camera_profile) = match (path.is_empty(), record["track"].is_null(), record["profile"].is_null()) {
+            (false, true, true) => (0, None),
+            (true, false, true) => (number("track", 1, ", counting only video")? - 1, None),
+            (true, true, false) => (0, Some(number("profile", 2, "")?)),
+            _ => return Err("needs either `path` or `track`, or the `profile` of an ONVIF camera".to_owned()),
         };
         if path.is_empty() && name.is_empty() {
             return Err("needs a `name`, such as `low`".to_owned());
@@ -112,7 +122,7 @@ impl RenditionEntry {
             let sample = source_url::with_path(&path, "a", &vec!["a".to_owned(); 99]).unwrap_or_default();
             PathName::new(&sample).map_err(|error| format!("has an invalid `path`: {error}"))?;
         }
-        Ok(Self { name, path, track, profile: None })
+        Ok(Self { name, path, track, camera_profile, profile: None })
     }
 
     fn label(&self) -> &str {
@@ -120,7 +130,13 @@ impl RenditionEntry {
     }
 
     fn has_source_of(&self, other: &Self) -> bool {
-        (&self.path, self.track, &self.profile) == (&other.path, other.track, &other.profile)
+        (&self.path, self.track, self.camera_profile, &self.profile)
+            == (&other.path, other.track, other.camera_profile, &other.profile)
+    }
+
+    /// The number of the camera's profile, if it is one.
+    pub(super) const fn camera_profile(&self) -> Option<u8> {
+        self.camera_profile
     }
 
     /// Its profile, if it is transcoded.
@@ -148,6 +164,10 @@ pub(super) fn recorded_track(keys: &KeySet) -> Result<Option<u8>, String> {
     let name = if keys.is_set("recordRendition") { keys.text("recordRendition") } else { String::new() };
     match named_entry(keys, &name)? {
         Some(entry) if entry.profile.is_some() => Err("names a transcoded output, which cannot be recorded".to_owned()),
+        Some(entry) if entry.camera_profile.is_some() => {
+            Err("names a profile of the camera: record it as a path of its own, with `?profile=` in `source`"
+                .to_owned())
+        }
         Some(entry) if !entry.path.is_empty() => {
             Err(format!("names the path `{}`: set `record` on that path instead", entry.path))
         }
@@ -170,6 +190,7 @@ impl Config {
     pub fn rendition(&self, path: &PathName, entry: &RenditionEntry) -> Option<VideoRendition> {
         let path = match entry.path.as_str() {
             "" if entry.profile.is_some() => path.transcoded(&entry.name)?,
+            "" if let Some(number) = entry.camera_profile => path.profile(number)?,
             "" => path.clone(),
             other => {
                 let groups = self.paths.groups(self.path(path)?.0, path);
@@ -278,8 +299,25 @@ mod tests {
     }
 
     #[test]
+    fn camera_profiles_are_hidden_paths() {
+        let paths = "paths: {a: {source: 'onvif://h', record: yes, sourceNodes: [n]}, b: {source: 'onvif://h', renditions: []}, \
+                     c: {source: 'onvif://h', renditions: [{name: low, profile: 3}]}, all_others: }";
+        assert_eq!(listed(paths, "a"), ["original=a#0", "sub=a/.profile/2#0"]);
+        assert_eq!((listed(paths, "b").len(), listed(paths, "c").pop().unwrap()), (0, "low=c/.profile/3#0".into()));
+        let config = config(paths);
+        let find = |name| config.path(&PathName::new(name).unwrap()).map(|(_, path)| path);
+        let sub = find("a/.profile/2").unwrap();
+        assert!(sub.on_demand().is_some() && !sub.record.enabled && sub.source_nodes == ["n"]);
+        assert!(!find("a/.talk").unwrap().override_publisher);
+        for name in ["a/.profile/3", "a/.profile/2/.talk", "a/.talk/.profile/2", "other/.talk", "other/.profile/2"] {
+            assert!(find(name).is_none(), "{name}");
+        }
+    }
+
+    #[test]
     fn mistakes_are_explained() {
         for (paths, expected) in [
+            ("a: {renditions: [{name: low, profile: 2}]}", "needs a `source` with onvif://"),
             ("a: {renditions: [b]}", "lists `b`, which is not in `paths`"),
             ("a: {renditions: [a]}", "forms a cycle"),
             ("a: {renditions: [b]}, b: {renditions: [c]}, c: {renditions: [a]}", "forms a cycle"),

@@ -36,6 +36,11 @@ pub struct OnDemandConfig {
     pub close_after: Duration,
 }
 
+/// Whether a `source` names a camera by its ONVIF service.
+pub(super) fn is_onvif(url: &str) -> bool {
+    url.starts_with("onvif://") || url.starts_with("onvifs://")
+}
+
 /// The source kind and protocol path keys for a URL; `None` if no protocol can pull it.
 pub(super) fn pulled_by(url: &str) -> Option<(&'static SourceKind, &'static [Key])> {
     let (scheme, _) = url.split_once("://")?;
@@ -48,6 +53,16 @@ impl SourceConfig {
     /// name would lead to an unintended host or folder. `$MTX_QUERY` is left for [`Self::with_query`].
     pub fn url_for(&self, name: &str, groups: &[String]) -> Option<String> {
         source_url::with_path(&self.url, name, groups)
+    }
+
+    /// Whether a camera is asked for its streams, and may have several profiles and PTZ.
+    pub fn is_onvif(&self) -> bool {
+        is_onvif(&self.url)
+    }
+
+    /// Whether its server may take audio from a client.
+    pub fn may_take_talk(&self) -> bool {
+        self.kind.schemes.contains(&"onvif")
     }
 
     /// Whether the URL contains `$MTX_QUERY`.

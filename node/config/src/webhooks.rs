@@ -32,6 +32,9 @@ pub const RECORD_STOP: &str = "recordStop";
 /// The event of a recording that is written again.
 pub const RECORD_RESUME: &str = "recordResume";
 
+/// The event of something that a camera has detected.
+pub const CAMERA_EVENT: &str = "cameraEvent";
+
 /// An endpoint that receives events.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookConfig {
@@ -112,7 +115,7 @@ pub(super) fn check(layers: &mut Layers) {
 
 fn events(list: &Json) -> Result<Vec<&'static str>, String> {
     let names = HookKind::ALL.into_iter().flat_map(|kind| [Some(kind.start()), kind.end()]).flatten();
-    let known: Vec<&str> = names.map(|name| name.event).chain([RECORD_STOP, RECORD_RESUME]).collect();
+    let known: Vec<&str> = names.map(|name| name.event).chain([RECORD_STOP, RECORD_RESUME, CAMERA_EVENT]).collect();
     let events = match list {
         Json::Null => Some(Vec::new()),
         Json::Array(events) => events.iter().map(|event| known.iter().copied().find(|name| event == name)).collect(),

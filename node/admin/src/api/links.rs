@@ -130,7 +130,7 @@ impl LinkRequest {
         if self.note.chars().count() > NOTE_CHARS_MAX || self.note.contains(char::is_control) {
             return Err(format!("`note` expects one line of at most {NOTE_CHARS_MAX} characters"));
         }
-        let action = Action::from_name(&self.action).filter(|action| action.concerns_path());
+        let action = Action::from_name(&self.action).filter(|action| action.is_linkable());
         let action = action.ok_or("`action` expects read, playback or publish")?;
         Ok((action, PathName::new(&self.path).map_err(|error| error.to_string())?))
     }

@@ -88,7 +88,7 @@ impl AccessLink {
         let link = || {
             Some(Self {
                 id: text("id").parse().ok()?,
-                action: Action::from_name(&text("action")).filter(|action| action.concerns_path())?,
+                action: Action::from_name(&text("action")).filter(|action| action.is_linkable())?,
                 path: PathName::new(&text("path")).ok()?,
                 expires: from_unix_micros(parse_iso8601(&text("expires"))?.unix_micros()),
                 user: text("user"),

@@ -74,6 +74,8 @@ pub struct EndpointConfig {
     pub recheck_interval: Option<Duration>,
     /// `authHTTPStreamKeys`.
     pub has_stream_keys: bool,
+    /// `authHTTPCameraActions`.
+    pub decides_camera_actions: bool,
 }
 
 /// One issuer of JWTs.
@@ -141,6 +143,11 @@ impl AuthConfig {
     /// Whether the path that a publisher requests is a secret stream key.
     pub const fn has_stream_keys(&self) -> bool {
         matches!(&self.method, AuthMethod::Http(endpoint) if endpoint.has_stream_keys)
+    }
+
+    /// Whether an endpoint is the method, and must not be asked about this action. Many accept whatever they do not know.
+    pub const fn withholds_from_endpoint(&self, action: Action) -> bool {
+        action.controls_camera() && matches!(&self.method, AuthMethod::Http(it) if !it.decides_camera_actions)
     }
 
     /// Whether this access needs no credentials.

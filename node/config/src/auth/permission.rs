@@ -27,6 +27,10 @@ pub enum Action {
     Metrics,
     /// Read profiles.
     Pprof,
+    /// Pan, tilt and zoom a path's camera.
+    Ptz,
+    /// Send audio to a path's camera.
+    Talk,
 }
 
 /// An access attempt, as matched against rules.
@@ -66,16 +70,22 @@ pub(super) enum PathPattern {
 }
 
 impl Action {
-    const ALL: [Self; 6] = [Self::Publish, Self::Read, Self::Playback, Self::Api, Self::Metrics, Self::Pprof];
+    const ALL: [Self; 8] =
+        [Self::Publish, Self::Read, Self::Playback, Self::Api, Self::Metrics, Self::Pprof, Self::Ptz, Self::Talk];
 
     /// The inverse of [`Self::as_str`].
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|action| action.as_str() == name)
     }
 
-    /// Whether a permission for it can name a path.
-    pub const fn concerns_path(self) -> bool {
+    /// Whether a link can grant it.
+    pub const fn is_linkable(self) -> bool {
         matches!(self, Self::Publish | Self::Read | Self::Playback)
+    }
+
+    /// Whether it acts on a camera. Releases before 0.3.0 do not know these actions.
+    pub const fn controls_camera(self) -> bool {
+        matches!(self, Self::Ptz | Self::Talk)
     }
 
     /// Its name in files, tokens and requests to an endpoint.
@@ -87,6 +97,8 @@ impl Action {
             Self::Api => "api",
             Self::Metrics => "metrics",
             Self::Pprof => "pprof",
+            Self::Ptz => "ptz",
+            Self::Talk => "talk",
         }
     }
 }
@@ -137,7 +149,7 @@ impl Permission {
     pub fn ignored_path(&self) -> Option<String> {
         let effect = match self.action {
             _ if self.paths.is_everything() => return None,
-            Action::Publish | Action::Read | Action::Playback => return None,
+            Action::Publish | Action::Read | Action::Playback | Action::Ptz | Action::Talk => return None,
             Action::Api => "is a full administrator, who can watch, change and delete everything",
             Action::Metrics => "reads the metrics of all paths",
             Action::Pprof => "reads all profiles",

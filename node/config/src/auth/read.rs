@@ -206,6 +206,7 @@ impl AuthReader<'_> {
             cache_duration: self.keys.duration("authHTTPCacheDuration"),
             recheck_interval: Some(self.keys.duration("authHTTPRecheckInterval")).filter(|every| !every.is_zero()),
             has_stream_keys: self.keys.bool("authHTTPStreamKeys"),
+            decides_camera_actions: self.keys.bool("authHTTPCameraActions"),
         })
     }
 

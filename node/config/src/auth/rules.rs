@@ -53,8 +53,10 @@ fn keys_of_other_methods(layers: &mut Layers, keys: &KeySet) {
             warn(layers, key, &format!("`{key}` has no effect without `authMethod: {needed}`"));
         }
     }
-    if method != "http" && keys.bool("authHTTPStreamKeys") {
-        warn(layers, "authHTTPStreamKeys", "`authHTTPStreamKeys` has no effect without `authMethod: http`");
+    for key in ["authHTTPStreamKeys", "authHTTPCameraActions"] {
+        if method != "http" && keys.bool(key) {
+            warn(layers, key, &format!("`{key}` has no effect without `authMethod: http`"));
+        }
     }
     if let Some(message) = ignored_users(keys) {
         warn(layers, "authInternalUsers", message);

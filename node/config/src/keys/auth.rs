@@ -44,6 +44,8 @@ pub(super) static AUTH: &[Key] = &[
         "Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.",
     )
     .since("0.2.0"),
+    shared("authHTTPCameraActions", Bool, "no", "Ask the server about `ptz` and `talk`, instead of refusing them.")
+        .since("0.3.0"),
     shared("authJWTJWKS", Text, "", "URL of the JWKS, for `jwt`."),
     shared("authJWTJWKSFingerprint", Text, "", "Fingerprint of that server's certificate."),
     shared("authJWTJWKSRefresh", Duration(1_000, DAY), "1h", "Fetch the keys again when they are this old."),

@@ -61,9 +61,9 @@ pub(super) static SOURCE: &[Key] = &[
     key("fallback", Text, "", "Where readers are sent if there is no publisher: `/path` or a URL.").shared().served(),
     key(
         "renditions",
-        Records(&["name", "path", "track"]),
+        Records(&["name", "path", "track", "profile"]),
         "[]",
-        "Other versions of the video, best first: paths such as `[door-sub]`, or video tracks such as `[{name: low, track: 2}]`.",
+        "Other versions of the video, best first: paths such as `[door-sub]`, or video tracks such as `[{name: low, track: 2}]`. An `onvif://` source has `[{name: sub, profile: 2}]` by default.",
     )
     .shared()
     .since("0.3.0"),

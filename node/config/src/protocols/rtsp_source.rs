@@ -1,14 +1,14 @@
 //! The path keys of RTSP sources, their rules, and a source's settings.
 
 use crate::KeySet;
-use crate::keys::Kind::{Bool, Choice, Numbers, Text};
+use crate::keys::Kind::{Bool, Choice, Choices, Numbers, Text};
 use crate::keys::{Key, key};
 use crate::section::{SourceKind, Violation};
 use crate::value::parse_duration;
 
 pub(super) const KIND: SourceKind = SourceKind {
     name: "rtspSource",
-    schemes: &["rtsp", "rtsps", "rtsp+http", "rtsps+http", "rtsp+ws", "rtsps+ws"],
+    schemes: &["rtsp", "rtsps", "rtsp+http", "rtsps+http", "rtsp+ws", "rtsps+ws", "onvif", "onvifs"],
     has_cuts: false,
     check,
 };
@@ -38,6 +38,14 @@ pub(super) static KEYS: &[Key] = &[
     key("rtspRangeStart", Text, "", "Start of the range.").shared().served(),
     key("rtspScale", Text, "", "Playback speed (Scale header).").shared().served(),
     key("rtspUDPSourcePortRange", Numbers(2), "[32768, 60999]", "Local ports for pulling over UDP.").shared().served(),
+    key(
+        "onvifEvents",
+        Choices(&["motion", "person", "vehicle", "animal", "doorbell", "sound", "tamper", "input", "rule", "other"]),
+        "[motion, person, vehicle, animal, doorbell, sound, tamper, input, rule]",
+        "The events of an `onvif://` source that start clips and reach webhooks. With `[]`, Weft does not subscribe.",
+    )
+    .shared()
+    .since("0.3.0"),
 ];
 
 /// How one source is pulled.

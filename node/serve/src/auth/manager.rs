@@ -142,6 +142,7 @@ impl AuthManager {
         }
         match &policy.verifier {
             Verifier::Endpoint(_) if policy.config.needs_explicit_api(&access) => Err(AuthError::ApiClosed),
+            Verifier::Endpoint(_) if policy.config.withholds_from_endpoint(access.action) => Err(AuthError::Forbidden),
             Verifier::Endpoint(endpoint) if !is_open => Box::pin(self.ask_endpoint(endpoint, request)).await,
             Verifier::Jwt(issuers) if !is_open => {
                 let token = request.token().ok_or(AuthError::NoCredentials)?;
@@ -239,6 +240,14 @@ impl Authenticator for AuthManager {
             }
             Err(error) => AuthDecision::Refuse(error),
         }
+    }
+
+    async fn would_allow(&self, request: &AuthRequest<'_>) -> bool {
+        let policy = self.policy.borrow().clone();
+        // An endpoint is not asked about an anonymous client's every page.
+        let is_known = request.credentials.is_some() || request.token().is_some();
+        policy.config.allows_anonymous(&request.access())
+            || is_known && self.verify(&policy, request, false).await.is_ok()
     }
 
     fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {

@@ -195,6 +195,11 @@ pub trait Authenticator: Send + Sync {
     /// Checks a request. May take seconds, and is cancelled if the client leaves. Must not block: it runs on workers.
     async fn check(&self, request: &AuthRequest<'_>) -> AuthDecision;
 
+    /// Whether [`Self::check`] would allow a request, for a page that shows only what its viewer may do.
+    async fn would_allow(&self, _request: &AuthRequest<'_>) -> bool {
+        false
+    }
+
     /// Resumes a session that any node accepted earlier, if its grant is still valid.
     fn resume(&self, _grant: Grant, _access: &Access<'_>) -> Option<Lease> {
         None

@@ -78,6 +78,7 @@ impl AuthPolicy {
             (Grant::User(revision), _) => {
                 self.config.users().iter().any(|user| is_same(user.revision, revision) && user.rule.allows(access))
             }
+            (Grant::Endpoint(_), _) if self.config.withholds_from_endpoint(access.action) => false,
             (Grant::Endpoint(request), Verifier::Endpoint(endpoint)) => {
                 request.is_some() || endpoint.recheck_interval.is_none()
             }

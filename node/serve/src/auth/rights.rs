@@ -197,6 +197,9 @@ impl Rights {
 
     async fn ask_endpoint(&self, request: &EndpointRequest, access: &Access<'_>) -> Result<bool, AuthError> {
         let Verifier::Endpoint(endpoint) = &self.policy.verifier else { return Ok(false) };
+        if self.policy.config.withholds_from_endpoint(access.action) {
+            return Ok(false);
+        }
         // The protocol that the console's player falls back to. Playback and the API have none.
         let protocol = if access.action == Action::Read { "hls" } else { "" };
         endpoint.would_admit(&request.for_access(access, protocol), &self.manager.admission).await

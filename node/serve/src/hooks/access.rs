@@ -53,6 +53,10 @@ impl Authenticator for HookAuthenticator {
         self.others.check(request).await
     }
 
+    async fn would_allow(&self, request: &AuthRequest<'_>) -> bool {
+        self.others.would_allow(request).await
+    }
+
     fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {
         self.others.resume(grant, access)
     }

@@ -157,7 +157,7 @@ impl PublisherObserver for PublisherHooks {
         let Self(hooks) = self;
         let mut paths = hooks.paths.lock();
         paths.published.remove(path);
-        let Some(publisher) = publisher.filter(|_| !paths.is_stopped && !path.is_transcoded()) else { return };
+        let Some(publisher) = publisher.filter(|_| !paths.is_stopped && !path.is_companion()) else { return };
         // A source has no session.
         let session = hooks.publishers.lock().get(&publisher.id).cloned().unwrap_or_default();
         let client = HookClient { kind: publisher.kind.to_owned(), id: publisher.id.clone(), ..session };
@@ -181,7 +181,7 @@ impl PublisherObserver for PublisherHooks {
 
 /// The states that a path is in while it is assigned to this node.
 fn assigned_states(config: &Config, name: &PathName) -> Vec<(PathName, HookKind)> {
-    let Some((_, path)) = config.path(name).filter(|_| !name.is_transcoded()) else { return Vec::new() };
+    let Some((_, path)) = config.path(name).filter(|_| !name.is_companion()) else { return Vec::new() };
     let states = [
         (HookKind::Init, path.is_always_placed() && path.hooks.get(HookKind::Init).is_some()),
         (HookKind::Demand, path.on_demand().is_some()),

@@ -1,11 +1,11 @@
-//! The hooks of recorded files. They run on the node that writes the file. Completing a file stops no command.
+//! The hooks of recorded files, and the events that start clips. They run on the node that writes the file. Completing a file stops no command.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 use weft_config::hooks::HookKind;
-use weft_config::webhooks::{RECORD_RESUME, RECORD_STOP};
+use weft_config::webhooks::{CAMERA_EVENT, RECORD_RESUME, RECORD_STOP};
 use weft_proto::id::PathName;
 
 use super::subject::{HookSegment, HookSubject};
@@ -32,6 +32,11 @@ impl Hooks {
     /// Reports that a stopped recording is written again.
     pub fn recording_resumed(&self, path: &PathName) {
         self.webhooks.send_data(RECORD_RESUME, 0, || json!({"path": path.as_str()}));
+    }
+
+    /// Reports something that a camera has detected.
+    pub fn camera_event(&self, data: &serde_json::Value) {
+        self.webhooks.send_data(CAMERA_EVENT, 0, || data.clone());
     }
 
     fn report_segment(&self, path: &PathName, segment: HookSegment) {
