@@ -1,4 +1,4 @@
-//! Serves `<weft-player>`: its script, the requests that other ports pass on, and its WHEP requests on this port.
+//! Serves `<weft-player>`: its script, the requests that other ports pass on, and its WebRTC requests on this port.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -11,13 +11,13 @@ use weft_serve::http::{self, PROTOCOL_OFF, PlayerProtocol};
 use super::head::RequestHead;
 use super::page::PLAYBACK;
 use super::playback::ResponseBody;
-use super::request;
 use super::respond::{HttpError, HttpResponse};
 use super::server::LocalServer;
 use super::stream::{self, StreamTarget};
+use super::{camera, request};
 
 pub(super) static PLAYER: PlayerProtocol = PlayerProtocol {
-    accepts: |path| StreamTarget::of(path).is_some() || request::is_for_media(path),
+    accepts: |path| StreamTarget::of(path).is_some() || request::is_for_media(path) || camera::target(path).is_some(),
     scripts: &[PLAYBACK, include_str!("player/transport.js"), include_str!("stream/transport.js")],
 };
 
@@ -33,16 +33,16 @@ pub(super) async fn answer_passed(
     }
 }
 
-/// Whether a request is for a WHEP endpoint or session. `GET` is not, because it may be for the page of such a path.
-pub(super) fn is_for_whep<B>(request: &Request<B>) -> bool {
+/// Whether a request is for WHEP, or for the WHIP of talk. `GET` is not, because it may be for the page of such a path.
+pub(super) fn is_for_peer_connection<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
     !matches!(*request.method(), Method::GET | Method::HEAD)
-        && path.rsplit('/').take(2).any(|name| name == "whep")
+        && (path.rsplit('/').take(2).any(|name| name == "whep") || path.contains("/.talk/whip"))
         && !(PLAYER.accepts)(path)
 }
 
 /// Has the WebRTC server answer such a request.
-pub(super) async fn pass_whep(
+pub(super) async fn pass_peer_connection(
     local_server: Rc<LocalServer>,
     request: Request<Incoming>,
     peer: SocketAddr,

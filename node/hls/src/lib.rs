@@ -6,6 +6,7 @@
 //! servers. `stream` serves FLV, MPEG-TS and MP4 as endless responses and over WebSockets.
 
 mod api;
+mod camera;
 mod config;
 mod duplicates;
 mod element;

@@ -17,7 +17,6 @@ use weft_serve::session::capacity::{NewViewer, is_redirected};
 use weft_serve::snapshot::SnapshotFile;
 
 use super::head::RequestHead;
-use super::page;
 use super::respond::{
     CACHE_BRIEFLY, CACHE_PRIVATE, CACHE_PUBLIC, HttpError, HttpResponse, NO_CACHE, done, moved, ok, preflight,
     redirect, refusal,
@@ -25,6 +24,7 @@ use super::respond::{
 use super::segments::{AudioOffer, BrowserPlayer, Muxer, MuxerKey, MuxerResponse, OpenError};
 use super::server::{HlsServer, LocalServer};
 use super::viewer::shown_query;
+use super::{camera, page};
 
 /// The requested resource.
 #[derive(Debug, PartialEq, Eq)]
@@ -57,11 +57,14 @@ pub(super) fn answer<B>(
             return Box::pin(local_server.server.services.probes.answer(probe)).await;
         }
         let mut response = match head.method {
+            Method::OPTIONS if head.preflight => preflight(),
+            _ if let Some(target) = camera::target(&head.path) => {
+                Box::pin(head.control_camera(&local_server.server, target)).await
+            }
             Method::GET | Method::HEAD => {
                 head.serve(&local_server).await.unwrap_or_else(|failure| head.refuse(failure))
             }
             Method::DELETE => head.leave(&local_server.server).await.unwrap_or_else(|failure| head.refuse(failure)),
-            Method::OPTIONS if head.preflight => preflight(),
             _ => HttpError::Method.into(),
         };
         head.login_prompt.apply(&mut response);

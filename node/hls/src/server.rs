@@ -151,8 +151,8 @@ impl HttpHandler for LocalServer {
         if let Some(target) = StreamTarget::of(request.uri().path()) {
             return stream::answer(self, request, target, (peer, secure)).boxed_local().left_future();
         }
-        if element::is_for_whep(&request) {
-            return element::pass_whep(self, request, peer).boxed_local().left_future();
+        if element::is_for_peer_connection(&request) {
+            return element::pass_peer_connection(self, request, peer).boxed_local().left_future();
         }
         match playback::target(request.uri()).filter(|_| self.server.has_timeline()) {
             Some(target) => playback::answer(&self.server, request, target, peer).boxed_local().left_future(),

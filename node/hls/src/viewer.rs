@@ -228,6 +228,24 @@ impl RequestHead {
         Ok(server.sessions.add(record, attending))
     }
 
+    pub(super) fn permit_request<'a>(
+        &'a self,
+        path: &'a str,
+        query: &'a str,
+        credentials: Option<&'a ClientCredentials>,
+    ) -> PermitRequest<'a> {
+        PermitRequest {
+            role: Role::Reader,
+            path,
+            query,
+            protocol: KIND.protocol,
+            peer: self.peer,
+            credentials: credentials.map(Credentials::from),
+            id: None,
+            user_agent: self.user_agent.as_deref().unwrap_or_default(),
+        }
+    }
+
     pub(super) async fn permit(
         &self,
         server: &HlsServer,
@@ -235,16 +253,8 @@ impl RequestHead {
         id: Option<Uuid>,
     ) -> Result<Permit, HttpError> {
         let shown = self.authorization.as_deref().and_then(ClientCredentials::from_header);
-        let request = PermitRequest {
-            role: Role::Reader,
-            path: path.as_str(),
-            query: &shown_query(&self.query),
-            protocol: KIND.protocol,
-            peer: self.peer,
-            credentials: shown.as_ref().map(Credentials::from),
-            id,
-            user_agent: self.user_agent.as_deref().unwrap_or_default(),
-        };
+        let query = shown_query(&self.query);
+        let request = PermitRequest { id, ..self.permit_request(path.as_str(), &query, shown.as_ref()) };
         server.services.permit(request).await.map_err(refusal)
     }
 

@@ -12,8 +12,7 @@ use url::Url;
 use weft_cluster::Subscription;
 use weft_media::egress::rtp_reader::RtpReader;
 use weft_proto::media::{Codec, Track, TrackId, Tracks};
-use weft_proto::rtsp::machine::ClientEvent;
-use weft_proto::rtsp::{Channels, LowerTransport, Mode, Request, Response, RtspMessage, Transport};
+use weft_proto::rtsp::{Channels, LowerTransport, Mode, Request, Response, Transport};
 use weft_proto::sdp::{self, WriteDelivery, WriteParams};
 use weft_serve::forward::{ForwardClient, ForwardContext, ForwardEnd};
 use weft_serve::session::reading::Reading;
@@ -120,7 +119,7 @@ async fn send(forward: &ForwardContext, client: &mut Client, player: &mut Player
     let counters = SessionCounters::default();
     let (mut report_at, mut keep_alive_at) = (Instant::now() + REPORT_INTERVAL, client.keep_alive_at());
     loop {
-        handle_input(client)?;
+        client.ignore_input()?;
         let (writer, queue) = client.link.output();
         forward.flush(writer, queue).await?;
         tokio::select! {
@@ -138,20 +137,4 @@ async fn send(forward: &ForwardContext, client: &mut Client, player: &mut Player
             batch = forward.next_batch(&mut player.reading) => player.send_batch(batch?, client.link.output().1, &counters),
         }
     }
-}
-
-/// Handles the server's messages. Receiver reports and refused keep-alives are ignored.
-fn handle_input(client: &mut Client) -> Result<(), ForwardEnd> {
-    while let Some(message) = client.next()? {
-        match message {
-            RtspMessage::Request(request) => client.answer(&request),
-            RtspMessage::Response(response) => {
-                if let ClientEvent::Retry(again) = client.machine.response(response) {
-                    client.send(&again);
-                }
-            }
-            RtspMessage::Interleaved { .. } => {}
-        }
-    }
-    Ok(())
 }

@@ -4,13 +4,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use weft_config::Config;
 use weft_config::protocols::rtsp::SECTION;
 use weft_config::section::ProtocolSection;
 use weft_media::egress::rtp::{RtpEgresses, WARM_BYTES};
 use weft_proto::rtsp::Ports;
 use weft_proto::rtsp::machine::ServerCapabilities;
+use weft_serve::camera::DiscoveredCamera;
 use weft_serve::forward::ForwardClient;
 use weft_serve::io::worker::Worker;
 use weft_serve::io::worker::udp::UdpPort;
@@ -23,6 +24,7 @@ use super::api::{self, Details};
 use super::config::Settings;
 use super::multicast::MulticastGroups;
 use super::session::Session;
+use super::source::camera;
 use super::tunnel::HttpTunnels;
 use super::udp::{PortKind, RtspRouters};
 
@@ -119,7 +121,11 @@ impl ProtocolServer for RtspServer {
 
 impl ProtocolClient for RtspServer {
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd> {
-        Box::pin(super::source::pull(pull))
+        Box::pin(camera::pull(&self.services, pull))
+    }
+
+    fn discover(&self) -> Option<BoxFuture<'static, std::io::Result<Vec<DiscoveredCamera>>>> {
+        Some(Box::pin(camera::discovery::discover()))
     }
 }
 

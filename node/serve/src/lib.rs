@@ -2,15 +2,17 @@
 //!
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
 //! [`session`]. [`http`] serves players, [`pull`] runs sources, [`forward`] sends streams to other servers, and
-//! [`snapshot`] answers requests for images. They rest on [`io`] (workers, sockets, logs), [`auth`] and [`hooks`], which
-//! on an edge use its [`uplink`].
+//! [`snapshot`] and [`ptz`] answer requests for images and moves. They rest on [`io`] (workers, sockets, logs), [`camera`],
+//! [`auth`] and [`hooks`], which on an edge use its [`uplink`].
 
 pub mod auth;
+pub mod camera;
 pub mod forward;
 pub mod hooks;
 pub mod http;
 pub mod io;
 pub mod limits;
+pub mod ptz;
 pub mod pull;
 mod retry;
 pub mod server;

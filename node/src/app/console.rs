@@ -51,7 +51,7 @@ impl ConsoleSource for ConsolePaths {
         let owners: Vec<_> = state
             .paths()
             .iter()
-            .filter(|(path, _)| !path.is_transcoded())
+            .filter(|(path, _)| !path.is_companion())
             .filter_map(|(path, record)| Some((path.clone(), record.owner?)))
             .collect();
         drop(state);

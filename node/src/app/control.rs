@@ -26,7 +26,7 @@ use weft_serve::limits::HALF_OPEN_API_ADDRESS_MAX;
 use weft_serve::server::{Generation, ServerError, Sockets};
 
 use super::configuration::ConfigManager;
-use super::{api, cluster_api, faults, peer_queries, routing};
+use super::{api, cameras, cluster_api, faults, peer_queries, routing};
 
 /// The file in the data folder that holds the API's address. Admin commands send the folder's token only there.
 pub(crate) const API_ADDRESS_FILE: &str = "api.address";
@@ -43,6 +43,7 @@ pub(super) struct ApiBackends {
     pub(super) auth: Arc<AuthManager>,
     pub(super) recordings: Arc<Recording>,
     pub(super) setup: Arc<SetupLink>,
+    pub(super) finder: Arc<cameras::CameraFinder>,
 }
 
 /// The API, serving on the control thread.
@@ -151,6 +152,7 @@ fn serve(
         balance: Some(answers.balance.clone()),
         config: Some(answers.config.clone()),
         console: Some(console.clone()),
+        cameras: Some(answers.finder.clone()),
         setup: Some(answers.setup.clone()),
         others: Some(answers.others.clone()),
         services: Some(answers.node.services.clone()),

@@ -44,23 +44,26 @@ pub(super) fn try_source(config: &Config, path: PathName) -> SourceTrial {
     let look = async |Services { fabric, snapshots, .. }: &Services, path: &PathName| {
         let tracks = fabric.stream(path).and_then(|stream| stream.tracks());
         let tracks = || tracks.iter().flat_map(|tracks| tracks.iter()).map(|(_, track)| track);
-        let mut trial =
-            SourceTrial { tracks: tracks().map(|track| track.codec.label()).collect(), ..SourceTrial::default() };
+        let mut trial = SourceTrial::default();
+        trial.tracks.extend(tracks().map(|track| track.codec.label().to_owned()));
         if tracks().any(|track| track.kind() == Kind::Video) {
             let image = async {
                 let request = SnapshotRequest::new(SnapshotFormat::jpeg(Some(IMAGE_WIDTH), None)?, None)?;
                 snapshots.of_live_path(fabric, path, request).await
             };
             match image.await {
-                Ok(snapshot) => trial.image = Some(snapshot.body),
+                Ok(snapshot) => trial.set_image(&snapshot.body),
                 Err(error) => trial.error = Some(error.to_string()),
             }
         }
         trial
     };
     match pull_while(config, path, look) {
-        Ok((trial, ended)) => SourceTrial { error: ended.or(trial.error), ..trial },
-        Err(why) => SourceTrial { error: Some(why), ..SourceTrial::default() },
+        Ok((mut trial, ended)) => {
+            trial.error = ended.or(trial.error);
+            trial
+        }
+        Err(why) => SourceTrial::failed(why),
     }
 }
 
@@ -123,6 +126,7 @@ fn services(config: &Config) -> Arc<Services> {
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
         player: PlayerLink::default(),
+        cameras: Arc::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

@@ -3,6 +3,7 @@
 
 mod access;
 mod api;
+mod cameras;
 mod cluster;
 mod cluster_api;
 mod configuration;

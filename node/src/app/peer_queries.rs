@@ -17,10 +17,13 @@ use weft_cluster::relay::CallingEdge;
 use weft_media::snapshot::SnapshotQuery;
 use weft_proto::id::PathName;
 use weft_serve::auth::AuthDelegation;
+use weft_serve::camera::CameraQuery;
 use weft_serve::hooks::{Hooks, WebhookDelegation};
 use weft_serve::server::PeerResponder;
 
+use super::cameras::DiscoveryRequest;
 use super::cluster_api::label;
+use super::configuration::TrialRequest;
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
 use super::moves::{MoveQuery, RebalanceRequest};
@@ -42,11 +45,14 @@ enum PeerQuery {
     Snapshot(SnapshotQuery),
     Login(AuthDelegation),
     Webhook(WebhookDelegation),
+    Camera(CameraQuery),
+    Discovery(DiscoveryRequest),
+    Trial(TrialRequest),
 }
 
 impl PeerQuery {
-    /// Returns the query as an edge may make it. An edge can be stolen, so it gets no keys, changes nothing, and learns
-    /// only of its own paths.
+    /// Returns the query as an edge may make it. An edge can be stolen, so it gets no keys, changes no setting, and
+    /// reaches only its own paths.
     fn for_edge(self, cluster: &Cluster, edge: &CallingEdge) -> Option<Self> {
         let owns =
             |path| cluster.state().read().paths().get(&path).is_some_and(|it| it.owner_node() == Some(edge.node));
@@ -58,8 +64,10 @@ impl PeerQuery {
             // An offer is only taken from the path's owner, and the owner checks that the edge may pull the source.
             Self::Offer(OfferRequest::OfferSource { path, .. } | OfferRequest::SourceAttempts { path })
             | Self::Move(MoveQuery::SuspendSource { path } | MoveQuery::ResumeSource { path })
+            | Self::Camera(CameraQuery { camera_of: path, .. })
             | Self::Snapshot(SnapshotQuery::Snapshot { path, .. }) => edge.scope.contains(path),
             Self::Offer(OfferRequest::ListenForSources { paths }) => paths.iter().all(|path| edge.scope.contains(path)),
+            Self::Discovery(_) | Self::Trial(_) => false,
             Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => false,
         };
         match self {
@@ -131,6 +139,7 @@ pub(super) fn answer(
 ) {
     let (source, auth, balance) = (backends.node.clone(), backends.auth.clone(), backends.balance.clone());
     let (snapshots, fabric) = (backends.node.services.snapshots.clone(), backends.node.fabric.clone());
+    let (cameras, finder) = (backends.node.services.cameras.clone(), backends.finder.clone());
     let (mut queries, cluster) = (cluster.queries(), cluster.clone());
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -171,6 +180,18 @@ pub(super) fn answer(
                 }
                 Some(PeerQuery::Snapshot(query)) => {
                     reply_later(snapshots.clone().answer(fabric.clone(), query), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Camera(query)) => {
+                    reply_later(cameras.clone().answer(query), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Discovery(DiscoveryRequest::DiscoverCameras)) => {
+                    reply_later(finder.clone().answer(), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Trial(request)) => {
+                    reply_later(request.answer(), inquiry);
                     continue;
                 }
                 Some(PeerQuery::Api(request)) => api::answer(&*source, &scope, request).await,

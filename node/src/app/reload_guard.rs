@@ -32,7 +32,10 @@ impl ReloadRisk {
         } else if has_users(before) && !has_users(after) {
             Some(Self::RemovesUsers)
         } else {
-            [Action::Publish, Action::Read, Action::Playback, Action::Api].into_iter().any(opens).then_some(Self::Opens)
+            [Action::Publish, Action::Read, Action::Playback, Action::Api, Action::Ptz, Action::Talk]
+                .into_iter()
+                .any(opens)
+                .then_some(Self::Opens)
         }
     }
 

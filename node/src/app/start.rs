@@ -38,8 +38,8 @@ use weft_serve::uplink::Uplink;
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
 use super::servers::PROTOCOLS;
 use super::{
-    Node, StartError, access, api, cluster, cluster_api, control, faults, hooks, load, moves, offers, peer_queries,
-    routing, sources,
+    Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, moves, offers,
+    peer_queries, routing, sources,
 };
 
 impl Node {
@@ -94,6 +94,7 @@ impl Node {
         let recording = Recording::start(&services, &cluster, effective.revision);
         let playback = PlaybackHandler::new(services.clone(), recording.archive().clone());
         let playback = PlaybackServer::start(config, playback, playback_sockets);
+        cameras::start(&services.cameras, &cluster, recording.archive().clone());
         services.playback.connect(PageServer::of(&playback));
         actix_rt::spawn(token_key::share(services.clone(), cluster.clone()));
         let servers = PROTOCOLS
@@ -105,6 +106,7 @@ impl Node {
             (SourceRegistry::default(), || servers.iter().filter_map(RunningServer::client).collect());
         let sources = sources::SourceManager::start(config, &services, &pool, clients(), registry.clone());
         let offers = offers::SourceOffers::start(cluster.clone(), fabric.clone(), registry.clone(), clients());
+        let finder = Arc::new(cameras::CameraFinder::new(cluster.clone(), clients()));
         let (forwards, clients) =
             (ForwardRegistry::new(fabric.node()), servers.iter().flat_map(RunningServer::forward_clients).collect());
         let forwarder = Forwarder::start(services.clone(), &pool, clients, forwards.clone(), host.isolation());
@@ -168,6 +170,7 @@ impl Node {
             auth: auth.clone(),
             recordings: recording.clone(),
             setup: Arc::default(),
+            finder,
         };
         services.snapshots.clone().start(&cluster, services.transcoders.clone());
         let console = super::console::start(&answers, &fabric);
@@ -262,6 +265,7 @@ fn start_services(
         probes: HealthProbes::default(),
         playback: PlaybackLink::default(),
         player: PlayerLink::default(),
+        cameras: Arc::default(),
         snapshots: Arc::default(),
         signer: TokenSigner::default(),
         capacity: NodeCapacity::default(),

@@ -8,6 +8,7 @@ use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parse
 use weft_config::value::parse_duration;
 use weft_config::{LoadSource, Override, OverrideValue, suggestion};
 
+use super::cameras::CamerasCommand;
 use super::credentials::CredentialArgs;
 use super::inspect::InspectArgs;
 use super::paths::PathFilter;
@@ -67,6 +68,9 @@ pub(super) enum CliCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// Find cameras
+    #[command(subcommand)]
+    Cameras(CamerasCommand),
     /// Print a link that creates the first administrator in a browser
     Setup(ApiArgs),
     /// Check this machine for problems that keep a node from starting or working well

@@ -2,6 +2,7 @@
 
 mod args;
 mod balance;
+mod cameras;
 mod change_summary;
 mod client;
 mod cluster;
@@ -84,6 +85,7 @@ where
         Some(CliCommand::Recordings(command)) => recordings::run(command, &source),
         Some(CliCommand::Top { args, ask }) => finish(top::run(args, api(ask))),
         Some(CliCommand::Inspect { args, ask }) => inspect::run(&args, &api(ask), &source),
+        Some(CliCommand::Cameras(command)) => cameras::run(command, &source),
         Some(CliCommand::Setup(ask)) => setup::run(&api(ask)),
         Some(CliCommand::Doctor(ask)) => doctor::run(ask, &source),
         Some(CliCommand::Completions { shell }) => generate::completions(shell),

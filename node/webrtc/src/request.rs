@@ -100,9 +100,14 @@ where
     response
 }
 
-/// Whether a request is for a WHEP endpoint or session.
-pub(super) fn is_for_whep(path: &str) -> bool {
-    matches!(Route::of(path), Ok(Route::Endpoint(_, Role::Reader) | Route::Session(_, Role::Reader)))
+/// Whether a request is one of the player's: for WHEP, or for the WHIP of talk.
+pub(super) fn is_for_player(path: &str) -> bool {
+    match Route::of(path) {
+        Ok(Route::Endpoint(_, Role::Reader) | Route::Session(_, Role::Reader)) => true,
+        Ok(Route::Endpoint(path, Role::Publisher)) => path.is_talk(),
+        Ok(Route::Session(..)) => path.contains("/.talk/whip/"),
+        _ => false,
+    }
 }
 
 impl Route {

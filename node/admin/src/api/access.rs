@@ -15,6 +15,7 @@ use axum::http::header::{
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, HOST,
     ORIGIN, USER_AGENT, VARY,
 };
+use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
@@ -26,6 +27,7 @@ use weft_serve::auth::web::{LoginPrompt, is_named};
 use weft_serve::auth::{Action, AuthDecision, AuthError, AuthManager, AuthRequest, Authenticator, Credentials};
 use weft_serve::http::ProxyTrust;
 use weft_serve::io::telemetry::refusals::RefusedClient;
+use weft_serve::session::permit::{PermitRequest, Role};
 
 use super::{ErrorBody, failure};
 
@@ -100,6 +102,25 @@ pub(super) async fn identify(
     };
     prompt.apply(&mut response);
     response
+}
+
+/// A caller, for a route that checks a permission on a path by itself.
+pub(super) struct CallerDetails {
+    head: Parts,
+    peer: SocketAddr,
+    credentials: Option<ClientCredentials>,
+}
+
+impl CallerDetails {
+    pub(super) fn of(rules: &AccessRules, request: Request) -> Self {
+        Self { peer: rules.client(&request), credentials: credentials(request.headers()), head: request.into_parts().0 }
+    }
+
+    pub(super) fn permit_request<'a>(&'a self, path: &'a str) -> PermitRequest<'a> {
+        let AuthRequest { query, protocol, peer, credentials, id, user_agent, .. } =
+            auth_request((&self.head.uri, &self.head.headers), self.peer, self.credentials.as_ref());
+        PermitRequest { role: Role::Reader, path, query, protocol, peer, credentials, id, user_agent }
+    }
 }
 
 fn credentials(headers: &HeaderMap) -> Option<ClientCredentials> {

@@ -141,7 +141,7 @@ pub trait ConfigSource: Send + Sync {
     /// Validates a change and reports its effects without applying it. See [`WriteRequest`] for `is_privileged`.
     fn dry_run(&self, edit: Edit, is_privileged: bool) -> ConfigFuture<'_, DryRunResponse>;
 
-    /// Pulls the source that `path` would have after a change, from this node.
+    /// Pulls the source that `path` would have after a change, from a node that may pull it.
     fn try_source(&self, edit: Edit, path: PathName, is_privileged: bool) -> ConfigFuture<'_, SourceTrial>;
 
     /// Returns the newest revisions, oldest first.

@@ -21,24 +21,26 @@ use super::openapi::{KeyLevelSchema, Routes, Schema, post};
 use super::revisions::request;
 
 /// What a source has delivered.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct SourceTrial {
-    /// The codecs.
-    pub tracks: Vec<&'static str>,
-    /// A JPEG image of its video.
-    pub image: Option<Bytes>,
-    /// Why there are no tracks, or no image of its video.
-    pub error: Option<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct SourceTrialView {
     /// The codecs; empty if the source cannot be pulled.
-    tracks: Vec<&'static str>,
+    pub tracks: Vec<String>,
     /// A JPEG image in Base64.
     image: Option<String>,
     /// Why there are no tracks, or no image of the video.
-    error: Option<String>,
+    pub error: Option<String>,
+}
+
+impl SourceTrial {
+    /// The result of a source that cannot be pulled.
+    pub fn failed(error: String) -> Self {
+        Self { error: Some(error), ..Self::default() }
+    }
+
+    /// Adds a JPEG image of the video.
+    pub fn set_image(&mut self, image: &[u8]) {
+        self.image = Some(STANDARD.encode(image));
+    }
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -54,10 +56,7 @@ pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
     let tries = post("/v3/config/paths/try/{*name}", "Pull the source of a new or patched path once, and save nothing");
     Routes::default()
         .route(renames.takes(Schema::of::<RenameRequest>()).returns(Schema::of::<ChangedBody>()), rename)
-        .route(
-            tries.may_take(Schema::Keys(KeyLevelSchema::PathConf)).returns(Schema::of::<SourceTrialView>()),
-            try_source,
-        )
+        .route(tries.may_take(Schema::Keys(KeyLevelSchema::PathConf)).returns(Schema::of::<SourceTrial>()), try_source)
 }
 
 async fn rename(
@@ -77,6 +76,5 @@ async fn try_source(State(source): ConfigState, caller: Caller, Path(name): Path
     fields.extend(["sourceOnDemand", "disabled"].map(|key| (key.to_owned(), false.into())));
     let exists = source.in_force().shared.paths.contains_key(&name);
     let edit = if exists { Edit::PatchPath(name, fields) } else { Edit::AddPath(name, fields) };
-    let SourceTrial { tracks, image, error } = source.try_source(edit, path, is_privileged(&caller)).await?;
-    Ok(Json(SourceTrialView { tracks, image: image.map(|image| STANDARD.encode(image)), error }).into_response())
+    Ok(Json(source.try_source(edit, path, is_privileged(&caller)).await?).into_response())
 }

@@ -12,6 +12,7 @@ mod aggregate;
 mod aggregate_test;
 mod auth;
 mod balance;
+mod cameras;
 mod cluster;
 mod config;
 mod config_batch;
@@ -70,6 +71,7 @@ use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOU
 pub use aggregate::PeerNodes;
 pub use auth::{AuthPeerRequest, answer_auth};
 pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
+pub use cameras::CameraSearch;
 pub use cluster::{
     ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, WhyView,
 };
@@ -118,6 +120,8 @@ pub struct RouterOptions {
     pub config: Option<Arc<dyn ConfigSource>>,
     /// Enables the console and `/cluster/live`.
     pub console: Option<Arc<Console>>,
+    /// Enables `/v3/cameras/discover`.
+    pub cameras: Option<Arc<dyn CameraSearch>>,
     /// Enables `/v3/setup`.
     pub setup: Option<Arc<SetupLink>>,
     /// The peers whose data is merged into responses. Without them, responses cover only this node.
@@ -152,6 +156,7 @@ impl Default for RouterOptions {
             balance: None,
             config: None,
             console: None,
+            cameras: None,
             setup: None,
             others: None,
             services: None,
@@ -207,6 +212,7 @@ fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions)
         .merge(cluster.unwrap_or_default())
         .merge(access.balance.map(balance::routes).unwrap_or_default())
         .merge(snapshots.unwrap_or_default())
+        .merge(access.cameras.map(cameras::discovery_routes).unwrap_or_default())
         .merge(access.services.map(|services| inspect::routes(services, aggregator)).unwrap_or_default())
         .merge(access.setup.zip(access.config.clone()).map(|(link, config)| link.routes(config)).unwrap_or_default())
         .merge(access.config.map(config::routes).unwrap_or_default())
@@ -225,7 +231,8 @@ fn routes_for_others(
     let aggregator = aggregate::Aggregator::new(source.clone(), options.others.clone());
     let catalog =
         viewer::PathCatalog::new(aggregator, options.console.clone()?, config.clone(), options.recordings.clone()?);
-    let mut routes = catalog.routes().merge(links::routes(config.clone()));
+    let controls = options.services.clone().map(|services| cameras::control_routes(services, rules.clone()));
+    let mut routes = catalog.routes().merge(links::routes(config.clone())).merge(controls.unwrap_or_default());
     routes.router =
         routes.router.route_layer(from_fn_with_state((rules.clone(), options.auth.clone()?), access::identify));
     let mut routes = routes.merge(options.setup.clone()?.public_routes(config));

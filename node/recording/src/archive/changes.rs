@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tracing::warn;
 use weft_proto::id::PathName;
-use weft_proto::wire::recording::{EventCommand, EventStatus};
+use weft_proto::wire::recording::{EventCommand, EventStart, EventStatus};
 
 use super::holders::{Audience, HolderKind, STORAGE_LABEL};
 use super::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
@@ -22,7 +22,21 @@ impl Archive {
         path: &PathName,
         command: EventCommand,
     ) -> Result<Gathered<Option<(EventStatus, String)>>, ArchiveError> {
-        let nodes = self.nodes(ArchiveScope::Cluster, Some(path));
+        self.event_on(&self.nodes(ArchiveScope::Cluster, Some(path)), path, command).await
+    }
+
+    /// Starts or extends the event of a camera that this node pulls. That happens too often to tell a fleet of edges.
+    pub async fn camera_event(&self, path: &PathName, length: Duration) -> Result<(), ArchiveError> {
+        let start = EventStart { before_micros: None, after_micros: length.as_micros() as u64, is_protected: false };
+        self.event_on(&self.core_nodes(), path, EventCommand::Start(start)).await.map(drop)
+    }
+
+    async fn event_on(
+        &self,
+        nodes: &Audience,
+        path: &PathName,
+        command: EventCommand,
+    ) -> Result<Gathered<Option<(EventStatus, String)>>, ArchiveError> {
         let answers = nodes.ask(|holder| async move {
             match &holder.kind {
                 HolderKind::Node(node) => node.event(path.clone(), command).await,

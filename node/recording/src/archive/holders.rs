@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use weft_cluster::ownership::{MemberRecord, MemberState, NodeId};
+use weft_cluster::ownership::{MemberRecord, MemberState, NodeId, State};
 use weft_proto::id::PathName;
 
 use super::{Archive, ArchiveScope, Gathered};
@@ -45,11 +45,20 @@ pub(crate) type Answers<T> = Gathered<Vec<(Arc<LabelledHolder>, T)>>;
 impl Archive {
     /// The media nodes, beginning with this one. An edge that is down is missing only if it may have footage of `path`.
     pub(crate) fn nodes(&self, scope: ArchiveScope, path: Option<&PathName>) -> Audience {
+        self.nodes_among(path, |_, _| scope == ArchiveScope::Cluster)
+    }
+
+    /// This node, and the other core nodes.
+    pub(super) fn core_nodes(&self) -> Audience {
+        self.nodes_among(None, |state, node| !state.is_edge(node))
+    }
+
+    fn nodes_among(&self, path: Option<&PathName>, is_wanted: impl Fn(&State, NodeId) -> bool) -> Audience {
         let mut audience = Audience::default();
         audience.add(self.fabric.node(), HolderKind::Here(self.local.clone()));
         let state = self.cluster.state().read();
         let is_other = |(node, member): &(NodeId, &MemberRecord)| {
-            scope == ArchiveScope::Cluster && *node != self.cluster.id() && !member.facts.witness
+            is_wanted(&state, *node) && *node != self.cluster.id() && !member.facts.witness
         };
         for (node, member) in state.members().iter().filter(is_other) {
             if member.state == MemberState::Down {

@@ -2,7 +2,9 @@
 
 use weft_cluster::relay::CallingEdge;
 use weft_proto::id::PathName;
-use weft_proto::wire::recording::{RecordingRequest as Request, RecordingResponse as Response, StartsCursor};
+use weft_proto::wire::recording::{
+    EventCommand, EventStart, RecordingRequest as Request, RecordingResponse as Response, StartsCursor,
+};
 
 use super::{Recording, responder};
 use crate::holder::{Holder as _, HolderResult};
@@ -17,6 +19,12 @@ pub(super) async fn respond(
     let is_own = |path: &PathName| edge.scope.contains(path.as_str());
     let own_paths = async || archive.local.paths().await.map(|paths| paths.into_iter().filter(is_own));
     Ok(Some(match request {
+        // The events of its own camera, for the timeline.
+        Request::Event((ref path, EventCommand::Start(EventStart { is_protected: false, .. })))
+            if archive.fabric.owner(path) == Some(edge.node) =>
+        {
+            responder::respond(recording, request).await?
+        }
         _ if request.is_change() => return Ok(None),
         Request::Storage(_) if archive.cluster.is_edge() => return Ok(None),
         Request::Storage(call) => Response::Storage(archive.buckets.serve_edge(&archive.config(), edge, call).await?),

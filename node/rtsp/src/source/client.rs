@@ -134,7 +134,7 @@ impl Client {
         }
     }
 
-    async fn play(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
+    pub(super) async fn play(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
         loop {
             let RtspSourceSettings { range, scale, .. } = RtspSourceSettings::of(&pull.config.protocol_keys);
             let play = self.machine.play_from(range.as_deref(), scale.as_deref());
@@ -185,6 +185,22 @@ impl Client {
 
     pub(crate) fn next(&mut self) -> Result<Option<RtspMessage>, SourceEnd> {
         self.reader.next().map_err(|error| SourceEnd::Server(format!("the server does not speak RTSP: {error}")))
+    }
+
+    /// Handles the messages of a server that only receives. Its reports and refused keep-alives are ignored.
+    pub(crate) fn ignore_input(&mut self) -> Result<(), SourceEnd> {
+        while let Some(message) = self.next()? {
+            match message {
+                RtspMessage::Request(request) => self.answer(&request),
+                RtspMessage::Response(response) => {
+                    if let ClientEvent::Retry(again) = self.machine.response(response) {
+                        self.send(&again);
+                    }
+                }
+                RtspMessage::Interleaved { .. } => {}
+            }
+        }
+        Ok(())
     }
 
     /// Writes queued data until some input has been read.

@@ -4,7 +4,9 @@
 //! [`retina_session`] uses the crate `retina`, which tolerates
 //! other camera bugs but supports only plain TCP. `rtspClient` selects one; by default retina is tried after a protocol error,
 //! and the source remembers what worked. Both pass packets to [`ingest`], which treats them like a publisher's.
+//! [`camera`] wraps them with ONVIF and talk.
 
+pub(super) mod camera;
 pub(super) mod client;
 pub(super) mod error;
 mod ingest;
@@ -75,8 +77,8 @@ const BACKENDS: [ClientBackend; 4] = [
 /// The redirect limit. Video platforms often redirect from a directory server to the one with the stream.
 const REDIRECTS_MAX: usize = 5;
 
-/// Pulls the source and returns the reason it ended.
-pub(super) async fn pull(pull: &PullContext) -> SourceEnd {
+/// Pulls an RTSP URL and returns the reason it ended.
+async fn pull(pull: &PullContext) -> SourceEnd {
     // A tunnel also applies to the targets of redirects.
     let (_, mut url) = TunnelKind::split(&pull.url);
     for _ in 0..=REDIRECTS_MAX {

@@ -48,6 +48,18 @@ pub(super) async fn all(
     }
 }
 
+/// Sets up a section that the client sends, and returns its RTP channel.
+pub(super) async fn back_channel(
+    pull: &PullContext,
+    client: &mut Client,
+    session: &SessionDescription,
+    section: usize,
+) -> Result<u8, AttemptError> {
+    let track = OfferedTrack { section, media: &session.media[section], now: pull.fabric.clock().wall() };
+    pull.step("no answer to SETUP", interleaved_track(client, track)).await?;
+    Ok(client.channels.last().map_or(0, |(channels, _)| channels.rtp))
+}
+
 /// A media section to set up.
 #[derive(Clone, Copy)]
 struct OfferedTrack<'a> {

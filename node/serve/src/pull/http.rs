@@ -35,10 +35,18 @@ impl Drop for HttpClientConnection {
 impl HttpClientConnection {
     /// Connects to a URL's server, with TLS for `https`.
     pub async fn to(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
+        Self::open(dialer, url, http1::Builder::new()).await
+    }
+
+    /// Like [`Self::to`], for a server that may know header names only with capitals.
+    pub async fn with_title_case(dialer: Dialer<'_>, url: &Url) -> Result<Self, SourceEnd> {
+        Self::open(dialer, url, http1::Builder::new().title_case_headers(true).clone()).await
+    }
+
+    async fn open(dialer: Dialer<'_>, url: &Url, mut builder: http1::Builder) -> Result<Self, SourceEnd> {
         let is_encrypted = url.scheme() == "https";
         let socket = dialer.connect(url, if is_encrypted { 443 } else { 80 }, is_encrypted).await?;
         let (local, _) = socket.addresses()?;
-        let mut builder = http1::Builder::new();
         builder.max_buf_size(HTTP_HEAD_BYTES_MAX * 4);
         // Cameras write their responses by hand.
         builder.allow_spaces_after_header_name_in_responses(true).ignore_invalid_headers_in_responses(true);

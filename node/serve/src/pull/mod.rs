@@ -25,10 +25,11 @@ use weft_proto::media::Tracks;
 
 pub use activity::SOURCES_BY_PATH;
 pub use connection::Dialer;
-pub use registry::{SourceRegistry, SourceStatus, Unreachable};
+pub use registry::{SourceRegistry, SourceStatus, Unreachable, without_secrets};
 pub use retry::run_with_retries;
 
 /// The context for pulling one path's source.
+#[derive(Clone)]
 pub struct PullContext {
     /// The path.
     pub path: PathName,
@@ -78,6 +79,9 @@ pub enum SourceEnd {
     /// Nothing usable has arrived at a source that listens.
     #[error("timed out: {0}")]
     Silent(&'static str),
+    /// A camera has refused the login, and may lock it after a few more attempts.
+    #[error("{0}")]
+    Login(String),
     /// The server sent an error or an invalid response.
     #[error("{0}")]
     Server(String),
@@ -90,6 +94,7 @@ impl SourceEnd {
             Self::Stopped | Self::Fabric(_) | Self::Refused(_) => return None,
             Self::Connect { error, .. } => format!("cannot connect: {}", error.kind()),
             Self::Broken(error) => format!("connection failed: {}", error.kind()),
+            Self::Login(_) => "the login was refused".into(),
             Self::Server(_) => "the server sent an error or an invalid response".into(),
             Self::Closed | Self::TimedOut(_) | Self::Silent(_) => self.to_string(),
         })

@@ -234,7 +234,7 @@ impl SourceStatus {
 }
 
 /// Redacts secrets, because servers echo URLs in their responses, either verbatim or decoded.
-fn without_secrets(text: &str, url: &str) -> String {
+pub fn without_secrets(text: &str, url: &str) -> String {
     let Ok(url) = Url::parse(url) else { return text.to_owned() };
     let raw = url.password().unwrap_or_default().to_owned();
     let (_, decoded) = login(&url).unwrap_or_default();

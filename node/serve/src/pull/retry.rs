@@ -11,12 +11,16 @@ use weft_cluster::trace::Trace;
 use super::{PullContext, SourceEnd};
 use crate::retry::Backoff;
 
+/// The seconds between refused logins. Cameras lock an address out after about five in a few minutes.
+const LOGIN_PAUSES: [u64; 3] = [10, 60, 180];
+const LOGIN_PAUSE_MAX: u64 = 300;
+
 /// Pulls a source until it is stopped. Retries start sooner than MediaMTX's fixed 5 s.
 pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> SourceEnd) {
     let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
     let _listed = pull.record.activity.start();
-    let mut backoff = Backoff::default();
+    let (mut backoff, mut login_pauses) = (Backoff::default(), LOGIN_PAUSES.iter());
     loop {
         let begun = Instant::now();
         let end = tokio::select! {
@@ -33,8 +37,15 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
-        // A sender does not wait for the port to open again.
-        let pause = if matches!(end, SourceEnd::Silent(_)) { Duration::ZERO } else { backoff.next(begun.elapsed()) };
+        let pause = match end {
+            // A sender does not wait for the port to open again.
+            SourceEnd::Silent(_) => Duration::ZERO,
+            SourceEnd::Login(_) => Duration::from_secs(*login_pauses.next().unwrap_or(&LOGIN_PAUSE_MAX)),
+            _ => {
+                login_pauses = LOGIN_PAUSES.iter();
+                backoff.next(begun.elapsed())
+            }
+        };
         let reason = pull.record.fail(&end);
         if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
             let next =

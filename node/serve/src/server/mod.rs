@@ -18,7 +18,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_config::Config;
@@ -31,6 +31,7 @@ pub use self::running::{PeerResponder, PreparedServer, Protocol, RunningServer};
 pub use self::sockets::{Sockets, resolve};
 pub use self::threaded::{ThreadedHandler, ThreadedServer};
 pub use self::tls::check_certificate;
+use crate::camera::DiscoveredCamera;
 use crate::forward::ForwardClient;
 use crate::io::worker::bind::BindError;
 use crate::io::worker::{Worker, WorkerPool};
@@ -84,6 +85,11 @@ pub trait ProtocolServer: Sized + Send + Sync + 'static {
 pub trait ProtocolClient: Send + Sync {
     /// Connects to `pull.url` and publishes the stream until it ends. Runs on a worker; the caller retries.
     fn pull<'a>(&'a self, pull: &'a PullContext) -> LocalBoxFuture<'a, SourceEnd>;
+
+    /// Searches this node's networks for cameras that it can pull.
+    fn discover(&self) -> Option<BoxFuture<'static, io::Result<Vec<DiscoveredCamera>>>> {
+        None
+    }
 
     /// The local address that a source listens on, if its URL names one. Only a node with that address can pull it.
     fn local_address(&self, _url: &str) -> Option<IpAddr> {

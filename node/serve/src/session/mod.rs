@@ -19,6 +19,7 @@ pub mod reading;
 pub mod registry;
 pub mod stream_loop;
 pub mod subscribe;
+mod talk;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod timer;
@@ -39,6 +40,7 @@ use weft_media::transcode::Transcoders;
 pub use self::end::SessionEnd;
 pub use self::timer::SessionTimer;
 use crate::auth::Authenticator;
+use crate::camera::Cameras;
 use crate::hooks::Hooks;
 use crate::http::{HealthProbes, PlaybackLink, PlayerLink};
 use crate::io::worker::admission::Admission;
@@ -63,6 +65,8 @@ pub struct Services {
     pub playback: PlaybackLink,
     /// The servers of the player element, for the port that has served it.
     pub player: PlayerLink,
+    /// Carries commands to cameras.
+    pub cameras: Arc<Cameras>,
     /// Still images of streams.
     pub snapshots: Arc<Snapshots>,
     /// The load that decides whether new viewers are accepted.

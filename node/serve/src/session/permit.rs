@@ -11,7 +11,7 @@ use uuid::Uuid;
 use weft_cluster::path::STANDBY_RANK;
 use weft_cluster::{PublishError, SubscribeError};
 use weft_proto::credentials::ClientCredentials;
-use weft_proto::id::PathName;
+use weft_proto::id::{PathName, original_name};
 use weft_proto::query::StandbyRequest;
 
 use super::Services;
@@ -123,9 +123,15 @@ impl Services {
     pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
         let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, .. } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
-        if path.is_transcoded() {
+        if action == Action::Publish && path.is_talk() {
+            let request = PermitRequest { path: original_name(path.as_str()), credentials, ..request };
+            let permit = Permit { path: path.clone(), ..Box::pin(self.permit_action(Action::Talk, request)).await? };
+            // A request without a session only asks whether it would be let in.
+            return if id.is_some() { Box::pin(self.open_talk(permit)).await } else { Ok(permit) };
+        } else if path.is_companion() {
             return Err(Refusal::Malformed(
-                "`/.transcode/` is reserved: read a transcoded output with `?rendition=`".to_owned(),
+                "`/.transcode/`, `/.profile/` and `/.talk` are reserved: read a rendition with `?rendition=`"
+                    .to_owned(),
             ));
         }
         let query = &*without_mark(query);

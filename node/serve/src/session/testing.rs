@@ -105,6 +105,7 @@ impl TestNode {
             probes: crate::http::HealthProbes::default(),
             playback: crate::http::PlaybackLink::default(),
             player: crate::http::PlayerLink::default(),
+            cameras: Arc::default(),
             snapshots: Arc::default(),
             signer: super::token::TokenSigner::default(),
             capacity: super::capacity::NodeCapacity::default(),

@@ -42,6 +42,7 @@ use weft_recording::Recording;
 use self::guesses::GuessThrottle;
 use self::plan::RequestedChange;
 use self::stored::StoredRevision;
+pub(super) use self::trial::TrialRequest;
 use self::writer::{QueuedChange, WrittenChange};
 use super::sites;
 

@@ -7,7 +7,7 @@ use weft_admin::api::{ConfigError, WriteRequest};
 use weft_cluster::limits::{AMENDMENT_BYTES_MAX, DOCUMENT_BYTES_MAX};
 use weft_cluster::ownership::{Amendment, Entry, State};
 use weft_config::{Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
-use weft_proto::wire::SCALE_LEVEL;
+use weft_proto::wire::{CAMERAS_LEVEL, SCALE_LEVEL};
 
 /// A requested change.
 #[derive(Debug)]
@@ -22,6 +22,8 @@ pub(super) struct PlanBasis {
     /// Whether the next document must be whole.
     pub(super) is_whole: bool,
     format: StorageFormat,
+    /// Whether all members know `ptz`, `talk` and `onvif://`.
+    knows_cameras: bool,
     /// The fingerprints of those IDs in question that are already committed. One is empty if it is not known.
     committed: BTreeMap<String, String>,
 }
@@ -73,7 +75,8 @@ impl PlanBasis {
             let fingerprint = found.map(|(_, print)| print).or_else(|| in_document().map(|(_, print)| print))?;
             Some((id.to_owned(), fingerprint.to_owned()))
         });
-        Self { committed: committed.collect(), config, is_whole, format }
+        let knows_cameras = state.members().common_level().is_none_or(|level| level >= CAMERAS_LEVEL);
+        Self { committed: committed.collect(), config, is_whole, format, knows_cameras }
     }
 
     /// Whether the entry or change with this ID has been committed.
@@ -145,7 +148,13 @@ impl PlanBasis {
             admit(protected.is_some())?;
             protected.map_or(Ok(()), |key| Err(ConfigError::Protected(key)))?;
         }
-        Ok(draft.accept(prepared?)?.into_iter().map(|warning| warning.message).collect())
+        let prepared = prepared?;
+        if !self.knows_cameras && draft.adds_camera_control(&prepared) {
+            return Err(invalid(
+                "`ptz`, `talk` and onvif:// need release 0.3.0 on all nodes: upgrade them first".into(),
+            ));
+        }
+        Ok(draft.accept(prepared)?.into_iter().map(|warning| warning.message).collect())
     }
 
     fn step(

@@ -63,6 +63,28 @@ fn add(name: &str) -> Arc<RequestedChange> {
 }
 
 #[test]
+fn camera_control_waits_for_all_nodes() {
+    let user = |action| json!({"authInternalUsers": [{"user": "any", "permissions": [{"action": action}]}]});
+    let request = || WriteRequest { is_privileged: true, ..WriteRequest::default() };
+    let grant = |action| {
+        Arc::new(RequestedChange {
+            edit: Edit::Global(serde_json::from_value(user(action)).unwrap()),
+            request: request(),
+        })
+    };
+    let changes =
+        [grant("ptz"), grant("talk"), add_with("a", json!({"source": "onvif://camera"}), request()), grant("read")];
+    let mut replica = Replica::at_level(SCALE_LEVEL);
+    let accepted =
+        |replica: &Replica| changes.each_ref().map(|it| replica.plan(std::slice::from_ref(it)).outcomes[0].is_ok());
+    assert_eq!(accepted(&replica), [false, false, false, true]);
+    replica.state = State::default();
+    let facts = MemberInfo { level: CAMERAS_LEVEL, ..MemberInfo::default() };
+    replica.apply(&Entry::Join { node: NodeId(1), facts, token: None });
+    assert_eq!(accepted(&replica), [true; 4]);
+}
+
+#[test]
 fn refused_changes_are_left_out() {
     for level in [1, SCALE_LEVEL] {
         let mut replica = Replica::at_level(level);

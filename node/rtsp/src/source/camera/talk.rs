@@ -1,0 +1,302 @@
+//! Plays a talker's audio on a camera's back channel (ONVIF Streaming Specification section 5.3).
+//!
+//! The channel has a connection of its own, which exists only while somebody talks: an open one disables the button of
+//! some doorbells, and a camera that refuses it still delivers its video.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::{BufMut as _, Bytes};
+use tokio::sync::{Mutex, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tracing::{info, warn};
+use url::Url;
+use weft_cluster::stream::{Delivery, Join, Start, Times};
+use weft_media::convert::SpeechConverter;
+use weft_proto::media::{Codec, Kind, Payload, Track, TrackId, Unit};
+use weft_proto::rtp::pack::{PacketSink, pack};
+use weft_proto::rtp::{HEADER_BYTES, Header};
+use weft_proto::sdp::{self, SessionDescription};
+use weft_serve::camera::{CameraError, CameraResult};
+use weft_serve::io::worker::Worker;
+use weft_serve::pull::{PullContext, SourceEnd};
+use weft_serve::session::reading::Reading;
+
+use super::super::client::{Client, NO_CONNECTION, described};
+use super::super::link::{ServerLink, TunnelKind};
+use super::super::{AttemptError, setup};
+use super::ControlContext;
+use crate::session::random_u32;
+
+/// How long a talker waits for the previous one to finish, and the open channel for its talker.
+const TURN_TIMEOUT: Duration = Duration::from_secs(2);
+const TALKER_TIMEOUT: Duration = Duration::from_secs(6);
+const TALKER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The channel is closed after this time without audio.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How far audio may be sent ahead of real time, and fall behind it before its timestamps jump.
+const PACING_TOLERANCE: Duration = Duration::from_millis(200);
+
+const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+const PAYLOAD_BYTES_MAX: usize = 1400;
+
+/// A camera's speaker.
+pub(super) struct Speaker {
+    context: Rc<ControlContext>,
+    /// Held while the channel exists.
+    turn: Mutex<()>,
+    state: Cell<SpeakerState>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SpeakerState {
+    Closed,
+    /// It is open, and waits for its talker until this time.
+    Waiting(Instant),
+    Playing,
+}
+
+/// An RTSP session in which only the back channel is set up.
+struct BackChannel {
+    client: Client,
+    track: Track,
+    channel: u8,
+    /// The header of the next packet.
+    header: Header,
+    /// When that packet is to be played.
+    due: Instant,
+    packet: Vec<u8>,
+}
+
+impl Speaker {
+    pub(super) fn new(context: Rc<ControlContext>) -> Self {
+        Self { context, turn: Mutex::default(), state: Cell::new(SpeakerState::Closed) }
+    }
+
+    pub(super) fn check(&self) -> CameraResult {
+        (self.state.get() != SpeakerState::Closed)
+            .then(Vec::new)
+            .ok_or_else(|| CameraError::Failed("the speaker is closed".into()))
+    }
+
+    /// Opens the channel, replies, and plays one talker's audio.
+    pub(super) async fn serve(self: Rc<Self>, reply: oneshot::Sender<CameraResult>) {
+        let (pull, waiting) = (&self.context.pull, || SpeakerState::Waiting(Instant::now() + TALKER_TIMEOUT));
+        // Of several talkers that have been let in, the first to publish wins.
+        if matches!(self.state.get(), SpeakerState::Waiting(_)) {
+            self.state.set(waiting());
+            return drop(reply.send(Ok(Vec::new())));
+        }
+        let Ok(_turn) = timeout(TURN_TIMEOUT, self.turn.lock()).await else {
+            return drop(reply.send(Err(CameraError::Failed("somebody else is talking".into()))));
+        };
+        let mut channel = match BackChannel::open(pull).await {
+            Ok(channel) => channel,
+            Err(failed) => {
+                let reason = format!("the camera does not take audio: {}", self.context.explain(&failed.end));
+                return drop(reply.send(Err(CameraError::Unsupported(reason))));
+            }
+        };
+        if reply.send(Ok(Vec::new())).is_ok() {
+            self.state.set(waiting());
+            info!(path = %pull.path, codec = channel.track.codec.label(), "talk started");
+            match pull.stop.run_until_cancelled(self.play(&mut channel)).await {
+                Some(Err(end)) => warn!(path = %pull.path, "talk failed: {}", self.context.explain(&end)),
+                _ => info!(path = %pull.path, "talk ended"),
+            }
+            self.state.set(SpeakerState::Closed);
+        }
+        let teardown = channel.client.machine.teardown();
+        let _ = timeout(TEARDOWN_TIMEOUT, channel.client.ask(teardown)).await;
+    }
+
+    async fn play(&self, channel: &mut BackChannel) -> Result<(), SourceEnd> {
+        let pull = &self.context.pull;
+        let opened = pull.fabric.clock().now();
+        let Some(mut reading) = self.find_talker().await else { return Ok(()) };
+        self.state.set(SpeakerState::Playing);
+        // A source that is pulled on demand would otherwise end with its last reader.
+        let _demand = pull.fabric.demand(pull.path.clone(), pull.info()).await;
+        let audio = reading.subscription.tracks().iter().find(|(_, track)| track.kind() == Kind::Audio);
+        let (id, track) = audio.ok_or_else(|| SourceEnd::Server("the talker sends no audio".into()))?;
+        let mut converter = SpeechConverter::new(&track.codec, &channel.track.codec).map_err(SourceEnd::Server)?;
+        let (mut silent_at, mut keep_alive_at) = (Instant::now() + SILENCE_TIMEOUT, channel.client.keep_alive_at());
+        loop {
+            channel.client.ignore_input()?;
+            tokio::select! {
+                biased;
+                () = sleep_until(silent_at) => return Ok(()),
+                () = sleep_until(keep_alive_at) => {
+                    let options = channel.client.machine.options();
+                    channel.client.send(&options);
+                    keep_alive_at = channel.client.keep_alive_at();
+                }
+                () = poll_fn(|cx| if reading.poll_woken(cx) { Poll::Ready(()) } else { Poll::Pending }) => {
+                    let (mut batch, frames);
+                    batch = reading.read();
+                    if batch.is_empty() && reading.subscription.ended().is_some() {
+                        return Ok(());
+                    }
+                    // The log may still have an earlier talker's audio.
+                    batch.retain(|delivery| delivery.entry.arrived >= opened);
+                    (converter, frames) = convert(converter, batch, id).await?;
+                    for (frame, samples) in frames {
+                        pull.step("the camera has stopped reading", channel.send(frame, samples)).await?;
+                        silent_at = Instant::now() + SILENCE_TIMEOUT;
+                    }
+                    reading.subscription.ended().inspect(|_| reading.wake());
+                }
+                exchanged = channel.client.exchange() => exchanged?,
+            }
+        }
+    }
+
+    async fn find_talker(&self) -> Option<Reading> {
+        let pull = &self.context.pull;
+        let (path, worker) = (pull.path.talk()?, Worker::current()?);
+        let join = Join { from: Start::Everything, times: Times::True, pace: None };
+        while matches!(self.state.get(), SpeakerState::Waiting(until) if Instant::now() < until) {
+            let handle = pull.fabric.demand(path.clone(), pull.info()).await;
+            match handle.and_then(|handle| pull.fabric.subscribe_at(handle.into(), join, worker.gate())) {
+                Ok(subscription) => return Some(Reading::new(subscription, &worker)),
+                Err(_) => sleep(TALKER_POLL_INTERVAL).await,
+            }
+        }
+        None
+    }
+}
+
+/// Converts one track's frames off the worker. A damaged frame is skipped.
+async fn convert(
+    mut converter: SpeechConverter,
+    batch: Vec<Delivery>,
+    track: TrackId,
+) -> Result<(SpeechConverter, Vec<(Bytes, u32)>), SourceEnd> {
+    let converting = tokio::task::spawn_blocking(move || {
+        let (units, mut frames) =
+            (batch.iter().map(|it| &it.entry.unit).filter(|unit| unit.track == track), Vec::new());
+        for frame in units.flat_map(|unit| unit.payload.frames()) {
+            let _ = converter.push(&frame.to_bytes(), &mut frames);
+        }
+        (converter, frames)
+    });
+    converting.await.map_err(|_| SourceEnd::Server("the talker's audio cannot be decoded".into()))
+}
+
+impl BackChannel {
+    async fn open(pull: &PullContext) -> Result<Self, AttemptError> {
+        let url = Url::parse(&TunnelKind::split(&pull.url).1).map_err(|error| SourceEnd::Server(error.to_string()))?;
+        let mut client = Client::new(&url, pull.step(NO_CONNECTION, ServerLink::open(pull, &url)).await?);
+        client.machine.require_back_channel();
+        let describe = client.machine.describe();
+        let session = described(&pull.step("no answer to DESCRIBE", client.ask(describe)).await?.body)?;
+        client.machine.described(session.control.as_deref());
+        let (section, payload_type, track) = choose_format(&session)?;
+        let channel = setup::back_channel(pull, &mut client, &session, section).await?;
+        client.play(pull).await?;
+        let (sequence, timestamp, ssrc) = (random_u32() as u16, random_u32(), random_u32());
+        let header = Header { marker: true, payload_type, sequence, timestamp, ssrc };
+        Ok(Self { client, track, channel, header, due: Instant::now(), packet: Vec::new() })
+    }
+
+    /// Sends a frame in its time. Cameras have small buffers.
+    async fn send(&mut self, frame: Bytes, samples: u32) -> Result<(), SourceEnd> {
+        let (rate, now) = (self.track.clock_rate, Instant::now());
+        if now > self.due + PACING_TOLERANCE {
+            let pause = rate.from_micros((now - self.due).as_micros() as i64) as u32;
+            (self.header.timestamp, self.header.marker, self.due) =
+                (self.header.timestamp.wrapping_add(pause), true, now);
+        } else if self.due > now + PACING_TOLERANCE {
+            sleep_until(self.due - PACING_TOLERANCE).await;
+        }
+        let (track, payload, codec) = (TrackId(0), Payload::single(frame), self.track.codec.clone());
+        let unit = Unit {
+            track,
+            pts: 0,
+            dts: 0,
+            captured: None,
+            random_access: true,
+            discardable: false,
+            marker: false,
+            payload,
+        };
+        pack(&codec, &unit, PAYLOAD_BYTES_MAX, self);
+        self.header.timestamp = self.header.timestamp.wrapping_add(samples);
+        self.due += Duration::from_micros(rate.to_micros(samples.into()).unsigned_abs());
+        Ok(self.client.link.flush().await?)
+    }
+}
+
+/// The length of the prefix of an interleaved packet (RFC 2326 section 10.12).
+const PREFIX_BYTES: usize = 4;
+
+impl PacketSink for BackChannel {
+    fn begin(&mut self, ticks_after: u32) {
+        let mut header = [0; HEADER_BYTES];
+        Header { timestamp: self.header.timestamp.wrapping_add(ticks_after), ..self.header }.write(&mut header);
+        self.packet = [&[b'$', self.channel, 0, 0][..], &header].concat();
+    }
+
+    fn put(&mut self, bytes: &[u8]) {
+        self.packet.put_slice(bytes);
+    }
+
+    fn end(&mut self, marker: bool) {
+        let mut packet = std::mem::take(&mut self.packet);
+        let length = (packet.len() - PREFIX_BYTES) as u16;
+        packet[2..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+        packet[PREFIX_BYTES + 1] |= u8::from(marker) << 7;
+        self.client.link.send(packet);
+        (self.header.sequence, self.header.marker) = (self.header.sequence.wrapping_add(1), false);
+    }
+}
+
+/// Chooses the section, payload type and codec of the back channel. G.711 comes first, because it works everywhere.
+fn choose_format(session: &SessionDescription) -> Result<(usize, u8, Track), SourceEnd> {
+    let sent = session.sent();
+    let sections = session.media.iter().enumerate().filter(|(section, _)| !sent.contains(section));
+    let formats = sections.flat_map(|(section, media)| {
+        let fixed =
+            [(0, "PCMU/8000"), (8, "PCMA/8000")].into_iter().filter(|(number, _)| media.formats.contains(number));
+        let fixed = fixed.map(|(number, name)| (number, sdp::track_of(Kind::Audio, number, name, None)));
+        [(media.payload_type, media.track.clone())]
+            .into_iter()
+            .chain(fixed)
+            .map(move |(number, track)| (section, number, track))
+    });
+    let (usable, others): (Vec<_>, Vec<_>) =
+        formats.partition(|(_, _, track)| SpeechConverter::can_encode(&track.codec));
+    usable.into_iter().min_by_key(|(_, _, track)| !matches!(track.codec, Codec::G711(..))).ok_or_else(|| {
+        SourceEnd::Server(match others.first() {
+            Some((_, _, track)) => format!("its back channel takes {}: set it to G.711", track.codec.label()),
+            None => "it has no back channel".into(),
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn back_channel_prefers_g711() {
+        let choose = |sections: &str| {
+            let video =
+                "v=0\r\nm=video 0 RTP/AVP 96\r\na=rtpmap:96 H264/90000\r\nm=audio 0 RTP/AVP 0\r\na=recvonly\r\n";
+            let session = sdp::parse(format!("{video}{sections}").as_bytes()).unwrap();
+            choose_format(&session).map(|(section, number, _)| (section, number)).map_err(|end| end.to_string())
+        };
+        let section =
+            |formats: &str, rtpmap: &str| format!("m=audio 0 RTP/AVP {formats}\r\na=rtpmap:{rtpmap}\r\na=sendonly\r\n");
+        assert_eq!(choose(&(section("97", "97 L16/16000") + &section("98", "98 PCMA/16000"))), Ok((3, 98)));
+        assert_eq!(choose(&section("97 8", "97 G726-32/8000")), Ok((2, 8)));
+        assert!(choose(&section("97", "97 G726-32/8000")).is_err_and(|why| why.ends_with("set it to G.711")));
+        assert_eq!(choose(""), Err("it has no back channel".into()));
+    }
+}
