@@ -12,10 +12,10 @@ const SESSION: &str = include_str!("page/session.js");
 
 const READER: &str = include_str!("page/reader.js");
 
-/// The player element reads with WHEP.
+/// The player element reads with WHEP, and talks with WHIP.
 pub(super) static PLAYER: PlayerProtocol = PlayerProtocol {
-    accepts: super::request::is_for_whep,
-    scripts: &[SESSION, READER, include_str!("page/transport.js")],
+    accepts: super::request::is_for_player,
+    scripts: &[SESSION, READER, include_str!("page/transport.js"), include_str!("page/talk.js")],
 };
 
 fn answer(page: Body) -> HttpResponse {

@@ -53,7 +53,11 @@ impl PlayerLink {
     pub fn script(&self) -> super::Body {
         let mut parts = vec![CODECS, include_str!("page/player/transport.js")];
         parts.extend(self.protocols.lock().iter().flat_map(|protocol| protocol.scripts));
-        parts.extend([include_str!("page/player/fallback.js"), include_str!("page/player/element.js")]);
+        parts.extend([
+            include_str!("page/player/fallback.js"),
+            include_str!("page/player/camera.js"),
+            include_str!("page/player/element.js"),
+        ]);
         page::script(&parts)
     }
 

@@ -4,6 +4,7 @@
 /** @import { Child, InternalUser, Keys, Step } from './types.js' */
 import { ApiError, get, inUrl, post } from './api.js';
 import { invalid, openChange, original } from './change.js';
+import { cameraSearch, nodeChoice } from './discovery.js';
 import { alert, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
 import { sentence } from './format.js';
@@ -11,6 +12,9 @@ import { retentionChanges, retentionFields } from './retention.js';
 import { href } from './route.js';
 
 const REDACTED = '<redacted>';
+
+/** What a clip shows before its event. */
+const PRE_ROLL = '5s';
 
 const NAME = {
   ...VERBATIM, required: true, maxlength: 200, pattern: '[\\w.\\-]+(/[\\w.\\-]+)*', title: 'Letters from a to z, digits, _ . and -, with / between folders',
@@ -48,6 +52,7 @@ function sourceOf(form, before) {
   const password = typed.password || String(form.get('password'));
   if (typed.address === old.address && user === old.user && !password) return before;
   if (!typed.address) return 'publisher';
+  if (/^[\w.:[\]-]+$/.test(typed.address)) typed.address = `onvif://${typed.address}`;
   if (!typed.address.includes('://')) throw invalid(`The address needs its protocol, as in rtsp://${typed.address}`);
   // The stored password must not go to an address that it was not meant for.
   if (user && !password && old.password === REDACTED) throw invalid('Enter the password again, because the address or the user has changed');
@@ -61,13 +66,17 @@ export async function editCamera(name = '') {
   /** @type {Keys} */
   const keys = edits?.body ?? await get('v3/config/path-defaults/get');
   const { address, user, password } = splitSource(keys.source);
+  const hasClips = keys.recordPreRoll !== '0s';
   const fields = [
+    await nodeChoice(keys.sourceNodes),
+    !name && cameraSearch(),
     !name && field('Name', 'name', { ...NAME, placeholder: 'shop/door' }, 'It is part of its URLs. A folder makes a group on the wall.'),
-    field('Address', 'address', { ...VERBATIM, value: address, inputmode: 'url', placeholder: 'rtsp://192.168.1.20/stream1' },
-      'RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
+    field('Address', 'address', { ...VERBATIM, value: address, inputmode: 'url', placeholder: '192.168.1.20' },
+      'That of an ONVIF camera, or a URL: RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
     pair(field('User', 'user', { ...VERBATIM, value: user }),
       field('Password', 'password', { type: 'password', autocomplete: 'new-password', placeholder: password && 'Unchanged' })),
     checkbox('Connect only while somebody watches', 'sourceOnDemand', keys.sourceOnDemand),
+    checkbox('Record clips when an ONVIF camera detects something', 'clips', hasClips),
     retentionFields(keys),
   ];
   openChange({
@@ -81,12 +90,15 @@ export async function editCamera(name = '') {
       const source = sourceOf(form, keys.source);
       const isPulled = source.includes('://');
       const recording = await retentionChanges(form, keys);
-      const sourceKeys = Object.entries({ source, sourceOnDemand: isPulled && form.has('sourceOnDemand') }).filter(([key, value]) => value !== keys[key]);
+      const sourceNodes = form.has('node') ? textOf(form, 'node').split(',').filter(Boolean) : keys.sourceNodes;
+      const recordPreRoll = form.has('clips') === hasClips ? keys.recordPreRoll : hasClips ? '0s' : PRE_ROLL;
+      const wanted = { source, sourceOnDemand: isPulled && form.has('sourceOnDemand'), sourceNodes, recordPreRoll };
+      const sourceKeys = Object.entries(wanted).filter(([key, value]) => String(value) !== String(keys[key]));
       const body = { ...Object.fromEntries(sourceKeys), ...recording.changes };
       if (name && !Object.keys(body).length) throw invalid('Nothing has been changed');
-      const isTried = isPulled && source !== keys.source;
+      const isTried = isPulled && ('source' in body || 'sourceNodes' in body);
       if (isTried) progress('Trying the camera…');
-      const trial = isTried ? await post(route('try', path), { source }) : null;
+      const trial = isTried ? await post(route('try', path), { source, sourceNodes }) : null;
       return {
         steps: [edits ? { method: 'PATCH', path: route('patch', path), body } : { method: 'POST', path: route('add', path), body }, ...recording.steps],
         verb: trial?.tracks.length === 0 ? `${name ? 'Save' : 'Add'} anyway` : '',
@@ -95,7 +107,9 @@ export async function editCamera(name = '') {
           trial && trialResult(trial),
           !isPulled && !name && h('p', {}, `Publish to it over any protocol, such as rtsp://${location.hostname}:8554/${path} with the default port.`),
           name && !edits && alert('warning', `${name} gets an entry of its own, and no longer takes the settings of a pattern such as all_others.`),
-          form.has('record') && form.has('sourceOnDemand') && isPulled && alert('warning', 'It is recorded only while somebody watches.'),
+          source.startsWith('onvif') && !name && h('p', {}, 'To move it or talk through it, give a user the permissions PTZ and Talk.'),
+          form.has('clips') && !hasClips && !source.startsWith('onvif') && alert('warning', 'Only an ONVIF camera starts clips by itself.'),
+          (form.has('record') || form.has('clips')) && form.has('sourceOnDemand') && isPulled && alert('warning', 'It is recorded only while somebody watches.'),
           recording.effects,
         ],
         done() {
@@ -109,7 +123,7 @@ export async function editCamera(name = '') {
 
 /** @type {(trial: { tracks: string[], image: string | null, error: string | null }) => Child} */
 function trialResult({ tracks, image, error }) {
-  if (!tracks.length) return alert('error', h('strong', {}, 'The camera cannot be read from this node. '), sentence(error || ''));
+  if (!tracks.length) return alert('error', h('strong', {}, 'The camera cannot be read. '), sentence(error || ''));
   const picture = image && /** @type {HTMLImageElement} */ (h('img.trial', { alt: 'The picture of the camera' }));
   if (picture) {
     picture.src = URL.createObjectURL(new Blob([Uint8Array.from(atob(image), (byte) => byte.charCodeAt(0))], { type: 'image/jpeg' }));

@@ -43,12 +43,13 @@ export async function retentionChanges(form, keys) {
   const [record, unit, amount] = [form.has('record'), /** @type {keyof UNITS | 'forever'} */ (form.get('unit')), Number(form.get('keep'))];
   const recordDeleteAfter = unit === 'forever' ? '0s' : `${amount}${unit}`;
   const starts = record && !keys.record;
+  const startsClips = form.has('clips') && keys.recordPreRoll === '0s';
   const changes = {
     ...(record !== keys.record && { record }),
     // A stated value stays when the default changes.
-    ...((starts || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
+    ...((starts || startsClips || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
   };
-  const needsPlayback = record && Object.keys(changes).length > 0 && !(await get('v3/config/global/get')).playback;
+  const needsPlayback = (record || startsClips) && Object.keys(changes).length > 0 && !(await get('v3/config/global/get')).playback;
   const kept = unit === 'forever' ? 'are never deleted' : `are deleted after ${count(amount, UNIT_NAMES[unit])}`;
   const effects = [
     starts && h('p', {}, 'Recording starts.'),

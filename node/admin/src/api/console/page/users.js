@@ -15,7 +15,9 @@ import { setupNotice } from './setup.js';
 const USERS = 'v3/config/internal-users';
 
 /** The actions that concern paths: as a column, and as a verb. */
-export const PATH_ACTIONS = new Map([['read', ['Live', 'watch']], ['playback', ['Recordings', 'play back']], ['publish', ['Publish', 'publish to']]]);
+export const PATH_ACTIONS = new Map([
+  ['read', ['Live', 'watch']], ['playback', ['Recordings', 'play back']], ['publish', ['Publish', 'publish to']], ['ptz', ['PTZ', 'move']], ['talk', ['Talk', 'talk through']],
+]);
 
 const OTHER_ACTIONS = new Map([['api', 'administer everything'], ['metrics', 'read metrics'], ['pprof', 'read profiles']]);
 

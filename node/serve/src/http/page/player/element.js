@@ -48,6 +48,8 @@ class WeftPlayer extends HTMLElement {
   #isPaused = false;
   #hasPlayed = false;
   #timer = 0;
+  /** @type {CameraButtons | null} */
+  #buttons = null;
 
   /** The `<video>` inside, once the player is in a page. */
   get video() { return this.#parts?.video ?? null; }
@@ -101,7 +103,7 @@ class WeftPlayer extends HTMLElement {
     video.addEventListener('play', () => { this.#isPaused = false; });
     // Unlike a `<style>`, this needs no permission from the page's Content-Security-Policy.
     const style = new CSSStyleSheet();
-    style.replaceSync(PLAYER_STYLE);
+    style.replaceSync(PLAYER_STYLE + CAMERA_STYLE);
     const root = this.attachShadow({ mode: 'open' });
     root.adoptedStyleSheets = [style];
     root.append(still, video, status, notice);
@@ -134,6 +136,7 @@ class WeftPlayer extends HTMLElement {
       if (still.dataset.source !== request.source.href) [still.dataset.source, still.width, this.#hasPlayed] = [request.source.href, 0, false];
       this.#isPaused = false;
       this.#show('connecting', '', this.#hasPlayed ? null : Trouble.of('connecting'));
+      this.#buttons = new CameraButtons(request, video, signal);
       await new TransportFallback(this.#display(video, still, notice), request, signal).run();
     });
   }
@@ -171,6 +174,7 @@ class WeftPlayer extends HTMLElement {
       tell: (trouble, transport) => {
         this.#hasPlayed ||= !trouble;
         if (!trouble && still.width) still.width = 0;
+        if (!trouble) this.#showButtons();
         const shown = trouble?.kind === 'nobody' && this.#hasPlayed ? Trouble.of('away') : trouble;
         this.#show(!trouble ? 'playing' : trouble.needsLogin ? 'refused' : 'waiting', transport, shown);
       },
@@ -188,6 +192,14 @@ class WeftPlayer extends HTMLElement {
         video.muted = true;
       }),
     };
+  }
+
+  #showButtons() {
+    const buttons = this.#buttons;
+    if (!buttons || buttons.signal.aborted) return;
+    if (!this.hasAttribute('controls')) return buttons.root.remove();
+    if (!buttons.root.parentNode) this.shadowRoot?.append(buttons.root);
+    buttons.load();
   }
 
   /** @type {(state: string, transport: string, trouble: Trouble | null) => void} */

@@ -104,8 +104,7 @@ class TransportFallback {
         video.addEventListener('error', () => fail(Trouble.of('undecodable')), { signal });
         this.#watch(outcome, signal, started, fail);
         const url = (/** @type {string} */ file) => {
-          const own = new URL(source);
-          own.pathname = `${own.pathname.replace(/\/+$/, '')}/${file}`;
+          const own = fileBelow(source, file);
           if (rendition) own.searchParams.set('rendition', rendition);
           return own;
         };

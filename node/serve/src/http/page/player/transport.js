@@ -17,3 +17,18 @@
 
 /** @type {Map<string, Transport>} */
 const TRANSPORTS = new Map();
+
+/**
+ * @typedef {Pick<TransportHost, 'signal' | 'url' | 'headers'> & { microphone: MediaStreamTrack, started: () => void }} TalkHost
+ *
+ * A protocol that can publish sets `send`, which talks until it is aborted or fails with a Trouble.
+ * @type {{ send: ((host: TalkHost) => Promise<unknown>) | null }}
+ */
+const TALK = { send: null };
+
+/** The URL of a file below a path's URL, with its query. */
+function fileBelow(/** @type {URL} */ source, /** @type {string} */ file) {
+  const url = new URL(source);
+  url.pathname = `${url.pathname.replace(/\/+$/, '')}/${file}`;
+  return url;
+}
