@@ -27,6 +27,7 @@ export async function openPage(size, screenshot) {
       '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
       '--disable-component-update', '--disable-sync', '--autoplay-policy=no-user-gesture-required', '--mute-audio',
       '--use-fake-device-for-media-stream', '--use-fake-ui-for-media-stream',
+      ...(process.env.WEFT_MICROPHONE ? [`--use-file-for-fake-audio-capture=${process.env.WEFT_MICROPHONE}`] : []),
     ],
   });
   const end = async () => {

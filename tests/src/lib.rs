@@ -35,6 +35,7 @@ pub mod mock;
 pub mod namespace;
 pub mod network;
 pub mod numbered;
+pub mod onvif;
 pub mod origin;
 pub mod players;
 pub mod ports;

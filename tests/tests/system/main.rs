@@ -5,6 +5,7 @@
 mod api;
 mod audio;
 mod auth;
+mod cameras;
 mod chaos;
 mod cluster;
 mod docs;

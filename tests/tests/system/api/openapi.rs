@@ -43,6 +43,8 @@ fn schemathesis_finds_no_server_error() {
         command.arg("--exclude-path=/ready");
         // This response never ends.
         command.arg("--exclude-path=/cluster/live");
+        // It would send probes to this machine's networks.
+        command.arg("--exclude-path=/v3/cameras/discover");
         match &long {
             Some(examples) => command.args(["--phases=coverage,fuzzing", "--max-examples", examples]),
             None => command.args(["--phases=fuzzing", "--mode=positive", "--max-examples=3"]),
