@@ -91,7 +91,7 @@ fn field(name: &str, value: &Json) -> Json {
             Json::Array(permissions.iter().map(permission).collect())
         }
         ("ips" | "permissions" | "events", Json::Null) => Json::Array(Vec::new()),
-        ("sampleRate" | "channelCount" | "track", Json::Null) => 0.into(),
+        ("sampleRate" | "channelCount" | "track" | "profile", Json::Null) => 0.into(),
         ("muLaw" | "clientOnly" | "disabled", Json::Null) => false.into(),
         (_, Json::Null) => "".into(),
         (_, Json::String(text)) => without_password(text).unwrap_or_else(|| text.clone()).into(),
@@ -225,10 +225,10 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
             fields.retain(|(name, value)| match name.as_str() {
                 "disabled" => *value != false,
                 "audioTrack" | "rendition" | "name" => *value != "",
-                "track" => *value != 0,
+                "track" | "profile" => *value != 0,
                 _ => true,
             });
-            if fields.iter().any(|(name, _)| name == "track") {
+            if fields.iter().any(|(name, _)| name == "track" || name == "profile") {
                 fields.retain(|(name, value)| name != "path" || *value != "");
             }
             fields.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -241,7 +241,7 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
 fn typed(field: &str, value: Json) -> Json {
     let Json::String(text) = &value else { return value };
     match field {
-        "sampleRate" | "channelCount" | "track" => text.parse::<i64>().map_or(value, Json::from),
+        "sampleRate" | "channelCount" | "track" | "profile" => text.parse::<i64>().map_or(value, Json::from),
         "muLaw" | "clientOnly" | "disabled" => super::value::parse_bool(text).map_or(value, Json::from),
         _ => value,
     }

@@ -20,6 +20,9 @@ use weft_proto::id::PathName;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
 const MESH_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The longest move that one command can make.
+pub const MOVE_DURATION_MAX: Duration = Duration::from_secs(10);
+
 /// The commands that may wait for one camera.
 const COMMANDS_QUEUED_MAX: usize = 8;
 

@@ -11,13 +11,12 @@ use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 
 use crate::auth::{Action, AuthError, AuthRequest, Credentials};
-use crate::camera::{CameraCommand, CameraError, PtzCommand, PtzPreset};
+use crate::camera::{CameraCommand, CameraError, MOVE_DURATION_MAX, PtzCommand, PtzPreset};
 use crate::session::Services;
 use crate::session::permit::{PermitRequest, Refusal};
 
-/// How long a move lasts unless it is repeated, and the longest that a request may ask for.
+/// How long a move lasts unless it is repeated.
 const MOVE_SECONDS: f32 = 1.5;
-const MOVE_SECONDS_MAX: f32 = 10.0;
 
 const PRESET_CHARS_MAX: usize = 64;
 
@@ -126,7 +125,7 @@ fn parse_command(verb: &str, query: &str) -> Result<PtzCommand, String> {
     Ok(match verb {
         "move" => {
             let [pan, tilt, zoom] = ["pan", "tilt", "zoom"].map(|axis| number(axis, 0.0, -1.0, 1.0));
-            let seconds = number("seconds", MOVE_SECONDS, 0.1, MOVE_SECONDS_MAX)?;
+            let seconds = number("seconds", MOVE_SECONDS, 0.1, MOVE_DURATION_MAX.as_secs_f32())?;
             match [pan?, tilt?, zoom?] {
                 [0.0, 0.0, 0.0] => PtzCommand::Stop,
                 speeds => PtzCommand::Move(speeds, Duration::from_secs_f32(seconds)),

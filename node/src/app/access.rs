@@ -23,14 +23,15 @@ pub(super) fn start(config: &Config, admission: Arc<Admission>, uplink: Uplink) 
 }
 
 /// Prints a setup link if nobody can log in to the API. Whoever reads it can take the node over, so it bypasses the log.
-/// Output that is not a terminal may be collected, and gets it only from a node that has nothing yet.
+/// Output that is not a terminal may be collected, and gets it only from a node that has nothing yet, and never
+/// among lines of JSON.
 pub(super) async fn offer_setup(config: &Config, api: &Sockets, setup: &SetupLink) {
     let Some(address) = api.local_addr("apiAddress").filter(|_| !config.auth.has_administrator()) else { return };
     let is_empty = config.mode == Mode::Standalone
         && config.auth.users().is_empty()
         && config.paths.iter().len() <= 1
         && config.paths.iter().all(|(name, _)| name == "all_others");
-    if !is_empty && !stderr().is_terminal() {
+    if (!is_empty || config.log.structured) && !stderr().is_terminal() {
         return;
     }
     let is_encrypted = config.listeners().iter().any(|listener| listener.key == "apiAddress" && listener.is_encrypted);

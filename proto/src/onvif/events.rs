@@ -70,7 +70,8 @@ impl PullPoint {
         if let Some(parameters) = reference.child("ReferenceParameters") {
             for parameter in parameters.children.iter().take(ITEMS_MAX) {
                 let namespace = escape(parameter.namespace(&[parameters, reference, response]).unwrap_or_default());
-                let (name, text) = (escape(parameter.name()), escape(parameter.text()));
+                let name = escape(parameter.name());
+                let text = escape(parameter.text());
                 headers += &format!(r#"<r:{name} xmlns:r="{namespace}">{text}</r:{name}>"#);
             }
         }

@@ -89,7 +89,8 @@ impl MediaProfile {
     fn read(profile: &XmlElement) -> Option<Self> {
         let configurations = profile.child("Configurations").unwrap_or(profile);
         let part = |name: &str| configurations.child(name).or_else(|| profile.child(&format!("{name}Configuration")));
-        let (source, encoder) = (part("VideoSource"), part("VideoEncoder"));
+        let source = part("VideoSource");
+        let encoder = part("VideoEncoder");
         let size = |name| encoder?.child("Resolution")?.find_text(name)?.parse::<u32>().ok().map(u64::from);
         let source_tokens =
             [source.and_then(|it| it.find_text("SourceToken")), source.and_then(|it| it.attribute("token"))];

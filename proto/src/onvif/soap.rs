@@ -90,7 +90,9 @@ impl UsernameToken<'_> {
         let CivilTime { year, month, day, hour, minute, second, .. } = CivilTime::in_utc(self.created);
         let created = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z");
         let digest = Sha1::new().chain_update(self.nonce).chain_update(&created).chain_update(self.password).finalize();
-        let (user, digest, nonce) = (escape(self.user), STANDARD.encode(digest), STANDARD.encode(self.nonce));
+        let user = escape(self.user);
+        let digest = STANDARD.encode(digest);
+        let nonce = STANDARD.encode(self.nonce);
         [
             format!(r#"<wsse:Security xmlns:wsse="{SECURITY}-wssecurity-secext-1.0.xsd""#),
             format!(r#" xmlns:wsu="{SECURITY}-wssecurity-utility-1.0.xsd">"#),

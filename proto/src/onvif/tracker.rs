@@ -39,7 +39,7 @@ pub enum EventPhase {
     /// It is over.
     End,
     /// It has no duration, such as crossing a line.
-    Instant,
+    Momentary,
 }
 
 /// Something that has happened in front of a camera.
@@ -91,7 +91,8 @@ impl EventTracker {
             let idle = self.events.iter().find(|(_, event)| event.running.is_none())?.0.clone();
             self.events.remove(&idle);
         }
-        let (event, is_initial) = (self.events.entry(key).or_default(), notification.is_initial);
+        let event = self.events.entry(key).or_default();
+        let is_initial = notification.is_initial;
         let change = |phase| EventChange { kind, phase, notification };
         match state {
             Some(false) => {
@@ -106,7 +107,7 @@ impl EventTracker {
             None if event.reported_at.is_some_and(|at| now.since(at) < REPEAT_INTERVAL) => None,
             None => {
                 event.reported_at = Some(now);
-                Some(change(EventPhase::Instant))
+                Some(change(EventPhase::Momentary))
             }
         }
     }

@@ -41,7 +41,8 @@ impl XmlElement {
         let mut reader = Reader::from_str(&text);
         let config = reader.config_mut();
         (config.allow_dangling_amp, config.expand_empty_elements) = (true, true);
-        let (mut open, mut nodes_left) = (Vec::<Self>::new(), XML_NODES_MAX);
+        let mut open = Vec::<Self>::new();
+        let mut nodes_left = XML_NODES_MAX;
         loop {
             let content: Cow<'_, str> = match reader.read_event().map_err(|_| XmlError::Malformed)? {
                 Event::Start(_) if open.len() == XML_DEPTH_MAX => return Err(XmlError::TooLarge),

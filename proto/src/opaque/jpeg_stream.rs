@@ -153,6 +153,7 @@ mod tests {
     fn size_is_bounded() {
         let filler = vec![0x55; JPEG_BYTES_MAX + 10];
         assert_eq!(split(&filler, 65_536), Err(JpegStreamError::NoImages));
-        assert_eq!(split(&[&image(640, 0x22)[..1000], &filler].concat(), 65_536), Err(JpegStreamError::TooLarge));
+        let image = image(640, 0x22);
+        assert_eq!(split(&[&image[..image.len() - 2], &filler].concat(), 65_536), Err(JpegStreamError::TooLarge));
     }
 }

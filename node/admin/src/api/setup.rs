@@ -111,7 +111,8 @@ async fn renew(State((link, config)): SetupState, caller: Caller) -> Response {
 }
 
 async fn check(State((link, config)): SetupState, body: Bytes) -> ConfigResult {
-    let (request, in_force) = (parse(&body)?, config.in_force());
+    let request = parse(&body)?;
+    let in_force = config.in_force();
     Ok(refusal(link.0.lock().await.as_ref(), &request, &in_force).unwrap_or_else(|| {
         let users = users::shown(&in_force.shared).into_iter().map(|(_, user)| user);
         Json(SetupView { anonymous: users.filter(|user| user["user"] == "any").collect() }).into_response()

@@ -113,7 +113,8 @@ impl PathCatalog {
             paths.await.ok().and_then(Result::ok).unwrap_or_default().found.into_iter().collect()
         };
         let all = async {
-            let (console, recorded) = (self.console.clone(), self.recorded.get(RECORDED_LIFETIME, recorded).await);
+            let console = self.console.clone();
+            let recorded = self.recorded.get(RECORDED_LIFETIME, recorded).await;
             let collect = move || {
                 let mut names = Vec::from_iter(console.path_names().chain(recorded.iter().cloned()));
                 names.sort_by_cached_key(|name| (natural_key(name.as_str()), name.clone()));
@@ -174,7 +175,8 @@ async fn list(
     let mut paths = rights.visible(named.iter().chain(known.iter().filter(|path| !named.contains(*path)))).await?;
     let folders = paths.iter().filter_map(|path| Some(path.as_str().rsplit_once('/')?.0));
     let groups = BTreeSet::from_iter(folders).into_iter().take(PAGE_PATHS_MAX).map(str::to_owned).collect();
-    let (search, folder) = (query.search(), selection.group.map(|group| format!("{group}/")).unwrap_or_default());
+    let search = query.search();
+    let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
     paths.retain(|path| path.as_str().starts_with(&folder) && search.matches(path.as_str()));
     paths.retain(|path| selection.names.is_none() || named.contains(*path));
 

@@ -67,7 +67,8 @@ impl AuthManager {
         policy: &AuthPolicy,
         request: &AuthRequest<'_>,
     ) -> Result<(Option<Arc<str>>, RightsBasis), AuthError> {
-        let (config, access) = (&policy.config, request.access());
+        let config = &policy.config;
+        let access = request.access();
         if self.has_local_token(request) {
             return Ok((Some(local_token::USER.into()), RightsBasis::LocalToken));
         }

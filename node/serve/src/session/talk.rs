@@ -44,7 +44,8 @@ impl Services {
         }
         let opened = self.command_camera(&camera, CameraCommand::OpenTalk).await;
         opened.map_err(|error| Refusal::Unsupported(error.to_string()))?;
-        let (cameras, fabric) = (self.cameras.clone(), self.fabric.clone());
+        let cameras = self.cameras.clone();
+        let fabric = self.fabric.clone();
         let closed = async move {
             tokio::time::sleep(CHECK_INTERVAL).await;
             while cameras.send(&fabric, &camera, CameraCommand::CheckTalk).await.is_ok() {

@@ -59,6 +59,9 @@ fn other_cameras_are_refused_on_every_route() {
         assert!(own.status != 401 && other.status == 401, "{route}: {} {}", own.status, other.status);
         assert_eq!(other.body, absent.body, "{route}");
     }
+    let controls =
+        ["cam", "absent"].map(|name| request(&server, "GET", &format!("/v3/cameras/controls/{name}"), GUARD).body);
+    assert_eq!(controls[0], controls[1]);
     assert_eq!(request(&server, "GET", "/console/playback/list?path=cam", GUARD).status, 204);
     for target in ["/console/media/cam/whip", "/console/media/cam/", "/console/media/cam/~playback/chunk.mp4"] {
         assert_eq!(request(&server, "POST", target, GUARD).status, 404, "{target}");
@@ -69,7 +72,8 @@ fn other_cameras_are_refused_on_every_route() {
         for (method, _) in methods.as_object().unwrap().iter().filter(|(_, operation)| operation["security"].is_null())
         {
             let status = request(&server, &method.to_uppercase(), &route.replace(['{', '}'], ""), GUARD).status;
-            let is_for_viewers = route.starts_with("/v3/viewer/") || route.starts_with("/v3/links/");
+            let is_for_viewers =
+                ["/v3/viewer/", "/v3/links/", "/v3/cameras/controls/"].iter().any(|it| route.starts_with(it));
             assert_eq!(status == 401, !is_for_viewers, "{method} {route}");
         }
     }

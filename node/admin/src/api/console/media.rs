@@ -36,7 +36,8 @@ async fn script(State((services, _)): MediaState) -> Response {
 }
 
 async fn live(State((services, rules)): MediaState, mut request: Request) -> Response {
-    let (peer, client) = (socket_peer(&request), rules.client(&request));
+    let peer = socket_peer(&request);
+    let client = rules.client(&request);
     let target = request.uri().path_and_query().and_then(|target| target.as_str().strip_prefix(MEDIA)?.parse().ok());
     *request.uri_mut() = target.unwrap_or_default();
     let response = services.player.pass(request, peer, client).await;
@@ -44,7 +45,8 @@ async fn live(State((services, rules)): MediaState, mut request: Request) -> Res
 }
 
 async fn recorded(State((services, rules)): MediaState, request: Request) -> Response {
-    let (peer, trusted_proxies) = (socket_peer(&request), rules.trusted_proxies.clone());
+    let peer = socket_peer(&request);
+    let trusted_proxies = rules.trusted_proxies.clone();
     services.playback.answer(PageRequest { head: request.into_parts().0, peer, trusted_proxies }).await
 }
 

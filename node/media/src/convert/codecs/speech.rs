@@ -82,7 +82,8 @@ impl SpeechConverter {
         };
         let mut output = vec![0.0; resampler.output_frames_max()];
         for chunk in self.decoded.chunks_exact(length) {
-            let (input, room) = (InterleavedSlice::new(chunk, 1, length)?, output.len());
+            let input = InterleavedSlice::new(chunk, 1, length)?;
+            let room = output.len();
             let (_, written) =
                 resampler.process_into_buffer(&input, &mut InterleavedSlice::new_mut(&mut output, 1, room)?, None)?;
             self.resampled.extend(output[..written].iter().map(|sample| sample.clamp(-1.0, 1.0)));

@@ -59,7 +59,8 @@ async fn search(interface: Ipv4Addr) -> io::Result<FoundCameras> {
 
 /// The host is the answer's sender, so that no device can have a password sent elsewhere.
 fn describe(ProbeMatch { address, name, model }: ProbeMatch, sender: IpAddr) -> (SocketAddr, DiscoveredCamera) {
-    let (host, scheme) = (SocketAddr::new(sender, address.port), address.scheme.replace("http", "onvif"));
+    let host = SocketAddr::new(sender, address.port);
+    let scheme = address.scheme.replace("http", "onvif");
     let is_plain = address.target.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-.".contains(&byte));
     let target =
         if is_plain && address.target != ENTRY_POINT && address.target.len() < 100 { &address.target } else { "" };

@@ -76,9 +76,11 @@ impl EventFollower<'_> {
     async fn stay_subscribed(&self, service: &Url) -> Infallible {
         let mut pause = Duration::ZERO;
         loop {
-            let (begun, mut answered_pulls) = (Instant::now(), 0);
+            let begun = Instant::now();
+            let mut answered_pulls = 0;
             let Err(error) = self.subscribe(service, &mut answered_pulls).await;
-            let (path, reason) = (&self.context.pull.path, self.context.explain(&error));
+            let path = &self.context.pull.path;
+            let reason = self.context.explain(&error);
             // A subscription that has worked is replaced at once. Some cameras refuse to renew any.
             pause = if answered_pulls > 0 && begun.elapsed() > RETRY_PAUSE {
                 Duration::ZERO
@@ -100,8 +102,8 @@ impl EventFollower<'_> {
         let point =
             PullPoint::read(&response).ok_or_else(|| SourceEnd::Server("the subscription has no address".into()))?;
         self.subscription.replace(Some(point.clone()));
-        let (url, mut renew_at) =
-            (self.camera.url_of(&point.address), Instant::now() + events::read_renewal_delay(&response));
+        let url = self.camera.url_of(&point.address);
+        let mut renew_at = Instant::now() + events::read_renewal_delay(&response);
         let mut lost_pulls = 0;
         loop {
             if Instant::now() >= renew_at {
@@ -161,7 +163,7 @@ impl EventFollower<'_> {
         let phase_name = match phase {
             EventPhase::Start => "start",
             EventPhase::End => "end",
-            EventPhase::Instant => "instant",
+            EventPhase::Momentary => "instant",
         };
         debug!(path = %pull.path, kind, phase = phase_name, topic = notification.topic, "camera event");
         let map = |items: &[(String, String)]| {

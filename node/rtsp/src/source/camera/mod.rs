@@ -58,7 +58,8 @@ async fn pull_controlled(services: &Arc<Services>, pull: &PullContext, camera: O
     if pull.path.is_companion() {
         return super::pull(pull).await;
     }
-    let (stop, record) = (CancellationToken::new(), SourceRegistry::default().record(&pull.path, &pull.url));
+    let stop = CancellationToken::new();
+    let record = SourceRegistry::default().record(&pull.path, &pull.url);
     let stopper = stop.clone().drop_guard();
     let context =
         Rc::new(ControlContext { services: services.clone(), pull: PullContext { stop, record, ..pull.clone() } });
@@ -71,7 +72,8 @@ async fn pull_controlled(services: &Arc<Services>, pull: &PullContext, camera: O
 }
 
 async fn control(context: Rc<ControlContext>, mut inbox: CameraInbox, camera: Option<Box<OnvifCamera>>) {
-    let (context, camera) = (&context, camera.as_deref());
+    let context = &context;
+    let camera = camera.as_deref();
     let (moves, steering) = camera
         .filter(|camera| camera.ptz.is_some())
         .map(|camera| {

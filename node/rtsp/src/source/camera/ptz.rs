@@ -9,7 +9,7 @@ use url::Url;
 use weft_proto::onvif::media::MediaProfile;
 use weft_proto::onvif::ptz::{self, PtzVelocity};
 use weft_proto::onvif::{SoapRequest, XmlElement};
-use weft_serve::camera::{CameraError, CameraResult, PtzCommand, PtzPreset};
+use weft_serve::camera::{CameraError, CameraResult, MOVE_DURATION_MAX, PtzCommand, PtzPreset};
 
 use super::ControlContext;
 use super::onvif::OnvifCamera;
@@ -76,7 +76,8 @@ impl Steering<'_> {
     async fn run(&mut self, command: PtzCommand) -> Result<Vec<PtzPreset>, OnvifError> {
         match command {
             PtzCommand::Move(speeds, duration) => {
-                let (earlier, until) = (self.running.filter(|it| it.failed_stops == 0), Instant::now() + duration);
+                let earlier = self.running.filter(|it| it.failed_stops == 0);
+                let until = Instant::now() + duration.min(MOVE_DURATION_MAX);
                 let velocity = PtzVelocity::following(self.running.map(|it| it.velocity).unwrap_or_default(), speeds);
                 match earlier.filter(|earlier| earlier.velocity == velocity) {
                     Some(earlier) => self.running = Some(RunningMove { until, ..earlier }),
@@ -104,6 +105,8 @@ impl Steering<'_> {
         if Instant::now() < running.until {
             // A failure changes nothing about the coming stop.
             let _ = self.start(running.velocity, running.until).await;
+            // A camera that answers slowly must leave time for commands.
+            self.running = Some(RunningMove { sent_at: Instant::now(), ..running });
         } else if let Err(error) = self.stop().await
             && self.running.is_none()
         {
@@ -132,8 +135,8 @@ impl Steering<'_> {
             let halt = PtzVelocity::following(self.running.map_or(pan, |it| it.velocity), [0.0; 3]);
             result = self.call(&ptz::continuous_move(self.profile, halt, None)).await;
         }
-        let (now, failed) =
-            (Instant::now(), self.running.filter(|it| result.is_err() && it.failed_stops < STOP_ATTEMPTS));
+        let now = Instant::now();
+        let failed = self.running.filter(|it| result.is_err() && it.failed_stops < STOP_ATTEMPTS);
         // Once the pause is over, the move has expired.
         self.running = failed.map(|it| RunningMove {
             sent_at: now,

@@ -114,7 +114,8 @@ impl SoapClient {
     ) -> Result<XmlElement, OnvifError> {
         let is_first = self.method.get() == LoginMethod::default();
         let mut method = if is_first { self.with_token() } else { self.method.get() };
-        let (mut tried, mut blames_clock) = (Vec::new(), false);
+        let mut tried = Vec::new();
+        let mut blames_clock = false;
         loop {
             let refusal = match self.attempt(url, request, method, timeout).await? {
                 Ok(response) => {
@@ -180,7 +181,8 @@ impl SoapClient {
         method: LoginMethod,
         timeout: Duration,
     ) -> Result<Result<XmlElement, LoginRefusal>, OnvifError> {
-        let (stop, status) = (&CancellationToken::new(), self.status.as_deref());
+        let stop = &CancellationToken::new();
+        let status = self.status.as_deref();
         let dialer =
             Dialer { fingerprint: self.fingerprint, fingerprint_key: "sourceFingerprint", timeout, stop, status };
         // Cameras handle persistent connections badly.

@@ -72,6 +72,7 @@ struct BackChannel {
     /// When that packet is to be played.
     due: Instant,
     packet: Vec<u8>,
+    packets_sent: u64,
 }
 
 impl Speaker {
@@ -87,7 +88,8 @@ impl Speaker {
 
     /// Opens the channel, replies, and plays one talker's audio.
     pub(super) async fn serve(self: Rc<Self>, reply: oneshot::Sender<CameraResult>) {
-        let (pull, waiting) = (&self.context.pull, || SpeakerState::Waiting(Instant::now() + TALKER_TIMEOUT));
+        let pull = &self.context.pull;
+        let waiting = || SpeakerState::Waiting(Instant::now() + TALKER_TIMEOUT);
         // Of several talkers that have been let in, the first to publish wins.
         if matches!(self.state.get(), SpeakerState::Waiting(_)) {
             self.state.set(waiting());
@@ -108,9 +110,11 @@ impl Speaker {
             info!(path = %pull.path, codec = channel.track.codec.label(), "talk started");
             match pull.stop.run_until_cancelled(self.play(&mut channel)).await {
                 Some(Err(end)) => warn!(path = %pull.path, "talk failed: {}", self.context.explain(&end)),
-                _ => info!(path = %pull.path, "talk ended"),
+                _ => info!(path = %pull.path, packets = channel.packets_sent, "talk ended"),
             }
             self.state.set(SpeakerState::Closed);
+            // A camera drops what it has not played yet.
+            sleep_until(channel.due + PACING_TOLERANCE).await;
         }
         let teardown = channel.client.machine.teardown();
         let _ = timeout(TEARDOWN_TIMEOUT, channel.client.ask(teardown)).await;
@@ -126,7 +130,8 @@ impl Speaker {
         let audio = reading.subscription.tracks().iter().find(|(_, track)| track.kind() == Kind::Audio);
         let (id, track) = audio.ok_or_else(|| SourceEnd::Server("the talker sends no audio".into()))?;
         let mut converter = SpeechConverter::new(&track.codec, &channel.track.codec).map_err(SourceEnd::Server)?;
-        let (mut silent_at, mut keep_alive_at) = (Instant::now() + SILENCE_TIMEOUT, channel.client.keep_alive_at());
+        let mut silent_at = Instant::now() + SILENCE_TIMEOUT;
+        let mut keep_alive_at = channel.client.keep_alive_at();
         loop {
             channel.client.ignore_input()?;
             tokio::select! {
@@ -159,7 +164,8 @@ impl Speaker {
 
     async fn find_talker(&self) -> Option<Reading> {
         let pull = &self.context.pull;
-        let (path, worker) = (pull.path.talk()?, Worker::current()?);
+        let path = pull.path.talk()?;
+        let worker = Worker::current()?;
         let join = Join { from: Start::Everything, times: Times::True, pace: None };
         while matches!(self.state.get(), SpeakerState::Waiting(until) if Instant::now() < until) {
             let handle = pull.fabric.demand(path.clone(), pull.info()).await;
@@ -179,8 +185,8 @@ async fn convert(
     track: TrackId,
 ) -> Result<(SpeechConverter, Vec<(Bytes, u32)>), SourceEnd> {
     let converting = tokio::task::spawn_blocking(move || {
-        let (units, mut frames) =
-            (batch.iter().map(|it| &it.entry.unit).filter(|unit| unit.track == track), Vec::new());
+        let units = batch.iter().map(|it| &it.entry.unit).filter(|unit| unit.track == track);
+        let mut frames = Vec::new();
         for frame in units.flat_map(|unit| unit.payload.frames()) {
             let _ = converter.push(&frame.to_bytes(), &mut frames);
         }
@@ -200,14 +206,17 @@ impl BackChannel {
         let (section, payload_type, track) = choose_format(&session)?;
         let channel = setup::back_channel(pull, &mut client, &session, section).await?;
         client.play(pull).await?;
-        let (sequence, timestamp, ssrc) = (random_u32() as u16, random_u32(), random_u32());
+        let sequence = random_u32() as u16;
+        let timestamp = random_u32();
+        let ssrc = random_u32();
         let header = Header { marker: true, payload_type, sequence, timestamp, ssrc };
-        Ok(Self { client, track, channel, header, due: Instant::now(), packet: Vec::new() })
+        Ok(Self { client, track, channel, header, due: Instant::now(), packet: Vec::new(), packets_sent: 0 })
     }
 
     /// Sends a frame in its time. Cameras have small buffers.
     async fn send(&mut self, frame: Bytes, samples: u32) -> Result<(), SourceEnd> {
-        let (rate, now) = (self.track.clock_rate, Instant::now());
+        let rate = self.track.clock_rate;
+        let now = Instant::now();
         if now > self.due + PACING_TOLERANCE {
             let pause = rate.from_micros((now - self.due).as_micros() as i64) as u32;
             (self.header.timestamp, self.header.marker, self.due) =
@@ -215,7 +224,9 @@ impl BackChannel {
         } else if self.due > now + PACING_TOLERANCE {
             sleep_until(self.due - PACING_TOLERANCE).await;
         }
-        let (track, payload, codec) = (TrackId(0), Payload::single(frame), self.track.codec.clone());
+        let track = TrackId(0);
+        let payload = Payload::single(frame);
+        let codec = self.track.codec.clone();
         let unit = Unit {
             track,
             pts: 0,
@@ -253,6 +264,7 @@ impl PacketSink for BackChannel {
         packet[2..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
         packet[PREFIX_BYTES + 1] |= u8::from(marker) << 7;
         self.client.link.send(packet);
+        self.packets_sent += 1;
         (self.header.sequence, self.header.marker) = (self.header.sequence.wrapping_add(1), false);
     }
 }
