@@ -56,6 +56,7 @@ def watch(_factory: object, media: GstRtspServer.RTSPMedia, name: str) -> None:
     if speaker:
         name = "speaker"
         speaker.connect("new-sample", listen, array.array("h"))
+        media.connect("target-state", lambda *_: check_transports(media))
     report(event=f"{name} opened")
     media.connect("unprepared", lambda _: report(event=f"{name} closed"))
 
@@ -70,3 +71,10 @@ def listen(speaker: Gst.Element, samples: array.array) -> Gst.FlowReturn:
         report(event="heard", pitch=crossings * 4000 / len(samples), level=level)
         del samples[:]
     return Gst.FlowReturn.OK
+
+
+def check_transports(media: GstRtspServer.RTSPMedia) -> None:
+    """Without a transport for the video, the pipeline fails, and sometimes takes the speaker with it."""
+    streams = [media.get_stream(index) for index in range(media.n_streams())]
+    if len({stream.is_complete() for stream in streams}) > 1:
+        report(event="incomplete")

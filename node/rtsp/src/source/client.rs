@@ -51,7 +51,8 @@ pub(super) async fn pull(pull: &PullContext, url: &Url, rtp_transport: RtpTransp
         .then(|| UdpReceiver::new(RtspSourceSettings::of(&pull.config.protocol_keys).any_port));
     let sections = setup::all(pull, &mut client, &session, rtp_transport, &mut datagrams).await;
     let sections = sections.map_err(AttemptError::in_setup)?;
-    client.play(pull).await.map_err(AttemptError::in_setup)?;
+    let RtspSourceSettings { range, scale, .. } = RtspSourceSettings::of(&pull.config.protocol_keys);
+    client.play(pull, range.as_deref(), scale.as_deref()).await.map_err(AttemptError::in_setup)?;
     if let Some(datagrams) = &datagrams {
         datagrams.punch_holes(&mut client.srtp).await;
     }
@@ -134,10 +135,14 @@ impl Client {
         }
     }
 
-    pub(super) async fn play(&mut self, pull: &PullContext) -> Result<(), AttemptError> {
+    pub(super) async fn play(
+        &mut self,
+        pull: &PullContext,
+        range: Option<&str>,
+        scale: Option<&str>,
+    ) -> Result<(), AttemptError> {
         loop {
-            let RtspSourceSettings { range, scale, .. } = RtspSourceSettings::of(&pull.config.protocol_keys);
-            let play = self.machine.play_from(range.as_deref(), scale.as_deref());
+            let play = self.machine.play_from(range, scale);
             match pull.step("no answer to PLAY", self.ask(play)).await {
                 Err(failed) if failed.is_url() && self.machine.try_other_session_url() => {}
                 answer => return answer.map(drop),

@@ -52,6 +52,7 @@ fn message_is_played_from_its_start() {
         let samples: u64 = camera.reports("played").iter().filter_map(|packet| packet["samples"].as_u64()).sum();
         assert!((23_900..24_400).contains(&(samples / count as u64)), "{samples} samples in {count} messages");
     }
+    assert!(camera.reports("incomplete").is_empty());
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! some doorbells, and a camera that refuses it still delivers its video.
 
 use std::cell::Cell;
+use std::convert::Infallible;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
@@ -27,7 +28,7 @@ use weft_serve::session::reading::Reading;
 
 use super::super::client::{Client, NO_CONNECTION, described};
 use super::super::link::{ServerLink, TunnelKind};
-use super::super::{AttemptError, setup};
+use super::super::{AttemptError, RtpTransport, setup};
 use super::ControlContext;
 use crate::session::random_u32;
 
@@ -62,7 +63,7 @@ enum SpeakerState {
     Playing,
 }
 
-/// An RTSP session in which only the back channel is set up.
+/// An RTSP session with the back channel. The media that the camera sends in it is discarded.
 struct BackChannel {
     client: Client,
     track: Track,
@@ -123,7 +124,11 @@ impl Speaker {
     async fn play(&self, channel: &mut BackChannel) -> Result<(), SourceEnd> {
         let pull = &self.context.pull;
         let opened = pull.fabric.clock().now();
-        let Some(mut reading) = self.find_talker().await else { return Ok(()) };
+        let talker = tokio::select! {
+            talker = self.find_talker() => talker,
+            Err(end) = channel.discard_input() => return Err(end),
+        };
+        let Some(mut reading) = talker else { return Ok(()) };
         self.state.set(SpeakerState::Playing);
         // A source that is pulled on demand would otherwise end with its last reader.
         let _demand = pull.fabric.demand(pull.path.clone(), pull.info()).await;
@@ -204,13 +209,23 @@ impl BackChannel {
         let session = described(&pull.step("no answer to DESCRIBE", client.ask(describe)).await?.body)?;
         client.machine.described(session.control.as_deref());
         let (section, payload_type, track) = choose_format(&session)?;
+        // GStreamer's server, which some cameras use, fails unless its own tracks are set up too.
+        setup::all(pull, &mut client, &session, RtpTransport::Connection, &mut None).await?;
         let channel = setup::back_channel(pull, &mut client, &session, section).await?;
-        client.play(pull).await?;
+        // The same server tries to seek to any other position, which a back channel cannot do.
+        client.play(pull, Some("npt=now-"), None).await?;
         let sequence = random_u32() as u16;
         let timestamp = random_u32();
         let ssrc = random_u32();
         let header = Header { marker: true, payload_type, sequence, timestamp, ssrc };
         Ok(Self { client, track, channel, header, due: Instant::now(), packet: Vec::new(), packets_sent: 0 })
+    }
+
+    async fn discard_input(&mut self) -> Result<Infallible, SourceEnd> {
+        loop {
+            self.client.ignore_input()?;
+            self.client.exchange().await?;
+        }
     }
 
     /// Sends a frame in its time. Cameras have small buffers.
