@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 use weft_config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import};
 
+use super::OK;
 use super::config::{
     Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional,
     tagged, write_request,
@@ -191,6 +192,7 @@ struct ImportRequest {
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct ChangeResponse {
+    status: &'static str,
     revision: u64,
     dry_run: bool,
     differences: Vec<Difference>,
@@ -257,7 +259,15 @@ pub(super) async fn apply_change(
     let revision = if dry_run { tried.revision } else { source.write(edit, write_request).await?.revision };
     Ok(tagged(
         revision,
-        ChangeResponse { revision, dry_run, differences: tried.differences, own, warnings, expires_footage },
+        ChangeResponse {
+            status: OK.status,
+            revision,
+            dry_run,
+            differences: tried.differences,
+            own,
+            warnings,
+            expires_footage,
+        },
     ))
 }
 

@@ -63,6 +63,8 @@ struct PermissionView {
 #[derive(Serialize, ToSchema)]
 struct AddedUserBody {
     status: &'static str,
+    /// A dry run has none.
+    #[schema(required = false)]
     id: String,
 }
 

@@ -28,6 +28,7 @@ fn dry_run_names_expiring_footage_and_changes_nothing() {
     ] {
         let trial = send(&server, &format!("{route}?dryRun=true"), "", &body).json();
         assert!(trial["dryRun"] == true && trial["differences"][0].is_object(), "{route}: {trial}");
+        assert_eq!(trial["status"], "ok", "the route's schema requires it");
         assert_eq!(send(&server, &format!("{route}?dryRun=ture"), "", &body).status, 400);
     }
     let trial = send(&server, "PATCH /v3/config/paths/patch/cam?dryRun=true", "", &json!({"recordDeleteAfter": "1h"}));
