@@ -33,7 +33,7 @@ await page.evaluateOnNewDocument(() => {
     let tenths = 0;
     for (let bit = 0; bit < 16; bit += 1) if (data[(bit * 10 + 5) * 4] > 128) tenths += 2 ** bit;
     const period = 2 ** 16 * 100;
-    return tenths * 100 + Math.floor((Date.now() + 60000 - tenths * 100) / period) * period;
+    return tenths * 100 + Math.floor((performance.timeOrigin + performance.now() + 60000 - tenths * 100) / period) * period;
   };
   /** Returns the dates in the picture and on the timeline, or null while there is no frame. */
   window.clocks = () => {
@@ -234,6 +234,12 @@ await page.click('.tl-next');
 await shows(failover - 4000, failover + 10000);
 await page.click('.tl-live');
 await sees('weft-player');
+
+// A link also works in a browser whose clock is an hour behind.
+await page.evaluateOnNewDocument(() => { Date.now = () => Math.round(performance.timeOrigin + performance.now()) - 3600000; });
+await page.goto(`${consoleUrl}#path?path=cam&at=${new Date(start + 100000).toISOString()}`);
+await page.reload();
+await plays(start + 100000);
 
 for (const { pathname, searchParams } of requests) {
   if (pathname.endsWith('/list')) assert.ok(searchParams.has('start') && searchParams.has('end'));

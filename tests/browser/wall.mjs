@@ -87,6 +87,23 @@ await run({
     await embed(`${source('mute')} transports="websocket"`);
     await until(() => document.querySelector('weft-player').video?.getVideoPlaybackQuality().totalVideoFrames > 50);
   },
+  async 'a connection that falls behind is replaced'() {
+    // The first connection delivers at half speed, like a proxy that buffers for a slow link.
+    const { identifier } = await page.evaluateOnNewDocument(() => {
+      window.sockets = [];
+      window.WebSocket = class extends WebSocket {
+        set onmessage(receive) {
+          const [opened, isSlow] = [performance.now(), Boolean(receive) && window.sockets.push(this) === 1];
+          const delay = (event) => setTimeout(() => this.readyState === WebSocket.OPEN && receive(event), performance.now() - opened);
+          super.onmessage = isSlow ? delay : receive;
+        }
+      };
+    });
+    await embed(`${source('shop/cam2')} transports="websocket"`);
+    await until(() => window.sockets.length > 1 && window.sockets[0].readyState === WebSocket.CLOSED);
+    await plays(1, 'websocket');
+    await page.removeScriptToEvaluateOnNewDocument(identifier);
+  },
   async 'it says why nothing plays'() {
     await embed(source('h265'));
     await says('cannot play the video (H.265)');
