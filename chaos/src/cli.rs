@@ -74,8 +74,8 @@ pub struct LoadArgs {
     /// Publish video only.
     #[arg(long)]
     pub no_audio: bool,
-    /// Length of the measurement window.
-    #[arg(long, value_parser = duration, default_value = "30s")]
+    /// Length of the measurement window; with --scenario all, the default is 8s.
+    #[arg(long, value_parser = duration, default_value = "30s", default_value_if("scenario", "all", "8s"))]
     pub duration: Duration,
     /// Time to wait after the last reader has joined before measuring.
     #[arg(long, value_parser = duration, default_value = "3s")]
@@ -128,7 +128,7 @@ pub struct LoadArgs {
 #[derive(Clone, Debug, Args)]
 #[command(about = None, long_about = None)]
 pub struct ComparisonArgs {
-    /// Start Weft and another server in turn on the loopback, put the same load on each over RTSP, and print the ratios.
+    /// Start Weft and another server in turn on the loopback, put the same load on each, and print the ratios.
     #[arg(long, value_enum, conflicts_with_all = ["publish", "publishers", "read", "readers", "pid", "transport", "read_transport"])]
     pub scenario: Option<Scenario>,
     /// The program of the other server. It gets a configuration file in MediaMTX's format as its only argument.
@@ -149,6 +149,8 @@ pub enum Scenario {
     Cameras,
     /// One stream with 500 readers.
     FanOut,
+    /// Readers of one stream over each protocol, and 100 cameras that are read, recorded or relayed.
+    All,
 }
 
 /// The endpoint and stream assigned to one reader.
@@ -293,6 +295,13 @@ mod tests {
         assert_eq!(views, [first, second, first, ["rtsp://a:1/x-1", ""]].concat()[..7]);
         assert_eq!((args.view(6).turn, args.view(6).endpoint), (3, 0));
         assert_eq!((args.readers_of(0), args.readers_of(1)), (4, 3));
+    }
+
+    #[test]
+    fn whole_table_has_a_shorter_window() {
+        let window = |words| load(words).unwrap().duration.as_secs();
+        assert_eq!((window(&["--scenario", "all"]), window(&["--scenario", "cameras"])), (8, 30));
+        assert_eq!(window(&["--scenario", "all", "--duration", "2s"]), 2);
     }
 
     #[test]

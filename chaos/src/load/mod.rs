@@ -1,5 +1,6 @@
 //! `weft-chaos load`: publish, read, measure.
 
+mod cases;
 mod endpoint;
 mod outcome;
 mod print;

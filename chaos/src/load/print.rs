@@ -49,17 +49,29 @@ pub(super) fn progress(phase: &str, before: &Snapshot, now: &Snapshot, note: &st
     eprintln!("{line}");
 }
 
-/// Announces the next run of a scenario on standard error.
-pub(super) fn announce(run: &str) {
-    eprintln!("{run}");
+/// Prints the progress of a scenario to standard error.
+pub(super) fn announce(text: &str) {
+    eprintln!("{text}");
 }
 
 pub(super) fn comparison_table(comparison: &Comparison) -> Table {
+    rows_table(&comparison.other, &comparison.rows)
+}
+
+pub(super) fn rows_table(other: &str, rows: &[ComparisonRow]) -> Table {
     let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["case", "measure", "Weft", &comparison.other, "ratio"]);
-    for ComparisonRow { case, measure, weft, other, ratio } in &comparison.rows {
+    table.load_style(presets::UTF8_FULL_CONDENSED).set_header(["case", "measure", "Weft", other, "ratio", "bare loop"]);
+    for ComparisonRow { case, measure, weft, other, ratio, bare } in rows {
         let ratio = ratio.map_or_else(|| "-".into(), |ratio| format!("{ratio:.2}"));
-        table.add_row([case.to_string(), measure.to_string(), format!("{weft:.1}"), format!("{other:.1}"), ratio]);
+        let bare = bare.map_or_else(String::new, |bare| format!("{bare:.1}"));
+        table.add_row([
+            case.to_string(),
+            measure.to_string(),
+            format!("{weft:.1}"),
+            format!("{other:.1}"),
+            ratio,
+            bare,
+        ]);
     }
     table.column_iter_mut().skip(2).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
     table

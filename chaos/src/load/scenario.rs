@@ -1,32 +1,21 @@
 //! `weft-chaos load --scenario`: puts the same loads on Weft and on another server, and compares their cost.
 
-use std::path::Path;
-
 use serde::Serialize;
 
-use super::server::LocalServer;
-use super::{LoadError, Report, print, run};
+use super::cases::LoadCase;
+use super::server::{Contender, LocalServers};
+use super::{LoadError, Report, baseline_config, print, run};
+use crate::baseline;
 use crate::cli::{LoadArgs, Scenario};
 use crate::probe::protocol::Url;
 use crate::sys::process;
 
-struct LoadCase {
-    name: &'static str,
-    publishers: u32,
-    readers: u32,
-}
-
-const CAMERAS: [LoadCase; 2] = [
-    LoadCase { name: "100 cameras, one reader each", publishers: 100, readers: 100 },
-    LoadCase { name: "200 cameras, no reader", publishers: 200, readers: 0 },
-];
-const FAN_OUT: [LoadCase; 1] = [LoadCase { name: "one stream, 500 readers", publishers: 1, readers: 500 }];
-
 /// Takes a figure from a report, if it has one.
 type ReadFigure = fn(&Report) -> Option<f64>;
 
+const CPU: &str = "CPU, % of a core";
 const MEASURES: [(&str, ReadFigure); 5] = [
-    ("CPU, % of a core", |report| Some(report.server.as_ref()?.cpu_percent)),
+    (CPU, |report| Some(report.server.as_ref()?.cpu_percent)),
     ("resident memory, MB", |report| Some(report.server.as_ref()?.rss_readers_bytes as f64 / 1e6)),
     ("the same while idle", |report| Some(report.server.as_ref()?.rss_idle_bytes as f64 / 1e6)),
     ("latency p99, ms", |report| Some(report.times_ms.latency?.p99)),
@@ -52,53 +41,74 @@ pub(super) struct ComparisonRow {
     pub(super) other: f64,
     /// Weft's figure divided by the other's, unless that is zero.
     pub(super) ratio: Option<f64>,
+    /// In the CPU row of a fan-out case, what a loop that only writes to sockets needs for the same throughput.
+    pub(super) bare: Option<f64>,
 }
 
-/// Runs each case on a new process of each server. The servers alternate, so that a change in the machine's speed
-/// affects both.
+/// Measures each case, and prints its rows as progress.
 pub(super) fn compare(scenario: Scenario, args: &LoadArgs) -> Result<Comparison, LoadError> {
-    let cases = match scenario {
-        Scenario::Cameras => &CAMERAS[..],
-        Scenario::FanOut => &FAN_OUT[..],
-    };
     let (weft, against) = (process::weft_program(args.comparison.weft.as_deref()), &args.comparison.against);
     let other = against.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let servers = [("Weft", weft), (other.as_str(), process::absolute_program(against))];
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for case in cases {
-        let mut reports = [Vec::new(), Vec::new()];
-        for round in 1..=args.comparison.rounds {
-            for ((name, program), reports) in servers.iter().zip(&mut reports) {
-                let label = format!("{}: {name}, round {round}", case.name);
-                if !args.quiet {
-                    print::announce(&label);
-                }
-                let report = measure(case, program, args)?;
-                failures.extend(report.failures.iter().map(|failure| format!("{label}: {failure}")));
-                reports.push(report);
-            }
+    let contenders = [
+        Contender { name: "Weft".into(), program: weft, forms_cluster: true },
+        Contender { name: other.clone(), program: process::absolute_program(against), forms_cluster: false },
+    ];
+    let mut comparison = Comparison { other, rows: Vec::new(), failures: Vec::new() };
+    for case in LoadCase::all_of(scenario) {
+        let rows = compare_case(&case, &contenders, args, &mut comparison.failures)?;
+        if !args.quiet {
+            print::announce(&print::rows_table(&comparison.other, &rows).to_string());
         }
-        rows.extend(MEASURES.iter().filter_map(|(measure, read)| {
-            let (weft, other) = (median(&reports[0], *read)?, median(&reports[1], *read)?);
-            Some(ComparisonRow { case: case.name, measure, weft, other, ratio: (other > 0.0).then(|| weft / other) })
-        }));
+        comparison.rows.extend(rows);
     }
-    Ok(Comparison { other, rows, failures })
+    Ok(comparison)
 }
 
-fn measure(case: &LoadCase, program: &Path, args: &LoadArgs) -> Result<Report, LoadError> {
-    let cannot_start = |error| LoadError::Usage(format!("cannot start {}: {error}", program.display()));
-    let server = LocalServer::start(program).map_err(cannot_start)?;
-    let publish = format!("rtsp://{}/load", server.address)
-        .parse::<Url>()
-        .map_err(|error| LoadError::Usage(error.to_string()))?;
-    let LoadCase { publishers, readers, .. } = *case;
-    run(&LoadArgs { publish, publishers, readers, pid: vec![server.pid()], quiet: true, ..args.clone() })
+/// Runs a case on a new process of each server. The servers and the bare loop alternate, so that a change in the
+/// machine's speed affects all of them.
+fn compare_case(
+    case: &LoadCase,
+    contenders: &[Contender; 2],
+    args: &LoadArgs,
+    failures: &mut Vec<String>,
+) -> Result<Vec<ComparisonRow>, LoadError> {
+    let LoadCase { name, publishers, readers, setup } = *case;
+    let args = LoadArgs { publishers, readers, read_transport: Some(setup.transport()), ..args.clone() };
+    let (mut reports, mut bare_rates) = ([Vec::new(), Vec::new()], Vec::new());
+    for round in 1..=args.comparison.rounds {
+        for (contender, reports) in contenders.iter().zip(&mut reports) {
+            let label = format!("{name}: {}, round {round}", contender.name);
+            if !args.quiet {
+                print::announce(&label);
+            }
+            let report = measure(case, contender, &args)?;
+            failures.extend(report.failures.iter().map(|failure| format!("{label}: {failure}")));
+            reports.push(report);
+        }
+        if publishers == 1 {
+            bare_rates.push(baseline::measure(&baseline_config(&args, Some(args.fps)))?.gbit_per_cpu_second);
+        }
+    }
+    let delivered = median(reports[0].iter().map(|report| report.delivered.gbit_per_second));
+    let bare_cpu = delivered.zip(median(bare_rates)).map(|(delivered, rate)| delivered / rate * 100.0);
+    let row = |&(measure, read): &(&'static str, ReadFigure)| {
+        let [weft, other] = reports.each_ref().map(|reports| median(reports.iter().filter_map(read)));
+        let (weft, other, bare) = (weft?, other?, bare_cpu.filter(|_| measure == CPU));
+        Some(ComparisonRow { case: name, measure, weft, other, ratio: (other > 0.0).then(|| weft / other), bare })
+    };
+    Ok(MEASURES.iter().filter_map(row).collect())
+}
+
+fn measure(case: &LoadCase, contender: &Contender, args: &LoadArgs) -> Result<Report, LoadError> {
+    let cannot_start = |error| LoadError::Usage(format!("cannot start {}: {error}", contender.program.display()));
+    let servers = LocalServers::start(contender, case.setup).map_err(cannot_start)?;
+    let (publish, read) = (servers.publish_url.parse::<Url>()?, vec![servers.read_url.parse::<Url>()?]);
+    run(&LoadArgs { publish, read, pid: servers.pids(), quiet: true, ..args.clone() })
 }
 
 /// The median, or the larger of the two middle values.
-fn median(reports: &[Report], read: ReadFigure) -> Option<f64> {
-    let mut figures: Vec<f64> = reports.iter().filter_map(read).collect();
+fn median(figures: impl IntoIterator<Item = f64>) -> Option<f64> {
+    let mut figures: Vec<f64> = figures.into_iter().collect();
     figures.sort_by(f64::total_cmp);
     figures.get(figures.len() / 2).copied()
 }

@@ -16,7 +16,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub(super) use self::api::{ApiClient, ClusterStatus, PathStatus};
+pub(crate) use self::api::ApiClient;
+pub(super) use self::api::{ClusterStatus, PathStatus};
 pub(super) use self::local::LocalCluster;
 use self::network::Network;
 pub(super) use self::node::Node;

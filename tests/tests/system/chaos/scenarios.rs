@@ -39,6 +39,26 @@ fn scenario_prints_ratios() {
 }
 
 #[test]
+fn whole_table_covers_every_protocol_and_prints_rows_early() {
+    let _limit = Deadline::seconds(400);
+    let mut chaos = Command::new(tools::chaos());
+    chaos.args("load --json --bitrate 20k --gop 400ms --join-rate 500/s --late 10s --fps 5".split(' '));
+    chaos.args("--scenario all --rounds 1 --warmup 200ms --duration 1s".split(' '));
+    let output = chaos.arg("--weft").arg(tools::weft()).arg("--against").arg(tools::weft()).output().unwrap();
+    let (comparison, progress) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{comparison}\n{progress}");
+
+    let comparison: Value = serde_json::from_str(&comparison).unwrap();
+    let rows = comparison["rows"].as_array().unwrap();
+    let count = |measure: &str| rows.iter().filter(|row| row["measure"] == measure).count();
+    // Recorded cameras have no readers.
+    assert_eq!((count("CPU, % of a core"), count("first frame p50, ms")), (9, 8), "{comparison}");
+    assert_eq!(rows.iter().filter(|row| row["bare"].as_f64() > Some(0.0)).count(), 6, "{comparison}");
+    let position = |text| progress.find(text).unwrap();
+    assert!(position("resident memory") < position("100 RTSP/UDP readers"), "{progress}");
+}
+
+#[test]
 fn scenario_turns_off_the_moq_listener_of_mediamtx() {
     let _limit = Deadline::seconds(60);
     let folder = tempfile::tempdir().unwrap();
