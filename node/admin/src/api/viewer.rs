@@ -42,14 +42,16 @@ pub(super) struct PathCatalog {
     console: Arc<Console>,
     config: Arc<dyn ConfigSource>,
     recording: Arc<Recording>,
-    names: CachedNames,
-    recorded: CachedNames,
+    /// Its version is the configuration's revision, so that a new or renamed path is listed at once.
+    names: CachedNames<u64>,
+    recorded: CachedNames<()>,
 }
 
 type PathNames = Arc<Vec<PathName>>;
 
+/// A list, and the time and version at which it was loaded.
 #[derive(Default)]
-struct CachedNames(Mutex<Option<(Instant, PathNames)>>);
+struct CachedNames<V>(Mutex<Option<(Instant, V, PathNames)>>);
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -114,7 +116,7 @@ impl PathCatalog {
         };
         let all = async {
             let console = self.console.clone();
-            let recorded = self.recorded.get(RECORDED_LIFETIME, recorded).await;
+            let recorded = self.recorded.get(RECORDED_LIFETIME, (), recorded).await;
             let collect = move || {
                 let mut names = Vec::from_iter(console.path_names().chain(recorded.iter().cloned()));
                 names.sort_by_cached_key(|name| (natural_key(name.as_str()), name.clone()));
@@ -123,7 +125,7 @@ impl PathCatalog {
             };
             tokio::task::spawn_blocking(collect).await.unwrap_or_default()
         };
-        self.names.get(NAMES_LIFETIME, all).await
+        self.names.get(NAMES_LIFETIME, self.config.in_force().revision, all).await
     }
 }
 
@@ -133,14 +135,14 @@ fn natural_key(name: &str) -> Vec<(usize, Vec<u8>)> {
     runs.map(|run| (if run[0].is_ascii_digit() { run.len() } else { usize::MAX }, run.to_ascii_lowercase())).collect()
 }
 
-impl CachedNames {
-    async fn get(&self, lifetime: Duration, load: impl Future<Output = Vec<PathName>>) -> PathNames {
+impl<V: PartialEq> CachedNames<V> {
+    async fn get(&self, lifetime: Duration, version: V, load: impl Future<Output = Vec<PathName>>) -> PathNames {
         let mut cached = self.0.lock().await;
-        match cached.as_ref().filter(|(at, _)| at.elapsed() < lifetime) {
-            Some((_, names)) => names.clone(),
+        match cached.as_ref().filter(|(at, cached, _)| at.elapsed() < lifetime && *cached == version) {
+            Some((.., names)) => names.clone(),
             None => {
                 let names = Arc::new(load.await);
-                cached.insert((Instant::now(), names)).1.clone()
+                cached.insert((Instant::now(), version, names)).2.clone()
             }
         }
     }

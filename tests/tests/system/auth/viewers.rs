@@ -1,5 +1,7 @@
 //! What a user without the permission `api` can learn and reach on the API's port.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
@@ -76,6 +78,19 @@ fn other_cameras_are_refused_on_every_route() {
                 ["/v3/viewer/", "/v3/links/", "/v3/cameras/controls/"].iter().any(|it| route.starts_with(it));
             assert_eq!(status == 401, !is_for_viewers, "{method} {route}");
         }
+    }
+}
+
+#[test]
+fn new_path_is_listed_at_once() {
+    let server = Server::start();
+    for (count, name) in (0..).zip(["one", "two", "three"]) {
+        assert_eq!(server.api("/v3/viewer/paths").json()["itemCount"], count);
+        let route = format!("/v3/config/paths/add/{name}");
+        assert_eq!(
+            http::send("POST", server.api_address(), &route, "{}", Duration::from_secs(20)).unwrap().status,
+            200
+        );
     }
 }
 
