@@ -41,7 +41,7 @@ pub struct Config {
     pub read_timeout: Duration,
     /// `writeTimeout`: a peer that accepts no data for this long is disconnected.
     pub write_timeout: Duration,
-    /// `mergeWrite`: how long media waits, so that RTSP and RTMP readers get it in fewer writes.
+    /// `mergeWrite`: how long media waits, so that RTSP, RTMP and SRT readers get it in fewer writes.
     pub merge_write: Duration,
     /// `serviceDrainTimeout`: how long a service drains before it stops.
     pub service_drain_timeout: Duration,

@@ -243,6 +243,9 @@ impl DatagramSession for Session {
         if now.since(link.heard_at()) > self.idle_timeout {
             return Err(SessionEnd::TimedOut("no packets from the client"));
         }
+        if let Activity::Playing(player) = &mut self.activity {
+            player.reading.allow_delay(self.flow.services.config.load().merge_write);
+        }
         let Activity::Publishing(publisher) = &mut self.activity else { return Ok(()) };
         if now.since(publisher.ingress.last_media()) > self.idle_timeout + stats.latency {
             return Err(SessionEnd::TimedOut("no media in the publisher's MPEG-TS"));

@@ -197,14 +197,14 @@ impl SrtConnection {
     }
 
     /// Queues the transport stream packets of a unit, split into as many payloads as necessary. Their bytes are shared,
-    /// not copied. The unit's original decoding time, `dts_micros`, serves to measure the stream's rate.
+    /// except those that fill up a payload which is still queued. The unit's original decoding time, `dts_micros`, serves
+    /// to measure the stream's rate.
     ///
     /// The queue refuses nothing: add to it only while [`Self::is_backlogged`] is false.
     pub fn send(&mut self, packets: &Bytes, dts_micros: i64, now: Now) {
         let Half::Sender(sender) = &mut self.half else { return };
         let payload_bytes = (self.mtu as usize - IP_UDP_BYTES - HEADER_BYTES) / PACKET_BYTES * PACKET_BYTES;
-        let payload = |start: usize| packets.slice(start..packets.len().min(start + payload_bytes));
-        sender.pacer.push((0..packets.len()).step_by(payload_bytes).map(payload), dts_micros, now);
+        sender.pacer.push(packets, payload_bytes, dts_micros, now);
     }
 
     /// Whether the queue is full, because the link or the peer is too slow for the stream.

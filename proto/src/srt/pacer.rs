@@ -16,6 +16,7 @@ use super::stats::SrtStats;
 use super::url::{BANDWIDTH_MAX, DEFAULT_OVERHEAD_PERCENT};
 use crate::limits::SRT_WINDOW_PACKETS_MAX;
 use crate::time::Now;
+use crate::ts::PACKET_BYTES;
 
 /// The lowest automatic rate, in bytes per second: 500 kbit/s.
 const RATE_MIN: u64 = 62_500;
@@ -102,17 +103,30 @@ impl Pacer {
         }
     }
 
-    /// Queues the payloads of one unit.
-    pub(super) fn push(&mut self, payloads: impl Iterator<Item = Bytes>, dts_micros: i64, now: Now) {
-        let first = self.queue.len();
+    /// Queues one unit, in payloads of at most `payload_bytes`.
+    pub(super) fn push(&mut self, packets: &Bytes, payload_bytes: usize, dts_micros: i64, now: Now) {
+        let (first, taken) = (self.queue.len(), self.fill_last_payload(packets, payload_bytes));
+        let payload = |start: usize| packets.slice(start..packets.len().min(start + payload_bytes));
+        let payloads = (taken..packets.len()).step_by(payload_bytes).map(payload);
         self.queue.extend(payloads.map(|payload| QueuedPayload { payload, queued_at: now, stream_rate: 0 }));
-        let bytes = self.queue.range(first..).map(|queued| wire_bytes(queued.payload.len())).sum();
+        let added: u64 = self.queue.range(first..).map(|queued| wire_bytes(queued.payload.len())).sum();
+        let bytes = added + taken as u64;
         self.meter.add(bytes, dts_micros, now);
         self.queue.range_mut(first..).for_each(|queued| queued.stream_rate = self.meter.bytes_per_second);
         self.queued_bytes += bytes;
         if now < *self.join_until.get_or_insert(now.after(JOIN_PERIOD)) {
             self.join_bytes = self.queued_bytes;
         }
+    }
+
+    /// Moves the start of `packets` into the last queued payload, and returns how many bytes it took. A short datagram
+    /// would end a GSO send, so audio and the frame behind it would need two.
+    fn fill_last_payload(&mut self, packets: &[u8], payload_bytes: usize) -> usize {
+        let has_space = |payload: &Bytes| payload.len() < payload_bytes && payload.len().is_multiple_of(PACKET_BYTES);
+        let Some(last) = self.queue.back_mut().filter(|last| has_space(&last.payload)) else { return 0 };
+        let taken = packets.len().min(payload_bytes - last.payload.len());
+        last.payload = [&last.payload, &packets[..taken]].concat().into();
+        taken
     }
 
     /// Takes the next payload, with the time when it was queued, if the bucket allows it.
@@ -243,5 +257,21 @@ impl StreamMeter {
 
     fn elapsed_micros(&self) -> u64 {
         self.media_micros.max(self.real_micros)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queued_units_share_payloads() {
+        let (mut pacer, now) = (Pacer::new(), Now::default());
+        let units = [(1, 2), (2, 1), (3, 13)].map(|(byte, packets)| Bytes::from(vec![byte; packets * PACKET_BYTES]));
+        units.iter().for_each(|unit| pacer.push(unit, 7 * PACKET_BYTES, 0, now));
+        let payloads: Vec<Bytes> = std::iter::from_fn(|| Some(pacer.pop(now)?.0)).collect();
+        assert_eq!(payloads.iter().map(|payload| payload.len() / PACKET_BYTES).collect::<Vec<_>>(), [7, 7, 2]);
+        assert_eq!(payloads.concat(), units.concat());
+        assert_eq!(pacer.queued_bytes, 0);
     }
 }
