@@ -26,5 +26,6 @@ mod tests;
 mod transport_tests;
 mod tunnel;
 mod udp;
+mod udp_outbox;
 
 pub use server::RtspServer;

@@ -24,6 +24,7 @@ use weft_serve::session::registry::SessionCounters;
 
 use super::play::{MediaTransport, Player, UdpTarget};
 use super::server::LocalServer;
+use super::udp_outbox::UdpOutbox;
 
 /// The multicast groups of a node.
 #[derive(Debug, Default)]
@@ -148,7 +149,7 @@ fn sender(
     });
     let reader = RtpReader::new(egress, tracks.clone(), set_up.collect(), stream.born_wall());
     let targets = (0..tracks.len()).map(|track| Some(group.target(track))).collect();
-    let media_transport = MediaTransport::Udp { sockets: udp, targets, pending: Default::default() };
+    let media_transport = MediaTransport::Udp { targets, outbox: UdpOutbox::new(udp) };
     Some(Player::new(Reading::new(subscription, &local.worker), reader, media_transport, std::rc::Rc::default()))
 }
 

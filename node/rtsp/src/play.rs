@@ -1,13 +1,12 @@
 //! The reading side of a session: sends the fabric's deliveries as RTP packets.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use weft_cluster::stream::Delivery;
 use weft_media::egress::rtp::FRAME_BYTES;
 use weft_media::egress::rtp_reader::{ReaderPackets, ReaderTrack, RtpReader};
@@ -19,12 +18,13 @@ use weft_proto::rtsp::machine::RtpInfo;
 use weft_proto::rtsp::write_interleaved_header;
 use weft_proto::time::Now;
 use weft_serve::io::worker::tcp::WriteQueue;
-use weft_serve::io::worker::udp::{UdpPort, gso_runs};
+use weft_serve::io::worker::udp::gso_runs;
 use weft_serve::session::reading::Reading;
 use weft_serve::session::registry::SessionCounters;
 
-use super::server::UdpPair;
 use super::srtp::SrtpTracks;
+use super::udp::PortKind;
+use super::udp_outbox::UdpOutbox;
 
 /// The UDP destination of a track.
 #[derive(Clone, Copy, Debug)]
@@ -41,21 +41,11 @@ pub(super) enum MediaTransport {
     Interleaved,
     /// Over UDP, with separate ports for each track.
     Udp {
-        /// The worker's sockets.
-        sockets: Rc<UdpPair>,
         /// Destinations indexed by track, or `None` for tracks that are not set up.
         targets: Vec<Option<UdpTarget>>,
-        /// Sends waiting for the socket to become writable.
-        pending: VecDeque<UdpSend>,
+        /// The datagrams on their way to the worker's sockets.
+        outbox: UdpOutbox,
     },
-}
-
-/// A queued UDP send.
-pub(super) struct UdpSend {
-    rtcp: bool,
-    to: SocketAddr,
-    bytes: Bytes,
-    segment: Option<usize>,
 }
 
 /// The state of a playing session.
@@ -128,6 +118,9 @@ impl Player {
             }
             sent += self.send(id, &rewritten, write_queue, counters);
         }
+        if let MediaTransport::Udp { outbox, .. } = &mut self.media_transport {
+            outbox.flush();
+        }
         self.reading.recycle(batch);
         self.reading.subscription.count_sent(sent);
         if !self.is_interleaved() {
@@ -154,16 +147,14 @@ impl Player {
             (MediaTransport::Interleaved, protected) => {
                 write_queue.push(protected.flatten().unwrap_or_else(|| framed.clone()));
             }
-            (MediaTransport::Udp { sockets, targets, pending }, protected) => {
+            (MediaTransport::Udp { targets, outbox }, protected) => {
                 let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return 0 };
                 let plain = protected.flatten().unwrap_or_else(|| match rewritten {
                     ReaderPackets::Shared(packed) => packed.plain().clone(),
                     ReaderPackets::Own(framed, _) => strip_interleaved_headers(framed),
                 });
                 for (range, segment) in gso_runs(packed.packets().map(|packet| packet.len() + tag_bytes)) {
-                    let bytes = plain.slice(range);
-                    let send = UdpSend { rtcp: false, to: target.rtp, bytes, segment };
-                    send_or_queue(sockets, pending, send);
+                    outbox.push(PortKind::Rtp, target.rtp, plain.slice(range), segment);
                 }
             }
         }
@@ -194,18 +185,10 @@ impl Player {
 
     /// Flushes queued UDP sends. Always ready for interleaved transport.
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let MediaTransport::Udp { sockets, pending, .. } = &mut self.media_transport else {
-            return Poll::Ready(Ok(()));
-        };
-        while let Some(send) = pending.front_mut() {
-            let port = if send.rtcp { &sockets.rtcp } else { &sockets.rtp };
-            match port.try_send(send.to, &send.bytes, send.segment) {
-                Ok(sent) if sent == send.bytes.len() => drop(pending.pop_front()),
-                Ok(sent) => send.bytes.advance(sent),
-                Err(_) => ready!(port.poll_writable(cx))?,
-            }
+        match &mut self.media_transport {
+            MediaTransport::Udp { outbox, .. } => outbox.poll_flush(cx),
+            MediaTransport::Interleaved => Poll::Ready(Ok(())),
         }
-        Poll::Ready(Ok(()))
     }
 
     /// Whether packets are interleaved on the RTSP connection.
@@ -215,7 +198,7 @@ impl Player {
 
     /// Whether sends are waiting for the UDP socket.
     pub(super) fn is_blocked(&self) -> bool {
-        matches!(&self.media_transport, MediaTransport::Udp { pending, .. } if !pending.is_empty())
+        matches!(&self.media_transport, MediaTransport::Udp { outbox, .. } if !outbox.is_empty())
     }
 }
 
@@ -235,23 +218,11 @@ fn send_rtcp(
                 write_queue.push([&header[..], &packet].concat().into());
             }
         }
-        MediaTransport::Udp { sockets, targets, pending } => {
+        MediaTransport::Udp { targets, outbox } => {
             let Some(target) = targets.get(usize::from(id.0)).copied().flatten() else { return };
-            let send = UdpSend { rtcp: true, to: target.rtcp, bytes: packet.into(), segment: None };
-            send_or_queue(sockets, pending, send);
+            outbox.push(PortKind::Rtcp, target.rtcp, packet.into(), None);
+            outbox.flush();
         }
-    }
-}
-
-fn send_or_queue(sockets: &UdpPair, pending: &mut VecDeque<UdpSend>, mut send: UdpSend) {
-    let port: &UdpPort = if send.rtcp { &sockets.rtcp } else { &sockets.rtp };
-    if pending.is_empty()
-        && let Ok(sent) = port.try_send(send.to, &send.bytes, send.segment)
-    {
-        send.bytes.advance(sent);
-    }
-    if !send.bytes.is_empty() {
-        pending.push_back(send);
     }
 }
 

@@ -34,6 +34,7 @@ use super::publish::{Publisher, announced};
 use super::redirect::is_missing_stream;
 use super::session::{Activity, Session};
 use super::udp::PortKind;
+use super::udp_outbox::UdpOutbox;
 
 /// The pacing rate of the join burst over UDP. A default socket buffer holds about 90 packets. At 8 MB/s, 24 packets
 /// arrive every 4 ms, which any player can keep up with, and a 2 MB GOP takes 250 ms.
@@ -411,7 +412,7 @@ impl Session {
             Some(UdpTarget { rtp: at(ports.rtp), rtcp: at(ports.rtcp) })
         };
         let sockets = self.local.sockets(self.connection.accepted.is_encrypted)?.clone();
-        Some(MediaTransport::Udp { sockets, targets: (0..tracks).map(target).collect(), pending: Default::default() })
+        Some(MediaTransport::Udp { targets: (0..tracks).map(target).collect(), outbox: UdpOutbox::new(sockets) })
     }
 
     fn uses_udp(&self) -> bool {

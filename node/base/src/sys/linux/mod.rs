@@ -1,5 +1,6 @@
 //! The Linux implementation.
 
+pub mod datagrams;
 pub mod event_log;
 pub mod firewall;
 pub mod fs;

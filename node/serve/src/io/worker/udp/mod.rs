@@ -104,13 +104,17 @@ impl RawUdpSocket {
     }
 
     fn send(&self, from: Option<IpAddr>, to: SocketAddr, contents: &[u8], segment: Option<usize>) -> io::Result<()> {
-        let destination = match to {
-            SocketAddr::V4(to) if self.is_ipv6 => SocketAddr::new(to.ip().to_ipv6_mapped().into(), to.port()),
-            to => to,
-        };
-        let src_ip = from.filter(|_| self.is_wildcard);
+        let (destination, src_ip) = (self.destination(to), from.filter(|_| self.is_wildcard));
         let transmit = Transmit { destination, ecn: None, contents, segment_size: segment, src_ip };
         self.socket.try_io(Interest::WRITABLE, || self.state.try_send(UdpSockRef::from(&self.socket), &transmit))
+    }
+
+    /// The form of a peer's address that this socket takes.
+    fn destination(&self, to: SocketAddr) -> SocketAddr {
+        match to {
+            SocketAddr::V4(to) if self.is_ipv6 => SocketAddr::new(to.ip().to_ipv6_mapped().into(), to.port()),
+            to => to,
+        }
     }
 }
 
@@ -161,6 +165,18 @@ impl UdpPort {
             faulty.send(to, packet, move |packet| drop(own.try_send(from, to, packet, None)));
         }
         Ok(contents.len())
+    }
+
+    /// Makes several sends like [`Self::try_send`] in one system call, and returns how many it completed. Pass the next
+    /// one to `try_send`, which handles errors, injected faults, and systems without such a call.
+    pub fn try_send_batch<'a>(&self, sends: impl Iterator<Item = (SocketAddr, &'a [u8], Option<usize>)>) -> usize {
+        if self.faulty.as_ref().is_some_and(|faulty| faulty.is_any()) {
+            return 0;
+        }
+        let own = &*self.own;
+        let sends = sends.take_while(|(to, _, segment)| segment.is_none() || own.supports_gso(*to));
+        let sends = sends.map(|(to, contents, segment)| (own.destination(to), contents, segment));
+        own.socket.try_io(Interest::WRITABLE, || sys::datagrams::send_batch(&own.socket, sends)).unwrap_or(0)
     }
 
     /// Waits until sending may work again.
@@ -285,6 +301,24 @@ mod tests {
             assert_eq!((sent, arrived(&reader, 3)), (240, packets.map(<[u8]>::to_vec).to_vec()));
         }
         assert_eq!(port.own.state.max_gso_segments(), 1, "the kernel refused GSO");
+    }
+
+    #[tokio::test]
+    async fn batch_reaches_each_destination_and_stops_at_an_error() {
+        let readers = [(); 2].map(|()| std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
+        let [audio, video] = readers.each_ref().map(|reader| reader.local_addr().unwrap());
+        let port = UdpPort::new(std::net::UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
+        port.own.socket.writable().await.unwrap();
+        let (frame, oversized) = ([[2; 100].as_slice(), &[3; 100], &[4; 40]], vec![0; 70_000]);
+        let joined = frame.concat();
+        let sends =
+            [(audio, &[1; 9][..], None), (video, &joined, Some(100)), (video, &oversized, None), (audio, &[5], None)];
+        assert_eq!(port.try_send_batch(sends.into_iter()), 2);
+        assert_eq!(arrived(&readers[0], 1), [[1; 9]]);
+        assert_eq!(arrived(&readers[1], 3), frame);
+        assert_eq!(port.try_send_batch(sends[2..].iter().copied()), 0);
+        port.own.mark_small_mtu(video);
+        assert_eq!(port.try_send_batch(sends.into_iter()), 1, "GSO cannot fragment");
     }
 
     #[tokio::test]
