@@ -27,8 +27,9 @@ thread_local!(static PACKED: WorkerCache<Position, Weak<PackedUnit>> = const { W
 /// Size of the interleaved frame header (RFC 2326 section 10.12).
 pub const FRAME_BYTES: usize = 4;
 
-/// Number of units whose sequence numbers are remembered. It covers the longest GOP (20 s) at 60 fps with 47 Hz audio,
-/// plus the log's backlog before it. At 24 bytes each, this costs 60 KB per stream with readers.
+/// The sequence numbers of the two newest groups are remembered, within these numbers of units. The maximum covers the
+/// longest GOP (20 s) at 60 fps with 47 Hz audio, and the minimum the backlog of a slow reader.
+const REMEMBERED_MIN: usize = 256;
 const REMEMBERED_MAX: usize = 2560;
 
 /// Number of units whose packets can be reused while a reader still holds them: about one second. Each entry keeps a
@@ -134,6 +135,7 @@ struct State {
     /// The RTP stream for each of `tracks`.
     map: Vec<TrackId>,
     remembered: VecDeque<SequenceRecord>,
+    newest_group: Option<Position>,
     recent: VecDeque<(Position, Weak<PackedUnit>)>,
     /// The newest units, in log order.
     warm: VecDeque<(Position, Arc<PackedUnit>)>,
@@ -164,6 +166,7 @@ impl RtpEgress {
             tracks: tracks.clone(),
             map: Vec::new(),
             remembered: VecDeque::new(),
+            newest_group: None,
             recent: VecDeque::new(),
             warm: VecDeque::new(),
             warm_bytes: 0,
@@ -197,6 +200,15 @@ impl RtpEgress {
 
     /// Like [`Self::pack`], but always takes the lock that all workers share.
     pub fn pack_locked(&self, entry: &Entry) -> Arc<PackedUnit> {
+        self.pack_with(entry, true)
+    }
+
+    /// Like [`Self::pack`], for a stream's only reader. The packets are kept only if it can request them again.
+    pub(super) fn pack_unshared(&self, entry: &Entry) -> Arc<PackedUnit> {
+        self.pack_with(entry, false)
+    }
+
+    fn pack_with(&self, entry: &Entry, is_shared: bool) -> Arc<PackedUnit> {
         let mut state = self.state.lock();
         if !entry.tracks.is_same_list(&state.tracks) {
             state.follow(&entry.tracks);
@@ -212,9 +224,13 @@ impl RtpEgress {
         };
         let packed = Arc::new(state.make(self.packet_bytes_max, entry, rtp_stream, first_sequence));
         if is_newest {
-            state.remember(entry.position, &packed);
+            state.remember(entry, &packed);
         }
-        state.keep_warm(entry.position, &packed);
+        if is_shared || state.warm_bytes_max > WARM_BYTES {
+            state.keep_warm(entry.position, &packed, is_newest);
+        } else {
+            (state.recent, state.warm, state.warm_bytes) = Default::default();
+        }
         packed
     }
 }
@@ -308,23 +324,30 @@ impl State {
         PackedUnit { framed, ends, rtp_stream, shared, first_sequence, plain: OnceLock::new() }
     }
 
-    fn remember(&mut self, position: Position, packed: &Arc<PackedUnit>) {
+    fn remember(&mut self, entry: &Entry, packed: &Arc<PackedUnit>) {
         let rtp_stream = &mut self.rtp_streams[usize::from(packed.rtp_stream.0)];
         rtp_stream.next_sequence = packed.first_sequence.wrapping_add(packed.count());
-        let first_sequence = packed.first_sequence;
-        self.remembered.push_back(SequenceRecord { position, first_sequence });
+        if entry.group_start
+            && let Some(previous) = self.newest_group.replace(entry.position)
+        {
+            let older = self.remembered.partition_point(|known| known.position < previous);
+            self.remembered.drain(..older.min(self.remembered.len().saturating_sub(REMEMBERED_MIN)));
+        }
+        self.remembered.push_back(SequenceRecord { position: entry.position, first_sequence: packed.first_sequence });
         if self.remembered.len() > REMEMBERED_MAX {
             self.remembered.pop_front();
-        }
-        self.recent.push_back((position, Arc::downgrade(packed)));
-        if self.recent.len() > RECENT_MAX {
-            self.recent.pop_front();
         }
     }
 
     /// Units come out of order when audio overtakes video that waits for bandwidth, and that video must be available for
     /// retransmission too. Evicting in log order keeps old units from displacing those that many readers need now.
-    fn keep_warm(&mut self, position: Position, packed: &Arc<PackedUnit>) {
+    fn keep_warm(&mut self, position: Position, packed: &Arc<PackedUnit>, is_newest: bool) {
+        if is_newest {
+            self.recent.push_back((position, Arc::downgrade(packed)));
+            if self.recent.len() > RECENT_MAX {
+                self.recent.pop_front();
+            }
+        }
         self.warm_bytes += packed.framed.len();
         let at = self.warm.iter().rposition(|(known, _)| *known < position).map_or(0, |before| before + 1);
         self.warm.insert(at, (position, packed.clone()));

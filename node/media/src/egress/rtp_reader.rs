@@ -174,7 +174,8 @@ impl RtpReader {
         }
         let id = (*self.map.get(usize::from(entry.unit.track.0))?)?;
         let track = self.tracks.get_mut(usize::from(id.0))?.as_mut()?;
-        let packed = self.egress.pack(entry);
+        let is_alone = Arc::strong_count(&self.egress) == 1;
+        let packed = if is_alone { self.egress.pack_unshared(entry) } else { self.egress.pack(entry) };
         if packed.count() == 0 {
             return None;
         }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use weft_cluster::Subscription;
-use weft_cluster::stream::Delivery;
+use weft_cluster::stream::{Delivery, Entry};
+use weft_proto::id::Position;
 use weft_proto::media::Tracks;
 
 use super::rtp::{HISTORY_BYTES, RtpEgress, RtpEgresses, WARM_BYTES};
@@ -37,6 +38,48 @@ async fn repacked_unit_keeps_sequence_numbers() {
     let before = pack_all();
     assert!(first.upgrade().is_none(), "unused packets are freed");
     assert_eq!(pack_all(), before);
+}
+
+#[actix::test]
+async fn only_reader_leaves_packets_only_for_retransmission() {
+    let (subscription, all) = delivered(&[160; 2]).await;
+    for (warm_bytes, is_kept) in [(WARM_BYTES, false), (HISTORY_BYTES, true)] {
+        let egress = RtpEgress::new(subscription.tracks(), 1200, warm_bytes);
+        let shared = Arc::downgrade(&egress.pack(&all[0].entry));
+        let packed = egress.pack_unshared(&all[1].entry);
+        let (bytes, own) = (packed.framed().to_vec(), Arc::downgrade(&packed));
+        drop(packed);
+        assert_eq!([shared, own].map(|packed| packed.upgrade().is_some()), [is_kept; 2]);
+        assert_eq!(*egress.pack(&all[1].entry).framed(), bytes, "a reader that joins gets the same packets");
+    }
+}
+
+#[actix::test]
+async fn sequence_numbers_of_old_groups_are_forgotten() {
+    let (subscription, all) = delivered(&[160]).await;
+    let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
+    let number = |index: u64| {
+        let Entry { position, unit, dts_micros, arrived, tracks, .. } = &*all[0].entry;
+        let entry = Entry {
+            position: Position { seq: index, ..*position },
+            unit: unit.clone(),
+            dts_micros: *dts_micros,
+            arrived: *arrived,
+            marks: None,
+            group_start: index.is_multiple_of(400),
+            group: 0,
+            generation: 0,
+            publication: 0,
+            missed: false,
+            omitted_bytes: 0,
+            is_relayed: false,
+            tracks: tracks.clone(),
+        };
+        egress.pack(&entry).first_sequence
+    };
+    let first: Vec<u16> = (0..1000).map(number).collect();
+    assert_eq!([number(400), number(900)], [first[400], first[900]]);
+    assert_ne!(number(399), first[399]);
 }
 
 /// Readers keep only weak references for retransmission.
