@@ -340,10 +340,15 @@ impl Muxer {
 
     /// Regenerates the playlists, unless a segment is held back: listed entries must never change.
     fn rewrite(&self, state: &mut State) {
-        // A member may begin with gaps, and neither hls.js nor Shaka Player starts from a playlist that has only those.
+        // A member may begin with gaps. Neither hls.js nor Shaka Player starts from a playlist that has only those, and
+        // hls.js hangs if its start position falls into one.
         let has_media = || state.window.listed().any(|it| it.duration_micros.is_some() && !it.is_gap(0));
-        let can_start = state.is_ready || !matches!(self.listed[0], Rendition::Member(_)) || has_media();
+        let is_new_member = !state.is_ready && matches!(self.listed[0], Rendition::Member(_));
+        let can_start = !is_new_member || has_media();
         if can_start && state.window.is_ready() && !state.settling && state.window.held_back().is_none() {
+            if is_new_member {
+                state.window.drop_leading_gaps(0);
+            }
             state.is_ready = true;
             state.published_edge = state.window.live_edge();
             state.multivariant = Arc::new(multivariant_playlist(&state.window, self.renditions(), self.variant));

@@ -109,6 +109,13 @@ impl Window {
         }
     }
 
+    /// Drops the gaps that the playlist would begin with. Only valid before the first playlist is served.
+    pub fn drop_leading_gaps(&mut self, index: usize) {
+        if let Some(last) = self.listed().take_while(|segment| segment.is_gap(index)).last() {
+            self.begin_behind(last.mark.number);
+        }
+    }
+
     fn position(&self, number: u64) -> Option<usize> {
         self.segments.iter().position(|segment| segment.mark.number == number)
     }
