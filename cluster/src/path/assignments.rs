@@ -27,16 +27,17 @@ impl Assignments {
     /// Assigns a source to the path, replacing any current one.
     pub(crate) fn assign(&self, path: &PathName, source: &PulledSource) {
         self.0.send_if_modified(|all| match find(all, path) {
-            Ok(at) => {
-                let differs = all[at].source != *source;
-                all[at].source.clone_from(source);
-                differs
-            }
+            Ok(at) => all[at].replace_source(source),
             Err(at) => {
                 all.insert(at, Assignment { path: path.clone(), source: source.clone() });
                 true
             }
         });
+    }
+
+    /// Replaces the path's source, unless the cluster thread has removed the assignment meanwhile.
+    pub(crate) fn update(&self, path: &PathName, source: &PulledSource) {
+        self.0.send_if_modified(|all| find(all, path).is_ok_and(|at| all[at].replace_source(source)));
     }
 
     /// Removes the path's assignment. Returns whether it had one.
@@ -56,6 +57,13 @@ impl Assignments {
     /// The paths whose sources are pulled.
     pub(crate) fn paths(&self) -> Vec<PathName> {
         self.0.borrow().iter().map(|assignment| assignment.path.clone()).collect()
+    }
+}
+
+impl Assignment {
+    /// Returns whether it differed.
+    fn replace_source(&mut self, source: &PulledSource) -> bool {
+        std::mem::replace(&mut self.source, source.clone()) != *source
     }
 }
 
@@ -80,9 +88,10 @@ mod tests {
         assert_eq!(seen.borrow_and_update().len(), 1);
         assignments.assign(&path, &source("a"));
         assert!(!seen.has_changed().unwrap());
-        assignments.assign(&path, &source("b"));
+        assignments.update(&path, &source("b"));
         assert_eq!(seen.borrow_and_update()[0].source, source("b"));
         assert!(assignments.unassign(&path) && !assignments.unassign(&path));
+        assignments.update(&path, &source("c"));
         assert_eq!(assignments.of(&path), None);
     }
 }

@@ -4,7 +4,7 @@
 
 use actix::prelude::*;
 use tracing::warn;
-use weft_proto::id::{Epoch, PathName};
+use weft_proto::id::PathName;
 
 use super::actor::PathActor;
 use super::core::Event;
@@ -22,7 +22,7 @@ impl Registry {
         let (held, path) = (self.directory.ownership.held(path).into_actor(self), path.clone());
         ctx.spawn(held.map(move |held, this, ctx| {
             if let Ok(epoch) = held {
-                this.host(path, epoch, ctx);
+                this.assign_claimed(path, epoch, ctx);
             }
         }));
     }
@@ -31,21 +31,8 @@ impl Registry {
     pub(super) fn take_hosted(&self, path: PathName, ctx: &mut Context<Self>) {
         let claim = self.directory.ownership.claim_source(&path, true).into_actor(self);
         ctx.spawn(claim.map(move |claimed, this, ctx| match claimed {
-            Ok(epoch) => this.host(path, epoch, ctx),
+            Ok(epoch) => this.assign_claimed(path, epoch, ctx),
             Err(error) => warn!(%path, "cannot take over the path: {error}"),
-        }));
-    }
-
-    fn host(&mut self, path: PathName, epoch: Epoch, ctx: &mut Context<Self>) {
-        let Some(source) = self.directory.policy.path(&path).and_then(|policy| policy.source) else { return };
-        self.directory.assignments.assign(&path, &source);
-        self.keep(&path, epoch, ctx);
-        // If the path was lost a moment ago, the cluster thread found no assignment to remove.
-        let held = self.directory.ownership.held(&path).into_actor(self);
-        ctx.spawn(held.map(move |held, this, _| {
-            if held.is_err() && this.directory.assignments.unassign(&path) {
-                this.release(&path);
-            }
         }));
     }
 }

@@ -84,6 +84,20 @@ impl Registry {
         addr.do_send(PullStarted);
     }
 
+    /// Assigns a path's source to this node, which has just been found to own the path.
+    pub(super) fn assign_claimed(&mut self, path: PathName, epoch: Epoch, ctx: &mut Context<Self>) {
+        let Some(source) = self.directory.policy.path(&path).and_then(|policy| policy.source) else { return };
+        self.directory.assignments.assign(&path, &source);
+        self.keep(&path, epoch, ctx);
+        // If the path was lost a moment ago, the cluster thread found no assignment to remove.
+        let held = self.directory.ownership.held(&path).into_actor(self);
+        ctx.spawn(held.map(move |held, this, _| {
+            if held.is_err() && this.directory.assignments.unassign(&path) {
+                this.release(&path);
+            }
+        }));
+    }
+
     /// Stops keeping the path alive: it now lasts only as long as it has a publisher or readers.
     pub(super) fn release(&mut self, path: &PathName) {
         let Some(shared) = self.directory.find(path) else { return };
@@ -126,7 +140,7 @@ impl Registry {
             match self.directory.source_for_here(&path) {
                 None => self.give_up(&path),
                 Some(source) => {
-                    self.directory.assignments.assign(&path, &source);
+                    self.directory.assignments.update(&path, &source);
                     // The source may have become on-demand.
                     if let Some(shared) = self.directory.find(&path) {
                         let addr = self.actor(&shared, &ctx.address());
@@ -215,13 +229,10 @@ impl Handler<SourceDemand> for Registry {
         let is_here = is_delegated || !self.directory.is_clustered();
         let claim = if is_here { ownership.claim_source(&path, false) } else { ownership.demand_source(&path) };
         Box::pin(claim.into_actor(self).map(move |claimed, this, ctx| match claimed {
-            Ok(epoch) => match this.directory.policy.path(&path).and_then(|policy| policy.source) {
-                Some(source) => {
-                    this.directory.assignments.assign(&path, &source);
-                    this.keep(&path, epoch, ctx);
-                }
-                None => this.directory.ownership.let_go(&path),
-            },
+            Ok(epoch) if this.directory.policy.path(&path).is_some_and(|policy| policy.source.is_some()) => {
+                this.assign_claimed(path, epoch, ctx);
+            }
+            Ok(_) => this.directory.ownership.let_go(&path),
             // Another node has to pull the source, or claimed it at the same time and won.
             Err(ClaimError::Owned(_)) => {
                 debug!(%path, "another node pulls the source");
