@@ -27,11 +27,12 @@ pub(crate) struct ThisInstallation {
 
 #[async_trait]
 impl Installation for ThisInstallation {
-    fn marker(&self) -> StorageMarker {
+    fn marker(&self) -> Option<StorageMarker> {
         let state = self.cluster.state().read();
         let core = state.members().iter().filter(|(node, _)| !state.is_edge(*node));
-        let (nodes, labels) = core.map(|(node, member)| (node.to_string(), member.facts.name.clone())).unzip();
-        StorageMarker { id: Uuid::new_v4().to_string(), nodes, labels }
+        let (nodes, labels): (Vec<_>, _) =
+            core.map(|(node, member)| (node.to_string(), member.facts.name.clone())).unzip();
+        (!nodes.is_empty()).then(|| StorageMarker { id: Uuid::new_v4().to_string(), nodes, labels })
     }
 
     async fn owns(&self, target: &UploadTarget, marker: &StorageMarker) -> bool {

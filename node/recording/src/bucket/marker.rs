@@ -42,8 +42,8 @@ pub(crate) struct StorageMarker {
 /// The installation of which this node is a part.
 #[async_trait]
 pub(crate) trait Installation: Send + Sync {
-    /// Returns a new marker that names it.
-    fn marker(&self) -> StorageMarker;
+    /// Returns a new marker that names it; `None` until its cluster has formed.
+    fn marker(&self) -> Option<StorageMarker>;
 
     /// Whether a storage's marker names it.
     async fn owns(&self, target: &UploadTarget, marker: &StorageMarker) -> bool;
@@ -168,6 +168,7 @@ impl Bucket {
 
     async fn write_marker(self: &Arc<Self>) -> io::Result<StorageMarker> {
         let marker = self.shared.installation.marker();
+        let marker = marker.ok_or_else(|| io::Error::other("this node is not in a cluster yet"))?;
         self.put_small(MARKER_KEY, serde_json::to_vec(&marker)?).await?;
         Ok(marker)
     }

@@ -27,8 +27,8 @@ struct Alone;
 
 #[async_trait]
 impl Installation for Alone {
-    fn marker(&self) -> StorageMarker {
-        StorageMarker::default()
+    fn marker(&self) -> Option<StorageMarker> {
+        Some(StorageMarker::default())
     }
 
     async fn owns(&self, _: &UploadTarget, _: &StorageMarker) -> bool {

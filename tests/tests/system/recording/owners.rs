@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::server::Server;
 use weft_tests::{tools, wait};
@@ -89,6 +89,16 @@ fn empty_mount_point_takes_no_uploads() {
     wait_problem(api, "storageDown");
     assert_says(recordings(api, "adopt"), 0, &["Adopted"]);
     wait_no_problem(api, "storageDown");
+}
+
+#[test]
+fn new_cluster_marks_its_storage_only_once_it_has_members() {
+    let storage = tempfile::tempdir().unwrap();
+    let defaults =
+        format!("pathDefaults: {{recordUploadPath: '{}', recordUploadDeleteAfter: 2s}}", storage.path().display());
+    let _cluster = Cluster::with(&["a", "b", "c"].map(|name| Setup::new(name).with(&defaults)));
+    let read = || serde_json::from_slice::<Value>(&fs::read(storage.path().join("weft-storage.json")).ok()?).ok();
+    assert_ne!(wait::until("the marker", 30, read)["nodes"], json!([]));
 }
 
 #[test]
