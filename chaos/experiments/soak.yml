@@ -1,14 +1,25 @@
 kind: Experiment
 metadata:
   name: soak
-  description: Two hours of random, overlapping faults. Node a is never restarted, so that leaks have time to show.
+  description: Two hours of random, overlapping faults. Node a is never restarted, so that leaks have time to show. Needs ffmpeg.
   labels: {suite: long}
 runs: 1
+cluster:
+  nodes: 4
+  edges: [d]
+  config:
+    pathDefaults: {recordSegmentDuration: 10s, recordDeleteAfter: 1m, recordUploadPath: ../storage, recordUploadDeleteAfter: 5m}
 workload:
   streams:
-    - {path: cam, standbyOn: {}, bitrate: 200k}
-    - {path: roaming, publish: rtmp, bitrate: 200k, read: [rtsp]}
-    - {path: pulled, pulled: true, bitrate: 200k, read: [rtsp]}
+    - {path: cam, standbyOn: {}, bitrate: 200k, forwardTo: {}, config: {record: true}}
+    - {path: roaming-sub, bitrate: 100k, read: []}
+    - path: roaming
+      publish: rtmp
+      bitrate: 200k
+      read: [rtsp]
+      readRendition: low
+      config: {record: true, renditions: [{name: low, path: $MTX_PATH-sub}]}
+    - {path: pulled, pulled: true, bitrate: 200k, read: [rtsp], readRendition: 90p, config: {transcode: [90p]}}
   # Frequent enough to trigger a Raft snapshot every few minutes. The heap slope uses the lows after snapshots.
   claims: 150ms
   changes: 5s
@@ -40,4 +51,5 @@ verdict:
     - {probe: heap-slope, tolerance: [-1000, 10]}
     - {probe: memory-slope, tolerance: [-1000, 50]}
     - {probe: descriptor-slope, tolerance: [-1000, 20]}
+    - {probe: metric, metric: weft_record_uploads_total, tolerance: [1, 1000000]}
     - {probe: changes-acknowledged, tolerance: [1, 1000000]}

@@ -69,6 +69,8 @@ pub(crate) struct ClusterSpec {
     pub(crate) config: Map<String, Value>,
     /// Networks behind NAT, keyed by name. A site's name is the zone of its nodes.
     pub(crate) sites: BTreeMap<String, SiteSpec>,
+    /// Nodes on the loopback that join as edges.
+    pub(crate) edges: Vec<String>,
 }
 
 /// A private network behind a router that masquerades. Its nodes join by token.
@@ -97,6 +99,15 @@ impl ClusterSpec {
     /// Returns the name and description of a node's site.
     pub(crate) fn site_of(&self, node: &str) -> Option<(&String, &SiteSpec)> {
         self.sites.iter().find(|(_, site)| site.nodes.iter().any(|name| name == node))
+    }
+
+    pub(crate) fn is_edge(&self, node: &str) -> bool {
+        self.edges.iter().any(|name| name == node) || self.site_of(node).is_some_and(|(_, site)| site.edge)
+    }
+
+    /// Whether a node forms the cluster, instead of joining it with a token.
+    pub(crate) fn is_founder(&self, node: &str) -> bool {
+        self.site_of(node).is_none() && !self.is_edge(node)
     }
 }
 
@@ -140,6 +151,8 @@ pub(crate) struct StreamSpec {
     pub(crate) read_on: Selector,
     /// A rendition that those nodes also read, over RTSP.
     pub(crate) read_rendition: Option<String>,
+    /// The node to which the cluster forwards the stream, and where the result is read.
+    pub(crate) forward_to: Option<Selector>,
     pub(crate) bitrate: Bitrate,
     pub(crate) fps: u32,
     pub(crate) gop: Time,
@@ -173,6 +186,7 @@ impl Default for StreamSpec {
             read: None,
             read_on: Selector::default(),
             read_rendition: None,
+            forward_to: None,
             bitrate: Bitrate(500_000),
             fps: 25,
             gop: Time(Duration::from_secs(1)),
@@ -258,6 +272,10 @@ impl Experiment {
 
     pub(crate) fn has_probe(&self, measure: Measure) -> bool {
         self.probes().any(|probe| probe.probe == measure)
+    }
+
+    pub(crate) fn has_forward(&self) -> bool {
+        self.workload.streams.iter().any(|stream| stream.forward_to.is_some())
     }
 
     pub(crate) fn has_action(&self, action: Action) -> bool {

@@ -70,6 +70,8 @@ fn sites_are_checked() {
         ("cluster: {sites: {shop: {nodes: [a]}}}", "other than `a`"),
         ("cluster: {sites: {shop: {nodes: [d]}}}", "one of the cluster's nodes"),
         ("cluster: {sites: {shop: {nodes: [c]}, ship: {nodes: [c]}}}", "one site only"),
+        ("cluster: {edges: [a]}", "other than `a`"),
+        ("cluster: {edges: [b], sites: {shop: {nodes: [c]}}}", "a site's `edge`"),
         ("workload: {streams: [{pulled: true, site: shop}]}", "cluster.sites"),
     ] {
         let error = parse(&format!("metadata: {{name: x}}\nmethod: [{{action: reset}}]\n{part}")).unwrap_err();

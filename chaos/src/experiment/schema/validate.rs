@@ -52,6 +52,9 @@ impl ClusterSpec {
     fn validate_sites(&self) -> Result<()> {
         // The workload makes its changes through the first node.
         let mut free = self.names().split_off(1);
+        let are_known = self.edges.iter().all(|node| free.contains(node));
+        require(are_known, "cluster.edges must be nodes of the cluster other than `a`")?;
+        require(self.edges.is_empty() || self.sites.is_empty(), "with cluster.sites, use a site's `edge`")?;
         for (name, site) in &self.sites {
             require(!site.nodes.is_empty(), &format!("site {name:?} needs `nodes`"))?;
             require(site.latency.0 <= LATENCY_MAX, &format!("site {name:?}: `latency` must be at most 5s"))?;

@@ -23,6 +23,9 @@ use crate::sys::process::{self, Signal};
 const LISTENERS: [&str; 11] =
     ["rtp", "rtcp", "api", "metrics", "rtsp", "rtmp", "hls", "webrtc", "webrtcLocalUDP", "srt", "playback"];
 
+/// A folder beside those of the nodes, for `recordUploadPath`.
+const STORAGE_FOLDER: &str = "storage";
+
 pub(crate) struct LocalCluster {
     /// The binary used for the next node start.
     program: PathBuf,
@@ -51,6 +54,7 @@ impl LocalCluster {
         let folder = std::env::temp_dir().join(format!("weft-chaos-{:016x}", rand::random::<u64>()));
         process::create_private_folder(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
         guardian.hold(Undo::RemoveFolder(folder.clone()))?;
+        fs::create_dir(folder.join(STORAGE_FOLDER)).map_err(|error| format!("{}: {error}", folder.display()))?;
         let names = spec.names();
         let ports = names.iter().map(|name| Ok((name.clone(), PortBlock::reserve()?))).collect::<Result<_>>()?;
         let (nodes, processes, guardian) = (Vec::new(), Mutex::default(), guardian.clone());
@@ -64,16 +68,17 @@ impl LocalCluster {
             this.write(name, "cluster.key", &secret)?;
             this.write(name, "clock", "+0")?;
             this.write(name, "weft.yml", &format!("{config:#}"))?;
-            if spec.site_of(name).is_none() {
+            if spec.is_founder(name) {
                 this.spawn(name)?;
             }
         }
         let mut order: Vec<(&String, Value)> = names.iter().zip(configs).collect();
-        // The nodes at sites come last, because they need a token from the others.
-        order.sort_by_key(|(name, _)| spec.site_of(name).is_some());
+        // The founders come first, because the others need a token from them.
+        order.sort_by_key(|(name, _)| !spec.is_founder(name));
         for (name, mut config) in order {
-            if let Some((_, site)) = spec.site_of(name) {
-                config["cluster"]["join"] = retry(START_TIMEOUT, || this.join_token(&this.nodes[0], site.edge))?;
+            if !spec.is_founder(name) {
+                config["cluster"]["join"] =
+                    retry(START_TIMEOUT, || this.join_token(&this.nodes[0], spec.is_edge(name)))?;
                 this.write(name, "weft.yml", &format!("{config:#}"))?;
                 this.spawn(name)?;
             }
@@ -102,15 +107,18 @@ impl LocalCluster {
         written.and_then(|()| fs::rename(draft, &file)).map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    /// Creates a token with which a node joins. Except on loopback, that needs credentials.
+    /// Returns a client with the node's own token, for requests that need credentials.
+    pub(crate) fn privileged_api(&self, node: &Node) -> Result<ApiClient> {
+        let mut api = ApiClient::new(&node.api.base, &AccessArgs::default())?;
+        api.url.user = None;
+        api.url.token = Some(self.read(&node.name, "data/api.token")?.trim().to_owned());
+        Ok(api)
+    }
+
+    /// Creates a token with which a node joins.
     pub(crate) fn join_token(&self, issuer: &Node, for_edge: bool) -> Result<Value> {
-        let mut api = ApiClient::new(&issuer.api.base, &AccessArgs::default())?;
-        if self.network.is_some() {
-            api.url.user = None;
-            api.url.token = Some(self.read(&issuer.name, "data/api.token")?.trim().to_owned());
-        }
         let request = if for_edge { json!({"edge": true}) } else { Value::Null };
-        Ok(api.send("POST", "/cluster/tokens", &request)?["token"].take())
+        Ok(self.privileged_api(issuer)?.send("POST", "/cluster/tokens", &request)?["token"].take())
     }
 
     /// Fills the small disk of a node's data folder.
@@ -128,7 +136,8 @@ impl LocalCluster {
     fn config(&self, index: usize, name: &str, spec: &ClusterSpec) -> Value {
         let host = self.network.as_ref().map_or("127.0.0.1", |network| network.management_address(name));
         let address = |block: &PortBlock, index| format!("{host}:{}", block.port(index));
-        let peers: Vec<String> = self.ports.values().map(|block| address(block, 0)).collect();
+        let founders = self.ports.iter().filter(|(name, _)| spec.is_founder(name));
+        let peers: Vec<String> = founders.map(|(_, block)| address(block, 0)).collect();
         let mut config = json!({
             "chaos": true,
             "metrics": true,
@@ -140,7 +149,7 @@ impl LocalCluster {
             "cluster": {
                 "node": name,
                 "zone": spec.zones.iter().cycle().nth(index).map_or("", String::as_str),
-                "address": peers[index],
+                "address": address(&self.ports[name], 0),
                 "bootstrap": {"expect": peers.len(), "peers": peers, "secretFile": "cluster.key"},
             },
         });
@@ -149,6 +158,9 @@ impl LocalCluster {
         }
         if let Some(network) = &self.network {
             network.configure(name, spec, &mut config);
+        } else if spec.is_edge(name) {
+            config["mode"] = "edge".into();
+            config["cluster"] = json!({"node": name, "address": config["cluster"]["address"]});
         }
         for (key, value) in &spec.config {
             match (&mut config[key], value) {

@@ -102,6 +102,8 @@ impl TargetSpec {
             experiment.probes().map(|probe| probe.probe).find(|measure| measure.needs_playback()).map(keyword),
             (!experiment.cluster.config.is_empty()).then(|| "cluster.config".into()),
             (!experiment.cluster.zones.is_empty()).then(|| "cluster.zones".into()),
+            (!experiment.cluster.edges.is_empty()).then(|| "cluster.edges".into()),
+            experiment.has_forward().then(|| "forwardTo".into()),
         ];
         missing.into_iter().flatten().next().filter(|_| !matches!(self, Self::Local { .. })).map(impossible)
     }
@@ -145,7 +147,12 @@ fn needs_namespaces(experiment: &Experiment) -> Option<String> {
 /// Returns a part of the experiment in which nodes connect to the loopback address of the tool or of each other.
 fn needs_loopback(experiment: &Experiment) -> Option<String> {
     let has_copy = experiment.workload.streams.iter().any(|stream| stream.copy_of.is_some());
-    let parts = [(has_copy, "copyOf"), (experiment.needs_traces(), "a trace probe")];
+    let parts = [
+        (has_copy, "copyOf"),
+        (experiment.has_forward(), "forwardTo"),
+        (!experiment.cluster.edges.is_empty(), "cluster.edges"),
+        (experiment.needs_traces(), "a trace probe"),
+    ];
     parts.into_iter().find_map(|(is_used, name)| is_used.then(|| name.to_owned()))
 }
 

@@ -53,6 +53,9 @@ fn start_stream(run: &Arc<Run>, stream: &StreamSpec, random: &mut Seeded) -> Res
     let camera = stream.pulled.then(|| camera::start(run, stream)).transpose()?;
     for path in &paths {
         let mut keys = Value::from(stream.config.clone());
+        if let Some(selector) = &stream.forward_to {
+            keys["forward"] = json!([{"dest": start_forward_reader(run, stream, path, selector, random)?}]);
+        }
         if let Some(camera) = camera {
             (keys["source"], keys["rtspTransport"]) = (format!("rtsp://{camera}/{path}").into(), "tcp".into());
             configure(run, path, &keys)?;
@@ -99,6 +102,22 @@ fn start_encoders(run: &Arc<Run>, stream: &StreamSpec, path: &str, random: &mut 
     stream.standby_on.iter().try_for_each(|selector| start(selector, Some(&first)).map(drop))
 }
 
+/// Starts a reader of the path that receives the forward of `path`, and returns the URL to forward to.
+fn start_forward_reader(
+    run: &Arc<Run>,
+    stream: &StreamSpec,
+    path: &str,
+    selector: &Selector,
+    random: &mut Seeded,
+) -> Result<String> {
+    let node = choose(run.matching(selector)?, (Mode::One, None), 1, random)?.remove(0);
+    let destination = format!("{path}-forwarded");
+    configure(run, &destination, &json!({}))?;
+    let viewer = Viewer::new(run, &node.name, stream, &destination, Protocol::Rtsp, None).without_stamps();
+    run.spawn(move |run| viewer.watch(run));
+    Ok(node.url(Protocol::Rtsp, &destination)?.to_string())
+}
+
 /// Makes another node pull `origin` from its publisher's node, so that a fault can hit either node separately.
 fn start_copy(run: &Run, origin: &str, path: &str, mut keys: Value, random: &mut Seeded) -> Result<()> {
     let from = run.node(&run.encoders_of(origin)[0].connection()?)?;
@@ -118,8 +137,11 @@ fn start_copy(run: &Run, origin: &str, path: &str, mut keys: Value, random: &mut
 /// Adds a path and waits until all nodes have applied it. A production cluster may reject unconfigured paths.
 fn configure(run: &Run, name: &str, keys: &Value) -> Result<()> {
     let nodes = run.target.nodes();
+    let privileged = run.target.local().filter(|_| keys.get("forward").is_some());
+    let privileged = privileged.map(|local| local.privileged_api(&nodes[0])).transpose()?;
+    let api = privileged.as_ref().unwrap_or(&nodes[0].api);
     retry(run.experiment.steady_state.within.0, || {
-        nodes[0].api.knows_path(name).or_else(|_| nodes[0].api.add_path(name, keys))?;
+        nodes[0].api.knows_path(name).or_else(|_| api.add_path(name, keys))?;
         nodes.iter().try_for_each(|node| node.api.knows_path(name))
     })
 }

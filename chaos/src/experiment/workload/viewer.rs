@@ -21,6 +21,7 @@ pub(in crate::experiment) struct Viewer {
     protocol: Protocol,
     visit: Option<Visit>,
     rendition: Option<String>,
+    checks_stamps: bool,
 }
 
 /// A connection's frames.
@@ -60,13 +61,19 @@ impl Viewer {
         record.reads_copy = stream.copy_of.is_some();
         let readers = &mut run.seen.lock().readers;
         readers.push(record);
-        Self { index: readers.len() - 1, node: node.into(), path: path.into(), protocol, visit, rendition: None }
+        let (index, node, path) = (readers.len() - 1, node.into(), path.into());
+        Self { index, node, path, protocol, visit, rendition: None, checks_stamps: true }
     }
 
     /// Makes it read a rendition instead of the original.
     pub(in crate::experiment) fn of_rendition(self, run: &Run, name: &str) -> Self {
         run.seen.lock().readers[self.index].rendition = Some(name.into());
-        Self { rendition: Some(name.into()), ..self }
+        Self { rendition: Some(name.into()), ..self.without_stamps() }
+    }
+
+    /// Makes it note only the arrival of frames, because they may be transcoded or repeated.
+    pub(in crate::experiment) fn without_stamps(self) -> Self {
+        Self { checks_stamps: false, ..self }
     }
 
     pub(in crate::experiment) fn watch(&self, run: &Run) {
@@ -92,9 +99,9 @@ impl Viewer {
         let url = Url { query, ..url };
         let session = protocol::read(&url, Transport::Tcp, RtcpMode::Browser).map_err(|error| error.to_string())?;
         let joining = session.requested_ns..session.joined_ns;
-        let mut reader = match self.rendition {
-            Some(_) => FrameSource::Unstamped(UnstampedReader::new(session).map_err(|error| error.to_string())?.into()),
-            None => FrameSource::Stamped(SingleReader::new(session).map_err(|error| error.to_string())?.into()),
+        let mut reader = match self.checks_stamps {
+            false => FrameSource::Unstamped(UnstampedReader::new(session).map_err(|error| error.to_string())?.into()),
+            true => FrameSource::Stamped(SingleReader::new(session).map_err(|error| error.to_string())?.into()),
         };
         run.aborted.sleep_until(self.visit.map_or(0, |visit| visit.reads_from_ns));
         let mut last_frame_ns = now_ns();
