@@ -49,9 +49,10 @@ pub(super) struct ComparisonRow {
 pub(super) fn compare(scenario: Scenario, args: &LoadArgs) -> Result<Comparison, LoadError> {
     let (weft, against) = (process::weft_program(args.comparison.weft.as_deref()), &args.comparison.against);
     let other = against.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let is_weft = other.starts_with("weft");
     let contenders = [
         Contender { name: "Weft".into(), program: weft, forms_cluster: true },
-        Contender { name: other.clone(), program: process::absolute_program(against), forms_cluster: false },
+        Contender { name: other.clone(), program: process::absolute_program(against), forms_cluster: is_weft },
     ];
     let mut comparison = Comparison { other, rows: Vec::new(), failures: Vec::new() };
     for case in LoadCase::all_of(scenario) {

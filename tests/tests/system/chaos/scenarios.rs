@@ -44,7 +44,11 @@ fn whole_table_covers_every_protocol_and_prints_rows_early() {
     let mut chaos = Command::new(tools::chaos());
     chaos.args("load --json --bitrate 20k --gop 400ms --join-rate 500/s --late 10s --fps 5".split(' '));
     chaos.args("--scenario all --rounds 1 --warmup 200ms --duration 1s".split(' '));
-    let output = chaos.arg("--weft").arg(tools::weft()).arg("--against").arg(tools::weft()).output().unwrap();
+    // Under another name, it relays as MediaMTX does.
+    let folder = tempfile::tempdir().unwrap();
+    let other = folder.path().join("other");
+    std::os::unix::fs::symlink(tools::weft(), &other).unwrap();
+    let output = chaos.arg("--weft").arg(tools::weft()).arg("--against").arg(other).output().unwrap();
     let (comparison, progress) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{comparison}\n{progress}");
 
