@@ -1,37 +1,23 @@
 use std::time::Duration;
 
 use super::*;
-use crate::path::{Identity, PathPolicy, PathSettings, PublisherEvent};
+use crate::path::testing::UniformPolicy;
+use crate::path::{Identity, PathSettings, PublisherEvent};
 use crate::publication::RelayPublication;
 use crate::stream::testing::{tracks, unit};
-use crate::stream::{Delivery, LogLimits, Start, StartLimits, StreamSettings, Times};
-
-/// A policy that applies the same replaceable settings to every path.
-struct MutablePolicy(parking_lot::Mutex<Option<PathSettings>>);
-
-impl Policy for MutablePolicy {
-    fn path(&self, _: &PathName) -> Option<PathPolicy> {
-        Some(PathPolicy {
-            conf_name: "all_others".into(),
-            life: self.0.lock().clone()?,
-            stream: StreamSettings { log: LogLimits::default(), cadence: Default::default() },
-            start: StartLimits::default(),
-            source: None,
-        })
-    }
-}
+use crate::stream::{Delivery, Start, Times};
 
 fn fabric(settings: PathSettings) -> Fabric {
-    fabric_with(Arc::new(MutablePolicy(Some(settings).into())))
+    fabric_with(Arc::new(UniformPolicy::new(settings)))
 }
 
-fn fabric_with(policy: Arc<MutablePolicy>) -> Fabric {
+fn fabric_with(policy: Arc<UniformPolicy>) -> Fabric {
     let claimant = Arc::new(crate::ownership::LocalOwnership::default());
     Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock: Clock::start() })
 }
 
 pub(super) fn fabric_of(claimant: impl OwnershipClient) -> Fabric {
-    let (policy, claimant) = (Arc::new(MutablePolicy(Some(PathSettings::default()).into())), Arc::new(claimant));
+    let (policy, claimant) = (Arc::new(UniformPolicy::default()), Arc::new(claimant));
     Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock: Clock::start() })
 }
 
@@ -217,12 +203,12 @@ async fn drain_notifies_sessions_once() {
 
 #[actix::test]
 async fn policy_change_keeps_existing_sessions() {
-    let policy = Arc::new(MutablePolicy(Some(PathSettings::default()).into()));
+    let policy = Arc::new(UniformPolicy::default());
     let fabric = fabric_with(policy.clone());
     let _publication = publish(&fabric, "p").await;
     let waker = WorkerWaker::new();
     let first = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
-    *policy.0.lock() = Some(PathSettings { max_readers: 1, ..PathSettings::default() });
+    *policy.settings.lock() = Some(PathSettings { max_readers: 1, ..PathSettings::default() });
     fabric.reconfigured();
     let second = fabric.subscribe(cam(), info("r2"), JOIN, &waker).await;
     assert_eq!(second.err(), Some(SubscribeError::TooManyReaders));
@@ -231,12 +217,12 @@ async fn policy_change_keeps_existing_sessions() {
 
 #[actix::test]
 async fn unconfigured_path_ends_its_sessions() {
-    let policy = Arc::new(MutablePolicy(Some(PathSettings::default()).into()));
+    let policy = Arc::new(UniformPolicy::default());
     let fabric = fabric_with(policy.clone());
     let mut publication = publish(&fabric, "p").await;
     let waker = WorkerWaker::new();
     let reader = fabric.subscribe(cam(), info("r"), JOIN, &waker).await.unwrap();
-    *policy.0.lock() = None;
+    *policy.settings.lock() = None;
     fabric.reconfigured();
     assert_eq!(publication.event().await, PublisherEvent::Ended(EndReason::NotConfigured));
     until(|| reader.ended() == Some(EndReason::NotConfigured)).await;
@@ -250,9 +236,7 @@ async fn non_overridable_path_is_released_with_publisher() {
             node: "a".into(),
             claimant: claimant.clone(),
             budget_bytes: 64 << 20,
-            policy: Arc::new(MutablePolicy(
-                Some(PathSettings { override_publisher, ..PathSettings::default() }).into(),
-            )),
+            policy: Arc::new(UniformPolicy::new(PathSettings { override_publisher, ..PathSettings::default() })),
             clock: Clock::start(),
         });
         let mut publication = publish(&fabric, "p").await;

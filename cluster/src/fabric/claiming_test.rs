@@ -8,9 +8,9 @@ use weft_proto::id::Epoch;
 use super::tests::{JOIN, fabric_of, info, push, seqs, until};
 use super::*;
 use crate::ownership::{ClaimError, ClaimFuture, OwnedBy, PathOwnership, ServesFuture};
-use crate::path::{PathPolicy, PathSettings, PulledSource, SourceDemand};
+use crate::path::testing::UniformPolicy;
+use crate::path::{PulledSource, SourceDemand};
 use crate::stream::testing::tracks;
-use crate::stream::{LogLimits, StartLimits, StreamSettings};
 
 /// Long enough for several periodic ownership checks to run.
 const CLAIM_DELAY: Duration = Duration::from_millis(200);
@@ -117,27 +117,15 @@ async fn path_lost_during_claim_is_reclaimed() {
     assert_eq!(seqs(&mut reader).len(), 1);
 }
 
-/// Gives every path a source.
-struct SourcePolicy;
-
-impl Policy for SourcePolicy {
-    fn path(&self, _: &PathName) -> Option<PathPolicy> {
-        Some(PathPolicy {
-            conf_name: "all_others".into(),
-            life: PathSettings::default(),
-            stream: StreamSettings { log: LogLimits::default(), cadence: Default::default() },
-            start: StartLimits::default(),
-            source: Some(PulledSource { kind: "test", url: String::new(), exclusive: false }),
-        })
-    }
-}
-
 #[actix::test]
 async fn source_lost_during_claim_is_not_pulled() {
     for is_lost in [false, true] {
         let ownership = Arc::new(SlowOwnershipClient::default());
         ownership.loses_next_claim.store(is_lost, Ordering::Relaxed);
-        let (claimant, policy, clock) = (Arc::new(ownership.clone()), Arc::new(SourcePolicy), Clock::start());
+        let source = Some(PulledSource { kind: "test", url: String::new(), exclusive: false });
+        let policy = Arc::new(UniformPolicy { source, ..Default::default() });
+        let claimant = Arc::new(ownership.clone());
+        let clock = Clock::start();
         let fabric = Fabric::start(FabricConfig { node: "a".into(), claimant, budget_bytes: 64 << 20, policy, clock });
         fabric.inner.registry.notify(SourceDemand { path: cam(), is_delegated: false });
         until(|| ownership.epoch.load(Ordering::Relaxed) > 0).await;

@@ -16,6 +16,8 @@ mod stall_detector;
 mod standby_switch;
 mod standbys;
 mod takeover;
+#[cfg(test)]
+pub(crate) mod testing;
 mod video_demand;
 mod viewer_count;
 mod watchers;

@@ -30,11 +30,12 @@ use crate::fabric::{Fabric, FabricConfig};
 use crate::identity::{Authority, AuthoritySeed, TlsIdentity, server_name};
 use crate::mesh::AddressBook;
 use crate::ownership::State;
-use crate::path::{Identity, PathPolicy, PathSettings, Policy, SessionInfo};
+use crate::path::testing::UniformPolicy;
+use crate::path::{Identity, SessionInfo};
 use crate::publication::Publication;
 use crate::raft::SharedState;
 use crate::stream::testing::{tracks, unit};
-use crate::stream::{Delivery, Join, LogLimits, Start, StartLimits, StreamSettings, Times, WorkerWaker};
+use crate::stream::{Delivery, Join, Start, Times, WorkerWaker};
 use crate::subscription::Subscription;
 
 const A: NodeId = NodeId(1);
@@ -42,20 +43,6 @@ const B: NodeId = NodeId(2);
 /// The epoch of the first node's claim.
 const EPOCH: Epoch = Epoch(1001);
 const TIMEOUT: Duration = Duration::from_secs(20);
-
-struct AllowAllPolicy;
-
-impl Policy for AllowAllPolicy {
-    fn path(&self, _: &PathName) -> Option<PathPolicy> {
-        Some(PathPolicy {
-            conf_name: "all_others".into(),
-            life: PathSettings::default(),
-            stream: StreamSettings { log: LogLimits::default(), cadence: Default::default() },
-            start: StartLimits::default(),
-            source: None,
-        })
-    }
-}
 
 struct RelayNode {
     fabric: Fabric,
@@ -110,7 +97,7 @@ fn node_with(
         node: me.to_string(),
         claimant: Arc::new(FixedOwnership { node: me, state: state.clone() }),
         budget_bytes: 64 << 20,
-        policy: Arc::new(AllowAllPolicy),
+        policy: Arc::new(UniformPolicy::default()),
         clock,
     });
     let relays = Relays::new(RelayConfig {
