@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use weft_cluster::stream::{Entry, TimeOrigin, Writer};
-use weft_media::egress::rtp::{PackedUnit, RtpEgress};
+use weft_media::egress::rtp::{PackedUnit, PacketRetention, RtpEgress};
 use weft_proto::id::Epoch;
 use weft_proto::media::marks::Cadence;
 use weft_proto::media::{Codec, H264Config, Payload, Track, TrackId, Tracks, Unit};
@@ -51,7 +51,8 @@ fn serve(egress: &RtpEgress, entries: &[Entry], pack: Pack, threads: u64, frames
 fn benches(criterion: &mut Criterion) {
     let track = Track { codec: Codec::H264(H264Config::default()), clock_rate: ClockRate::VIDEO };
     let tracks = Tracks::new(vec![track]).expect("one track");
-    let (egress, entries) = (RtpEgress::new(&tracks, 1472, usize::MAX), entries(&tracks));
+    let egress = RtpEgress::new(&tracks, 1472, PacketRetention { bytes_max: usize::MAX, retransmits: false });
+    let entries = entries(&tracks);
     let mut group = criterion.benchmark_group("packets of a frame");
     for threads in [1, 2, 8, 32] {
         group.throughput(Throughput::Elements(threads * READERS_PER_THREAD));

@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use weft_config::Config;
 use weft_config::protocols::rtsp::SECTION;
 use weft_config::section::ProtocolSection;
-use weft_media::egress::rtp::{RtpEgresses, WARM_BYTES};
+use weft_media::egress::rtp::{PacketRetention, RtpEgresses};
 use weft_proto::rtsp::Ports;
 use weft_proto::rtsp::machine::ServerCapabilities;
 use weft_serve::camera::DiscoveredCamera;
@@ -77,8 +77,8 @@ impl ProtocolServer for RtspServer {
             services,
             settings: ArcSwap::from_pointee(settings),
             sessions: Arc::default(),
-            egresses: RtpEgresses::new(WARM_BYTES),
-            secure_egresses: RtpEgresses::new(WARM_BYTES),
+            egresses: RtpEgresses::new(PacketRetention::SHARING),
+            secure_egresses: RtpEgresses::new(PacketRetention::SHARING),
             tunnels: HttpTunnels::default(),
             routers: RtspRouters::default(),
             groups: MulticastGroups::default(),

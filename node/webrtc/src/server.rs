@@ -15,7 +15,7 @@ use weft_cluster::ownership::NodeId;
 use weft_config::Config;
 use weft_config::protocols::webrtc::SECTION;
 use weft_config::section::ProtocolSection;
-use weft_media::egress::rtp::{HISTORY_BYTES, RtpEgresses};
+use weft_media::egress::rtp::{PacketRetention, RtpEgresses};
 use weft_proto::webrtc::answer::Candidate;
 use weft_proto::webrtc::ice::{CandidatePair, LocalEndpoint};
 use weft_serve::forward::ForwardClient;
@@ -82,7 +82,7 @@ impl ProtocolServer for WebrtcServer {
             certificate: Arc::new(certificate),
             mux: Arc::default(),
             ice_servers: IceServers::default(),
-            egresses: RtpEgresses::new(HISTORY_BYTES),
+            egresses: RtpEgresses::new(PacketRetention::RETRANSMISSION),
             cluster: OnceLock::new(),
         };
         server.use_ice_servers();

@@ -36,11 +36,21 @@ const REMEMBERED_MAX: usize = 2560;
 /// 120-byte allocation alive, 10 KB per stream.
 const RECENT_MAX: usize = 64;
 
-/// Bytes of packetized units kept alive for other workers, which need them a moment later.
-pub const WARM_BYTES: usize = 64 << 10;
+/// Which sent packets a stream keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct PacketRetention {
+    /// The most bytes to keep.
+    pub bytes_max: usize,
+    /// Whether readers can request packets again. If not, a stream with one reader keeps none.
+    pub retransmits: bool,
+}
 
-/// Replaces [`WARM_BYTES`] when readers can request retransmissions: one second at 16 Mbit/s.
-pub const HISTORY_BYTES: usize = 2 << 20;
+impl PacketRetention {
+    /// For readers on other workers, which need the same packets a moment later.
+    pub const SHARING: Self = Self { bytes_max: 64 << 10, retransmits: false };
+    /// One second at 16 Mbit/s.
+    pub const RETRANSMISSION: Self = Self { bytes_max: 2 << 20, retransmits: true };
+}
 
 /// The packets of one unit.
 #[derive(Debug)]
@@ -140,7 +150,7 @@ struct State {
     /// The newest units, in log order.
     warm: VecDeque<(Position, Arc<PackedUnit>)>,
     warm_bytes: usize,
-    warm_bytes_max: usize,
+    retention: PacketRetention,
 }
 
 #[derive(Debug)]
@@ -158,9 +168,8 @@ struct SequenceRecord {
 }
 
 impl RtpEgress {
-    /// Creates the egress for a stream's current `tracks`. `packet_bytes_max` includes the RTP header, and
-    /// `warm_bytes_max` limits how many sent bytes are kept.
-    pub fn new(tracks: &Tracks, packet_bytes_max: usize, warm_bytes_max: usize) -> Self {
+    /// Creates the egress for a stream's current `tracks`. `packet_bytes_max` includes the RTP header.
+    pub fn new(tracks: &Tracks, packet_bytes_max: usize, retention: PacketRetention) -> Self {
         let mut state = State {
             rtp_streams: Vec::new(),
             tracks: tracks.clone(),
@@ -170,7 +179,7 @@ impl RtpEgress {
             recent: VecDeque::new(),
             warm: VecDeque::new(),
             warm_bytes: 0,
-            warm_bytes_max,
+            retention,
         };
         tracks.iter().for_each(|(id, track)| state.set_rtp_stream(id, track, tracks.tags(id)));
         state.map = tracks.iter().map(|(id, _)| id).collect();
@@ -226,7 +235,7 @@ impl RtpEgress {
         if is_newest {
             state.remember(entry, &packed);
         }
-        if is_shared || state.warm_bytes_max > WARM_BYTES {
+        if is_shared || state.retention.retransmits {
             state.keep_warm(entry.position, &packed, is_newest);
         } else {
             (state.recent, state.warm, state.warm_bytes) = Default::default();
@@ -351,7 +360,7 @@ impl State {
         self.warm_bytes += packed.framed.len();
         let at = self.warm.iter().rposition(|(known, _)| *known < position).map_or(0, |before| before + 1);
         self.warm.insert(at, (position, packed.clone()));
-        while self.warm_bytes > self.warm_bytes_max && self.warm.len() > 1 {
+        while self.warm_bytes > self.retention.bytes_max && self.warm.len() > 1 {
             if let Some((_, cold)) = self.warm.pop_front() {
                 self.warm_bytes -= cold.framed.len();
             }
@@ -397,13 +406,13 @@ impl PacketSink for PacketWriter {
 #[derive(Debug)]
 pub struct RtpEgresses {
     streams: Mutex<HashMap<StreamKey, Weak<RtpEgress>>>,
-    warm_bytes: usize,
+    retention: PacketRetention,
 }
 
 impl RtpEgresses {
-    /// Creates an empty set. `warm_bytes` is the history kept per stream: [`WARM_BYTES`] or [`HISTORY_BYTES`].
-    pub fn new(warm_bytes: usize) -> Self {
-        Self { streams: Mutex::default(), warm_bytes }
+    /// Creates an empty set.
+    pub fn new(retention: PacketRetention) -> Self {
+        Self { streams: Mutex::default(), retention }
     }
 
     /// Returns the stream's egress, creating it for the first reader.
@@ -413,7 +422,7 @@ impl RtpEgresses {
             return egress;
         }
         streams.retain(|_, egress| egress.strong_count() > 0);
-        let egress = Arc::new(RtpEgress::new(tracks, packet_bytes_max, self.warm_bytes));
+        let egress = Arc::new(RtpEgress::new(tracks, packet_bytes_max, self.retention));
         streams.insert(stream.key(), Arc::downgrade(&egress));
         egress
     }

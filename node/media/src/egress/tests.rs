@@ -7,7 +7,7 @@ use weft_cluster::stream::{Delivery, Entry};
 use weft_proto::id::Position;
 use weft_proto::media::Tracks;
 
-use super::rtp::{HISTORY_BYTES, RtpEgress, RtpEgresses, WARM_BYTES};
+use super::rtp::{PacketRetention, RtpEgress, RtpEgresses};
 use super::ts::{TsEgresses, TsReader};
 use crate::testing::{SDP, delivered, delivered_on};
 
@@ -20,7 +20,7 @@ async fn delivered_for_ts(sizes: &[usize]) -> (Subscription, Vec<Delivery>) {
 #[actix::test]
 async fn readers_share_rtp_packets() {
     let (subscription, all) = delivered(&[3000, 160]).await;
-    let egresses = RtpEgresses::new(WARM_BYTES);
+    let egresses = RtpEgresses::new(PacketRetention::SHARING);
     let [one, other] = [(); 2].map(|()| egresses.of(subscription.stream(), subscription.tracks(), 1200));
     let (first, second) = (one.pack(&all[0].entry), one.pack(&all[1].entry));
     assert!(Arc::ptr_eq(&first, &other.pack(&all[0].entry)));
@@ -32,7 +32,7 @@ async fn readers_share_rtp_packets() {
 #[actix::test]
 async fn repacked_unit_keeps_sequence_numbers() {
     let (subscription, all) = delivered(&[160; 200]).await;
-    let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
+    let egress = RtpEgress::new(subscription.tracks(), 1200, PacketRetention { bytes_max: 0, retransmits: false });
     let pack_all = || all.iter().map(|delivery| egress.pack(&delivery.entry).framed().to_vec()).collect::<Vec<_>>();
     let first = Arc::downgrade(&egress.pack(&all[0].entry));
     let before = pack_all();
@@ -43,8 +43,8 @@ async fn repacked_unit_keeps_sequence_numbers() {
 #[actix::test]
 async fn only_reader_leaves_packets_only_for_retransmission() {
     let (subscription, all) = delivered(&[160; 2]).await;
-    for (warm_bytes, is_kept) in [(WARM_BYTES, false), (HISTORY_BYTES, true)] {
-        let egress = RtpEgress::new(subscription.tracks(), 1200, warm_bytes);
+    for (retention, is_kept) in [(PacketRetention::SHARING, false), (PacketRetention::RETRANSMISSION, true)] {
+        let egress = RtpEgress::new(subscription.tracks(), 1200, retention);
         let shared = Arc::downgrade(&egress.pack(&all[0].entry));
         let packed = egress.pack_unshared(&all[1].entry);
         let (bytes, own) = (packed.framed().to_vec(), Arc::downgrade(&packed));
@@ -57,7 +57,7 @@ async fn only_reader_leaves_packets_only_for_retransmission() {
 #[actix::test]
 async fn sequence_numbers_of_old_groups_are_forgotten() {
     let (subscription, all) = delivered(&[160]).await;
-    let egress = RtpEgress::new(subscription.tracks(), 1200, 0);
+    let egress = RtpEgress::new(subscription.tracks(), 1200, PacketRetention { bytes_max: 0, retransmits: false });
     let number = |index: u64| {
         let Entry { position, unit, dts_micros, arrived, tracks, .. } = &*all[0].entry;
         let entry = Entry {
@@ -86,7 +86,7 @@ async fn sequence_numbers_of_old_groups_are_forgotten() {
 #[actix::test]
 async fn history_has_overtaken_units_and_serves_late_readers() {
     let (subscription, all) = delivered(&[160; 200]).await;
-    let egress = RtpEgress::new(subscription.tracks(), 1200, HISTORY_BYTES);
+    let egress = RtpEgress::new(subscription.tracks(), 1200, PacketRetention::RETRANSMISSION);
     let send = |delivery: &Delivery| Arc::downgrade(&egress.pack(&delivery.entry));
     send(&all[100]);
     let sent: Vec<_> = all.iter().map(send).collect();
@@ -97,7 +97,7 @@ async fn history_has_overtaken_units_and_serves_late_readers() {
 #[actix::test]
 async fn old_units_do_not_displace_new_ones() {
     let (subscription, all) = delivered(&[1_000; 10]).await;
-    let egress = RtpEgress::new(subscription.tracks(), 1200, 3_500);
+    let egress = RtpEgress::new(subscription.tracks(), 1200, PacketRetention { bytes_max: 3_500, retransmits: false });
     let sent = [7, 9, 0, 8, 1].map(|index| Arc::downgrade(&egress.pack(&all[index].entry)));
     assert_eq!(sent.map(|packed| packed.upgrade().is_some()), [true, true, false, true, false]);
 }

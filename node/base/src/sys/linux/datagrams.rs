@@ -17,7 +17,7 @@ struct SegmentSize {
     bytes: u16,
 }
 
-/// What a message header points to.
+/// The destination, contents and segment size that a message header points to.
 struct Message {
     address: SockAddr,
     contents: libc::iovec,
