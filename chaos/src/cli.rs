@@ -140,6 +140,9 @@ pub struct ComparisonArgs {
     /// Runs of each case on each server, of which the median counts.
     #[arg(long, default_value_t = 3, requires = "scenario", value_parser = clap::value_parser!(u32).range(1..=99))]
     pub rounds: u32,
+    /// Run only the cases whose names contain this text, such as `hls`. Repeat it for more cases.
+    #[arg(long, value_name = "TEXT", requires = "scenario")]
+    pub case: Vec<String>,
 }
 
 /// A set of loads for comparing servers.

@@ -42,7 +42,22 @@ impl LoadCase {
         Self { name, publishers, readers, setup }
     }
 
-    pub(super) fn all_of(scenario: Scenario) -> Vec<Self> {
+    /// Returns the cases whose names contain one of `filters`, or all cases if there is no filter.
+    pub(super) fn select(scenario: Scenario, filters: &[String]) -> Result<Vec<Self>, String> {
+        let mut cases = Self::all_of(scenario);
+        if let Some(unknown) = filters.iter().find(|filter| !cases.iter().any(|case| case.matches(filter))) {
+            let names: Vec<&str> = cases.iter().map(|case| case.name).collect();
+            return Err(format!("--case {unknown:?} matches none of this scenario's cases: {}", names.join("; ")));
+        }
+        cases.retain(|case| filters.is_empty() || filters.iter().any(|filter| case.matches(filter)));
+        Ok(cases)
+    }
+
+    fn matches(&self, filter: &str) -> bool {
+        self.name.to_lowercase().contains(&filter.to_lowercase())
+    }
+
+    fn all_of(scenario: Scenario) -> Vec<Self> {
         match scenario {
             Scenario::Cameras => vec![
                 Self::new("100 cameras, one reader each", 100, 100, Setup::RtspTcp),
@@ -138,4 +153,25 @@ pub(super) fn proxy_config(ports: &PortBlock, origin: &PortBlock) -> Value {
 pub(super) fn address(ports: &PortBlock, listener: &str) -> String {
     let index = LISTENERS.iter().take_while(|&&other| other != listener).count();
     format!("127.0.0.1:{}", ports.port(index as u16))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(filters: &[String]) -> Result<Vec<&'static str>, String> {
+        Ok(LoadCase::select(Scenario::All, filters)?.iter().map(|case| case.name).collect())
+    }
+
+    #[test]
+    fn filters_select_cases() {
+        assert_eq!(names(&[]).unwrap().len(), 9);
+        assert_eq!(names(&["Recorded".into(), "hls".into()]).unwrap(), ["100 HLS readers", "100 cameras, recorded"]);
+    }
+
+    #[test]
+    fn unknown_filter_lists_the_cases() {
+        let error = names(&["hls".into(), "dash".into()]).unwrap_err();
+        assert!(error.contains("\"dash\"") && error.contains("200 SRT readers"), "{error}");
+    }
 }

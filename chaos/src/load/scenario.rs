@@ -55,7 +55,7 @@ pub(super) fn compare(scenario: Scenario, args: &LoadArgs) -> Result<Comparison,
         Contender { name: other.clone(), program: process::absolute_program(against), forms_cluster: is_weft },
     ];
     let mut comparison = Comparison { other, rows: Vec::new(), failures: Vec::new() };
-    for case in LoadCase::all_of(scenario) {
+    for case in LoadCase::select(scenario, &args.comparison.case).map_err(LoadError::Usage)? {
         let rows = compare_case(&case, &contenders, args, &mut comparison.failures)?;
         if !args.quiet {
             print::announce(&print::rows_table(&comparison.other, &rows).to_string());

@@ -122,7 +122,7 @@ impl Network {
             return;
         }
         let public = |node: &str| format!("{}:{MESH_PORT}", self.line(node).address());
-        let founders = self.hosts.keys().filter(|name| spec.site_of(name).is_none());
+        let founders = self.hosts.keys().filter(|name| spec.is_founder(name));
         let peers: Vec<String> = founders.map(|name| public(name)).collect();
         config["cluster"]["address"] = format!(":{MESH_PORT}").into();
         config["cluster"]["advertise"] = public(node).into();
