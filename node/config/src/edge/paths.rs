@@ -27,22 +27,31 @@ impl EdgeProjection<'_> {
     pub(super) fn paths(&self) -> PathMap<StoredKeys> {
         let entries: Vec<_> =
             self.shared.paths.iter().filter(|(name, _)| may_concern(&self.site.scope, name)).collect();
-        let patterns: Vec<_> = entries.iter().map(|(name, _)| name.as_str()).filter(|it| it.starts_with('~')).collect();
-        let owned: BTreeSet<_> = self.site.owned.iter().filter_map(|path| self.entry_of(path, &patterns)).collect();
+        let owned = self.owned_entries(entries.iter().map(|(name, _)| name.as_str()));
         let entry = |(name, keys): (&String, &StoredKeys)| {
             (name.clone(), StoredKeys::of(&self.entry(name, &keys.values(), owned.contains(name.as_str()))))
         };
         entries.into_iter().map(entry).collect()
     }
 
-    /// Finds the entry that a path uses.
-    fn entry_of<'a>(&self, path: &'a PathName, patterns: &[&'a str]) -> Option<&'a str> {
+    /// Finds the entries that the edge's paths use. This runs after each claim of the edge, so it compiles each pattern
+    /// among `names` at most once.
+    fn owned_entries<'a>(&'a self, names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
         let is_listed = |name: &&str| self.shared.paths.contains_key(*name);
-        let matches = |name: &&str| pattern::compile(&name[1..]).is_ok_and(|regex| regex.is_match(path.as_str()));
-        let exact = Some(path.as_str()).filter(is_listed);
-        exact
-            .or_else(|| patterns.iter().copied().find(matches))
-            .or_else(|| ["all", ALL_OTHERS].into_iter().find(is_listed))
+        let (mut entries, mut unmatched): (BTreeSet<_>, _) =
+            self.site.owned.iter().map(PathName::as_str).partition(is_listed);
+        for name in names {
+            if !unmatched.is_empty()
+                && let Some(Ok(regex)) = name.strip_prefix('~').map(pattern::compile)
+                && unmatched.extract_if(.., |path| regex.is_match(path)).count() > 0
+            {
+                entries.insert(name);
+            }
+        }
+        if !unmatched.is_empty() {
+            entries.extend(["all", ALL_OTHERS].into_iter().find(is_listed));
+        }
+        entries
     }
 
     fn entry(&self, name: &str, own: &KeyValues, is_owned: bool) -> KeyValues {

@@ -62,6 +62,22 @@ paths:
 ";
 
 #[test]
+fn owned_path_unlocks_only_the_entry_that_it_uses() {
+    let yaml = "
+paths:
+  live/door: {runOnOnline: notify secret-exact}
+  '~^live/d': {runOnOnline: notify secret-first}
+  '~^live/d?': {runOnOnline: notify secret-second}
+  all_others: {runOnOnline: notify secret-others}
+";
+    let unlocked = |owned: &[&str]| secrets(&derive(yaml, &["*"], owned));
+    assert_eq!(unlocked(&[]), "");
+    assert_eq!(unlocked(&["live/door"]), "exact");
+    assert_eq!(unlocked(&["live/desk", "live/dock"]), "first");
+    assert_eq!(unlocked(&["live/desk", "live/yard", "till"]), "first others second");
+}
+
+#[test]
 fn limited_edge_gets_only_the_secrets_of_its_own_work() {
     let shared = derive(PATHS, &["shop/*"], &[]);
     assert_eq!(secrets(&shared), "default door till tillphrase yard");
