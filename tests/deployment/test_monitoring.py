@@ -53,6 +53,21 @@ def wait_for_data(expression: str) -> None:
     wait(f"data for {expression}", lambda: any(map(math.isfinite, query(expression))))
 
 
+def add_path(node: Node, name: str, keys: dict[str, Any]) -> None:
+    run(*node.inside("curl", "--fail", f"http://127.0.0.1:9997/v3/config/paths/add/{name}", "--data", json.dumps(keys)))
+
+
+def start_transcoder(servers: Servers, node: Node) -> None:
+    """A transcoder has series only while its output has a reader."""
+    add_path(node, "stage", {"transcode": ["90p"]})
+    url = f"rtsp://{node.host}:8554/stage"
+    encode = "-v error -re -f lavfi -i testsrc2=size=320x180:rate=5 -c:v libx264 -tune zerolatency -g 5"
+    servers.start("ffmpeg", *encode.split(), "-f", "rtsp", "-rtsp_transport", "tcp", url)
+    wait_for_data('paths{name="stage", state="ready"}')
+    wait_for_data("count(weft_transcoder_slots) == 3")
+    servers.start("ffmpeg", *f"-v error -rtsp_transport tcp -i {url}?rendition=90p -c copy -f null -".split())
+
+
 def test_each_compose_version_merges_overlay() -> None:
     for compose in compose_programs():
         node = yaml.safe_load(run(compose, *FILES, "config"))["services"]["a"]
@@ -119,8 +134,8 @@ def test_queries_match_real_series(servers: Servers, tmp_path: Path) -> None:
     wait_for_data("sum(up) == 3")
     urls = ["--publish=rtsp://a:8554/cam", "--read=rtsp://c:8554/cam"]
     servers.start("weft-chaos", "load", *urls, "--readers=2", "--bitrate=200k", "--duration=600s", "--quiet")
-    camera = json.dumps({"source": "rtsp://127.0.0.1:554/off"})
-    run(*nodes[0].inside("curl", "--fail", "http://127.0.0.1:9997/v3/config/paths/add/door", "--data", camera))
+    add_path(nodes[0], "door", {"source": "rtsp://127.0.0.1:554/off"})
+    start_transcoder(servers, nodes[0])
 
     dashboard, canary = dashboard_queries(), canary_queries("c", "4s")
     expressions = [*dashboard, *canary.values(), *(rule["expr"] for rule in RULES)]
