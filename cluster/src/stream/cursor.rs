@@ -154,11 +154,12 @@ impl Cursor {
         (self.replay.is_none() && given.arrived >= self.joined_at).then(|| head.saturating_sub(self.next))
     }
 
-    /// Reads the next batch. `room` is the link's capacity for dependent units in bytes, if known. The unit that
-    /// exceeds it is still delivered whole.
+    /// Appends the next batch to `out`. `room` is the link's capacity for dependent units in bytes, if known. The unit
+    /// that exceeds it is still delivered whole.
     pub fn read(&mut self, log: &Log, now: Now, room: Option<usize>, out: &mut Vec<Delivery>) -> ReadState {
         let mut state = ReadState::default();
         let mut left = room;
+        let units_max = out.len() + BATCH_UNITS_MAX;
         if !self.begun && self.awaits_group(log, now) {
             return state;
         }
@@ -170,7 +171,7 @@ impl Cursor {
             state.keyframe_wanted = self.skip(log, now, room.is_some(), out);
         }
         for entry in log.from(self.next) {
-            if out.len() >= BATCH_UNITS_MAX {
+            if out.len() >= units_max {
                 state.more = true;
                 break;
             }
@@ -203,11 +204,11 @@ impl Cursor {
 
     /// Reads only independent units, so that audio continues while video waits for bandwidth.
     pub fn read_independent(&mut self, log: &Log, out: &mut Vec<Delivery>) -> ReadState {
-        let more = self.begun && self.give_independent(log, log.head(), BATCH_UNITS_MAX, out);
+        let more = self.begun && self.give_independent(log, log.head(), out.len() + BATCH_UNITS_MAX, out);
         ReadState { more, ..ReadState::default() }
     }
 
-    /// Delivers at most `units_max` independent units before index `end`. Returns whether more remain.
+    /// Delivers independent units before index `end`, until `out` has `units_max`. Returns whether more remain.
     fn give_independent(&mut self, log: &Log, end: u64, units_max: usize, out: &mut Vec<Delivery>) -> bool {
         self.ahead = self.ahead.max(self.next).max(log.first());
         for entry in log.from(self.ahead) {

@@ -33,3 +33,18 @@ fn short_stall_loses_nothing() {
 fn long_stall_loses_only_video() {
     assert_eq!(after_stall(14 * 25 + 4), [1 + 5, 355]);
 }
+
+/// Otherwise a reader that collects its backlog in one vector would loop forever.
+#[test]
+fn batch_limit_ignores_earlier_deliveries() {
+    let mut log = Log::new(LogLimits::default());
+    let mut cursor = Cursor::new(Join { from: Start::Live, times: Times::True, pace: None }, StartLimits::default());
+    let mut out = Vec::new();
+    cursor.read(&log, at(0), None, &mut out);
+    (0..=2 * BATCH_UNITS_MAX).for_each(|_| log.push(entry_on(1, 0, true, 10)));
+    assert!(cursor.read(&log, at(0), None, &mut out).more);
+    assert!(cursor.read_independent(&log, &mut out).more);
+    assert_eq!(out.len(), 2 * BATCH_UNITS_MAX);
+    assert!(!cursor.read(&log, at(0), None, &mut out).more);
+    assert_eq!(out.len(), 2 * BATCH_UNITS_MAX + 1);
+}

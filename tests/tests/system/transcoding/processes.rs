@@ -91,6 +91,18 @@ fn hung_or_crashed_process_is_replaced() {
 }
 
 #[test]
+fn output_continues_after_its_node_was_frozen() {
+    let _limit = Deadline::seconds(120);
+    let file = media("testsrc2=size=64x48:rate=200", H264);
+    let (server, _publisher) = serve(SOFTWARE, "transcode: [{name: low, height: 48, frameRate: 25}]", &file);
+    let mut reader = read(server.rtsp_address(), PATH, "low");
+    frames(&mut reader, 10);
+    // Several batches of units pile up in the publisher's socket.
+    stall(server.process.pid());
+    frames(&mut reader, 150);
+}
+
+#[test]
 fn slow_process_skips_whole_groups() {
     let _limit = Deadline::seconds(120);
     let (server, _publisher, metrics) = serve_with_metrics("", KEYS);
