@@ -14,15 +14,22 @@ pub struct StreamKey(pub u64);
 /// Wakes a worker: streams signal it, the worker's pump waits on it.
 #[derive(Debug, Default)]
 pub struct WorkerWaker {
-    dirty: Mutex<Vec<Arc<WakerRegistration>>>,
+    dirty: Mutex<Vec<Arc<StreamSignal>>>,
     notify: Notify,
 }
 
 /// One worker's registration with one stream.
 #[derive(Debug)]
 struct WakerRegistration {
-    key: StreamKey,
     waker: Arc<WorkerWaker>,
+    signal: Arc<StreamSignal>,
+    readers: usize,
+}
+
+/// The part of a registration that its waker queues. A reference to the waker would keep both alive forever.
+#[derive(Debug)]
+struct StreamSignal {
+    key: StreamKey,
     rung: AtomicBool,
 }
 
@@ -37,10 +44,10 @@ impl WorkerWaker {
         loop {
             self.notify.notified().await;
             let mut dirty = self.dirty.lock();
-            keys.extend(dirty.drain(..).map(|registration| {
+            keys.extend(dirty.drain(..).map(|signal| {
                 // From here on, a new unit wakes the worker again. This round reads the units that are already there.
-                registration.rung.store(false, Ordering::Release);
-                registration.key
+                signal.rung.store(false, Ordering::Release);
+                signal.key
             }));
             if !keys.is_empty() {
                 return;
@@ -53,7 +60,7 @@ impl WorkerWaker {
 #[derive(Debug)]
 pub(crate) struct StreamWakers {
     key: StreamKey,
-    registrations: RwLock<Vec<(Arc<WakerRegistration>, usize)>>,
+    registrations: RwLock<Vec<WakerRegistration>>,
 }
 
 impl StreamWakers {
@@ -64,30 +71,30 @@ impl StreamWakers {
     /// Adds a reader on the waker's worker.
     pub(crate) fn add(&self, waker: &Arc<WorkerWaker>) {
         let mut registrations = self.registrations.write();
-        if let Some((_, readers)) =
-            registrations.iter_mut().find(|(registration, _)| Arc::ptr_eq(&registration.waker, waker))
+        if let Some(registration) =
+            registrations.iter_mut().find(|registration| Arc::ptr_eq(&registration.waker, waker))
         {
-            *readers += 1;
+            registration.readers += 1;
             return;
         }
-        let registration = WakerRegistration { key: self.key, waker: waker.clone(), rung: AtomicBool::new(false) };
-        registrations.push((Arc::new(registration), 1));
+        let signal = Arc::new(StreamSignal { key: self.key, rung: AtomicBool::new(false) });
+        registrations.push(WakerRegistration { waker: waker.clone(), signal, readers: 1 });
     }
 
     /// Removes a reader from the waker's worker.
     pub(crate) fn remove(&self, waker: &Arc<WorkerWaker>) {
-        self.registrations.write().retain_mut(|(registration, readers)| {
-            *readers -= usize::from(Arc::ptr_eq(&registration.waker, waker));
-            *readers > 0
+        self.registrations.write().retain_mut(|registration| {
+            registration.readers -= usize::from(Arc::ptr_eq(&registration.waker, waker));
+            registration.readers > 0
         });
     }
 
     /// Wakes every worker that has readers and was not yet woken.
     pub(crate) fn wake(&self) {
-        for (registration, _) in self.registrations.read().iter() {
-            if !registration.rung.swap(true, Ordering::AcqRel) {
-                registration.waker.dirty.lock().push(registration.clone());
-                registration.waker.notify.notify_one();
+        for WakerRegistration { waker, signal, .. } in self.registrations.read().iter() {
+            if !signal.rung.swap(true, Ordering::AcqRel) {
+                waker.dirty.lock().push(signal.clone());
+                waker.notify.notify_one();
             }
         }
     }
@@ -110,6 +117,16 @@ mod tests {
         keys.clear();
         waker.rung(&mut keys).await;
         assert_eq!(keys, [StreamKey(7)]);
+    }
+
+    #[test]
+    fn waker_with_pending_wakeup_is_freed() {
+        let waker = WorkerWaker::new();
+        let wakers = StreamWakers::new(StreamKey(1));
+        wakers.add(&waker);
+        wakers.wake();
+        wakers.remove(&waker);
+        assert_eq!(Arc::strong_count(&waker), 1);
     }
 
     #[tokio::test]
