@@ -46,7 +46,7 @@ pub const SHARED_TOKENS_MAX: usize = 32;
 /// Maximum size of the updates that a core node keeps for edges that are still fetching them. Further edges wait.
 pub const VIEW_OUTBOX_BYTES_MAX: usize = 256 << 20;
 
-/// Number of changes that a core node remembers for views, at about 40 bytes each. An edge that has missed more gets a
+/// The most changes that a core node remembers for views, at about 80 bytes each. An edge that has missed more gets a
 /// whole view.
 pub const VIEW_JOURNAL_MAX: usize = 64 << 10;
 

@@ -7,6 +7,10 @@ use weft_proto::id::PathName;
 use crate::limits::VIEW_JOURNAL_MAX;
 use crate::ownership::{Entry, EntryResponse, FleetChange, NodeId, State, StateChanges};
 
+/// The journal grows with the number of paths, because a whole view of a few paths is cheap.
+const CHANGES_PER_PATH: usize = 8;
+const CHANGES_MIN: usize = 16 << 10;
+
 /// The changes after some log index.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct ViewJournal {
@@ -60,7 +64,8 @@ impl ViewJournal {
         };
         let paths = state.paths().changed().iter().cloned().map(JournalChange::Path);
         self.changes.extend(changes.into_iter().chain(paths).map(|change| (index, change)));
-        while self.changes.len() > VIEW_JOURNAL_MAX {
+        let capacity = (state.paths().iter().len() * CHANGES_PER_PATH).clamp(CHANGES_MIN, VIEW_JOURNAL_MAX);
+        while self.changes.len() > capacity {
             self.since = self.changes.pop_front().map(|(index, _)| index);
         }
     }
@@ -92,5 +97,34 @@ impl ViewJournal {
             }
         }
         Some(changes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ownership::tests::sites::{EDGE, path, site};
+    use crate::ownership::{ClaimId, PublisherKind};
+
+    /// Whether a difference is known for `missed` claims, which are spread over this many paths.
+    fn has_difference(paths: u64, missed: u64) -> bool {
+        let mut state = site();
+        let mut journal = ViewJournal::default();
+        for number in 10..10 + missed {
+            let id = ClaimId { node: EDGE, incarnation: 1, number };
+            let path = path(&format!("cam-{}", number % paths));
+            let entry = Entry::Claim { id, path, kind: PublisherKind::Pushed, now_micros: 0, take_over: true };
+            let response = state.apply(number, &entry);
+            journal.record(number, &entry, response, &state);
+        }
+        journal.changes(&state, EDGE, (9, journal.last)).is_some()
+    }
+
+    #[test]
+    fn capacity_follows_path_count() {
+        let changes = CHANGES_MIN as u64;
+        assert!(has_difference(10, changes));
+        assert!(!has_difference(10, changes + 1));
+        assert!(has_difference(3_000, changes + 1));
     }
 }
