@@ -97,12 +97,15 @@ impl NodeRecord {
     }
 }
 
-/// Returns the growth per hour from the minimum of the middle third to the minimum of the last third. This ignores
-/// warm-up and memory that is freed again, such as the Raft log between two snapshots.
+/// Returns the growth per hour from the 10th percentile of the middle third to that of the last third. This ignores
+/// warm-up and memory that is freed again, such as the Raft log between two snapshots. The minimum would depend on
+/// which third has the deepest dip, as when a drain disconnects all clients.
 pub(in crate::experiment) fn slope(values: &[(u64, f64)]) -> Option<f64> {
     let floor = |part: &[(u64, f64)]| {
-        let least = part.iter().map(|(_, value)| *value).reduce(f64::min)?;
-        Some((part[part.len() / 2].0 as f64 / (3600 * SECOND_NS) as f64, least))
+        let mut sorted: Vec<f64> = part.iter().map(|(_, value)| *value).collect();
+        sorted.sort_by(f64::total_cmp);
+        let low = *sorted.get(sorted.len() / 10)?;
+        Some((part[part.len() / 2].0 as f64 / (3600 * SECOND_NS) as f64, low))
     };
     let (early, late) = values[values.len() / 3..].split_at(values.len() / 3);
     let ((from_hours, from), (to_hours, to)) = (floor(early)?, floor(late)?);
@@ -155,6 +158,16 @@ mod tests {
             node.note_metrics(&format!("{START} {start}\nn {value}\n"), &["n"], 0);
         }
         assert_eq!((node.increases["n"], node.longest_series("n").len()), (7.0, 2));
+    }
+
+    #[test]
+    fn dip_neither_fakes_nor_hides_a_leak() {
+        let with_dip = |per_minute: u64, dip_at: u64| {
+            let value = |second| if second == dip_at { 0.0 } else { (100 + per_minute * second / 60) as f64 };
+            slope(&Vec::from_iter((0..3600).map(|second| (second * SECOND_NS, value(second))))).map(f64::round)
+        };
+        assert_eq!(with_dip(0, 1800), Some(0.0));
+        assert!(with_dip(1, 3000) > Some(55.0));
     }
 
     #[test]
