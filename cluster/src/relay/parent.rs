@@ -8,7 +8,7 @@ use quinn::{Connection, RecvStream, SendStream};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tracing::{debug, info};
-use weft_proto::id::PathName;
+use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::VideoSet;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::relay::{RelayRefusal, Subscribe, SubscribeOk, ToChild, ToParent, encode_tracks};
@@ -146,7 +146,7 @@ async fn accept(
         return Err(RelayRefusal::NoStream);
     }
     let handle = relays.attend(path, child, videos).await.ok_or(RelayRefusal::NoStream)?;
-    let above = above(shard, path);
+    let above = above(shard, path, handle.stream().epoch());
     if !tree::may_pass(&above, hops) {
         return Err(RelayRefusal::Loop);
     }
@@ -193,12 +193,15 @@ impl RedirectedChildren {
 /// A redirected child that comes back within this time is served. Longer than it takes to try the other nodes.
 const REDIRECT_TTL: Duration = Duration::from_secs(20);
 
-/// Returns the nodes that a path passes through, from the owner to this node.
-fn above(shard: &Shard, path: &PathName) -> Vec<NodeId> {
+/// Returns the nodes that a path passes through, from the owner to this node. `epoch` is that of its media.
+fn above(shard: &Shard, path: &PathName, epoch: Epoch) -> Vec<NodeId> {
     let relays = &shard.relays.0;
     let mut above = relays.above.lock().get(path).cloned().unwrap_or_default();
     above.push(relays.me);
-    above
+    // A node that has just become the owner still lists its former parents, and its children keep that list.
+    let state = relays.state.read();
+    let owner = state.paths().get(path).filter(|record| record.epoch >= epoch).and_then(|record| record.owner_node());
+    above.split_off(above.iter().rposition(|node| Some(*node) == owner).unwrap_or(0))
 }
 
 /// Control messages take priority over all media.

@@ -200,6 +200,23 @@ async fn dial(address: SocketAddr, identity: &TlsIdentity) -> Connection {
 }
 
 #[actix::test]
+async fn former_parent_of_the_owner_is_no_loop() {
+    let clock = Clock::start();
+    let authority = authority();
+    let [first, second] = [socket(), socket()];
+    let state = agreed(&[(A, first.address()), (B, second.address())], clock);
+    let (a, relays_of_a) = node_with(A, vec![first], &authority, &state, clock);
+    let (b, relays_of_b) = node_with(B, vec![second], &authority, &state, clock);
+    let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
+    push(&mut publication, 0..30);
+    // The path has moved from B to A, whose relay has not ended yet.
+    relays_of_a.0.above.lock().insert(cam(), vec![B]);
+    let mut reader = subscribe(&b).await;
+    read(&mut reader, 10).await;
+    assert_eq!(relays_of_b.0.above.lock()[&cam()], [A]);
+}
+
+#[actix::test]
 async fn malformed_subscriptions_are_refused() {
     let (a, b, address, identity) = two();
     let mut publication = a.fabric.publish(cam(), info(), tracks()).await.unwrap();
