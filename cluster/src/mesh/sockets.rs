@@ -20,11 +20,11 @@ pub(super) fn bind(address: SocketAddr) -> io::Result<Sockets> {
     let mut attempts = if address.port() == 0 { PORT_ATTEMPTS } else { 1 };
     loop {
         attempts -= 1;
-        let udp = bind_udp(address, false)?;
+        let udp = bind_udp(address, false).map_err(|error| bind_error("UDP", address, &error))?;
         let bound = udp.local_addr()?;
         match bind_tcp(bound) {
             Ok(tcp) => return Ok(Sockets { udp, tcp, address: bound }),
-            Err(error) if attempts == 0 => return Err(error),
+            Err(error) if attempts == 0 => return Err(bind_error("TCP", bound, &error)),
             // The TCP port is taken, so let the OS pick another.
             Err(_) => {}
         }
@@ -45,6 +45,11 @@ pub(crate) fn bind_udp(address: SocketAddr, shared: bool) -> io::Result<UdpSocke
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     Ok(socket.into())
+}
+
+fn bind_error(protocol: &str, address: SocketAddr, error: &io::Error) -> io::Error {
+    let advice = "free that port, or change `cluster.address`";
+    io::Error::new(error.kind(), format!("cannot listen on {protocol} {address} for the cluster: {error}; {advice}"))
 }
 
 fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
@@ -83,3 +88,17 @@ const LISTEN_BACKLOG: i32 = 256;
 const PORT_ATTEMPTS: usize = 16;
 const PROBE_AFTER: Duration = Duration::from_secs(1);
 const PROBES: u32 = 3;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_names_the_taken_port() {
+        let Sockets { udp, tcp: _tcp, address } = bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let message = || bind(address).err().unwrap().to_string();
+        assert!(message().contains(&format!("UDP {address}")), "{}", message());
+        drop(udp);
+        assert!(message().contains(&format!("TCP {address}")), "{}", message());
+    }
+}
