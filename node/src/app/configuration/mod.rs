@@ -65,6 +65,8 @@ pub(super) struct ConfigManager {
     edit_requests: mpsc::Sender<LocalEditRequest>,
     /// Sends changes to the writer.
     changes: mpsc::Sender<QueuedChange>,
+    /// A new cluster's import has a writer of its own, because the other one may be waiting for it.
+    first_imports: mpsc::Sender<QueuedChange>,
     guesses: parking_lot::Mutex<GuessThrottle>,
     recording: Arc<Recording>,
 }
@@ -83,7 +85,7 @@ const EDIT_REQUESTS_MAX: usize = 16;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl ConfigManager {
-    /// Starts the writer. Returns the manager, and the receiver of edits for the main loop.
+    /// Starts the writers. Returns the manager, and the receiver of edits for the main loop.
     pub(super) fn start(
         (cluster, clock): (Cluster, Clock),
         node: String,
@@ -94,10 +96,22 @@ impl ConfigManager {
         let (edit_requests, edit_rx) = mpsc::channel(EDIT_REQUESTS_MAX);
         revision.send_replace(in_force.revision);
         let in_force = ArcSwap::from_pointee(in_force);
-        let ((changes, queue), guesses) = (mpsc::channel(writer::QUEUE_MAX), Default::default());
-        let manager =
-            Arc::new(Self { cluster, clock, node, in_force, revision, edit_requests, changes, guesses, recording });
-        actix_rt::spawn(writer::run(manager.clone(), queue));
+        let (changes, change_rx) = mpsc::channel(writer::QUEUE_MAX);
+        let (first_imports, import_rx) = mpsc::channel(1);
+        let manager = Arc::new(Self {
+            cluster,
+            clock,
+            node,
+            in_force,
+            revision,
+            edit_requests,
+            changes,
+            first_imports,
+            guesses: Default::default(),
+            recording,
+        });
+        actix_rt::spawn(writer::run(manager.clone(), change_rx));
+        actix_rt::spawn(writer::run(manager.clone(), import_rx));
         (manager, edit_rx)
     }
 
@@ -111,6 +125,10 @@ impl ConfigManager {
     /// Whether the document holds the whole shared configuration, rather than edits to the file.
     fn is_whole(&self) -> bool {
         self.cluster.identity().is_some()
+    }
+
+    fn is_first_import(&self, edit: &Edit) -> bool {
+        matches!(edit, Edit::Import(..)) && self.is_whole() && self.in_force.load().document.whole.is_none()
     }
 
     /// Returns the latest committed configuration, which the main loop may not have applied yet.
@@ -172,9 +190,10 @@ impl ConfigSource for ConfigManager {
             }
             let (change, (reply, answer)) =
                 (Arc::new(RequestedChange { edit, request: write_request }), oneshot::channel());
+            let queue = if self.is_first_import(&change.edit) { &self.first_imports } else { &self.changes };
             let begun = Instant::now();
             let before = self.in_force.load().config.paths.clone();
-            self.changes.send(QueuedChange { change: change.clone(), reply }).await.map_err(|_| stopping())?;
+            queue.send(QueuedChange { change: change.clone(), reply }).await.map_err(|_| stopping())?;
             let WrittenChange { mut response, is_first } = answer.await.map_err(|_| stopping())??;
             if is_first {
                 // Only a span of the request's own task links to its caller.

@@ -71,6 +71,28 @@ fn configured(node: &Node) -> BTreeSet<String> {
 }
 
 #[test]
+fn early_changes_do_not_block_the_first_import() {
+    let _limit = limit(60);
+    let cluster = Cluster::begin(Timers::Patient, &Setup::named(&["a", "b", "c"]));
+    let add_early = |name: &str, api| {
+        let route = format!("/v3/config/paths/add/{name}");
+        wait::until("the first change", 60, || {
+            let answer = http::send("POST", api, &route, "{}", 2 * CHANGE).ok()?;
+            assert!(!answer.body.contains("no configuration yet"), "{name}: {}", answer.body);
+            (answer.status == 200).then_some(())
+        });
+    };
+    // Any node may become the importer.
+    thread::scope(|scope| {
+        for (name, api) in cluster.nodes.iter().map(|node| (&node.name, node.api_address())) {
+            scope.spawn(move || add_early(name, api));
+        }
+    });
+    wait_converged(&cluster);
+    assert_eq!(Vec::from_iter(configured(&cluster.nodes[0])), ["a", "all_others", "b", "c"]);
+}
+
+#[test]
 fn changes_apply_on_all_nodes() {
     let _limit = limit(120);
     let cameras = Cameras::start();
