@@ -48,7 +48,10 @@ pub(crate) fn bind_udp(address: SocketAddr, shared: bool) -> io::Result<UdpSocke
 }
 
 fn bind_error(protocol: &str, address: SocketAddr, error: &io::Error) -> io::Error {
-    let advice = "free that port, or change `cluster.address`";
+    let advice = match error.kind() {
+        io::ErrorKind::AddrInUse => "free that port, or change `cluster.address`",
+        _ => "check `cluster.address`",
+    };
     io::Error::new(error.kind(), format!("cannot listen on {protocol} {address} for the cluster: {error}; {advice}"))
 }
 
@@ -100,5 +103,12 @@ mod tests {
         assert!(message().contains(&format!("UDP {address}")), "{}", message());
         drop(udp);
         assert!(message().contains(&format!("TCP {address}")), "{}", message());
+    }
+
+    #[test]
+    fn only_a_taken_port_is_to_be_freed() {
+        let message = |kind: io::ErrorKind| bind_error("UDP", ([127, 0, 0, 1], 1).into(), &kind.into()).to_string();
+        assert!(message(io::ErrorKind::AddrInUse).contains("free that port"));
+        assert!(message(io::ErrorKind::AddrNotAvailable).ends_with("; check `cluster.address`"));
     }
 }
