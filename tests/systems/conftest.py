@@ -44,5 +44,11 @@ def arm64() -> hosts.Host:
 
 
 @pytest.fixture(scope="session")
-def windows() -> hosts.Wine:
+def wine() -> hosts.Wine:
     return hosts.wine()
+
+
+@pytest.fixture
+def windows(wine: hosts.Wine) -> hosts.Wine:
+    wine.release_leaked_ports()
+    return wine

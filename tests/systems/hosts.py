@@ -5,7 +5,7 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from support import ROOT, TOOLS, WORK, Word, run, unpack
+from support import ROOT, TOOLS, WORK, Word, attempt, run, unpack, wait
 
 ARM_LIBRARIES = "/usr/aarch64-linux-gnu"
 
@@ -46,6 +46,22 @@ class Wine(Host):
 
     def windows(self, program: Word, *arguments: Word) -> list[Word]:
         return self.command(*arguments, program=program)
+
+    def wineserver(self, option: str) -> None:
+        run(*self.prefix[:-1], "/usr/lib/wine/wineserver64", option, cwd=WORK)
+
+    def start_after_shutdown(self) -> None:
+        self.wineserver("--wait")
+        # Services inherit the output of the process that starts Wine, and end with Wine's last other process.
+        keep_alive = self.windows("cmd", "/c", "ping -n 100000 127.0.0.1 >nul")
+        run("sh", "-c", 'exec "$@" >>"$0" 2>&1 </dev/null &', WORK / "events.log", *keep_alive, cwd=WORK)
+        wait("Wine to start", lambda: attempt("pgrep", "--full", "^ping -n 100000").returncode == 0)
+
+    def release_leaked_ports(self) -> None:
+        """Restarts Wine if it holds a port. Wine 10 can leak the socket of a process that is killed while using it."""
+        if "wineserver" in run("ss", "--tcp", "--udp", "--listening", "--numeric", "--processes"):
+            self.wineserver("--kill")
+            self.start_after_shutdown()
 
 
 def chroot(root: Path, *shared: Path) -> list[Word]:
@@ -96,17 +112,7 @@ def wine() -> Wine:
     host = Wine([*enter, "/usr/lib/wine/wine64"], unpack("windows-x86_64", WORK / "My Downloads") / "weft.exe")
     Wine.prefix_folder.mkdir()
     run(*host.windows("wineboot", "--init"), cwd=WORK, timeout=600)
-    run(*enter, "/usr/lib/wine/wineserver64", "--wait", cwd=WORK)
-    # Services inherit the output of the process that starts Wine, and end with Wine's last other process.
-    keep_alive = 'exec "$@" >>"$0" 2>&1 </dev/null &'
-    run(
-        "sh",
-        "-c",
-        keep_alive,
-        WORK / "events.log",
-        *host.windows("cmd", "/c", "ping -n 100000 127.0.0.1 >nul"),
-        cwd=WORK,
-    )
+    host.start_after_shutdown()
     for library in "ws2_32", "iphlpapi":
         add_shim(host.program, library)
     return host

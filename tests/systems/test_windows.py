@@ -53,6 +53,8 @@ def test_mixed_cluster_fails_over(windows: Wine, linux: Host, processes: Process
         wait("frames after the failover", lambda: log.read_text().count("\n") > before + 45)
         assert reader.poll() is None
         reader.kill()
+        if owner == "windows":
+            windows.release_leaked_ports()
         nodes[owner].start().wait_ready()
 
     move_and_kill("windows", watcher="a")
