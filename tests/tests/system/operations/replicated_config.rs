@@ -76,8 +76,10 @@ fn early_changes_do_not_block_the_first_import() {
     let cluster = Cluster::begin(Timers::Patient, &Setup::named(&["a", "b", "c"]));
     let add_early = |name: &str, api| {
         let route = format!("/v3/config/paths/add/{name}");
+        // A change that timed out may still be committed.
+        let key = format!("Idempotency-Key: {name}\r\n");
         wait::until("the first change", 60, || {
-            let answer = http::send("POST", api, &route, "{}", 2 * CHANGE).ok()?;
+            let answer = http::send_with("POST", api, &route, &key, "{}", 2 * CHANGE).ok()?;
             assert!(!answer.body.contains("no configuration yet"), "{name}: {}", answer.body);
             (answer.status == 200).then_some(())
         });
