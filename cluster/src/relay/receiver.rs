@@ -2,11 +2,13 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use quinn::{Connection, RecvStream, SendStream};
 use tokio::sync::Notify;
-use weft_proto::id::PathName;
+use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::{TrackId, VideoSet};
+use weft_proto::time::Now;
 use weft_proto::wire::relay::{DroppedGroup, GroupHead, GroupReader, ReceivedUnit, ToChild};
 
 use super::peer::ParentConnection;
@@ -15,6 +17,9 @@ use super::upstream::Upstream;
 use super::{Route, framing};
 use crate::clock::Clock;
 use crate::limits::RELAY_DEADLINE;
+
+/// How long units of an old epoch are still accepted after this node has learned of a new one. They may be in flight.
+pub(super) const OLD_EPOCH_GRACE: Duration = Duration::from_millis(500);
 
 /// A subscription to a parent.
 pub(super) struct UpstreamSession {
@@ -33,6 +38,8 @@ pub(super) struct RelayReceiver {
     upstream: Rc<Upstream>,
     clock: Clock,
     phase: Cell<ReceiverPhase>,
+    /// The path's epoch if it is newer than this subscription's, and since when that is so.
+    superseded: Cell<Option<(Epoch, Now)>>,
     changed: Notify,
 }
 
@@ -49,7 +56,8 @@ enum ReceiverPhase {
 impl RelayReceiver {
     /// Creates a receiver that does not deliver media yet.
     pub(super) fn new(upstream: Rc<Upstream>, clock: Clock) -> Rc<Self> {
-        Rc::new(Self { upstream, clock, phase: Cell::new(ReceiverPhase::Waiting), changed: Notify::new() })
+        let phase = Cell::new(ReceiverPhase::Waiting);
+        Rc::new(Self { upstream, clock, phase, superseded: Cell::new(None), changed: Notify::new() })
     }
 
     /// Starts delivering media to the path.
@@ -60,6 +68,16 @@ impl RelayReceiver {
     /// Stops accepting media.
     pub(super) fn close(&self) {
         self.set_phase(ReceiverPhase::Over);
+    }
+
+    /// Rejects epochs below `epoch` after a grace period. The log does so only once a unit of `epoch` has arrived.
+    pub(super) fn fence(&self, epoch: Epoch) {
+        let since = self.superseded.get().map_or_else(|| self.clock.now(), |(_, since)| since);
+        self.superseded.set(Some((epoch, since)));
+    }
+
+    fn is_fenced(&self, epoch: Epoch, now: Now) -> bool {
+        self.superseded.get().is_some_and(|(current, since)| epoch < current && now.since(since) >= OLD_EPOCH_GRACE)
     }
 
     pub(super) fn is_over(&self) -> bool {
@@ -96,8 +114,9 @@ impl RelayReceiver {
     }
 
     pub(super) fn arrived(&self, key: GroupStreamKey, relayed: ReceivedUnit) {
-        if self.phase.get() == ReceiverPhase::Active {
-            self.upstream.arrived(key, relayed, self.clock.now());
+        let now = self.clock.now();
+        if self.phase.get() == ReceiverPhase::Active && !self.is_fenced(key.epoch, now) {
+            self.upstream.arrived(key, relayed, now);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tests the relays of two nodes on one thread over real sockets, including authenticated peers that misbehave.
 
 mod busy;
+mod fencing;
 mod fixed_ownership;
 mod moving;
 mod omitted;
@@ -356,20 +357,25 @@ async fn parent_sending_garbage_is_disconnected() {
     assert!(reason.contains("garbage"), "{reason}");
 }
 
+/// Sends a group of one frame.
+async fn send_keyframe(connection: &Connection, subscription: u64, epoch: Epoch, group: u64) {
+    let mut send = connection.open_uni().await.unwrap();
+    send.write_chunk(head(subscription, epoch, group).encode()).await.unwrap();
+    let frame = unit(0, group as i64 * 3600, true, 10);
+    let placed = UnitMeta { seq: group, group_start: true, ..UnitMeta::default() };
+    let bytes = UnitWriter::new(group).write(placed, &frame, &tracks(), []);
+    send.write_chunk(bytes).await.unwrap();
+    send.write_all(&[0; 10]).await.unwrap();
+    let _ = send.finish();
+    // The child acknowledges it before the next one is sent.
+    let _ = send.stopped().await;
+}
+
 #[actix::test]
 async fn stale_epoch_units_are_discarded() {
     let child = child_of_a_bad_parent(|connection, subscription| async move {
         for (epoch, group) in [(EPOCH, 50), (Epoch(EPOCH.0 - 1), 60), (EPOCH, 55)] {
-            let mut send = connection.open_uni().await.unwrap();
-            send.write_chunk(head(subscription, epoch, group).encode()).await.unwrap();
-            let frame = unit(0, group as i64 * 3600, true, 10);
-            let placed = UnitMeta { seq: group, group_start: true, ..UnitMeta::default() };
-            let bytes = UnitWriter::new(group).write(placed, &frame, &tracks(), []);
-            send.write_chunk(bytes).await.unwrap();
-            send.write_all(&[0; 10]).await.unwrap();
-            let _ = send.finish();
-            // The child acknowledges it before the next one is sent.
-            let _ = send.stopped().await;
+            send_keyframe(&connection, subscription, epoch, group).await;
         }
     });
     let mut reader = subscribe(&child).await;

@@ -174,6 +174,9 @@ impl Upstream {
                     return UpstreamEnd::Moves(self.move_to(relays, parent));
                 }
                 Some(route) if session.as_ref().is_none_or(|session| session.route != route) => {
+                    if let Some(old) = session.as_ref().filter(|old| old.route.epoch < route.epoch) {
+                        old.receiver.fence(route.epoch);
+                    }
                     // A dead parent never responds, so watch for a route change in the meantime.
                     let found = tokio::select! {
                         biased;
