@@ -357,7 +357,7 @@ async fn parent_sending_garbage_is_disconnected() {
     assert!(reason.contains("garbage"), "{reason}");
 }
 
-/// Sends a group of one frame.
+/// Sends a group of one frame. Its timestamp follows from the group's number.
 async fn send_keyframe(connection: &Connection, subscription: u64, epoch: Epoch, group: u64) {
     let mut send = connection.open_uni().await.unwrap();
     send.write_chunk(head(subscription, epoch, group).encode()).await.unwrap();

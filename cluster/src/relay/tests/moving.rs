@@ -67,16 +67,7 @@ async fn path_moves_to_new_parents_shard() {
             ToChild::Accepted(SubscribeOk { epoch, tracks, above: vec![owner], newest: None })
         };
         let send = move |connection: Connection, subscription: u64| async move {
-            let mut send = connection.open_uni().await.unwrap();
-            send.write_chunk(head(subscription, epoch, owner.0).encode()).await.unwrap();
-            // The second owner's frame has a later timestamp.
-            let frame = unit(0, (epoch.0 - EPOCH.0) as i64 * 3600, true, 10);
-            let placed = UnitMeta { seq: owner.0, group_start: true, ..UnitMeta::default() };
-            let bytes = UnitWriter::new(owner.0).write(placed, &frame, &tracks(), []);
-            send.write_chunk(bytes).await.unwrap();
-            send.write_all(&[0; 10]).await.unwrap();
-            let _ = send.finish();
-            let _ = send.stopped().await;
+            send_keyframe(&connection, subscription, epoch, owner.0).await;
         };
         mock_parent(&identity(&authority, owner, clock), socket, tracks_of, send);
     }
