@@ -63,7 +63,7 @@ pub fn draw_cluster_id() -> weft_proto::wire::hello::ClusterId {
     weft_proto::wire::hello::ClusterId(rand::random())
 }
 
-pub use storage::{DiskFault, DiskFaultLease, DiskFaults, DiskReserve, NodeState, Storage};
+pub use storage::{DiskCondition, DiskFault, DiskFaultLease, DiskFaults, DiskReserve, NodeState, Storage};
 pub use subscription::{ReaderHandle, Subscription};
 pub use track_watch::{TrackTolerance, map_tracks};
 

@@ -8,40 +8,19 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
-use super::DiskFaults;
+use super::health::DiskHealth;
 use super::log_file::LogFile;
-use crate::raft::{DiskFailure, DiskImage, Write, WriteCallback};
+use crate::raft::{DiskImage, Write, WriteCallback};
 
 /// The retry interval. It is short because an operator who frees space expects a prompt recovery.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Retries take at most a tenth of the time, so that a 60 MB log is not rewritten continuously on a full disk.
 const RETRY_BACKOFF: u32 = 10;
-
-/// The disk's state, shared with other threads.
-#[derive(Debug, Default)]
-pub(super) struct DiskHealth {
-    alone: AtomicBool,
-    cause: Mutex<Option<String>>,
-    pub(super) faults: DiskFaults,
-}
-
-impl DiskHealth {
-    pub(super) fn stand_alone(&self) {
-        self.alone.store(true, Ordering::Release);
-    }
-
-    pub(super) fn failure(&self) -> Option<DiskFailure> {
-        let cause = self.cause.lock().clone()?;
-        Some(DiskFailure { cause, waits: !self.alone.load(Ordering::Acquire) })
-    }
-}
 
 /// The log, in the file and in memory.
 pub(super) struct DurableLog {
@@ -87,7 +66,8 @@ impl DurableLog {
         }
         let before = self.image.replace(DiskImage::default());
         self.file = self.rewrite().inspect_err(|_| self.image = before)?;
-        (self.retry_at, *self.health.cause.lock()) = (None, None);
+        self.retry_at = None;
+        self.health.set_failure(None);
         self.acknowledge();
         Ok(())
     }
@@ -113,12 +93,12 @@ impl DurableLog {
         writes.iter().for_each(|write| image.apply(write.clone()));
         self.waiting.extend(waiting);
         if self.retry_at.is_none() {
-            match self.file.write(writes, &self.health.faults) {
+            match self.file.write(writes, &self.health) {
                 Ok(()) => return self.acknowledge(),
                 Err(error) => self.fail(&error),
             }
         }
-        if self.health.alone.load(Ordering::Acquire) {
+        if self.health.is_alone() {
             self.acknowledge();
         }
         if self.retry_at.is_some_and(|at| Instant::now() >= at) {
@@ -133,7 +113,7 @@ impl DurableLog {
 
     fn fail(&mut self, cause: &io::Error) {
         let folder = self.path.parent().unwrap_or(&self.path).display();
-        let meanwhile = match self.health.alone.load(Ordering::Acquire) {
+        let meanwhile = match self.health.is_alone() {
             true => "publishers are accepted, but configuration changes are not",
             false => "streams continue, but this node accepts no new publishers",
         };
@@ -141,7 +121,7 @@ impl DurableLog {
             "the data folder {folder} cannot be written: {cause}. Free some space or repair the disk; the node \
              recovers by itself. Until then {meanwhile}"
         );
-        *self.health.cause.lock() = Some(format!("the data folder cannot be written: {cause}"));
+        self.health.set_failure(Some(format!("the data folder cannot be written: {cause}")));
         self.retry_at = Some(Instant::now() + RETRY_INTERVAL);
     }
 
@@ -157,7 +137,7 @@ impl DurableLog {
             Ok(file) => {
                 self.file = file;
                 self.retry_at = None;
-                *self.health.cause.lock() = None;
+                self.health.set_failure(None);
                 info!("the data folder can be written again: the Raft log is complete");
                 self.acknowledge();
             }
@@ -172,8 +152,8 @@ impl DurableLog {
         let path = fresh(&self.path);
         let _ = fs::remove_file(&path);
         let file = LogFile::open(&path)?;
-        let faults = self.health.faults.clone();
-        faults.around(|| file.fill(self.image()?))?;
+        let health = self.health.clone();
+        health.write(|| file.fill(self.image()?))?;
         crate::sys::replace_file(&path, &self.path)?;
         Ok(file)
     }

@@ -6,8 +6,9 @@ use std::path::Path;
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, StorageError, TableDefinition};
 
+use super::LOST_LOG_ADVICE;
+use super::health::DiskHealth;
 use super::reserve::{DiskReserve, ReserveBackend};
-use super::{DiskFaults, LOST_LOG_ADVICE};
 use crate::failpoints::NO_FSYNC;
 use crate::raft::{DiskImage, Write};
 use crate::sys;
@@ -68,7 +69,7 @@ impl LogFile {
     }
 
     /// Commits the writes atomically. After a failure the file's state is unknown, and it must not be written again.
-    pub(super) fn write(&mut self, mut writes: Vec<Write>, faults: &DiskFaults) -> io::Result<()> {
+    pub(super) fn write(&mut self, mut writes: Vec<Write>, health: &DiskHealth) -> io::Result<()> {
         // The commit index is deferred until the next durable write. A non-durable transaction would not survive a
         // crash either, and would use the CPU just when a claim is being answered.
         if writes.iter().all(|write| matches!(write, Write::Committed(_))) {
@@ -82,7 +83,7 @@ impl LogFile {
             _ => true,
         });
         let commit = |durability| self.commit(writes, durability).map_err(io::Error::other);
-        if is_awaited { faults.around(|| commit(Durability::Immediate)) } else { commit(Durability::None) }
+        if is_awaited { health.write(|| commit(Durability::Immediate)) } else { commit(Durability::None) }
     }
 
     /// Durably writes a whole log into an empty file.

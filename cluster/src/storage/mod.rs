@@ -2,6 +2,7 @@
 
 mod durable_log;
 mod faults;
+mod health;
 mod log_file;
 mod reserve;
 
@@ -18,11 +19,13 @@ use tokio::sync::oneshot;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
 
-use self::durable_log::{DiskHealth, DurableLog};
+use self::durable_log::DurableLog;
+use self::health::DiskHealth;
 use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
 use crate::sys;
 
 pub use self::faults::{DiskFault, DiskFaultLease, DiskFaults};
+pub use self::health::DiskCondition;
 pub use self::reserve::DiskReserve;
 
 /// A node's identity, which persists across restarts.
@@ -63,6 +66,7 @@ const STATE_FILE: &str = "node";
 const VIEW_FILE: &str = "view";
 /// Marks the data folder of an edge.
 pub(crate) const EDGE_FILE: &str = "edge";
+const PROBE_FILE: &str = "probe";
 const LOG_FILE: &str = "raft.redb";
 /// Exists once the log has been written, which tells a lost log from a new one.
 const LOG_MARKER: &str = "raft.used";
@@ -84,8 +88,9 @@ impl Storage {
         DiskReserve::in_folder(folder).refill();
         let (jobs, queue) = mpsc::channel::<Job>();
         let folder: Arc<Path> = folder.into();
-        let (place, faults) = (folder.clone(), health.faults.clone());
-        thread::Builder::new().name("storage".into()).spawn(move || run(&place, log, &faults, &queue))?;
+        let place = folder.clone();
+        let shared_health = health.clone();
+        thread::Builder::new().name("storage".into()).spawn(move || run(&place, log, &shared_health, &queue))?;
         Ok(Self { jobs, folder, health })
     }
 
@@ -102,6 +107,24 @@ impl Storage {
     /// The handle for injecting disk faults.
     pub fn faults(&self) -> DiskFaults {
         self.health.faults.clone()
+    }
+
+    /// What the writes so far have shown about the disk.
+    pub fn condition(&self) -> DiskCondition {
+        self.health.condition()
+    }
+
+    /// Measures one durable write, for a node that writes nothing else. Blocks. It bypasses the storage thread, where it
+    /// would delay votes and entries.
+    pub fn probe(&self) {
+        let path = self.folder.join(PROBE_FILE);
+        // A disk that fails is reported by the writes that matter.
+        let _ = self.health.write(|| {
+            let mut file = sys::private_file_options().write(true).create(true).truncate(true).open(&path)?;
+            file.write_all(&[0])?;
+            file.sync_all()
+        });
+        let _ = fs::remove_file(path);
     }
 
     /// Atomically replaces a file in the data folder. The receiver completes once it is durable.
@@ -177,7 +200,7 @@ const COMMIT_WRITES_MAX: usize = 1024;
 /// How often the disk reserve is topped up.
 const REFILL_INTERVAL: Duration = Duration::from_secs(5);
 
-fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Receiver<Job>) {
+fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Receiver<Job>) {
     let (reserve, mut refill_at, mut next) = (DiskReserve::in_folder(folder), Instant::now() + REFILL_INTERVAL, None);
     let mut is_marked = folder.join(LOG_MARKER).exists();
     loop {
@@ -199,10 +222,10 @@ fn run(folder: &Path, mut log: DurableLog, faults: &DiskFaults, queue: &mpsc::Re
         match job {
             Job::Replace { file, bytes, done } => {
                 // The caller may have stopped waiting. The write has happened regardless.
-                let _ = done.send(faults.around(|| reserve.retry(|| write_durably(folder, &file, &bytes))));
+                let _ = done.send(health.write(|| reserve.retry(|| write_durably(folder, &file, &bytes))));
             }
             Job::View(bytes, done) => {
-                let stored = faults.around(|| reserve.retry(|| write_durably(folder, VIEW_FILE.as_ref(), &bytes)));
+                let stored = health.write(|| reserve.retry(|| write_durably(folder, VIEW_FILE.as_ref(), &bytes)));
                 done(stored.and_then(|()| log.erase()));
             }
             Job::Load(reply) => {
