@@ -302,6 +302,11 @@ impl Mesh {
         &self.0.address_book
     }
 
+    /// The node's cluster id.
+    pub fn cluster(&self) -> ClusterId {
+        self.0.me.read().cluster
+    }
+
     /// Sets the node's cluster id. The node had no cluster before, so it has no peer connections yet.
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.0.change(|me| me.cluster = cluster);

@@ -161,25 +161,26 @@ pub(super) async fn dial(shard: &Shard, node: NodeId, dialer: Dialer) -> Option<
     select_ok(attempts).await.ok().map(|(connection, _)| connection)
 }
 
-/// Finds out whether links work for media before a reader needs them: those that have failed, so that detours end, and
-/// those of a node that can only dial out, so that it knows whether its streams can be read.
+/// Finds out whether links work for media before a reader needs them: each new link once, so that a blocked port is
+/// reported, and those that have failed, so that detours end. A link with an edge is checked by the edge.
 pub(super) async fn probe(shard: Rc<Shard>) {
     let relays = &shard.relays.0;
     let mut checked = HashMap::new();
     loop {
         sleep(PROBE_INTERVAL).await;
-        let (failed, linked, dials_out): (Vec<NodeId>, Vec<NodeId>, bool) = {
+        let (failed, linked): (Vec<NodeId>, Vec<NodeId>) = {
             let map = relays.topology.read();
             let links = map.report(relays.me).into_iter().flat_map(|report| &report.links);
             let linked = links.map(|link| link.node).filter(|node| map.is_linked(relays.me, *node)).collect();
-            (map.no_media().iter().copied().collect(), linked, map.is_dialable(relays.me) == Some(false))
+            (map.no_media().iter().copied().collect(), linked)
         };
         for node in failed.iter().filter(|node| !linked.contains(node)) {
             relays.unreachable_nodes.forget(*node);
             relays.topology.write().set_media(*node, true);
         }
         checked.retain(|node, incarnation| linked.contains(node) && *incarnation == shard.relays.incarnation(*node));
-        let is_due = |node: &NodeId| failed.contains(node) || dials_out && !checked.contains_key(node);
+        let is_new = |node: &NodeId| !checked.contains_key(node) && !relays.topology.read().is_edge(*node);
+        let is_due = |node: &NodeId| failed.contains(node) || is_new(node);
         let due: Vec<NodeId> = linked.into_iter().filter(is_due).collect();
         checked.extend(due.iter().map(|node| (*node, shard.relays.incarnation(*node))));
         for connection in
