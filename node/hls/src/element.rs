@@ -49,7 +49,8 @@ pub(super) async fn pass_peer_connection(
 ) -> Response<ResponseBody> {
     let server = &local_server.server;
     let head = RequestHead::new(server, &request, peer, false);
-    match server.services.player.pass(request.map(Body::new), peer, head.peer).await {
+    let arrival = server.arrival(&request, peer);
+    match server.services.player.pass(request.map(Body::new), arrival).await {
         Some(response) => response.map(ResponseBody::Streamed),
         None => {
             let mut response = if head.preflight {

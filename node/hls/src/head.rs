@@ -22,6 +22,8 @@ pub(super) struct RequestHead {
     pub(super) peer: SocketAddr,
     /// The request came through a trusted proxy.
     pub(super) is_proxied: bool,
+    /// Another port passed the request on, from an address where this server does not listen.
+    pub(super) needs_login: bool,
     pub(super) secure: bool,
     /// The port that the client used to reach this node.
     pub(super) port: u16,
@@ -52,6 +54,7 @@ impl RequestHead {
         Self {
             peer,
             is_proxied,
+            needs_login: http::needs_login(request),
             secure,
             port: http::port(request, secure),
             path: request.uri().path().into(),
@@ -67,6 +70,17 @@ impl RequestHead {
             by_script: is_by_script(headers),
             method: request.method().clone(),
         }
+    }
+}
+
+impl HlsServer {
+    /// Describes a request that is passed on to another server.
+    pub(super) fn arrival<B>(&self, request: &Request<B>, peer: SocketAddr) -> http::Arrival {
+        let settings = self.settings.load();
+        let config = self.services.config.load();
+        let trust =
+            http::ProxyTrust { proxies: &settings.trusted_proxies, header: config.client_address_header.as_ref() };
+        http::Arrival::at_media_port(trust, peer, request)
     }
 }
 

@@ -42,9 +42,10 @@ pub(super) fn answer<B>(
     target: Uri,
     peer: SocketAddr,
 ) -> impl Future<Output = Response<ResponseBody>> + use<B> {
-    let (mut head, trusted_proxies) = (request.into_parts().0, server.settings.load().trusted_proxies.to_vec());
+    let arrival = server.arrival(&request, peer);
+    let mut head = request.into_parts().0;
     head.uri = target;
-    let response = server.services.playback.answer(PageRequest { head, peer, trusted_proxies });
+    let response = server.services.playback.answer(PageRequest { head, arrival });
     response.map(|response| response.map(ResponseBody::Streamed))
 }
 

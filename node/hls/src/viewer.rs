@@ -132,8 +132,8 @@ impl RequestHead {
             SessionLookup::Here(session) if session.path() != target.path() => {
                 self.attend_again(server, subject.id, self.resume(server, path, &subject)?).await?
             }
-            SessionLookup::Here(session) if session.record.peer.ip() == address => session,
-            // The address has changed, and the permission may be limited to certain networks.
+            SessionLookup::Here(session) if session.record.peer.ip() == address && !self.needs_login => session,
+            // The permission may be limited to certain networks, or the session may have begun without a login.
             SessionLookup::Here(session) => self.resume(server, path, &subject).map(|_| session)?,
             SessionLookup::Kicked => return Err(SESSION_OVER),
             SessionLookup::Left(session) => {
@@ -186,7 +186,10 @@ impl RequestHead {
     fn resume(&self, server: &HlsServer, path: &PathName, subject: &TokenSubject) -> Result<Permit, HttpError> {
         let grant = server.services.signer.unseal(subject).ok_or(SESSION_OVER)?;
         let permit = server.services.unchecked_permit(path.clone(), &self.query, &subject.user);
-        server.services.resume_permit(Action::Read, permit, grant, self.peer.ip()).map_err(HttpError::Auth)
+        server
+            .services
+            .resume_permit(Action::Read, permit, grant, self.peer.ip(), self.needs_login)
+            .map_err(HttpError::Auth)
     }
 
     /// [`Self::attend`] for a client authenticated by a token or the CDN secret. Boxed because few requests need it.
@@ -243,6 +246,7 @@ impl RequestHead {
             credentials: credentials.map(Credentials::from),
             id: None,
             user_agent: self.user_agent.as_deref().unwrap_or_default(),
+            needs_login: self.needs_login,
         }
     }
 

@@ -96,7 +96,8 @@ impl Session {
             };
             let (path, query, user_agent) = (&*path, &*query, &*record.status().user_agent);
             let (protocol, peer, id) = (PLAIN.protocol, record.peer, Some(record.id));
-            let request = PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent };
+            let request =
+                PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent, needs_login: false };
             services.permit(request).await.inspect(|permit| record.grant(permit))
         }
     }

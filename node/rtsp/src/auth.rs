@@ -88,7 +88,17 @@ impl Session {
                 _ => None,
             };
             services
-                .permit(PermitRequest { role, path, query, protocol, peer, credentials, id, user_agent: &user_agent })
+                .permit(PermitRequest {
+                    role,
+                    path,
+                    query,
+                    protocol,
+                    peer,
+                    credentials,
+                    id,
+                    user_agent: &user_agent,
+                    needs_login: false,
+                })
                 .await
         }
     }

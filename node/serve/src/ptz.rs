@@ -66,7 +66,7 @@ impl From<Refusal> for PtzError {
 impl Services {
     /// Tells a client its controls. One without either permission learns nothing about the path.
     pub async fn camera_controls(&self, request: PermitRequest<'_>) -> Result<CameraControls, PtzError> {
-        let PermitRequest { path, query, protocol, peer, credentials, user_agent, .. } = request;
+        let PermitRequest { path, query, protocol, peer, credentials, user_agent, needs_login, .. } = request;
         let path = PathName::new(path).map_err(|error| PtzError::Malformed(error.to_string()))?;
         let config = self.config.load_full();
         let source =
@@ -82,6 +82,7 @@ impl Services {
             credentials,
             id: None,
             user_agent,
+            needs_login,
         };
         let talk = source.is_some_and(|it| it.may_take_talk()) && self.authenticator.would_allow(&request).await;
         let request = AuthRequest { action: Action::Ptz, ..request };

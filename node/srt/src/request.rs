@@ -38,8 +38,17 @@ impl Session {
             }
             let (path, query, protocol) = (&*id.path, &*id.query, KIND.protocol);
             let credentials = id.credentials.as_ref().map(Credentials::from);
-            let request =
-                PermitRequest { role, path, query, protocol, peer, credentials, id: session_id, user_agent: "" };
+            let request = PermitRequest {
+                role,
+                path,
+                query,
+                protocol,
+                peer,
+                credentials,
+                id: session_id,
+                user_agent: "",
+                needs_login: false,
+            };
             services.permit(request).await
         };
         self.flow.defer(permit, |session, permit| match permit {

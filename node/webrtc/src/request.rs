@@ -59,6 +59,8 @@ pub(super) struct RequestHead {
     pub(super) peer: SocketAddr,
     /// The request came through a trusted proxy.
     is_proxied: bool,
+    /// Another port passed the request on, from an address where this server does not listen.
+    needs_login: bool,
     secure: bool,
     /// The port that the client used to reach this node.
     port: u16,
@@ -152,6 +154,7 @@ impl RequestHead {
         Self {
             peer,
             is_proxied,
+            needs_login: http::needs_login(request),
             secure,
             port: http::port(request, secure),
             prefix: http::prefix(headers).to_owned(),
@@ -357,6 +360,7 @@ impl RequestHead {
             credentials: self.credentials.as_ref().map(Credentials::from),
             id: (self.method == Method::POST).then_some(self.id),
             user_agent: &self.user_agent,
+            needs_login: self.needs_login,
         };
         server.services.permit(request).await
     }

@@ -25,8 +25,9 @@ use weft_config::network::{IpRange, UNKNOWN_CLIENT};
 use weft_proto::credentials::ClientCredentials;
 use weft_serve::auth::web::{LoginPrompt, is_named};
 use weft_serve::auth::{Action, AuthDecision, AuthError, AuthManager, AuthRequest, Authenticator, Credentials};
-use weft_serve::http::ProxyTrust;
+use weft_serve::http::{Arrival, ProxyTrust};
 use weft_serve::io::telemetry::refusals::RefusedClient;
+use weft_serve::session::Services;
 use weft_serve::session::permit::{PermitRequest, Role};
 
 use super::{ErrorBody, failure};
@@ -38,7 +39,20 @@ pub(super) struct User {
     pub(super) name: Option<Arc<str>>,
     /// Whether the caller's address is in `apiPrivilegedIPs`.
     pub(super) has_privileged_address: bool,
+    /// Whether images and camera controls need a login, because the HLS server does not listen on this address. Never
+    /// set for a local or privileged caller.
+    media_needs_login: bool,
 }
+
+impl User {
+    /// Whether the API's own routes may return images of a stream.
+    pub(super) const fn may_see_images(&self) -> bool {
+        self.name.is_some() || !self.media_needs_login
+    }
+}
+
+/// The reason for refusing an image to a caller who was admitted by address.
+pub(super) const IMAGES_NEED_LOGIN: &str = "images need credentials on an address where the HLS server does not listen";
 
 /// Marks a direct request from this machine. Even trusted proxies are excluded, because a caller admitted by address
 /// can change which proxies are trusted.
@@ -59,6 +73,7 @@ pub(super) struct AccessRules {
     pub(super) privileged_networks: Vec<IpRange>,
     pub(super) trusted_proxies: Vec<IpRange>,
     pub(super) client_address_header: Option<HeaderName>,
+    pub(super) services: Option<Arc<Services>>,
 }
 
 /// The initiator of a request (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for the user.
@@ -109,17 +124,34 @@ pub(super) struct CallerDetails {
     head: Parts,
     peer: SocketAddr,
     credentials: Option<ClientCredentials>,
+    needs_login: bool,
 }
 
 impl CallerDetails {
     pub(super) fn of(rules: &AccessRules, request: Request) -> Self {
-        Self { peer: rules.client(&request), credentials: credentials(request.headers()), head: request.into_parts().0 }
+        let needs_login = request.extensions().get::<User>().is_none_or(|user| user.media_needs_login);
+        Self {
+            peer: rules.client(&request),
+            credentials: credentials(request.headers()),
+            needs_login,
+            head: request.into_parts().0,
+        }
     }
 
     pub(super) fn permit_request<'a>(&'a self, path: &'a str) -> PermitRequest<'a> {
         let AuthRequest { query, protocol, peer, credentials, id, user_agent, .. } =
             auth_request((&self.head.uri, &self.head.headers), self.peer, self.credentials.as_ref());
-        PermitRequest { role: Role::Reader, path, query, protocol, peer, credentials, id, user_agent }
+        PermitRequest {
+            role: Role::Reader,
+            path,
+            query,
+            protocol,
+            peer,
+            credentials,
+            id,
+            user_agent,
+            needs_login: self.needs_login,
+        }
     }
 }
 
@@ -141,6 +173,7 @@ fn auth_request<'a>(
         credentials: credentials.map(Credentials::from),
         id: None,
         user_agent: text(headers, &USER_AGENT),
+        needs_login: false,
     }
 }
 
@@ -182,20 +215,31 @@ const FOREIGN_HOST: &str = "API request refused because its Host header is not a
      add the name to apiAllowOrigins";
 
 /// The other end of a request's connection. Fails closed if that is not known.
-pub(super) fn socket_peer(request: &Request) -> SocketAddr {
+fn socket_peer(request: &Request) -> SocketAddr {
     request.extensions().get().map_or(SocketAddr::new(UNKNOWN_CLIENT, 0), |ConnectInfo(peer)| *peer)
 }
 
 impl AccessRules {
     /// The client's address.
     pub(super) fn client(&self, request: &Request) -> SocketAddr {
+        self.arrival(request).client
+    }
+
+    /// Identifies the client. Every route on this port uses this, also those that pass requests on.
+    pub(super) fn arrival(&self, request: &Request) -> Arrival {
         let trust = ProxyTrust { proxies: &self.trusted_proxies, header: self.client_address_header.as_ref() };
-        trust.admin_client(socket_peer(request), request.version(), request.headers())
+        Arrival::at_api_port(trust, socket_peer(request), request)
+    }
+
+    /// Whether the HLS server, which also offers snapshots and camera controls, listens where a request arrived.
+    fn is_media_open(&self, arrival: &Arrival) -> bool {
+        self.services.as_ref().is_some_and(|services| services.player.is_open("/any/snapshot.jpg", arrival))
     }
 
     /// Runs the request of an accepted caller, unless it is a forgery.
     async fn admit(&self, user: Option<Arc<str>>, mut request: Request, next: Next) -> Response {
-        let peer = self.client(&request);
+        let arrival = self.arrival(&request);
+        let peer = arrival.client;
         // Browsers add saved passwords automatically, but never bearer tokens.
         let scheme = text(request.headers(), &AUTHORIZATION).get(..6);
         let has_bearer_token = user.is_some() && scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
@@ -205,11 +249,13 @@ impl AccessRules {
         if user.is_none() && may_be_browser(peer, request.headers()) && !self.is_this_machine(&request) {
             return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
         }
-        if peer.ip().to_canonical().is_loopback() {
+        let is_local = peer.ip().to_canonical().is_loopback();
+        if is_local {
             request.extensions_mut().insert(LocalCaller);
         }
         let has_privileged_address = self.privileged_networks.iter().any(|range| range.contains(peer.ip()));
-        request.extensions_mut().insert(User { name: user, has_privileged_address });
+        let media_needs_login = !is_local && !has_privileged_address && !self.is_media_open(&arrival);
+        request.extensions_mut().insert(User { name: user, has_privileged_address, media_needs_login });
         let mut response = next.run(request).await;
         if has_bearer_token {
             response.extensions_mut().insert(TokenAuthenticated);

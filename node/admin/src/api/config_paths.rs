@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use weft_config::{Edit, EditError};
 use weft_proto::id::PathName;
 
+use super::access::IMAGES_NEED_LOGIN;
 use super::config::{
     Caller, ChangeHead, ChangedBody, ConfigResult, ConfigSource, ConfigState, change, conditional, fields,
     is_privileged,
@@ -76,5 +77,10 @@ async fn try_source(State(source): ConfigState, caller: Caller, Path(name): Path
     fields.extend(["sourceOnDemand", "disabled"].map(|key| (key.to_owned(), false.into())));
     let exists = source.in_force().shared.paths.contains_key(&name);
     let edit = if exists { Edit::PatchPath(name, fields) } else { Edit::AddPath(name, fields) };
-    Ok(Json(source.try_source(edit, path, is_privileged(&caller)).await?).into_response())
+    let mut trial = source.try_source(edit, path, is_privileged(&caller)).await?;
+    if trial.image.is_some() && !caller.is_some_and(|user| user.may_see_images()) {
+        trial.image = None;
+        trial.error = Some(IMAGES_NEED_LOGIN.to_owned());
+    }
+    Ok(Json(trial).into_response())
 }

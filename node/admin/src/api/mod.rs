@@ -176,6 +176,7 @@ pub fn router(source: Arc<dyn ApiSource>, options: RouterOptions) -> Router {
         privileged_networks: options.privileged_networks.clone(),
         trusted_proxies: options.trusted_proxies.clone(),
         client_address_header: options.client_address_header.clone(),
+        services: options.services.clone(),
     });
     let mut open = probes().merge(routes_for_others(&source, &options, &rules).unwrap_or_default());
     if options.console.is_some() {

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
@@ -12,8 +13,9 @@ use weft_media::snapshot::{SnapshotError, SnapshotFormat, SnapshotRequest, Snaps
 use weft_proto::id::PathName;
 use weft_serve::snapshot::{if_none_match, success};
 
+use super::access::{IMAGES_NEED_LOGIN, User};
 use super::openapi::{Routes, Schema, get};
-use super::{ApiError, failure};
+use super::{ApiError, failure, needs_credentials};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -36,8 +38,12 @@ async fn snapshot(
     State((fabric, snapshots)): State<(Fabric, Arc<Snapshots>)>,
     Path(path): Path<String>,
     Query(query): Query<SnapshotParameters>,
+    Extension(user): Extension<User>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
+    if !user.may_see_images() {
+        return Ok(needs_credentials(IMAGES_NEED_LOGIN));
+    }
     let path = PathName::new(&path).map_err(|error| ApiError::BadRequest(error.to_string()))?;
     let response = async {
         let format = SnapshotFormat::jpeg(query.width.as_deref(), query.height.as_deref())?;

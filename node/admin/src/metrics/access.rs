@@ -53,6 +53,7 @@ impl ScrapeRules {
             credentials: shown.as_ref().map(Credentials::from),
             id: None,
             user_agent,
+            needs_login: false,
         };
         let refusal = match authenticator.check(&question).await {
             AuthDecision::Refuse(error) => ScrapeRefusal::Auth(error),

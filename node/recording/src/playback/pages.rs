@@ -7,7 +7,7 @@
 //!   header and its URL stays in the browser's history.
 //! - `events` lists the starts and ends of the events in an interval, in Unix milliseconds.
 
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,11 +18,11 @@ use futures_util::future::BoxFuture;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use weft_proto::query::parameter;
 use weft_serve::auth::AuthError;
 use weft_serve::auth::web::LoginPrompt;
-use weft_serve::http::{PagePlayback, PageRequest};
+use weft_serve::http::{Exposure, PagePlayback, PageRequest};
 
 use super::error::PlaybackError;
 use super::query::{self, DownloadFormat};
@@ -34,20 +34,26 @@ use super::{PlaybackHandler, PlaybackServer};
 pub struct PageServer {
     handler: PlaybackHandler,
     thread: Arc<OnceLock<ArbiterHandle>>,
+    address: watch::Receiver<Option<SocketAddr>>,
 }
 
 impl PageServer {
     /// Creates the entry to a server.
     pub fn of(server: &PlaybackServer) -> Self {
-        Self { handler: server.handler().clone(), thread: server.thread() }
+        Self { handler: server.handler().clone(), thread: server.thread(), address: server.address() }
     }
 }
 
 impl PagePlayback for PageServer {
-    fn answer(&self, PageRequest { head, peer, trusted_proxies }: PageRequest) -> BoxFuture<'static, Response> {
-        let (handler, config) = (self.handler.clone(), self.handler.services.config.load_full());
-        let request = PlaybackRequest { head, peer, secure: false, config, trusted_proxies };
-        let Some(thread) = self.thread.get().filter(|_| could_reach_port(&request)) else {
+    fn answer(&self, PageRequest { head, arrival }: PageRequest) -> BoxFuture<'static, Response> {
+        let handler = self.handler.clone();
+        let config = handler.services.config.load_full();
+        let exposure = match *self.address.borrow() {
+            Some(listener) if config.playback.enabled => arrival.exposure(listener.ip()),
+            _ => Exposure::Closed,
+        };
+        let request = PlaybackRequest { head, arrival, needs_login: exposure != Exposure::Open, secure: false, config };
+        let (Some(thread), Exposure::Open | Exposure::LoginOnly) = (self.thread.get(), exposure) else {
             let is_list = route(&request) == "/list";
             let outcome = if is_list { Ok(StatusCode::NO_CONTENT.into_response()) } else { Err(PlaybackError::Off) };
             return Box::pin(std::future::ready(request.finish(outcome)));
@@ -67,14 +73,6 @@ impl PagePlayback for PageServer {
         });
         Box::pin(async { response.await.unwrap_or_else(|_| StatusCode::SERVICE_UNAVAILABLE.into_response()) })
     }
-}
-
-/// Whether playback is on, and not kept from this peer by listening on a loopback address.
-fn could_reach_port(request: &PlaybackRequest) -> bool {
-    let is_loopback = |host: &str| host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    let is_local = request.peer.ip().to_canonical().is_loopback();
-    let listeners = request.config.playback.declaration().listeners;
-    request.config.playback.enabled && listeners.iter().any(|it| is_local || !is_loopback(&it.address.host))
 }
 
 fn route(request: &PlaybackRequest) -> &str {

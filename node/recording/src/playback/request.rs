@@ -14,14 +14,13 @@ use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode};
 use tracing::warn;
 use weft_config::Config;
-use weft_config::network::IpRange;
 use weft_config::section::Declaration;
 use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 use weft_proto::recording::{RecordingFormat, Span};
 use weft_serve::auth::{Action, Credentials};
-use weft_serve::http::{self, HttpHandler};
+use weft_serve::http::{self, Arrival, HttpHandler};
 use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::io::worker::admission::Admission;
 use weft_serve::server::ThreadedHandler;
@@ -52,10 +51,11 @@ pub struct PlaybackHandler {
 /// A request and the configuration at its arrival.
 pub(super) struct PlaybackRequest {
     pub(super) head: Parts,
-    pub(super) peer: SocketAddr,
+    pub(super) arrival: Arrival,
+    /// Another port passed the request on, from an address where this server does not listen.
+    pub(super) needs_login: bool,
     pub(super) secure: bool,
     pub(super) config: Arc<Config>,
-    pub(super) trusted_proxies: Vec<IpRange>,
 }
 
 impl ThreadedHandler for PlaybackHandler {
@@ -79,10 +79,12 @@ impl HttpHandler for PlaybackHandler {
         if let Some(probe) = http::HealthProbe::at(request.uri().path()) {
             return self.services.probes.answer(probe).await.map(Body::new);
         }
-        let (head, config) = (request.into_parts().0, self.services.config.load_full());
+        let config = self.services.config.load_full();
         let trusted_proxies =
             config.playback.declaration().trusted_proxies.and_then(|it| it.ranges).unwrap_or_default();
-        let request = PlaybackRequest { head, peer, secure, config, trusted_proxies };
+        let trust = http::ProxyTrust { proxies: &trusted_proxies, header: config.client_address_header.as_ref() };
+        let arrival = Arrival::at_media_port(trust, peer, &request);
+        let request = PlaybackRequest { head: request.into_parts().0, arrival, needs_login: false, secure, config };
         request.finish(self.route(&request, request.head.uri.path()).await)
     }
 }
@@ -185,7 +187,9 @@ impl PlaybackHandler {
     }
 
     pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
-        PlaylistSession::resume(&self.services, &self.state.rechecked, request.query(), request.client().ip()).await
+        let address = request.client().ip();
+        PlaylistSession::resume(&self.services, &self.state.rechecked, request.query(), address, request.needs_login)
+            .await
     }
 
     pub(super) async fn permit(&self, request: &PlaybackRequest) -> Result<Permit, PlaybackError> {
@@ -201,6 +205,7 @@ impl PlaybackHandler {
             credentials: shown.as_ref().map(Credentials::from),
             id: None,
             user_agent: request.header(header::USER_AGENT),
+            needs_login: request.needs_login,
         };
         self.services.permit_action(Action::Playback, question).await.map_err(|refusal| match refusal {
             Refusal::Auth(error) => {
@@ -217,7 +222,7 @@ impl PlaybackRequest {
     pub(super) fn finish(&self, outcome: Result<Response, PlaybackError>) -> Response {
         let mut response = outcome.unwrap_or_else(|error| {
             if let PlaybackError::Archive(cause) = &error {
-                warn!(peer = %self.peer, "playback failed: {cause}");
+                warn!(peer = %self.client(), "playback failed: {cause}");
             }
             error.into_response()
         });
@@ -242,17 +247,14 @@ impl PlaybackRequest {
         self.head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
-    pub(super) fn client(&self) -> SocketAddr {
-        let trust =
-            http::ProxyTrust { proxies: &self.trusted_proxies, header: self.config.client_address_header.as_ref() };
-        trust.client(self.peer, self.head.version, &self.head.headers)
+    pub(super) const fn client(&self) -> SocketAddr {
+        self.arrival.client
     }
 
     /// This server as the client reaches it, without a slash at the end.
     fn base_url(&self) -> String {
-        let is_proxied = self.trusted_proxies.iter().any(|range| range.contains(self.peer.ip()));
         let scheme = match self.header("x-forwarded-proto") {
-            scheme @ ("http" | "https") if is_proxied => scheme,
+            scheme @ ("http" | "https") if self.arrival.is_proxied => scheme,
             _ if self.secure => "https",
             _ => "http",
         };

@@ -60,6 +60,7 @@ impl<'a> PlaylistSession<'a> {
         permits: &RecheckedPermits,
         query: &str,
         address: IpAddr,
+        needs_login: bool,
     ) -> Result<Self, PlaybackError> {
         let path = query_value(query, "path").and_then(|path| PathName::new(&path).ok()).ok_or(SESSION_OVER)?;
         let number = |name| parameter(query, name).map(|text| text.parse().map_err(|_| SESSION_OVER)).transpose();
@@ -70,7 +71,13 @@ impl<'a> PlaylistSession<'a> {
         let subject = claims.filter(|claims| !claims.is_expired).ok_or(SESSION_OVER)?.subject;
         let grant = signer.unseal(&subject).ok_or(SESSION_OVER)?;
         let is_rechecked = matches!(grant, Grant::Endpoint(Some(_)));
-        let permit = services.resume_permit(Action::Playback, services.unchecked_permit(path, "", ""), grant, address);
+        let permit = services.resume_permit(
+            Action::Playback,
+            services.unchecked_permit(path, "", ""),
+            grant,
+            address,
+            needs_login,
+        );
         let permit = permit.map_err(PlaybackError::Auth)?;
         let permit = if is_rechecked { rechecked(permits, subject.id, permit)? } else { permit };
         Ok(Self::new(services, subject.id, permit, interval, token))

@@ -37,6 +37,8 @@ pub enum Grant {
     },
     /// The client presented the token of this [link](weft_config::auth::AccessLink).
     Link(uuid::Uuid),
+    /// The client presented a node's [local token](super::local_token).
+    LocalToken,
 }
 
 impl Lease {

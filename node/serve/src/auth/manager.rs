@@ -54,15 +54,15 @@ pub struct AuthCounters {
 }
 
 /// An accepted client.
-struct Verified {
+pub(super) struct Verified {
     /// Set if the client was accepted on its credentials.
-    user: Option<Arc<str>>,
-    grant: Grant,
+    pub(super) user: Option<Arc<str>>,
+    pub(super) grant: Grant,
     /// The public path of a stream key.
-    path: Option<PathName>,
+    pub(super) path: Option<PathName>,
 }
 
-type VerifyResult = Result<Verified, AuthError>;
+pub(super) type VerifyResult = Result<Verified, AuthError>;
 
 impl AuthManager {
     /// Clients that wait for a decision are counted in `admission`.
@@ -120,13 +120,19 @@ impl AuthManager {
 
     async fn decide(&self, request: &AuthRequest<'_>) -> VerifyResult {
         let policy = self.policy.borrow().clone();
+        if request.needs_login {
+            let verified = Box::pin(self.verify_login(&policy, request)).await;
+            self.count(&verified);
+            return verified;
+        }
         let is_open = policy.config.allows_anonymous(&request.access());
         let verified = self.verify(&policy, request, is_open).await;
         self.count(&verified);
         if is_open { verified.or(Ok(Verified { user: None, grant: Grant::Anonymous, path: None })) } else { verified }
     }
 
-    async fn verify(&self, policy: &AuthPolicy, request: &AuthRequest<'_>, is_open: bool) -> VerifyResult {
+    /// With `is_open`, only links and internal users are checked.
+    pub(super) async fn verify(&self, policy: &AuthPolicy, request: &AuthRequest<'_>, is_open: bool) -> VerifyResult {
         let (users, access) = (policy.config.users(), request.access());
         // A link's token is too long to guess, and is never passed to another server.
         if let Some(id) = request.link() {
@@ -235,7 +241,8 @@ impl Authenticator for AuthManager {
         }
         match decision {
             Ok(Verified { user, grant, path }) => {
-                let lease = lease(self.policy.subscribe(), grant, &request.access(), Some(Instant::now()));
+                let policies = self.policy.subscribe();
+                let lease = lease(policies, grant, &request.access(), request.needs_login, Some(Instant::now()));
                 AuthDecision::Allow { user, lease: Some(lease), path }
             }
             Err(error) => AuthDecision::Refuse(error),
@@ -244,15 +251,18 @@ impl Authenticator for AuthManager {
 
     async fn would_allow(&self, request: &AuthRequest<'_>) -> bool {
         let policy = self.policy.borrow().clone();
+        if request.needs_login {
+            return Box::pin(self.verify_login(&policy, request)).await.is_ok();
+        }
         // An endpoint is not asked about an anonymous client's every page.
         let is_known = request.credentials.is_some() || request.token().is_some();
         policy.config.allows_anonymous(&request.access())
             || is_known && self.verify(&policy, request, false).await.is_ok()
     }
 
-    fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {
-        let holds = self.policy.borrow().upholds(&grant, access);
-        holds.then(|| lease(self.policy.subscribe(), grant, access, None))
+    fn resume(&self, grant: Grant, access: &Access<'_>, needs_login: bool) -> Option<Lease> {
+        let holds = self.policy.borrow().upholds(&grant, access, needs_login);
+        holds.then(|| lease(self.policy.subscribe(), grant, access, needs_login, None))
     }
 
     fn can_check_proofs(&self) -> bool {

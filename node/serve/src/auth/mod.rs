@@ -6,7 +6,7 @@
 //!
 //! The node's authenticator is the [`AuthManager`]. It applies the `throttle` and delegates to `users`, `endpoint` or
 //! `jwt`. `policy` revokes a session's [`Lease`] when its permission is removed. `delegation` has the checks that an
-//! edge leaves to a core node, and `rights` finds everything that a client may do.
+//! edge leaves to a core node, `login` those without anonymous access, and `rights` finds everything that a client may do.
 
 mod client;
 mod delegation;
@@ -17,6 +17,7 @@ mod jwks;
 mod jwt;
 mod lease;
 pub mod local_token;
+mod login;
 mod manager;
 mod policy;
 mod recent;
@@ -64,6 +65,9 @@ pub struct AuthRequest<'a> {
     pub id: Option<Uuid>,
     /// The client's user agent.
     pub user_agent: &'a str,
+    /// The request came through another port, at an address where its own server does not listen. Anonymous access
+    /// does not apply there.
+    pub needs_login: bool,
 }
 
 impl AuthRequest<'_> {
@@ -201,7 +205,7 @@ pub trait Authenticator: Send + Sync {
     }
 
     /// Resumes a session that any node accepted earlier, if its grant is still valid.
-    fn resume(&self, _grant: Grant, _access: &Access<'_>) -> Option<Lease> {
+    fn resume(&self, _grant: Grant, _access: &Access<'_>, _needs_login: bool) -> Option<Lease> {
         None
     }
 

@@ -39,6 +39,7 @@ struct LeaseWatch {
     action: Action,
     path: Option<PathName>,
     address: IpAddr,
+    needs_login: bool,
     /// When this node last checked the grant.
     checked_at: Option<Instant>,
 }
@@ -72,9 +73,15 @@ impl AuthPolicy {
     }
 
     /// Whether a grant is still valid, as far as can be determined without contacting a server.
-    pub(super) fn upholds(&self, grant: &Grant, access: &Access<'_>) -> bool {
+    pub(super) fn upholds(&self, grant: &Grant, access: &Access<'_>, needs_login: bool) -> bool {
+        let is_administrator = || self.is_granted(grant, &Access { action: Action::Api, path: None, ..*access });
+        self.is_granted(grant, access) || self.config.allows_anonymous(access) && (!needs_login || is_administrator())
+    }
+
+    /// Whether a grant allows an access by itself.
+    fn is_granted(&self, grant: &Grant, access: &Access<'_>) -> bool {
         let is_same = |known: u64, granted: &u64| known == *granted || self.successors.get(granted) == Some(&known);
-        let holds = match (grant, &self.verifier) {
+        match (grant, &self.verifier) {
             (Grant::User(revision), _) => {
                 self.config.users().iter().any(|user| is_same(user.revision, revision) && user.rule.allows(access))
             }
@@ -87,9 +94,9 @@ impl AuthPolicy {
                     && expires.is_none_or(|at| !time_until(at).is_zero())
             }
             (Grant::Link(id), _) => self.config.link(*id).is_some_and(|link| link.allows(access)),
+            (Grant::LocalToken, _) => access.action == Action::Api,
             _ => false,
-        };
-        holds || self.config.allows_anonymous(access)
+        }
     }
 }
 
@@ -98,6 +105,7 @@ pub(super) fn lease(
     policies: watch::Receiver<Arc<AuthPolicy>>,
     grant: Grant,
     access: &Access<'_>,
+    needs_login: bool,
     checked_at: Option<Instant>,
 ) -> Lease {
     let portable = match (&grant, &policies.borrow().verifier) {
@@ -108,7 +116,7 @@ pub(super) fn lease(
         _ => grant.clone(),
     };
     let (action, path, address) = (access.action, access.path.cloned(), access.address);
-    Lease::new(portable, LeaseWatch { policies, grant, action, path, address, checked_at }.revoked())
+    Lease::new(portable, LeaseWatch { policies, grant, action, path, address, needs_login, checked_at }.revoked())
 }
 
 impl LeaseWatch {
@@ -116,10 +124,10 @@ impl LeaseWatch {
         loop {
             let policy = self.policies.borrow_and_update().clone();
             let access = Access { action: self.action, path: self.path.as_ref(), address: self.address };
-            if !policy.upholds(&self.grant, &access) {
+            if !policy.upholds(&self.grant, &access, self.needs_login) {
                 return;
             }
-            let can_lapse = !policy.config.allows_anonymous(&access);
+            let can_lapse = self.needs_login || !policy.config.allows_anonymous(&access);
             tokio::select! {
                 Ok(()) = self.policies.changed() => {}
                 () = lapsed(&self.grant, &policy, &mut self.checked_at), if can_lapse => return,

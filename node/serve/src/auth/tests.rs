@@ -24,11 +24,31 @@ fn manager() -> AuthManager {
 
 /// `client` is the address and the value after `Bearer`.
 async fn ask(manager: &AuthManager, client: (&str, &str), action: Action, path: &str) -> AuthDecision {
+    decide(manager, client, action, path, false).await
+}
+
+async fn decide(
+    manager: &AuthManager,
+    client: (&str, &str),
+    action: Action,
+    path: &str,
+    needs_login: bool,
+) -> AuthDecision {
     let (path, peer) = (PathName::new(path).ok(), SocketAddr::new(client.0.parse().unwrap(), 1));
     let sent = ClientCredentials::from_header(&format!("Bearer {}", client.1));
     let (path, credentials) = (path.as_ref(), sent.as_ref().map(Credentials::from));
     manager
-        .check(&AuthRequest { action, path, query: "", protocol: "", peer, credentials, id: None, user_agent: "" })
+        .check(&AuthRequest {
+            action,
+            path,
+            query: "",
+            protocol: "",
+            peer,
+            credentials,
+            id: None,
+            user_agent: "",
+            needs_login,
+        })
         .await
 }
 
@@ -85,9 +105,49 @@ async fn only_relevant_changes_revoke_a_lease() {
         manager.reconfigure(&AuthConfig::from_yaml(&USERS.replace(from, to)));
         let path = PathName::new("cam1").unwrap();
         let access = Access { action: Action::Read, path: Some(&path), address: INSIDE.parse().unwrap() };
-        assert_eq!(manager.resume(lease.grant.clone(), &access).is_none(), ends, "{to}");
+        assert_eq!(manager.resume(lease.grant.clone(), &access, false).is_none(), ends, "{to}");
         assert_eq!(lease.revoked().now_or_never().is_some(), ends, "{to}");
     }
+}
+
+#[tokio::test]
+async fn anonymous_access_is_no_login() {
+    use AuthError::*;
+    let manager = manager();
+    for (login, path, expected) in [
+        ("", "lobby", Err(NoCredentials)),
+        ("any:", "lobby", Err(WrongCredentials)),
+        ("any:made up", "lobby", Err(WrongCredentials)),
+        ("bob:made up", "lobby", Err(WrongCredentials)),
+        ("made-up-token", "lobby", Err(NoCredentials)),
+        ("bob:secret", "lobby", Ok("bob")),
+        // Administrators get what is open to everybody, and no more.
+        ("ann:pä:ss", "lobby", Ok("ann")),
+        ("ann:pä:ss", "vault", Err(Forbidden)),
+        ("t0ken", "lobby", Ok("local")),
+        ("t0ken", "vault", Err(NoCredentials)),
+    ] {
+        let got = match decide(&manager, (OUTSIDE, login), Action::Read, path, true).await {
+            AuthDecision::Allow { user, .. } => Ok(user),
+            AuthDecision::Refuse(error) => Err(error),
+        };
+        assert_eq!(got, expected.map(|user| Some(Arc::from(user))), "{login} {path}");
+    }
+}
+
+#[tokio::test]
+async fn anonymous_access_upholds_no_login() {
+    let manager = manager();
+    let path = PathName::new("lobby").unwrap();
+    let access = Access { action: Action::Read, path: Some(&path), address: OUTSIDE.parse().unwrap() };
+    assert!(manager.resume(Grant::Anonymous, &access, false).is_some());
+    assert!(manager.resume(Grant::Anonymous, &access, true).is_none());
+
+    let decision = decide(&manager, (OUTSIDE, "ann:pä:ss"), Action::Read, "lobby", true).await;
+    let AuthDecision::Allow { lease: Some(lease), .. } = decision else { panic!("{decision:?}") };
+    assert!(lease.clone().revoked().now_or_never().is_none());
+    manager.reconfigure(&AuthConfig::from_yaml(&USERS.replace("pä:ss", "new")));
+    assert!(lease.revoked().now_or_never().is_some());
 }
 
 #[test]

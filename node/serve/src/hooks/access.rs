@@ -57,8 +57,8 @@ impl Authenticator for HookAuthenticator {
         self.others.would_allow(request).await
     }
 
-    fn resume(&self, grant: Grant, access: &Access<'_>) -> Option<Lease> {
-        self.others.resume(grant, access)
+    fn resume(&self, grant: Grant, access: &Access<'_>, needs_login: bool) -> Option<Lease> {
+        self.others.resume(grant, access, needs_login)
     }
 
     fn can_check_proofs(&self) -> bool {

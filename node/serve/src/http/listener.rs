@@ -22,6 +22,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::debug;
 use weft_cluster::trace;
 
+use super::arrival::LocalAddress;
 use super::plain_request::redirect_unless_tls;
 use super::write_timeout::WriteTimeout;
 use crate::io::worker::accept::{self, ListenSocket};
@@ -78,6 +79,7 @@ pub async fn accept<S: HttpHandler>(handler: Rc<S>, options: HttpOptions, listen
 struct HttpConnection<S> {
     handler: Rc<S>,
     peer: SocketAddr,
+    local: LocalAddress,
     secure: bool,
     /// Counts against the address's limit until a request succeeds.
     admitted: RefCell<AdmissionGuard>,
@@ -94,8 +96,9 @@ async fn serve<S: HttpHandler>(
     if options.tls.is_some() {
         return Box::pin(serve_encrypted(handler, &options, stream, peer, admitted)).await;
     }
+    let Some(local) = local_address(&stream) else { return };
     let stream = WriteTimeout::new(stream, options.write_timeout);
-    let connection = HttpConnection { handler, peer, secure: false, admitted: RefCell::new(admitted) };
+    let connection = HttpConnection { handler, peer, local, secure: false, admitted: RefCell::new(admitted) };
     report::<S>(serve_http1(stream, connection).await, peer);
 }
 
@@ -107,11 +110,12 @@ async fn serve_encrypted<S: HttpHandler>(
     admitted: AdmissionGuard,
 ) {
     let Some(tls) = &options.tls else { return };
+    let Some(local) = local_address(&stream) else { return };
     let handshake = async { accept::handshake(tls, redirect_unless_tls(stream).await?, peer).await };
     let Ok(Some(stream)) = Box::pin(timeout(HANDSHAKE_TIMEOUT, handshake)).await else { return };
     let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
     let stream = WriteTimeout::new(stream, options.write_timeout);
-    let connection = HttpConnection { handler, peer, secure: true, admitted: RefCell::new(admitted) };
+    let connection = HttpConnection { handler, peer, local, secure: true, admitted: RefCell::new(admitted) };
     if is_http2 {
         let mut builder = http2::Builder::new(LocalExecutor);
         builder.timer(TokioTimer::new()).keep_alive_interval(HTTP_IDLE).max_concurrent_streams(HTTP2_STREAMS_MAX);
@@ -122,6 +126,10 @@ async fn serve_encrypted<S: HttpHandler>(
     } else {
         report::<S>(serve_http1(stream, connection).await, peer);
     }
+}
+
+fn local_address(stream: &TcpStream) -> Option<LocalAddress> {
+    stream.local_addr().ok().map(|address| LocalAddress(address.ip()))
 }
 
 /// Serves HTTP/1.1. Not an `async fn`, because that would store the arguments twice.
@@ -140,9 +148,10 @@ where
 
 fn answer<S: HttpHandler>(
     connection: &Rc<HttpConnection<S>>,
-    request: Request<Incoming>,
+    mut request: Request<Incoming>,
 ) -> impl Future<Output = Result<Response<S::Body>, Infallible>> + use<S> {
     let connection = connection.clone();
+    request.extensions_mut().insert(connection.local);
     let traceparent = request.headers().get("traceparent").cloned();
     let answer = connection.handler.clone().answer(request, connection.peer, connection.secure);
     let answer = trace::with_caller(traceparent.as_ref().and_then(|value| value.to_str().ok()), answer);

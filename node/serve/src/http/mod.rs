@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, HeaderValue, Request};
 
 use crate::auth::web::allow_origin;
 
+mod arrival;
 mod body;
 mod listener;
 pub mod page;
@@ -19,10 +20,11 @@ mod proxy;
 pub mod redirect;
 mod write_timeout;
 
+pub use arrival::{Arrival, Exposure};
 pub use body::Body;
 pub use listener::{HttpHandler, HttpOptions, UpgradedConnection, accept};
 pub use playback::{PagePlayback, PageRequest, PlaybackLink};
-pub use player::{PLAYER_SCRIPT, PlayerLink, PlayerProtocol};
+pub use player::{PLAYER_SCRIPT, PlayerLink, PlayerProtocol, needs_login};
 pub use probes::{HealthProbe, HealthProbes};
 pub use proxy::ProxyTrust;
 

@@ -3,23 +3,21 @@
 //! A page cannot know how its viewer reaches the playback port: there may be a proxy, a port mapping or another
 //! certificate. Its own server therefore passes the requests on, and the playback server checks them as its own.
 
-use std::net::SocketAddr;
 use std::sync::OnceLock;
 
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
-use weft_config::network::IpRange;
+
+use super::Arrival;
 
 /// A page's request for recordings.
 pub struct PageRequest {
     /// The route is the last segment of the URL's path.
     pub head: Parts,
-    /// The socket's peer.
-    pub peer: SocketAddr,
-    /// The proxies that the page's server trusts.
-    pub trusted_proxies: Vec<IpRange>,
+    /// The client, as the page's server has identified it.
+    pub arrival: Arrival,
 }
 
 /// Serves recordings to pages.

@@ -4,7 +4,7 @@
 //! a worker, where that protocol's server answers them as its own. Each server also contributes its part of the script.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use axum::body::Body;
 use axum::http::{Request, Response};
@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::page::{self, CODECS};
+use super::{Arrival, Exposure};
 
 /// The name under which the script is served.
 pub const PLAYER_SCRIPT: &str = "weft-player.js";
@@ -26,7 +27,15 @@ pub struct PlayerProtocol {
 
 /// An extension of a request that was passed on: its client, as the first server has identified it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct PassedClient(pub(super) SocketAddr);
+pub(super) struct PassedClient {
+    pub(super) address: SocketAddr,
+    needs_login: bool,
+}
+
+/// Whether a request was passed on from an address where its own server does not listen.
+pub fn needs_login<B>(request: &Request<B>) -> bool {
+    request.extensions().get::<PassedClient>().is_some_and(|client| client.needs_login)
+}
 
 /// The servers that the player can use.
 #[derive(Default)]
@@ -38,9 +47,15 @@ pub struct PlayerLink {
 
 struct PlayerWorker {
     protocol: &'static PlayerProtocol,
-    /// The server's own port is reachable only from this machine.
-    is_local_only: bool,
+    /// The address of the server's own port.
+    listener: IpAddr,
     requests: mpsc::UnboundedSender<(Request<Body>, SocketAddr, oneshot::Sender<Response<Body>>)>,
+}
+
+impl PlayerWorker {
+    fn accepts(&self, path: &str) -> bool {
+        !self.requests.is_closed() && (self.protocol.accepts)(path)
+    }
 }
 
 impl PlayerLink {
@@ -65,7 +80,7 @@ impl PlayerLink {
     pub(crate) fn serve<F, A>(
         &self,
         protocol: &'static PlayerProtocol,
-        is_local_only: bool,
+        listener: IpAddr,
         answer: A,
     ) -> impl Future<Output = ()> + use<F, A>
     where
@@ -75,7 +90,7 @@ impl PlayerLink {
         let (requests, mut received) = mpsc::unbounded_channel();
         let mut workers = self.workers.lock();
         workers.retain(|worker| !worker.requests.is_closed());
-        workers.push_back(PlayerWorker { protocol, is_local_only, requests });
+        workers.push_back(PlayerWorker { protocol, listener, requests });
         async move {
             while let Some((request, client, mut reply)) = received.recv().await {
                 let response = answer(request, client);
@@ -89,25 +104,26 @@ impl PlayerLink {
         }
     }
 
-    /// Passes on a request that came from `peer` for `client`. Returns `None` if no listening server accepts it.
-    pub async fn pass(
-        &self,
-        mut request: Request<Body>,
-        peer: SocketAddr,
-        client: SocketAddr,
-    ) -> Option<Response<Body>> {
+    /// Whether a server for this URL path listens on the address where a request arrived.
+    pub fn is_open(&self, path: &str, arrival: &Arrival) -> bool {
+        self.workers
+            .lock()
+            .iter()
+            .any(|worker| worker.accepts(path) && arrival.exposure(worker.listener) == Exposure::Open)
+    }
+
+    /// Passes on a request. Returns `None` if no listening server accepts it.
+    pub async fn pass(&self, mut request: Request<Body>, arrival: Arrival) -> Option<Response<Body>> {
         let (reply, response) = oneshot::channel();
-        request.extensions_mut().insert(PassedClient(client));
         {
-            let is_local = peer.ip().to_canonical().is_loopback();
             let mut workers = self.workers.lock();
             let position = workers.iter().position(|worker| {
-                !worker.requests.is_closed()
-                    && (is_local || !worker.is_local_only)
-                    && (worker.protocol.accepts)(request.uri().path())
+                worker.accepts(request.uri().path()) && arrival.exposure(worker.listener) != Exposure::Closed
             })?;
             let worker = workers.remove(position)?;
-            worker.requests.send((request, client, reply)).ok()?;
+            let needs_login = arrival.exposure(worker.listener) != Exposure::Open;
+            request.extensions_mut().insert(PassedClient { address: arrival.client, needs_login });
+            worker.requests.send((request, arrival.client, reply)).ok()?;
             workers.push_back(worker);
         }
         response.await.ok()

@@ -24,7 +24,7 @@ impl ProxyTrust<'_> {
     /// The client of a media request, and whether a trusted proxy or another port of this node stands before it.
     pub fn identify<B>(&self, peer: SocketAddr, request: &Request<B>) -> (SocketAddr, bool) {
         match request.extensions().get() {
-            Some(super::player::PassedClient(client)) => (*client, true),
+            Some(super::player::PassedClient { address, .. }) => (*address, true),
             None => (self.client(peer, request.version(), request.headers()), self.trusts(peer.ip())),
         }
     }

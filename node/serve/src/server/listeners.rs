@@ -95,7 +95,7 @@ impl Listeners {
     ) {
         let address = |own: &WorkerSocket| own.socket.local_addr().ok()?.as_socket();
         if let Some(address) = self.sockets.iter().find(|socket| socket.declared.key == key).and_then(address) {
-            self.spawn(player.serve(protocol, address.ip().is_loopback(), answer));
+            self.spawn(player.serve(protocol, address.ip(), answer));
         }
     }
 

@@ -1,9 +1,11 @@
 //! An HTTP server on a dedicated thread, so that its slow requests delay neither joins nor media.
 
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
 use actix_rt::{Arbiter, ArbiterHandle};
+use tokio::sync::watch;
 use weft_config::Config;
 use weft_config::section::Declaration;
 
@@ -30,6 +32,7 @@ pub struct ThreadedServer<H> {
     generation: Generation,
     /// Started when the server is first enabled.
     thread: Arc<OnceLock<ArbiterHandle>>,
+    address: watch::Sender<Option<SocketAddr>>,
 }
 
 impl<H: ThreadedHandler> ThreadedServer<H> {
@@ -40,8 +43,13 @@ impl<H: ThreadedHandler> ThreadedServer<H> {
 
     /// Starts serving if there is a socket.
     pub fn start(config: &Config, handler: H, sockets: Sockets) -> Self {
-        let mut server =
-            Self { handler, sockets: Sockets::default(), generation: Generation::default(), thread: Arc::default() };
+        let mut server = Self {
+            handler,
+            sockets: Sockets::default(),
+            generation: Generation::default(),
+            thread: Arc::default(),
+            address: watch::Sender::default(),
+        };
         server.commit(config, sockets);
         server
     }
@@ -56,6 +64,11 @@ impl<H: ThreadedHandler> ThreadedServer<H> {
         self.thread.clone()
     }
 
+    /// Follows the bound address, which is `None` while the server is disabled.
+    pub fn address(&self) -> watch::Receiver<Option<SocketAddr>> {
+        self.address.subscribe()
+    }
+
     /// The part of a reload that can fail.
     pub fn prepare(&self, config: &Config) -> Result<Sockets, ServerError> {
         Self::bind(config, &self.sockets)
@@ -64,6 +77,7 @@ impl<H: ThreadedHandler> ThreadedServer<H> {
     /// Applies new settings and sockets. Requests in flight continue.
     pub fn commit(&mut self, config: &Config, sockets: Sockets) {
         (self.sockets, self.generation) = (sockets, Generation::default());
+        self.address.send_replace(self.sockets.local_addr(H::ADDRESS_KEY));
         let mut listeners = self.sockets.take_listeners(&self.generation);
         if listeners.is_empty() {
             return;

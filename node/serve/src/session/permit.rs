@@ -47,6 +47,8 @@ pub struct PermitRequest<'a> {
     pub id: Option<Uuid>,
     /// The client's user agent.
     pub user_agent: &'a str,
+    /// See [`AuthRequest::needs_login`].
+    pub needs_login: bool,
 }
 
 /// The right to publish or read one path.
@@ -121,7 +123,7 @@ impl Services {
 
     /// Like [`Self::permit`], for an action that the role does not imply, such as playing back recordings.
     pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
-        let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, .. } = request;
+        let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, needs_login, .. } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
         if action == Action::Publish && path.is_talk() {
             let request = PermitRequest { path: original_name(path.as_str()), credentials, ..request };
@@ -137,7 +139,8 @@ impl Services {
         let query = &*without_mark(query);
         let in_query = ClientCredentials::from_query(query);
         let credentials = credentials.or(in_query.as_ref().map(Credentials::from));
-        let request = AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent };
+        let request =
+            AuthRequest { action, path: Some(&path), query, protocol, peer, credentials, id, user_agent, needs_login };
         let decision = tokio::time::timeout(PERMIT_TIMEOUT, self.authenticator.check(&request)).await;
         match decision.map_err(|_| AuthError::Unavailable)? {
             AuthDecision::Allow { user, lease, path: public_path } => {
@@ -157,9 +160,10 @@ impl Services {
         permit: Permit,
         grant: Grant,
         address: IpAddr,
+        needs_login: bool,
     ) -> Result<Permit, AuthError> {
         let access = Access { action, path: Some(&permit.path), address };
-        let lease = self.authenticator.resume(grant, &access).ok_or(AuthError::SessionOver)?;
+        let lease = self.authenticator.resume(grant, &access, needs_login).ok_or(AuthError::SessionOver)?;
         Ok(Permit { lease: Some(lease), ..permit })
     }
 

@@ -1,6 +1,7 @@
 //! Users, endpoints and JWTs.
 
 mod admission;
+mod bound_addresses;
 mod browser_login;
 mod brute_force;
 mod defaults;

@@ -1,7 +1,8 @@
 //! Passes the console's requests for media on, so that its own port is the only one that a browser must reach.
 //!
 //! `/console/media/PATH/FILE` goes to the servers of the player, and `/console/playback/ROUTE` to the playback server.
-//! They check `read` or `playback` instead of `api`, as on their own ports.
+//! They check `read` or `playback` instead of `api`, as on their own ports, and require a login on an address where
+//! they do not listen.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use axum::routing::{any, get};
 use weft_serve::http::{PLAYER_SCRIPT, PROTOCOL_OFF, PageRequest};
 use weft_serve::session::Services;
 
-use crate::api::access::{AccessRules, socket_peer};
+use crate::api::access::AccessRules;
 
 const MEDIA: &str = "/console/media";
 
@@ -36,18 +37,16 @@ async fn script(State((services, _)): MediaState) -> Response {
 }
 
 async fn live(State((services, rules)): MediaState, mut request: Request) -> Response {
-    let peer = socket_peer(&request);
-    let client = rules.client(&request);
+    let arrival = rules.arrival(&request);
     let target = request.uri().path_and_query().and_then(|target| target.as_str().strip_prefix(MEDIA)?.parse().ok());
     *request.uri_mut() = target.unwrap_or_default();
-    let response = services.player.pass(request, peer, client).await;
+    let response = services.player.pass(request, arrival).await;
     response.unwrap_or_else(|| (StatusCode::NOT_FOUND, PROTOCOL_OFF).into_response())
 }
 
 async fn recorded(State((services, rules)): MediaState, request: Request) -> Response {
-    let peer = socket_peer(&request);
-    let trusted_proxies = rules.trusted_proxies.clone();
-    services.playback.answer(PageRequest { head: request.into_parts().0, peer, trusted_proxies }).await
+    let arrival = rules.arrival(&request);
+    services.playback.answer(PageRequest { head: request.into_parts().0, arrival }).await
 }
 
 /// On this port, the API's rules decide which other origins may read a response.

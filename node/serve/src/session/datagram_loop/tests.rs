@@ -51,8 +51,17 @@ impl DatagramSession for TestPublisher {
         let (services, record) = (self.flow.services.clone(), self.flow.record.clone());
         let work = async move {
             let (role, path, peer, credentials) = (Role::Publisher, "cam", PEER, None);
-            let request =
-                PermitRequest { role, path, query: "", protocol: "", peer, credentials, id: None, user_agent: "" };
+            let request = PermitRequest {
+                role,
+                path,
+                query: "",
+                protocol: "",
+                peer,
+                credentials,
+                id: None,
+                user_agent: "",
+                needs_login: false,
+            };
             let permit = services.permit(request).await.unwrap();
             record.grant(&permit);
             services.fabric.publish(permit.path, session_info(), weft_media::testing::tracks()).await.unwrap()
