@@ -20,6 +20,9 @@ use super::source_url;
 use super::sources::fingerprint;
 use crate::limits::FORWARDS_PER_PATH_MAX;
 
+const YOUTUBE_HINT: &str = "will fail TLS, because YouTube's certificate does not cover its RTMP hosts: with `rtmps://`, \
+     write `rtmps.youtube.com` instead of `rtmp.youtube.com`, as in `rtmps://a.rtmps.youtube.com/live2`";
+
 /// Where a path is forwarded to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardConfig {
@@ -138,6 +141,14 @@ impl Destination {
         }
     }
 
+    /// Whether RTMPS goes to one of YouTube's hosts for plain RTMP. A pinned certificate needs no matching name.
+    fn has_wrong_youtube_host(&self) -> bool {
+        let is_rtmp_host = |host: &str| host.to_ascii_lowercase().ends_with(".rtmp.youtube.com");
+        self.scheme() == Some("rtmps")
+            && self.fingerprint.is_empty()
+            && parse_template(&self.template).is_ok_and(|url| url.host_str().is_some_and(is_rtmp_host))
+    }
+
     fn find_mistake(&self, earlier: &[Self]) -> Option<String> {
         if earlier.len() == FORWARDS_PER_PATH_MAX {
             return Some(format!("a path can have at most {FORWARDS_PER_PATH_MAX} destinations"));
@@ -176,8 +187,12 @@ impl fmt::Debug for Destination {
 pub(super) fn check(layers: &mut Layers, config: &Config) {
     for (name, path) in config.paths.iter() {
         for (number, destination) in (1..).zip(&path.forward.destinations) {
-            let Some(mistake) = &destination.mistake else { continue };
-            let message = format!("path `{name}`: entry {number} of `forward` is ignored: {mistake}");
+            let problem = match &destination.mistake {
+                Some(mistake) => format!("is ignored: {mistake}"),
+                None if destination.has_wrong_youtube_host() => YOUTUBE_HINT.to_owned(),
+                None => continue,
+            };
+            let message = format!("path `{name}`: entry {number} of `forward` {problem}");
             report(layers, Some(name), Violation::warning(&["forward"], message));
         }
     }

@@ -150,3 +150,24 @@ fn config_check_reports_line_numbers() {
     assert!(printed.contains("weft.yml:1:1") && printed.contains("rtspAddress"), "{printed}");
     assert!(printed.contains("weft.yml:2:"), "{printed}");
 }
+
+#[test]
+fn config_check_corrects_youtube_host() {
+    let _limit = Deadline::seconds(60);
+    let folder = TempDir::new().unwrap();
+    for (url, has_hint) in [
+        ("rtmps://a.rtmp.youtube.com/live2", true),
+        ("rtmps://B.RTMP.youtube.com:443/live2?backup=1", true),
+        ("rtmps://a.rtmps.youtube.com/live2", false),
+        ("rtmp://a.rtmp.youtube.com/live2", false),
+        ("rtmps://relay.example/a.rtmp.youtube.com", false),
+    ] {
+        let configuration = format!("paths: {{cam: {{forward: [{{dest: '{url}#hidden'}}]}}}}");
+        std::fs::write(folder.path().join("weft.yml"), configuration).unwrap();
+        let mut weft = Command::new(tools::weft());
+        let output = weft.args(["config", "check", "weft.yml"]).current_dir(folder.path()).output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.success() && !printed.contains("hidden"), "{url}: {printed}");
+        assert_eq!(printed.contains("`rtmps://a.rtmps.youtube.com/live2`"), has_hint, "{url}: {printed}");
+    }
+}

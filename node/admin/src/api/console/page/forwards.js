@@ -19,7 +19,7 @@ export async function editForwards(/** @type {string} */ name) {
   openChange({
     title: `Forwards of ${name}`,
     verb: 'Save',
-    fields: [rows, field('New destination', 'dest', { ...VERBATIM, inputmode: 'url', placeholder: 'rtmps://a.rtmp.youtube.com/live2#STREAM-KEY' },
+    fields: [rows, field('New destination', 'dest', { ...VERBATIM, inputmode: 'url', placeholder: 'rtmps://a.rtmps.youtube.com/live2#STREAM-KEY' },
       'RTMP, RTSP, SRT, UDP or WHIP. A stream key follows the #.')],
     edits,
     async plan(form) {
