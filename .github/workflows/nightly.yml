@@ -25,10 +25,10 @@ jobs:
       CARGO_PROFILE_DEV_DEBUG: "false"
       WEFT_REQUIRE_DOCKER: "1"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: rustup component add clippy rustfmt
@@ -38,7 +38,7 @@ jobs:
         if: always()
         run: test ! -d target/failed || tar -czf logs.tar.gz target/failed
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs
           path: logs.tar.gz

@@ -30,6 +30,8 @@ const device = role === 'sync' ? await startSoundDevice(profile) : null;
 const firefox = {
   browser: 'firefox',
   executablePath: process.env.WEFT_FIREFOX || '/usr/bin/firefox-esr',
+  // Firefox refuses to run as root if HOME belongs to another user, as it does in a container job on GitHub.
+  env: { ...(device?.env ?? process.env), HOME: profile },
   extraPrefsFirefox: {
     'media.navigator.streams.fake': true,
     'media.navigator.permission.disabled': true,
@@ -47,8 +49,8 @@ const chromium = {
   ],
 };
 const browser = await puppeteer.launch({
-  ...(isFirefox ? firefox : chromium),
   ...(device && { env: device.env, ignoreDefaultArgs: ['--mute-audio'] }),
+  ...(isFirefox ? firefox : chromium),
   headless: true,
   userDataDir: profile,
   handleSIGINT: false,
