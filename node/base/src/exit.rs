@@ -16,6 +16,10 @@ pub enum Exit {
     DataFolder = 4,
     /// A comparison or dry run found differences.
     Differs = 5,
+    /// The list of problems has a warning, but no error.
+    Warnings = 6,
+    /// The list of problems has an error.
+    Errors = 7,
 }
 
 impl From<Exit> for std::process::ExitCode {

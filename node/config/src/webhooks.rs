@@ -35,6 +35,12 @@ pub const RECORD_RESUME: &str = "recordResume";
 /// The event of something that a camera has detected.
 pub const CAMERA_EVENT: &str = "cameraEvent";
 
+/// The event of a problem that enters the list of problems.
+pub const PROBLEM_START: &str = "problemStart";
+
+/// The event of a problem that leaves it.
+pub const PROBLEM_END: &str = "problemEnd";
+
 /// An endpoint that receives events.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WebhookConfig {
@@ -115,7 +121,8 @@ pub(super) fn check(layers: &mut Layers) {
 
 fn events(list: &Json) -> Result<Vec<&'static str>, String> {
     let names = HookKind::ALL.into_iter().flat_map(|kind| [Some(kind.start()), kind.end()]).flatten();
-    let known: Vec<&str> = names.map(|name| name.event).chain([RECORD_STOP, RECORD_RESUME, CAMERA_EVENT]).collect();
+    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, PROBLEM_START, PROBLEM_END];
+    let known: Vec<&str> = names.map(|name| name.event).chain(others).collect();
     let events = match list {
         Json::Null => Some(Vec::new()),
         Json::Array(events) => events.iter().map(|event| known.iter().copied().find(|name| event == name)).collect(),

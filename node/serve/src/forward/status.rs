@@ -156,6 +156,18 @@ impl ForwardRegistry {
         })
     }
 
+    /// Describes each path's destinations that fail, or get less than they should.
+    pub fn failures(&self) -> Vec<(PathName, Vec<String>)> {
+        let mut failures = Vec::new();
+        for (path, statuses) in self.all() {
+            let described: Vec<String> = statuses.iter().filter_map(|status| status.describe_failure()).collect();
+            if !described.is_empty() {
+                failures.push((path, described));
+            }
+        }
+        failures
+    }
+
     /// Sets a path's destinations, in the order of its configuration.
     pub(super) fn set(&self, path: &PathName, statuses: Vec<Arc<ForwardStatus>>) {
         self.paths.lock().insert(path.clone(), statuses);
@@ -239,6 +251,16 @@ impl ForwardStatus {
             self.warn(&format!("forward is degraded: {problem}"));
         }
         self.health.lock().audio_problem = problem;
+    }
+
+    fn describe_failure(&self) -> Option<String> {
+        let state = self.state.lock().clone();
+        let reason = match state {
+            ForwardState::Idle => return None,
+            ForwardState::Forwarding => self.health.lock().degradation(Instant::now().into())?,
+            ForwardState::Failed(reason) => reason,
+        };
+        Some(format!("{}: {reason}", self.label))
     }
 
     fn should_log(&self, message: &str) -> bool {

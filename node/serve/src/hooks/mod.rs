@@ -120,6 +120,11 @@ impl Hooks {
         self.webhooks.status()
     }
 
+    /// Sends an event that no command has, such as the start of a problem.
+    pub fn send_event(&self, name: &str, data: &Value) {
+        self.webhooks.send_data(name, 0, || data.clone());
+    }
+
     /// Waits briefly for the last commands and deliveries after all sessions have ended. The reaper kills the rest.
     pub async fn finish(&self) {
         let deadline = Instant::now() + FINISH_TIMEOUT;

@@ -157,7 +157,13 @@ fn may_report(edge: &str, scope: &PathScope, event: &Value) -> bool {
         Value::Null => !scope.is_empty(),
         path => path.as_str().is_some_and(|path| scope.contains(path)),
     };
-    event["node"] == edge && is_in_scope
+    let subject = &event["data"]["subject"];
+    let is_own = |name: &Value| match subject["type"].as_str() {
+        Some("path") => name.as_str().is_some_and(|path| scope.contains(path)),
+        Some("node") => name == edge,
+        _ => true,
+    };
+    event["node"] == edge && is_in_scope && subject["names"].as_array().into_iter().flatten().all(is_own)
 }
 
 fn signature(secret: &[u8], event: &WebhookEvent, timestamp: u64) -> String {
@@ -188,5 +194,16 @@ mod tests {
         assert!(!may_report("shop", &scope, &event("shop", vec!["bank/door"].into())));
         assert!(!may_report("shop", &scope, &event("bank", "shop/door".into())));
         assert!(!may_report("shop", PathScope::none(), &event("shop", Value::Null)));
+    }
+
+    #[test]
+    fn edge_reports_only_its_own_problems() {
+        let scope = PathScope::parse(&["shop/*".into()]).unwrap();
+        let may_name = |kind: &str, name: &str| {
+            let event = serde_json::json!({"node": "shop", "data": {"subject": {"type": kind, "names": [name]}}});
+            may_report("shop", &scope, &event)
+        };
+        assert!(may_name("path", "shop/door") && may_name("node", "shop"));
+        assert!(!may_name("path", "bank/door") && !may_name("node", "bank"));
     }
 }

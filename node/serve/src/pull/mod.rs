@@ -25,7 +25,7 @@ use weft_proto::media::Tracks;
 
 pub use activity::SOURCES_BY_PATH;
 pub use connection::Dialer;
-pub use registry::{SourceRegistry, SourceStatus, Unreachable, without_secrets};
+pub use registry::{EventFailure, SourceRegistry, SourceStatus, Unreachable, without_secrets};
 pub use retry::run_with_retries;
 
 /// The context for pulling one path's source.

@@ -41,6 +41,15 @@ pub struct SourceFailure {
     pub since: SystemTime,
 }
 
+/// Why a camera's events do not arrive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EventFailure {
+    /// The camera has no event service.
+    NoService,
+    /// Subscribing fails with this error.
+    Subscription(String),
+}
+
 /// A source whose server cannot be reached from this node, as opposed to one that refuses a request.
 #[derive(Debug)]
 pub struct Unreachable {
@@ -57,6 +66,7 @@ pub struct Unreachable {
 pub struct SourceStatus {
     url: String,
     failure: Mutex<Option<SourceFailure>>,
+    event_failure: Mutex<Option<EventFailure>>,
     pub(super) logged: Mutex<RetryLogThrottle>,
     pub(super) activity: Arc<SourceActivity>,
     /// The backend that last delivered media. The numbering is protocol-specific.
@@ -137,6 +147,16 @@ impl SourceRegistry {
         self.statuses.lock().iter().filter(|(_, status)| status.is_failing()).map(|(path, _)| path.clone()).collect()
     }
 
+    /// Returns the paths whose camera delivers media but no events, sorted by name.
+    pub fn event_failures(&self) -> Vec<(PathName, EventFailure)> {
+        let statuses = self.statuses.lock();
+        let failures = statuses.iter().filter_map(|(path, status)| {
+            let failure = status.event_failure.lock().clone()?;
+            Some((path.clone(), failure))
+        });
+        failures.collect()
+    }
+
     /// Returns the current failure of a path's source, if any.
     pub fn failure(&self, path: &PathName) -> Option<SourceFailure> {
         self.statuses.lock().get(path)?.failure.lock().clone()
@@ -149,6 +169,7 @@ impl SourceStatus {
         Self {
             url: url.to_owned(),
             failure,
+            event_failure: Mutex::default(),
             logged,
             activity: Arc::default(),
             backend: AtomicU8::new(0),
@@ -178,6 +199,11 @@ impl SourceStatus {
         *self.failure.lock() = None;
         *self.connecting.lock() = None;
         *self.has_address.lock() = None;
+    }
+
+    /// Records why the camera's events do not arrive, or that they do.
+    pub fn set_event_failure(&self, failure: Option<EventFailure>) {
+        *self.event_failure.lock() = failure;
     }
 
     /// Sets the function that renders the API's `typeSpecific` until the attempt ends.

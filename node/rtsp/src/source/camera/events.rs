@@ -10,7 +10,7 @@ use tracing::{debug, info, warn};
 use url::Url;
 use weft_proto::onvif::events::{self, PullPoint};
 use weft_proto::onvif::tracker::{EventChange, EventPhase, EventTracker};
-use weft_serve::pull::SourceEnd;
+use weft_serve::pull::{EventFailure, SourceEnd};
 
 use super::ControlContext;
 use super::onvif::OnvifCamera;
@@ -47,11 +47,12 @@ struct EventFollower<'a> {
 
 /// Runs until the stream ends.
 pub(super) async fn follow(context: &ControlContext, camera: &OnvifCamera) {
-    let ControlContext { services, pull } = context;
+    let ControlContext { services, pull, source } = context;
     let kinds = pull.config.protocol_keys.texts("onvifEvents");
-    let Some(service) = camera.events.as_ref().filter(|_| !kinds.is_empty() && services.cameras.takes_events()) else {
+    if kinds.is_empty() || !services.cameras.takes_events() || pull.stop.is_cancelled() {
         return;
-    };
+    }
+    let Some(service) = &camera.events else { return source.set_event_failure(Some(EventFailure::NoService)) };
     let follower = EventFollower {
         context,
         camera,
@@ -87,8 +88,11 @@ impl EventFollower<'_> {
             } else {
                 (pause * 2).clamp(RETRY_PAUSE, RETRY_PAUSE_MAX)
             };
-            if pause > RETRY_PAUSE && !self.is_failing.replace(true) {
-                warn!(%path, "the camera's events cannot be read: {reason}; `onvifEvents: []` stops the attempts");
+            if pause > RETRY_PAUSE {
+                self.context.source.set_event_failure(Some(EventFailure::Subscription(reason.clone())));
+                if !self.is_failing.replace(true) {
+                    warn!(%path, "the camera's events cannot be read: {reason}; `onvifEvents: []` stops the attempts");
+                }
             }
             debug!(%path, "subscribing to the camera's events again: {reason}");
             self.unsubscribe().await;
@@ -128,6 +132,7 @@ impl EventFollower<'_> {
                 Err(error) => return Err(error),
             };
             if lost_pulls == 0 && self.is_failing.replace(false) {
+                self.context.source.set_event_failure(None);
                 info!(path = %self.context.pull.path, "the camera's events are read again");
             }
             let interval = if notifications.is_empty() { IDLE_PULL_INTERVAL } else { PULL_INTERVAL };
@@ -159,7 +164,7 @@ impl EventFollower<'_> {
     }
 
     fn report(&self, EventChange { kind, phase, notification }: &EventChange) {
-        let ControlContext { services, pull } = self.context;
+        let ControlContext { services, pull, .. } = self.context;
         let phase_name = match phase {
             EventPhase::Start => "start",
             EventPhase::End => "end",
@@ -184,7 +189,7 @@ impl EventFollower<'_> {
 
     /// A path without a pre-roll has not asked for clips. One that is always recorded gets a mark on its timeline.
     fn extend_clip(&self) {
-        let ControlContext { services, pull } = self.context;
+        let ControlContext { services, pull, .. } = self.context;
         let config = services.config.load();
         let is_wanted = config.paths.record(&pull.path).is_some_and(|(_, it)| it.enabled || !it.pre_roll.is_zero());
         if is_wanted && self.extended_at.get().is_none_or(|at| at.elapsed() >= CLIP_STEP) {

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use weft_serve::camera::{CameraCommand, CameraError, CameraInbox};
-use weft_serve::pull::{PullContext, SourceEnd, SourceRegistry, without_secrets};
+use weft_serve::pull::{PullContext, SourceEnd, SourceRegistry, SourceStatus, without_secrets};
 use weft_serve::session::Services;
 
 use self::onvif::OnvifCamera;
@@ -37,6 +37,8 @@ struct ControlContext {
     services: Arc<Services>,
     /// The context of the stream, with a status of its own and a token that is cancelled when the stream ends.
     pull: PullContext,
+    /// The status of the stream.
+    source: Arc<SourceStatus>,
 }
 
 /// Pulls the source and returns the reason it ended.
@@ -61,12 +63,16 @@ async fn pull_controlled(services: &Arc<Services>, pull: &PullContext, camera: O
     let stop = CancellationToken::new();
     let record = SourceRegistry::default().record(&pull.path, &pull.url);
     let stopper = stop.clone().drop_guard();
-    let context =
-        Rc::new(ControlContext { services: services.clone(), pull: PullContext { stop, record, ..pull.clone() } });
+    let context = Rc::new(ControlContext {
+        services: services.clone(),
+        pull: PullContext { stop, record, ..pull.clone() },
+        source: pull.record.clone(),
+    });
     // In a task of its own, it is not polled for every packet.
     let task = actix_rt::spawn(control(context, services.cameras.register(&pull.path), camera));
     let end = super::pull(pull).await;
     drop(stopper);
+    pull.record.set_event_failure(None);
     let _ = timeout(RELEASE_TIMEOUT, task).await;
     end
 }
