@@ -1,4 +1,5 @@
-//! The conditions on this node that its users should know about. The API, the console and the metrics show them.
+//! The problems with this node's recordings. The node's list of problems takes them over, and the status and the metrics
+//! of recordings show them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::SystemTime;
@@ -11,9 +12,12 @@ use weft_base::clock::rfc3339_millis;
 
 use crate::limits::{RECORDING_PROBLEM_CHANGES_MAX, RECORDING_PROBLEMS_PER_KIND_MAX};
 
+/// The subject of problems with all of a node's disks. That of a storage is its identity.
+pub const DISKS: &str = "disks";
+
 /// The kind of a problem. Each has its own kind of subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ProblemKind {
+pub enum ProblemKind {
     /// A path's publisher is not being recorded.
     Stopped,
     /// A path has no copy.
@@ -40,13 +44,15 @@ pub(crate) enum ProblemKind {
     Unconfigured,
     /// A file about recordings cannot be read or written.
     Bookkeeping,
+    /// The segments that await their upload do not become fewer.
+    Backlog,
 }
 
 /// How urgent a problem is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ProblemSeverity {
-    /// Footage is being lost.
+    /// Streams or footage are being lost, or the cluster does not work.
     Error,
     /// Somebody should act.
     #[default]
@@ -60,7 +66,7 @@ pub enum ProblemSeverity {
 #[serde(default)]
 pub struct RecordingProblem {
     /// `stopped`, `copyMissing`, `storageDown`, `uploadFails`, `foreignStorage`, `versioned`, `unreadable`,
-    /// `undeletable`, `held`, `clock`, `kept`, `unconfigured` or `bookkeeping`. Later releases may add others.
+    /// `undeletable`, `held`, `clock`, `kept`, `unconfigured`, `bookkeeping` or `backlog`. Later releases may add others.
     pub kind: String,
     /// How urgent it is.
     pub severity: ProblemSeverity,
@@ -100,8 +106,19 @@ struct ProblemState {
     changes: VecDeque<ProblemChange>,
 }
 
+impl ProblemSeverity {
+    /// Its name in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warning => "warning",
+            Self::Note => "note",
+        }
+    }
+}
+
 impl ProblemKind {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Stopped,
         Self::CopyMissing,
         Self::StorageDown,
@@ -115,6 +132,7 @@ impl ProblemKind {
         Self::Kept,
         Self::Unconfigured,
         Self::Bookkeeping,
+        Self::Backlog,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -132,6 +150,7 @@ impl ProblemKind {
             Self::Kept => "kept",
             Self::Unconfigured => "unconfigured",
             Self::Bookkeeping => "bookkeeping",
+            Self::Backlog => "backlog",
         }
     }
 
@@ -211,6 +230,16 @@ impl Problems {
         let shown = state.current.values().flat_map(|of_kind| of_kind.values().take(RECORDING_PROBLEMS_PER_KIND_MAX));
         let mut all: Vec<_> = shown.cloned().collect();
         all.sort_by_key(|problem| problem.severity);
+        all
+    }
+
+    /// The kind, subject and message of every problem.
+    pub(crate) fn all(&self) -> Vec<(ProblemKind, String, String)> {
+        let state = self.state.lock();
+        let mut all = Vec::new();
+        for (kind, of_kind) in &state.current {
+            all.extend(of_kind.values().map(|problem| (*kind, problem.subject.clone(), problem.message.clone())));
+        }
         all
     }
 

@@ -2,11 +2,13 @@
 //!
 //! | File | Job |
 //! |---|---|
+//! | `backlog` | Detects a queue of uploads that does not shrink |
 //! | `copy_placer` | Asks other nodes to record copies of this node's publishers |
 //! | `installation` | Tells a second storage whose it is |
 //! | `repair` | Replaces a damaged file by an intact one |
 //! | `uploader`, `upload` | Schedule the uploads to the second storage; make one file safe there |
 
+mod backlog;
 mod copy_placer;
 mod installation;
 mod repair;

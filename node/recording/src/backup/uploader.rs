@@ -13,8 +13,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
+use weft_base::text::count;
 use weft_config::upload::UploadTarget;
 
+use super::backlog::BacklogWatch;
 use super::upload::{UploadJob, UploadWorker};
 use crate::archive::Archive;
 use crate::limits::{RECORDING_UPLOADS_MAX, RECORDING_UPLOADS_PER_STORAGE_MAX};
@@ -47,6 +49,9 @@ struct UploadQueue {
     pending: HashSet<String>,
     /// The entries whose last upload attempt failed.
     failing: HashSet<String>,
+    /// The entries that wait for something else than their turn, such as a copy for its original.
+    deferred: HashSet<String>,
+    backlog: BacklogWatch,
     running: usize,
     warned_at: Option<Instant>,
 }
@@ -114,6 +119,12 @@ impl Uploader {
         let Some(queue) = self.queues.get_mut(&target) else { return };
         let context = &self.worker.archive.recorders.context;
         queue.running -= 1;
+        if matches!(outcome, Ok(Some(_))) {
+            queue.deferred.insert(job.file.clone());
+        } else {
+            queue.deferred.remove(&job.file);
+        }
+        let segment = self.worker.archive.config().record(&job.path).options.segment_duration;
         let retry = match outcome {
             Ok(wait) => {
                 queue.failing.remove(&job.file);
@@ -141,6 +152,7 @@ impl Uploader {
             Some((wait, pause)) => drop(queue.waiting.insert((Instant::now() + wait, job.file.clone()), (job, pause))),
             None => drop(queue.pending.remove(&job.file)),
         }
+        context.files.problems.update(ProblemKind::Backlog, &target.identity(), queue.describe_backlog(segment));
         if queue.pending.is_empty() {
             self.queues.remove(&target);
         }
@@ -148,6 +160,15 @@ impl Uploader {
 }
 
 impl UploadQueue {
+    /// Returns a message if the queue does not shrink. Failing uploads are a problem of their own.
+    fn describe_backlog(&mut self, segment: Duration) -> Option<String> {
+        let length = if self.failing.is_empty() { self.pending.len() - self.deferred.len() } else { 0 };
+        let is_stuck = self.backlog.update(length, segment, Instant::now());
+        is_stuck.then(|| {
+            format!("segments are finished faster than they are uploaded: {} waiting", count(length, "segment"))
+        })
+    }
+
     /// The time of the next attempt, unless the storage has all the uploads that it may have.
     fn next_due(&self) -> Option<Instant> {
         self.waiting.keys().next().map(|(due, _)| *due).filter(|_| self.running < RECORDING_UPLOADS_PER_STORAGE_MAX)

@@ -15,7 +15,7 @@ use weft_base::sys;
 use weft_config::Config;
 
 use super::clock::ClockView;
-use super::findings::{DISKS, Deletions};
+use super::findings::Deletions;
 use super::memory::{RetentionSetting, Tier};
 use super::rules::{EvictionRank, choose_evictions, may_replace};
 use super::survey::{Candidate, SurveyGoal};
@@ -24,6 +24,7 @@ use crate::amount::{Amount, PathAmounts};
 use crate::bucket::Lookup;
 use crate::files::verify::is_damaged;
 use crate::local::{LocalSegment, Safety, UploadLedger};
+use crate::problems::DISKS;
 use crate::write::{SpaceRequest, SpaceRequests};
 
 const CHECKS_AT_ONCE: usize = 8;

@@ -9,10 +9,7 @@ use super::Retention;
 use super::memory::Tier;
 use super::rules::{HoldCause, SegmentFate, WHEN_OFF};
 use crate::amount::{Amount, PathAmounts};
-use crate::problems::ProblemKind;
-
-/// The subject of problems with all of a node's disks. That of a storage is its identity.
-pub(super) const DISKS: &str = "disks";
+use crate::problems::{DISKS, ProblemKind};
 
 /// The segments that are older than their retention.
 #[derive(Default)]
@@ -22,6 +19,8 @@ pub(super) struct RoundFindings {
     pub(super) kept: BTreeMap<&'static str, PathAmounts>,
     /// Those that a change of the configuration has just made expire.
     pub(super) announced: PathAmounts,
+    /// Segments of any age that await their upload to a storage that their path no longer has.
+    pub(super) stranded: PathAmounts,
 }
 
 /// The outcome of deleting expired segments.
@@ -82,6 +81,11 @@ impl Retention {
         self.update_leftovers(place, |leftovers| leftovers.held = held);
         if tier == Tier::Disk {
             problems.resolve_if(ProblemKind::Kept, |key| !findings.kept.contains_key(key));
+            let stranded = &findings.stranded;
+            let warning = (!stranded.is_empty()).then(|| {
+                format!("{stranded} are not uploaded, because their path is gone or no longer has a `recordUploadPath`")
+            });
+            problems.update(ProblemKind::Backlog, place, warning);
         }
         for (key, amounts) in &findings.kept {
             let cause = if *key == WHEN_OFF { "their path has `record: no`" } else { "their folder is a link" };

@@ -21,7 +21,7 @@ use super::notes::ConfigHistory;
 use super::storage::{StorageRound, UnsavedNotes};
 use crate::amount::name_paths;
 use crate::local::Reach;
-use crate::problems::ProblemKind;
+use crate::problems::{DISKS, ProblemKind};
 
 /// Rounds are half the shortest retention apart, within these bounds.
 const ROUND_MIN: Duration = Duration::from_secs(1);
@@ -198,7 +198,7 @@ impl Retention {
                 name_paths(paths.iter())
             )
         });
-        self.files.problems.update(ProblemKind::Unconfigured, "disks", warning);
+        self.files.problems.update(ProblemKind::Unconfigured, DISKS, warning);
     }
 }
 

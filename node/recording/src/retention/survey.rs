@@ -14,15 +14,16 @@ use weft_proto::id::PathName;
 use weft_proto::recording::RecordingFormat;
 
 use super::clock::ClockView;
-use super::findings::{DISKS, RoundFindings};
+use super::findings::RoundFindings;
 use super::memory::Tier;
 use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
 use super::rules::{EvictionRank, SegmentFacts, SegmentFate, SeriesRules};
 use super::{Release, Retention};
+use crate::amount::Amount;
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
 use crate::files::{FoundSegment, json};
-use crate::local::{PlaceUsers, Places, Reach, Series, is_protected};
-use crate::problems::ProblemKind;
+use crate::local::{PlaceUsers, Places, Reach, Series, UploadLedger, is_protected};
+use crate::problems::{DISKS, ProblemKind};
 
 /// What a survey looks for.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +57,8 @@ pub(super) struct SurveyState {
 struct SurveyedSeries {
     series: Arc<Series>,
     applied: Option<AppliedRules>,
+    /// Whether the configuration has a storage that the series is uploaded to.
+    has_storage: bool,
     oldest: i64,
     newest: i64,
 }
@@ -96,8 +99,13 @@ impl Retention {
                 let notes = notes.entry(series.place.root.clone()).or_default();
                 let applied =
                     notes.apply((&series.path, &series.pattern()), Tier::Disk, history, |it| series.is_current_in(it));
-                SurveyedSeries { series: Arc::new(series.clone()), applied, oldest: i64::MAX, newest: i64::MIN }
+                let has_storage = config.paths.record(&series.path).is_some_and(|(_, it)| it.upload().is_some());
+                let series = Arc::new(series.clone());
+                SurveyedSeries { series, applied, has_storage, oldest: i64::MAX, newest: i64::MIN }
             });
+            if let Some(bytes) = self.stranded_bytes(surveyed, &segment, clock) {
+                findings.stranded.add(&series.path, Amount::of(bytes));
+            }
             candidates.extend(self.judge_file(surveyed, segment, clock, goal, &mut findings));
         });
 
@@ -133,6 +141,20 @@ impl Retention {
         self.report_findings(DISKS, Tier::Disk, &findings);
         self.has_surveyed.send_replace(true);
         (candidates, findings, config)
+    }
+
+    /// The size of a segment that awaits an upload which nothing will make.
+    fn stranded_bytes(&self, surveyed: &SurveyedSeries, segment: &FoundSegment, clock: &ClockView) -> Option<u64> {
+        if surveyed.has_storage {
+            return None;
+        }
+        let rules = &surveyed.applied.as_ref()?.rules;
+        let storage = &rules.upload.as_ref()?.storage;
+        let is_uploaded = self.files.ledger.confirmation(UploadLedger::id(storage, &segment.file)).is_some();
+        if is_uploaded || rules.is_past_storage(segment.start.unix_micros(), clock) {
+            return None;
+        }
+        Some(fs::metadata(&segment.file).ok()?.len())
     }
 
     fn judge_file(

@@ -23,7 +23,7 @@ use crate::backup::{CopyPlacer, ThisInstallation, Uploader};
 use crate::bucket::{Bucket, Buckets, Claim};
 use crate::local::{LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
-use crate::problems::{ProblemChange, Problems, RecordingProblem};
+use crate::problems::{ProblemChange, ProblemKind, Problems, RecordingProblem};
 use crate::retention::Retention;
 use crate::status::{RecorderStatus, RecordingStatus, StatusReporter};
 use crate::write::{Recorders, WriteContext};
@@ -171,6 +171,11 @@ impl Recording {
     /// This node's problems, the most urgent first.
     pub fn problems(&self) -> Vec<RecordingProblem> {
         self.retention.files.problems.current()
+    }
+
+    /// The kind, subject and message of each problem, for the node's list of problems.
+    pub fn all_problems(&self) -> Vec<(ProblemKind, String, String)> {
+        self.retention.files.problems.all()
     }
 
     /// The latest beginnings and ends of this node's problems, oldest first.
