@@ -1,0 +1,278 @@
+//! Holds this node's problems, and fetches those of the other nodes.
+//!
+//! Reports are fetched when somebody wants the list, and are reused for a moment. Only core nodes fetch and only they are
+//! answered, so an edge learns nothing about other sites.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use futures_util::FutureExt as _;
+use futures_util::future::ready;
+use parking_lot::Mutex;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{MemberInfo, NodeId, OwnershipClient as _};
+use weft_serve::server::PeerResponder;
+
+use super::code::ProblemCode;
+use super::problem::{Finding, Problem, ProblemList, SubjectKind};
+use super::report::{ProblemQuery, ProblemReport};
+use super::summary::summarize;
+use super::tracker::{ProblemChanges, ProblemTracker};
+
+/// How long a node has to respond, besides a few round trips.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a report is reused.
+const REPORT_LIFETIME: Duration = Duration::from_secs(1);
+
+/// The same for an edge on a metered line.
+const METERED_REPORT_LIFETIME: Duration = Duration::from_secs(60);
+
+/// How many nodes per second are asked unprompted, and the shortest time between two such requests to one node.
+const POLLS_PER_SECOND: usize = 10;
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(3);
+
+/// A node whose checks have not finished for this long does not know its own problems.
+const CHECKS_STALE_AFTER: Duration = Duration::from_secs(30);
+
+/// The problems that one node knows of.
+pub struct ProblemBoard {
+    cluster: Cluster,
+    node: String,
+    own: Mutex<OwnProblems>,
+    peers: Mutex<BTreeMap<NodeId, PeerProblems>>,
+    /// What has changed in the reports of edges since the last round of checks.
+    edge_changes: Mutex<ProblemChanges>,
+    /// Held while reports are fetched, so that simultaneous requests share them.
+    fetching: tokio::sync::Mutex<()>,
+}
+
+/// The result of this node's latest checks.
+struct OwnProblems {
+    checked_at: Instant,
+    local: Vec<Problem>,
+    shared: Vec<Problem>,
+    counts: BTreeMap<ProblemCode, usize>,
+}
+
+/// A running node, and the result of the latest request to it.
+struct PeerProblems {
+    name: String,
+    version: String,
+    is_metered: bool,
+    asked_at: Option<Instant>,
+    /// Those of its latest report, which do not count while it is silent.
+    problems: Vec<Problem>,
+    /// Set while its problems are unknown.
+    silent_since: Option<SystemTime>,
+    unapplied: Option<RangeInclusive<u64>>,
+}
+
+/// Entries of the Raft log that this node had applied before it asked another, and that the other had not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnappliedEntries {
+    /// The other node.
+    pub node: NodeId,
+    /// The indexes of the entries.
+    pub indexes: RangeInclusive<u64>,
+}
+
+impl ProblemBoard {
+    /// `node` is this node's label.
+    pub fn new(cluster: Cluster, node: String) -> Arc<Self> {
+        let own =
+            OwnProblems { checked_at: Instant::now(), local: Vec::new(), shared: Vec::new(), counts: BTreeMap::new() };
+        Arc::new(Self {
+            cluster,
+            node,
+            own: own.into(),
+            peers: Mutex::default(),
+            edge_changes: Mutex::default(),
+            fetching: Default::default(),
+        })
+    }
+
+    /// Takes the result of this node's checks.
+    pub fn publish(&self, tracker: &ProblemTracker) {
+        *self.own.lock() = OwnProblems {
+            checked_at: Instant::now(),
+            local: tracker.problems(|code| !code.is_shared()),
+            // The list takes silent nodes from the latest requests, without the tracker's delay.
+            shared: tracker.problems(|code| code.is_shared() && code != ProblemCode::NodeSilent),
+            counts: tracker.counts(),
+        };
+    }
+
+    /// Sets the other nodes that run. The reports of all others are forgotten, because their problems are unknown.
+    pub fn set_peers<'a>(&self, running: impl Iterator<Item = (NodeId, &'a MemberInfo)>) {
+        let state = self.cluster.state().read();
+        let mut peers = self.peers.lock();
+        let mut before = std::mem::take(&mut *peers);
+        for (node, facts) in running {
+            let mut peer = before
+                .remove(&node)
+                .filter(|peer| peer.version == facts.version)
+                .unwrap_or_else(|| PeerProblems::new(facts));
+            peer.is_metered = state.is_metered(node);
+            peers.insert(node, peer);
+        }
+    }
+
+    /// Returns the problems of the whole cluster. On an edge, those are its own.
+    pub async fn list(&self) -> ProblemList {
+        self.fetch(|peer| peer.is_older_than(REPORT_LIFETIME)).await;
+        self.known()
+    }
+
+    /// Like [`Self::list`], with the reports that this node already has.
+    pub fn known(&self) -> ProblemList {
+        let mut problems = {
+            let own = self.own.lock();
+            [own.local.as_slice(), &own.shared].concat()
+        };
+        if self.is_stale() {
+            let cause = "its checks have not finished for half a minute";
+            let finding = Finding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.node, cause, SILENT_REMEDY);
+            problems.push(finding.to_problem(&self.node, SystemTime::now() - CHECKS_STALE_AFTER));
+        }
+        for peer in self.peers.lock().values() {
+            match peer.silent_since {
+                Some(since) => problems.push(peer.silence().to_problem(&self.node, since)),
+                None => problems.extend(peer.problems.iter().cloned()),
+            }
+        }
+        ProblemList { node: self.node.clone(), items: summarize(problems) }
+    }
+
+    /// Asks again the nodes that were silent or behind, so that these findings end. With `polls_all`, also asks the others
+    /// in turn, so that such findings start although nobody looks at the list.
+    pub async fn poll(&self, polls_all: bool) {
+        let interval = Duration::from_secs((self.peers.lock().len() / POLLS_PER_SECOND) as u64).max(POLL_INTERVAL_MIN);
+        self.fetch(|peer| {
+            let is_suspect = peer.silent_since.is_some() || peer.unapplied.is_some();
+            let is_due = polls_all && !peer.is_metered && peer.is_older_than(interval);
+            is_due || is_suspect && peer.is_older_than(REPORT_LIFETIME)
+        })
+        .await;
+    }
+
+    /// Returns what has changed in the reports of edges since the last call.
+    pub fn take_edge_changes(&self) -> ProblemChanges {
+        let ProblemChanges { started, ended } = std::mem::take(&mut *self.edge_changes.lock());
+        ProblemChanges { started: summarize(started), ended: summarize(ended) }
+    }
+
+    /// The running nodes whose problems are unknown.
+    pub fn silent_peers(&self) -> Vec<Finding> {
+        self.peers.lock().values().filter(|peer| peer.silent_since.is_some()).map(PeerProblems::silence).collect()
+    }
+
+    /// The core nodes that were behind this one when they were last asked.
+    pub fn unapplied(&self) -> Vec<UnappliedEntries> {
+        let peers = self.peers.lock();
+        let behind = peers.iter().filter_map(|(node, peer)| Some((*node, peer.unapplied.clone()?)));
+        behind.map(|(node, indexes)| UnappliedEntries { node, indexes }).collect()
+    }
+
+    /// The number of subjects of each code, among the problems that this node has or sees by itself.
+    pub(crate) fn counts(&self) -> BTreeMap<ProblemCode, usize> {
+        self.own.lock().counts.clone()
+    }
+
+    /// Gives this node's report to core nodes.
+    pub fn peer_responder(self: &Arc<Self>) -> PeerResponder {
+        let board = self.clone();
+        Box::new(move |from, question| {
+            let ProblemQuery::ProblemReport = serde_json::from_slice(question).ok()?;
+            if !board.cluster.state().read().is_core(from) || board.is_stale() {
+                return None;
+            }
+            let problems = board.own.lock().local.clone();
+            let report = ProblemReport { applied: board.cluster.applied_index(), problems };
+            Some(ready(report.encode()).boxed_local())
+        })
+    }
+
+    fn is_stale(&self) -> bool {
+        self.own.lock().checked_at.elapsed() >= CHECKS_STALE_AFTER
+    }
+
+    async fn fetch(&self, is_due: impl Fn(&PeerProblems) -> bool) {
+        let _turn = self.fetching.lock().await;
+        let due: BTreeSet<NodeId> = self
+            .peers
+            .lock()
+            .iter()
+            .filter(|(_, peer)| peer.has_list() && is_due(peer))
+            .map(|(node, _)| *node)
+            .collect();
+        if due.is_empty() {
+            return;
+        }
+        let applied = self.cluster.applied_index();
+        let question = serde_json::to_vec(&ProblemQuery::ProblemReport).unwrap_or_default();
+        let questions = due.iter().map(|node| (*node, question.clone())).collect();
+        let responses = self.cluster.query_client().query_slowly(questions, RESPONSE_TIMEOUT).await;
+        let answers: BTreeMap<NodeId, _> = responses.parts.into_iter().map(|part| (part.node, part.answer)).collect();
+
+        let state = self.cluster.state().read();
+        for (node, peer) in self.peers.lock().iter_mut().filter(|(node, _)| due.contains(node)) {
+            let scope = state.is_edge(*node).then(|| state.scope(*node));
+            let report = answers.get(node).and_then(|answer| ProblemReport::decode(answer, &peer.name, scope));
+            peer.asked_at = Some(Instant::now());
+            peer.unapplied = None;
+            let Some(report) = report else {
+                peer.silent_since.get_or_insert_with(SystemTime::now);
+                continue;
+            };
+            if scope.is_some() {
+                self.edge_changes.lock().add_differences(&peer.problems, &report.problems);
+            } else if let Some((theirs, own)) = report.applied.zip(applied)
+                && theirs < own
+            {
+                peer.unapplied = Some(theirs + 1..=own);
+            }
+            peer.silent_since = None;
+            peer.problems = report.problems;
+        }
+    }
+}
+
+const SILENT_REMEDY: &str = "check its load and its log, and run `weft problems` against its own API";
+
+impl PeerProblems {
+    fn new(facts: &MemberInfo) -> Self {
+        let mut peer = Self {
+            name: facts.name.clone(),
+            version: facts.version.clone(),
+            is_metered: false,
+            asked_at: None,
+            problems: Vec::new(),
+            silent_since: None,
+            unapplied: None,
+        };
+        peer.silent_since = (!peer.has_list()).then(SystemTime::now);
+        peer
+    }
+
+    /// Whether its release has a list of problems.
+    fn has_list(&self) -> bool {
+        !["0.1.", "0.2.", "0.3."].iter().any(|release| self.version.starts_with(release))
+    }
+
+    fn is_older_than(&self, lifetime: Duration) -> bool {
+        let lifetime = if self.is_metered { METERED_REPORT_LIFETIME } else { lifetime };
+        self.asked_at.is_none_or(|at| at.elapsed() >= lifetime)
+    }
+
+    fn silence(&self) -> Finding {
+        let (cause, remedy) = if self.has_list() {
+            ("it counts as running, but did not send its problems when asked".to_owned(), SILENT_REMEDY)
+        } else {
+            (format!("it runs Weft {}, which does not report problems", self.version), "upgrade it")
+        };
+        Finding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.name, cause, remedy)
+    }
+}

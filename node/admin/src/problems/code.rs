@@ -1,0 +1,167 @@
+//! The table of codes. A released code keeps its name and its meaning, and `docs/troubleshooting.md` has a row for each.
+
+use std::time::Duration;
+
+use weft_recording::problems::ProblemSeverity;
+
+/// Which nodes can see a problem.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Visibility {
+    /// The node that has it, which tells the others.
+    Local,
+    /// Every core node, from the replicated state and the heartbeats.
+    Shared,
+}
+
+struct CodeInfo {
+    name: &'static str,
+    severity: ProblemSeverity,
+    visibility: Visibility,
+    delay_seconds: u64,
+    title: &'static str,
+}
+
+macro_rules! codes {
+    ($($code:ident = $name:literal, $severity:ident, $visibility:ident, $delay:literal, $title:literal;)*) => {
+        /// The kind of a problem.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum ProblemCode {
+            $(#[doc = $title] $code,)*
+        }
+
+        impl ProblemCode {
+            /// All codes. Causes come before their consequences.
+            pub const ALL: &[Self] = &[$(Self::$code,)*];
+
+            const fn info(self) -> CodeInfo {
+                match self {
+                    $(Self::$code => CodeInfo {
+                        name: $name,
+                        severity: ProblemSeverity::$severity,
+                        visibility: Visibility::$visibility,
+                        delay_seconds: $delay,
+                        title: $title,
+                    },)*
+                }
+            }
+        }
+    };
+}
+
+// The number is how many seconds a finding must last. It hides what heals by itself: an election, a reconnection, a node
+// that is joining. It is zero where the code that detects the cause has already waited.
+codes! {
+    DiskFailed = "diskFailed", Error, Local, 0, "Data folder not writable";
+    DiskHung = "diskHung", Error, Local, 0, "Disk hung";
+    DiskSlow = "diskSlow", Warning, Local, 0, "Disk slow";
+    DiskAlmostFull = "diskAlmostFull", Warning, Local, 0, "Disk almost full";
+    CertificateInvalid = "certificateInvalid", Error, Local, 0, "Certificate not valid";
+    CertificateExpiring = "certificateExpiring", Warning, Local, 0, "Certificate expiring";
+    ClockWrong = "clockWrong", Warning, Local, 4, "Clock differs";
+
+    NodeDown = "nodeDown", Error, Shared, 3, "Node down";
+    EdgeDown = "edgeDown", Warning, Shared, 3, "Edge down";
+    NoQuorum = "noQuorum", Error, Local, 3, "No quorum";
+    NodeSilent = "nodeSilent", Warning, Shared, 5, "Problems unknown";
+    NodeLagging = "nodeLagging", Warning, Local, 4, "Node lagging";
+    NodeDraining = "nodeDraining", Note, Shared, 0, "Node draining";
+    SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";
+    ForeignPeer = "foreignPeer", Error, Local, 0, "Peer outside this cluster";
+    EdgeRefused = "edgeRefused", Warning, Shared, 0, "Edge not let in";
+    RelayBlocked = "relayBlocked", Error, Shared, 4, "Relay port blocked";
+    LinkDown = "linkDown", Warning, Shared, 6, "No direct link";
+
+    FileNotLoaded = "fileNotLoaded", Warning, Local, 2, "Configuration file not loaded";
+    UsersNotApplied = "usersNotApplied", Warning, Local, 3, "The file's users are not in effect";
+    FileDiffers = "fileDiffers", Note, Local, 3, "The file's settings are not in effect";
+    PermissionIgnored = "permissionIgnored", Warning, Shared, 0, "A permission's path is ignored";
+    PathUnplaceable = "pathUnplaceable", Warning, Shared, 3, "No such node";
+
+    NotRecorded = "notRecorded", Error, Local, 2, "Not being recorded";
+    SourceFailing = "sourceFailing", Warning, Local, 3, "Source failing";
+    SourceNotStarted = "sourceNotStarted", Error, Local, 3, "Source not started";
+    SourceUnassigned = "sourceUnassigned", Error, Shared, 7, "Source without a node";
+    CameraEventsFailing = "cameraEventsFailing", Warning, Local, 2, "No camera events";
+    ForwardFailing = "forwardFailing", Warning, Local, 3, "Forward failing";
+    TranscodeFailing = "transcodeFailing", Warning, Local, 5, "Transcoding failing";
+
+    CopyMissing = "copyMissing", Warning, Local, 0, "Recording without a copy";
+    StorageDown = "storageDown", Warning, Local, 0, "Second storage down";
+    StorageForeign = "storageForeign", Warning, Local, 0, "Second storage is foreign";
+    StorageVersioned = "storageVersioned", Note, Local, 0, "Second storage keeps deleted footage";
+    UploadFailing = "uploadFailing", Warning, Local, 2, "Uploads failing";
+    UploadBacklog = "uploadBacklog", Warning, Local, 0, "Upload backlog does not shrink";
+    FolderUnreadable = "folderUnreadable", Warning, Local, 0, "Recordings cannot be read";
+    FootageUndeletable = "footageUndeletable", Warning, Local, 0, "Recordings cannot be deleted";
+    FootageHeld = "footageHeld", Warning, Local, 0, "Footage is held";
+    FootageKept = "footageKept", Note, Local, 0, "Expired footage is kept";
+    FootageUnconfigured = "footageUnconfigured", Note, Local, 0, "Footage outside the configuration";
+    BookkeepingFailing = "bookkeepingFailing", Warning, Local, 0, "Notes on recordings unusable";
+}
+
+impl ProblemCode {
+    /// Finds a code by its name. A newer node may report others.
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|code| code.name() == name)
+    }
+
+    /// Its name in the API, the metrics and the log.
+    pub const fn name(self) -> &'static str {
+        self.info().name
+    }
+
+    /// How urgent it is.
+    pub const fn severity(self) -> ProblemSeverity {
+        self.info().severity
+    }
+
+    /// A few words for people.
+    pub const fn title(self) -> &'static str {
+        self.info().title
+    }
+
+    /// Whether every core node sees it by itself, so that no node reports it to another.
+    pub fn is_shared(self) -> bool {
+        self.info().visibility == Visibility::Shared
+    }
+
+    /// Whether it concerns recordings.
+    pub fn is_about_recordings(self) -> bool {
+        self == Self::NotRecorded || self >= Self::CopyMissing
+    }
+
+    /// How long a finding must last to be a problem.
+    pub(super) const fn delay(self) -> Duration {
+        Duration::from_secs(self.info().delay_seconds)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Reads a file of the repository.
+    fn read(path: &str) -> String {
+        std::fs::read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+    }
+
+    #[test]
+    fn troubleshooting_page_has_exactly_these_codes() {
+        let page = read("docs/troubleshooting.md");
+        let rows = page.lines().filter_map(|line| line.strip_prefix("| **"));
+        let documented: Vec<String> = rows.map(|row| row.split(" | ").take(2).collect::<Vec<_>>().join(" ")).collect();
+        let codes = ProblemCode::ALL.iter().map(|code| format!("{}** {}", code.name(), code.severity().name()));
+        assert_eq!(documented, codes.collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn general_alert_names_only_known_codes() {
+        let alerts = read("deploy/prometheus/alerts.yml");
+        let (_, rest) = alerts.split_once("weft_problems{severity!=\"note\", code!~\"").unwrap();
+        let (excluded, _) = rest.split_once('"').unwrap();
+        let unknown: BTreeSet<&str> = excluded.split('|').filter(|name| ProblemCode::parse(name).is_none()).collect();
+        assert_eq!(unknown, BTreeSet::new());
+    }
+}

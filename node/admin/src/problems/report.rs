@@ -1,0 +1,99 @@
+//! What a node tells a core node about its problems.
+//!
+//! Reports are exchanged as JSON. Every field has a default, so that releases can add fields.
+
+use serde::{Deserialize, Serialize};
+use weft_cluster::ownership::PathScope;
+
+use super::code::ProblemCode;
+use super::problem::{Problem, SubjectKind};
+use crate::limits::{PROBLEM_NAMES_MAX, PROBLEM_REPORT_BYTES_MAX, PROBLEM_TEXT_BYTES_MAX, PROBLEMS_PER_REPORT_MAX};
+
+/// The request for a [`ProblemReport`].
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum ProblemQuery {
+    ProblemReport,
+}
+
+/// The problems that only this node can see.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct ProblemReport {
+    /// The last entry of the Raft log that the node has applied.
+    pub(super) applied: Option<u64>,
+    pub(super) problems: Vec<Problem>,
+}
+
+impl ProblemReport {
+    /// Encodes the report. If it is too long, the least urgent problems are left out.
+    pub(super) fn encode(mut self) -> Vec<u8> {
+        loop {
+            let bytes = serde_json::to_vec(&self).unwrap_or_default();
+            if bytes.len() <= PROBLEM_REPORT_BYTES_MAX || self.problems.pop().is_none() {
+                return bytes;
+            }
+        }
+    }
+
+    /// Decodes the report of the node with this label. An edge has a `scope`. It may have been stolen, so it speaks only for
+    /// itself and its paths.
+    pub(super) fn decode(bytes: &[u8], node: &str, scope: Option<&PathScope>) -> Option<Self> {
+        if bytes.len() > PROBLEM_REPORT_BYTES_MAX {
+            return None;
+        }
+        let mut report: Self = serde_json::from_slice(bytes).ok()?;
+        report.problems.truncate(PROBLEMS_PER_REPORT_MAX);
+        report.problems.retain_mut(|problem| {
+            let names = &mut problem.subject.names;
+            match (scope, problem.subject.kind) {
+                (Some(scope), SubjectKind::Path) => names.retain(|path| scope.contains(path)),
+                (Some(_), SubjectKind::Node) => names.retain(|name| name == node),
+                _ => {}
+            }
+            names.sort_unstable();
+            names.truncate(PROBLEM_NAMES_MAX);
+            for text in [&mut problem.code, &mut problem.title, &mut problem.cause, &mut problem.remedy] {
+                text.truncate(text.floor_char_boundary(PROBLEM_TEXT_BYTES_MAX));
+            }
+            problem.nodes = vec![node.to_owned()];
+            !names.is_empty() && !ProblemCode::parse(&problem.code).is_some_and(ProblemCode::is_shared)
+        });
+        Some(report)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::super::problem::Finding;
+    use super::*;
+
+    fn problem(code: ProblemCode, kind: SubjectKind, subject: &str, cause: &str) -> Problem {
+        Finding::new(code, kind, subject, cause, "").to_problem("bank", SystemTime::UNIX_EPOCH)
+    }
+
+    #[test]
+    fn edge_speaks_only_for_itself() {
+        let problems = vec![
+            problem(ProblemCode::SourceFailing, SubjectKind::Path, "shop/door", &"é".repeat(5000)),
+            problem(ProblemCode::SourceFailing, SubjectKind::Path, "bank/door", ""),
+            problem(ProblemCode::DiskSlow, SubjectKind::Node, "bank", ""),
+            problem(ProblemCode::NodeDown, SubjectKind::Node, "shop", ""),
+        ];
+        let bytes = ProblemReport { applied: None, problems }.encode();
+        let scope = PathScope::parse(&["shop/*".into()]).unwrap();
+        let kept = ProblemReport::decode(&bytes, "shop", Some(&scope)).unwrap().problems;
+        assert_eq!(kept.iter().map(Problem::headline).collect::<Vec<_>>(), ["Source failing: shop/door (on shop)"]);
+        assert_eq!(kept[0].cause.len(), PROBLEM_TEXT_BYTES_MAX);
+    }
+
+    #[test]
+    fn long_report_keeps_its_first_problems() {
+        let long = problem(ProblemCode::SourceFailing, SubjectKind::Path, "door", &"x".repeat(100_000));
+        let bytes = ProblemReport { applied: Some(7), problems: vec![long; 4] }.encode();
+        assert_eq!(ProblemReport::decode(&bytes, "a", None).unwrap().problems.len(), 2);
+        assert!(ProblemReport::decode(&[bytes.clone(), vec![b' '; bytes.len()]].concat(), "a", None).is_none());
+    }
+}
