@@ -414,3 +414,14 @@ tests:
           - {labels: '{alertname="WeftNoQuorum", severity="critical"}', value: 2}
           - {labels: '{alertname="WeftNodeDown", severity="warning"}', value: 1}
           - {labels: '{alertname="WeftUnreachable", severity="warning"}', value: 1}
+  - name: WeftProblem
+    interval: 1m
+    input_series:
+      - {series: 'weft_problems{job="weft", instance="bad", code="diskSlow", severity="warning"}', values: '1x20'}
+      - {series: 'weft_problems{job="weft-2", instance="good", code="diskSlow", severity="warning"}', values: '0x17 1x2'}
+      - {series: 'weft_problems{job="weft-2", instance="good", code="nodeDown", severity="error"}', values: '1x20'}
+      - {series: 'weft_problems{job="weft-2", instance="good", code="nodeDraining", severity="note"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertname="WeftProblem", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="WeftProblem", job="weft"}', value: 1}]

@@ -257,3 +257,13 @@ groups:
         annotations:
           summary: "{{ or $labels.node $labels.instance }} cannot keep up with transcoding {{ $labels.name }} to {{ $labels.rendition }}"
           description: "The path's page in the console gives the reason. If ffmpeg is too slow, lower `transcodeSlots` or the outputs, or add a node."
+
+      # The codes in the list have an alert of their own above.
+      - alert: WeftProblem
+        expr: >-
+          max by (job, code, node) (weft_problems{severity!="note", code!~"nodeDown|edgeDown|noQuorum|edgeRefused|linkDown|pathUnplaceable|notRecorded|sourceFailing|copyMissing|storageDown|storageForeign|uploadFailing|folderUnreadable|footageUndeletable|footageHeld|bookkeepingFailing"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.node $labels.job }} has the problem {{ $labels.code }}"
+          description: "`weft problems` gives the cause and the remedy."

@@ -30,6 +30,8 @@ use weft_serve::session::registry::Collection;
 
 use super::drain::Drain;
 use super::moves::SourceMoves;
+use super::problems::links;
+use super::problems::members::Members;
 
 /// This node's [`ApiSource`].
 pub(super) struct NodeApi {
@@ -257,10 +259,9 @@ impl ApiSource for NodeApi {
                         return Readiness::NotReady("waiting to become a voter or to replace a dead node".into());
                     }
                     self.settled.store(true, Ordering::Relaxed);
-                    match super::sites::unreadable(&self.cluster.state().read(), &status) {
-                        Some(warning) => Readiness::Impaired(vec![warning]),
-                        None => Readiness::Ready,
-                    }
+                    let members = Members { status: &status, me: self.cluster.id(), name: self.fabric.node() };
+                    let warnings = links::unreadable(&members);
+                    if warnings.is_empty() { Readiness::Ready } else { Readiness::Impaired(warnings) }
                 }
                 Some(status) => Readiness::NotReady(match status.raft_status.stalled {
                     Some(why) => format!("{why}: streams continue, new publishers have to wait"),

@@ -22,6 +22,8 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
 use super::offers::SourceOffers;
+use super::problems::links;
+use super::problems::members::{self, Members};
 use super::sites;
 
 /// Serves this node's view of the cluster.
@@ -47,6 +49,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The most refused boxes that are described among the troubles.
+const REFUSALS_DESCRIBED_MAX: usize = 20;
+
 impl ClusterApi {
     pub(super) fn new(
         cluster: Cluster,
@@ -66,17 +71,6 @@ impl ClusterApi {
 
     fn links(&self) -> Vec<RelayLink> {
         self.relays.as_ref().map(Relays::links).unwrap_or_default()
-    }
-
-    /// Describes problems that the members' states do not show.
-    fn troubles(&self, status: &MemberStatus) -> Vec<String> {
-        let unreachable = self.relays.as_ref().map(Relays::unreachable).unwrap_or_default();
-        let state = self.cluster.state().read();
-        let sentence = |(node, address): (NodeId, String)| {
-            let node = label(&state, node);
-            format!("paths of {node} cannot be read here directly: relay address {address} (UDP) does not answer")
-        };
-        unreachable.into_iter().map(sentence).chain(sites::unreadable(&state, status)).collect()
     }
 
     /// Describes settings that do not do what they seem to.
@@ -238,7 +232,9 @@ impl ClusterSource for ClusterApi {
         async {
             let status = self.member_status().await?;
             let links = self.links();
-            let (refused, refusals) = self.refusals().await;
+            let refusals = members::refusals(&self.cluster).await;
+            let mut troubles = links::troubles(&Members { status: &status, me: self.cluster.id(), name: &self.node });
+            troubles.extend(refusals.into_iter().take(REFUSALS_DESCRIBED_MAX).map(|refusal| refusal.cause));
             let leader = status.nodes.iter().find(|node| Some(node.id) == status.raft_status.leader);
             let mut nodes: Vec<_> = status
                 .nodes
@@ -259,8 +255,8 @@ impl ClusterSource for ClusterApi {
                 term: status.raft_status.term,
                 log: [status.raft_status.last, status.raft_status.applied],
                 nodes,
-                troubles: [self.troubles(&status), refusals].concat(),
-                refused,
+                troubles,
+                refused: self.refused_boxes().await,
                 warnings: self.warnings(),
                 detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
             })

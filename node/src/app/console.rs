@@ -21,6 +21,7 @@ pub(super) fn start(api: &ApiBackends, fabric: &Fabric) -> Arc<Console> {
         config: api.config.clone(),
         others: api.others.clone(),
         recording: api.recordings.clone(),
+        problems: api.problems.clone(),
         paths: Arc::new(ConsolePaths { fabric: fabric.clone(), cluster, history }),
     })
 }

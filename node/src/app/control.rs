@@ -16,6 +16,7 @@ use hyper::{Request, Response};
 use tower::ServiceExt as _;
 use tracing::debug;
 use weft_admin::api::{Console, FaultSource, RouterOptions, SetupLink, WaitReason, router, waiting};
+use weft_admin::problems::ProblemBoard;
 use weft_base::sys::{self, machine};
 use weft_config::Config;
 use weft_recording::Recording;
@@ -42,6 +43,7 @@ pub(super) struct ApiBackends {
     pub(super) faults: Option<Arc<faults::NodeFaults>>,
     pub(super) auth: Arc<AuthManager>,
     pub(super) recordings: Arc<Recording>,
+    pub(super) problems: Arc<ProblemBoard>,
     pub(super) setup: Arc<SetupLink>,
     pub(super) finder: Arc<cameras::CameraFinder>,
 }
@@ -149,6 +151,7 @@ fn serve(
         authenticator: answers.auth.clone(),
         auth: Some(answers.auth.clone()),
         cluster: Some(answers.cluster.clone()),
+        problems: Some(answers.problems.clone()),
         balance: Some(answers.balance.clone()),
         config: Some(answers.config.clone()),
         console: Some(console.clone()),

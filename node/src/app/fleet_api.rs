@@ -8,7 +8,6 @@ use weft_admin::api::{
     ClusterError, ClusterFuture, EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView,
 };
 use weft_base::clock::unix_micros;
-use weft_base::text::sanitize;
 use weft_cluster::membership::{FleetError, InviteError};
 use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, ReturningEdge, TokenHash};
 use weft_proto::time::WallClock;
@@ -16,15 +15,9 @@ use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
 
 use super::cluster_api::{ClusterApi, named, timestamp, unavailable};
 
-/// The most boxes that are described among the troubles.
-const DESCRIBED_MAX: usize = 20;
-
 impl ClusterApi {
-    /// Returns the boxes that are turned away, and sentences about them and about this node, if it is one.
-    pub(super) async fn refusals(&self) -> (Vec<RefusedBoxView>, Vec<String>) {
-        let boxes = self.cluster.refused_boxes().await;
-        let own = self.cluster.own_refusal().await.map(|refusal| format!("this edge is not let in: {refusal}"));
-        let sentences = boxes.iter().take(DESCRIBED_MAX).map(|(refused, holder)| describe(refused, *holder));
+    /// Returns the boxes that are turned away.
+    pub(super) async fn refused_boxes(&self) -> Vec<RefusedBoxView> {
         let view = |(refused, holder): &(RefusedBox, Option<SocketAddr>)| RefusedBoxView {
             id: refused.node.to_string(),
             name: refused.facts.name.clone(),
@@ -32,7 +25,7 @@ impl ClusterApi {
             reason: refused.refusal.code(),
             holder_address: holder.map(|address| address.to_string()),
         };
-        (boxes.iter().map(view).collect(), own.into_iter().chain(sentences).collect())
+        self.cluster.refused_boxes().await.iter().map(view).collect()
     }
 
     async fn open_tokens(&self) -> Result<Vec<OpenToken>, ClusterError> {
@@ -135,11 +128,6 @@ impl FleetSource for ClusterApi {
         }
         .boxed()
     }
-}
-
-fn describe(RefusedBox { node, facts, address, refusal }: &RefusedBox, holder: Option<SocketAddr>) -> String {
-    let holder = holder.map(|holder| format!(" (the running box is at {holder})")).unwrap_or_default();
-    format!("the box `{}` at {address} is not let in as edge {node}{holder}: {refusal}", sanitize(&facts.name))
 }
 
 /// The beginning of the hash, which is too short to use the token.

@@ -4,6 +4,7 @@
 mod access;
 mod api;
 mod cameras;
+pub(crate) mod certificates;
 mod cluster;
 mod cluster_api;
 mod configuration;
@@ -19,6 +20,7 @@ mod moves;
 mod offers;
 mod peer_queries;
 mod preflight;
+mod problems;
 mod reload;
 mod reload_guard;
 mod routing;
@@ -59,6 +61,7 @@ pub(crate) use self::cluster::secret;
 pub(crate) use self::control::API_ADDRESS_FILE;
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};
+pub(crate) use self::problems::machine::FREE_BYTES_MIN;
 pub use self::startup_log::greet;
 
 use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
@@ -117,6 +120,8 @@ struct Node {
     source: LoadSource,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
+    /// Why the latest reload has changed nothing.
+    reload_failure: problems::SharedFindings,
     levels: LogLevels,
     fabric: Fabric,
     policy: Arc<ConfigPolicy>,

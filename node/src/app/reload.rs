@@ -4,17 +4,22 @@
 //! follow: updating the fabric's policy, the servers' settings and the accept tasks. Existing sessions continue
 //! unless their path is no longer allowed.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tokio::time::Instant;
 use tracing::{error, info, warn};
+use weft_base::sys;
+use weft_base::text::count;
 use weft_cluster::ownership::OwnershipClient as _;
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
 use weft_serve::server::{PreparedServer, ServerError, Sockets};
 
+use super::problems::settings;
 use super::reload_guard::{CONFIRM_AFTER, ReloadRisk};
 use super::{Node, access, control};
+
+const CHECK_REMEDY: &str = "`weft config check` and the log show them";
 
 /// The resources that the servers need for the next configuration.
 pub(super) struct PreparedReload {
@@ -46,10 +51,15 @@ impl Node {
     pub(super) async fn reload(&mut self) {
         let span = Trace::Local(SpanKey::random()).root("reload configuration").fail("not reloaded: see the log");
         let (source, delayed) = (self.source.clone(), self.delayed_reload.take());
-        let loaded = match tokio::task::spawn_blocking(move || Config::load(&source)).await {
-            Ok(Ok(loaded)) => loaded,
-            Ok(Err(errors)) => {
+        let file = self.effective.local.file.clone();
+        let loading =
+            tokio::task::spawn_blocking(move || (Config::load(&source), file.is_some_and(|it| is_stale(&it))));
+        let (loaded, is_stale) = match loading.await {
+            Ok((Ok(loaded), is_stale)) => (loaded, is_stale),
+            Ok((Err(errors), _)) => {
                 errors.0.iter().for_each(|problem| error!("{problem}"));
+                // The errors may quote secrets.
+                self.report_not_loaded(&format!("it has {}", count(errors.0.len(), "error")), CHECK_REMEDY);
                 return error!("configuration not reloaded: it has {} errors; nothing changes", errors.0.len());
             }
             Err(error) => return error!("the configuration cannot be loaded: {error}"),
@@ -57,6 +67,7 @@ impl Node {
         let mut effective = self.over(&loaded);
         if let Some(risk) = ReloadRisk::of(&self.effective, &effective) {
             if !risk.can_be_intended() {
+                self.report_not_loaded(&risk.to_string(), "restore it, or restart the node to do without it");
                 return error!("configuration not reloaded: {risk}; nothing changes");
             }
             let delayed = delayed.filter(|delayed| delayed.shared == effective.local.shared).unwrap_or_else(|| {
@@ -77,12 +88,25 @@ impl Node {
                 let was = self.effective.file_differs();
                 self.take(effective, prepared, "configuration reloaded");
                 span.succeed();
+                self.reload_failure.set(None);
+                if is_stale {
+                    let cause = "it was replaced on the host, but this container still sees the old file";
+                    self.report_not_loaded(cause, "mount its folder instead, or restart the container");
+                }
                 if self.effective.file_differs() != was {
                     self.report_file();
                 }
             }
-            Err(failure) => error!("configuration not reloaded: {failure}"),
+            Err(failure) => {
+                self.report_not_loaded(&failure.to_string(), "correct that, and save the file again");
+                error!("configuration not reloaded: {failure}");
+            }
         }
+    }
+
+    /// Lists the file as a problem, until a reload succeeds.
+    fn report_not_loaded(&self, cause: &str, remedy: &str) {
+        self.reload_failure.set([settings::not_loaded(self.effective.local.file.as_deref(), cause, remedy)]);
     }
 
     /// Warns about keys that changed in the file but are overridden by an API edit.
@@ -145,6 +169,11 @@ impl Node {
             self.cluster.let_go(&path);
         }
     }
+}
+
+/// Whether a file that is mounted into a container has been replaced on the host. Blocks.
+fn is_stale(file: &Path) -> bool {
+    std::fs::metadata(file).is_ok_and(|facts| sys::fs::is_stale_mount(&facts))
 }
 
 fn report(changed: &[ChangedKey], why: &str) {

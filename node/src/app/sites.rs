@@ -1,7 +1,7 @@
-//! The API's messages about edges, links and source placement.
+//! The API's messages about edges and source placement.
 
 use weft_base::text::sanitize;
-use weft_cluster::membership::{Cluster, MemberStatus};
+use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{NodeId, SourceRule, State};
 use weft_proto::id::PathName;
 
@@ -22,15 +22,6 @@ fn labels(state: &State, nodes: impl Iterator<Item = NodeId>) -> String {
     let mut labels: Vec<String> = nodes.map(|node| label(state, node)).collect();
     labels.sort_unstable();
     labels.join(", ")
-}
-
-/// Says where this node's streams cannot be read, if anywhere.
-pub(super) fn unreadable(state: &State, status: &MemberStatus) -> Option<String> {
-    let nodes = (!status.cut_off.is_empty()).then(|| labels(state, status.cut_off.iter().copied()))?;
-    Some(format!(
-        "streams cannot pass between this node and {nodes}, directly or through another node: check that UDP to the \
-         cluster port and the one after it is allowed"
-    ))
 }
 
 /// Warns of entries of `paths` whose rule matches no member.

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 use weft_admin::acme::AcmeService;
 use weft_admin::metrics::{MetricSources, MetricsServer, ScrapeHandler};
+use weft_admin::problems::ProblemBoard;
 use weft_base::sys::machine;
 use weft_cluster::membership::{BootstrapProgress, Cluster, OwnershipHistory};
 use weft_cluster::mesh::faults::Faults;
@@ -39,7 +40,7 @@ use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershi
 use super::servers::PROTOCOLS;
 use super::{
     Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, moves, offers,
-    peer_queries, routing, sources,
+    peer_queries, problems, routing, sources,
 };
 
 impl Node {
@@ -62,7 +63,8 @@ impl Node {
         let clock = Clock::start();
         let storage = node_state(config, clock).await?;
         log_start(config, &storage.0);
-        let disk = storage.1.as_ref().map(Storage::faults).unwrap_or_default();
+        let data_folder = storage.1.clone();
+        let disk = data_folder.as_ref().map(Storage::faults).unwrap_or_default();
         let [(revision, in_force), (agreed_tx, agreed)] = [watch::channel(0), watch::channel(0)];
         let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
         let history = Arc::new(OwnershipHistory::new(clock));
@@ -110,6 +112,7 @@ impl Node {
         let (forwards, clients) =
             (ForwardRegistry::new(fabric.node()), servers.iter().flat_map(RunningServer::forward_clients).collect());
         let forwarder = Forwarder::start(services.clone(), &pool, clients, forwards.clone(), host.isolation());
+        let board = ProblemBoard::new(cluster.clone(), fabric.node().to_owned());
         let measured = MetricSources::new(
             &services,
             &servers,
@@ -117,10 +120,11 @@ impl Node {
             &auth,
             policy.clone(),
             registry.clone(),
-            recording.clone(),
+            (recording.clone(), board.clone()),
         );
         let scrapes = ScrapeHandler::new(measured.with(forwards.by_id()));
-        let responders = servers.iter().map(RunningServer::peer_responder).chain([scrapes.peer_responder()]).collect();
+        let responders = servers.iter().map(RunningServer::peer_responder);
+        let responders = responders.chain([scrapes.peer_responder(), board.peer_responder()]).collect();
         let metrics = MetricsServer::start(config, scrapes, metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);
@@ -133,8 +137,8 @@ impl Node {
         let api = Arc::new(api::NodeApi::new(
             (&services, recording.clone()),
             cluster.clone(),
-            registry,
-            forwards,
+            registry.clone(),
+            forwards.clone(),
             policy.clone(),
             moves.clone(),
             collections,
@@ -151,6 +155,19 @@ impl Node {
             revision,
             recording.clone(),
         );
+        let reload_failure = problems::SharedFindings::default();
+        problems::start(problems::CheckedParts {
+            board: board.clone(),
+            cluster: cluster.clone(),
+            storage: data_folder,
+            services: services.clone(),
+            policy: policy.clone(),
+            configuration: configuration.clone(),
+            sources: registry,
+            forwards,
+            recording: recording.clone(),
+            reload: reload_failure.clone(),
+        });
         host.retry_deferred().iter().for_each(|path| cluster.let_go(path));
         let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
         let answers = control::ApiBackends {
@@ -169,6 +186,7 @@ impl Node {
             faults: chaos.zip(services.faults.clone()).map(injected),
             auth: auth.clone(),
             recordings: recording.clone(),
+            problems: board,
             setup: Arc::default(),
             finder,
         };
@@ -188,6 +206,7 @@ impl Node {
             host,
             source,
             delayed_reload: None,
+            reload_failure,
             levels,
             fabric,
             policy,

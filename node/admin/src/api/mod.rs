@@ -30,6 +30,7 @@ mod list;
 mod move_path;
 mod openapi;
 mod paths;
+mod problems;
 mod recording_events;
 mod recording_status;
 mod recordings;
@@ -67,6 +68,7 @@ use weft_serve::auth::{AuthManager, Authenticator};
 
 use self::openapi::{Routes, Schema, get};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOUT, HTTP_LARGE_BODIES_MAX};
+use crate::problems::ProblemBoard;
 
 pub use aggregate::PeerNodes;
 pub use auth::{AuthPeerRequest, answer_auth};
@@ -114,6 +116,8 @@ pub struct RouterOptions {
     pub client_address_header: Option<axum::http::HeaderName>,
     /// Enables `/cluster`.
     pub cluster: Option<Arc<dyn ClusterSource>>,
+    /// Enables `/cluster/problems`.
+    pub problems: Option<Arc<ProblemBoard>>,
     /// Enables `/cluster/route` and `/cluster/rebalance`.
     pub balance: Option<Arc<dyn BalanceSource>>,
     /// Enables `/v3/config` and `/cluster/config`.
@@ -153,6 +157,7 @@ impl Default for RouterOptions {
             client_address_header: None,
             auth: None,
             cluster: None,
+            problems: None,
             balance: None,
             config: None,
             console: None,
@@ -211,6 +216,7 @@ fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions)
     v3::routes(source.clone(), &access)
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
+        .merge(access.problems.map(problems::routes).unwrap_or_default())
         .merge(access.balance.map(balance::routes).unwrap_or_default())
         .merge(snapshots.unwrap_or_default())
         .merge(access.cameras.map(cameras::discovery_routes).unwrap_or_default())

@@ -14,9 +14,9 @@ use weft_cluster::ownership::{MemberState, NodeId};
 use weft_serve::io::telemetry::panics;
 use weft_serve::server::PeerResponder;
 
-use super::MetricSources;
 use super::page::{LabelSet, MetricsPage};
 use super::process::disk_figures;
+use super::{MetricSources, problems};
 use crate::limits::{EDGE_LABEL_BYTES_MAX, EDGE_SERIES_MAX};
 
 /// How long edges have to respond, besides a few round trips.
@@ -26,7 +26,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const METERED_LIFETIME: Duration = Duration::from_secs(120);
 
 /// The families that are taken from an edge, which may have been stolen, each with its label if it has one.
-const FAMILIES: [(&str, Option<&str>); 16] = [
+const FAMILIES: [(&str, Option<&str>); 17] = [
+    (problems::FAMILY, Some("code")),
     ("weft_source_failing", Some("name")),
     ("weft_panics_total", None),
     ("weft_data_free_bytes", None),
@@ -98,6 +99,9 @@ impl EdgeFigures {
         for path in sources.pulled.failing().iter().take(EDGE_SERIES_MAX) {
             figures.set("weft_source_failing", path.as_str(), 1.0);
         }
+        for (code, count) in sources.problems.counts().into_iter().filter(|(code, _)| !code.is_shared()) {
+            figures.set(problems::FAMILY, code.name(), count as f64);
+        }
         figures.set("weft_panics_total", "", panics::count() as f64);
         disk_figures(sources).into_iter().for_each(|(name, _, value)| figures.set(name, "", value as f64));
         sources.recording.metrics().iter().for_each(|family| figures.set_all(family));
@@ -124,7 +128,9 @@ impl EdgeFigures {
             let is_valid = |text: &str| text.is_empty() == label.is_none() && text.len() <= EDGE_LABEL_BYTES_MAX;
             let series = self.0.get(family).into_iter().flatten().filter(|(text, _)| is_valid(text));
             for (text, value) in series.take(EDGE_SERIES_MAX) {
-                let labels = label.map(|label| (label, text.as_str())).into_iter().chain([("node", node)]);
+                let severity = (family == problems::FAMILY).then(|| problems::severity_label(text));
+                let own = label.map(|label| (label, text.as_str()));
+                let labels = own.into_iter().chain(severity).chain([("node", node)]);
                 page.add_to_family(family, LabelSet::new(labels), *value);
             }
         }

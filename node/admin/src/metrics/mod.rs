@@ -3,8 +3,8 @@
 //! Events are counted where they happen, by the `prometheus` crate. Paths, sessions and links have no registered
 //! metrics: a scrape reads their counters, so they cost nothing between scrapes and their series end with them.
 //!
-//! `request` and `access` handle HTTP. `paths`, `sessions` (with the names in `groups`), `cluster`, `load` and `process`
-//! each write their part of the `page`, as selected by the `filter`. `edges` adds the series of other nodes.
+//! `request` and `access` handle HTTP. `paths`, `sessions` (with the names in `groups`), `cluster`, `load`, `problems` and
+//! `process` each write their part of the `page`, as selected by the `filter`. `edges` adds the series of other nodes.
 
 mod access;
 mod cluster;
@@ -14,6 +14,7 @@ mod groups;
 mod load;
 mod page;
 mod paths;
+mod problems;
 mod process;
 mod request;
 mod sessions;
@@ -35,6 +36,7 @@ use weft_serve::session::registry::Collection;
 use self::filter::ScrapeFilter;
 use self::page::MetricsPage;
 pub use self::request::ScrapeHandler;
+use crate::problems::ProblemBoard;
 
 /// Serves `/metrics`.
 pub type MetricsServer = ThreadedServer<ScrapeHandler>;
@@ -49,6 +51,7 @@ pub struct MetricSources {
     configured: Arc<ConfigPolicy>,
     pulled: SourceRegistry,
     recording: Arc<Recording>,
+    problems: Arc<ProblemBoard>,
     metered: MeteredResponses,
     started: SystemTime,
 }
@@ -62,7 +65,7 @@ impl MetricSources {
         auth: &Arc<AuthManager>,
         configured: Arc<ConfigPolicy>,
         pulled: SourceRegistry,
-        recording: Arc<Recording>,
+        (recording, problems): (Arc<Recording>, Arc<ProblemBoard>),
     ) -> Self {
         Self {
             services: services.clone(),
@@ -73,6 +76,7 @@ impl MetricSources {
             configured,
             pulled,
             recording,
+            problems,
             metered: MeteredResponses::new(edges::METERED_LIFETIME),
             started: SystemTime::now(),
         }
@@ -95,6 +99,7 @@ impl MetricSources {
         if filter.wants_own() {
             cluster::write(page, self).await;
             load::write(page, self);
+            problems::write(page, &self.problems);
             process::write(page, self);
             let spent = page.time_spent();
             page.gauge("weft_metrics_render_seconds", "Time that this page took.").value(spent.as_secs_f64());

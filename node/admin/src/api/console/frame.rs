@@ -17,6 +17,7 @@ use super::meter::MediaLoad;
 use super::report::{LinkSummary, PathSummary, SessionSummary};
 use crate::api::{StatusView, Timestamp};
 use crate::limits::CONSOLE_ROWS_MAX;
+use crate::problems::Problem;
 
 /// A viewer's filters and paging. An empty string matches everything.
 #[derive(Default, Deserialize)]
@@ -57,6 +58,8 @@ pub(super) struct LiveFrame<'a> {
     /// Newest first.
     events: Vec<&'a ClusterEvent>,
     event_count: usize,
+    /// The list of problems, the most urgent first.
+    problems: &'a [Problem],
     /// The number of paths in the cluster whose source is failing.
     failing: usize,
     /// The number of paths whose publisher is not being recorded although it should be.
@@ -96,10 +99,11 @@ impl<'a> LiveFrame<'a> {
             session_count,
             events,
             event_count,
+            problems: &inventory.problems,
             failing: inventory.paths.iter().filter(|path| path.state == "failing").count(),
             unrecorded: inventory.paths.iter().filter(|path| path.record == "stopped").count(),
             recording_problems: inventory
-                .problems
+                .recording_problems
                 .iter()
                 .filter(|it| it.severity == ProblemSeverity::Warning)
                 .collect(),

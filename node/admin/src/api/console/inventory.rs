@@ -11,6 +11,7 @@ use super::PathOwners;
 use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
 use crate::api::StatusView;
+use crate::problems::Problem;
 
 /// Loads by node label.
 pub(super) type NodeLoads = BTreeMap<String, MediaLoad>;
@@ -28,7 +29,9 @@ pub(super) struct Inventory {
     /// Oldest first, so that a new session does not move the row under the pointer.
     pub(super) sessions: Vec<Arc<SessionSummary>>,
     /// The problems with recordings.
-    pub(super) problems: Vec<RecordingProblem>,
+    pub(super) recording_problems: Vec<RecordingProblem>,
+    /// The list of problems.
+    pub(super) problems: Vec<Problem>,
     /// Whether sessions were requested.
     pub(super) has_sessions: bool,
     pub(super) omitted: usize,
@@ -93,7 +96,7 @@ impl ReportCache {
             all.loads.insert(node.clone(), report.load);
             all.links.extend(report.links.iter().filter(is_shown).cloned());
             all.sessions.extend(report.sessions.iter().cloned());
-            all.problems.extend(report.problems.iter().cloned());
+            all.recording_problems.extend(report.problems.iter().cloned());
             all.omitted = all.omitted.saturating_add(report.omitted);
             for part in &report.paths {
                 paths

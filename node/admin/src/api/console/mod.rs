@@ -23,7 +23,7 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{sleep, timeout, timeout_at};
 use weft_cluster::ownership::PathScope;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
@@ -39,6 +39,7 @@ use self::report::NodeReport;
 pub use self::report::{HistoryRequest, ReportRequest};
 pub(super) use self::stream::routes;
 use super::{ApiSource, ClusterSource, ConfigSource, PeerNodes, StatusView};
+use crate::problems::ProblemBoard;
 
 /// Provides the data that the API's other backends lack. Called on the blocking pool.
 pub trait ConsoleSource: Send + Sync {
@@ -76,6 +77,8 @@ pub struct ConsoleBackends {
     pub others: Arc<dyn PeerNodes>,
     /// This node's recordings.
     pub recording: Arc<Recording>,
+    /// The list of problems.
+    pub problems: Arc<ProblemBoard>,
     /// Traffic and owners.
     pub paths: Arc<dyn ConsoleSource>,
 }
@@ -157,7 +160,7 @@ impl Console {
     }
 
     async fn report(self: &Arc<Self>, scope: PathScope, request: ReportRequest) -> Option<NodeReport> {
-        let _turn = tokio::time::timeout(REPORT_INTERVAL, self.reporting.lock()).await.ok()?;
+        let _turn = timeout(REPORT_INTERVAL, self.reporting.lock()).await.ok()?;
         let runtime = tokio::runtime::Handle::current();
         self.off_thread(move |console| runtime.block_on(NodeReport::of(console, &scope, &request))).await
     }
@@ -234,9 +237,13 @@ impl Console {
 
     async fn gather(self: &Arc<Self>, request: ReportRequest) {
         let (question, has_sessions) = (serde_json::to_vec(&request).unwrap_or_default(), request.wants_sessions());
-        let (own, others) = tokio::join!(
+        // A silent node must not delay the frame, so the request continues in its own task.
+        let board = self.backends.problems.clone();
+        let fetching = actix_rt::spawn(async move { board.list().await });
+        let (own, others, _) = tokio::join!(
             self.report(PathScope::all().clone(), request),
-            self.backends.others.poll_all(question, REPORT_INTERVAL)
+            self.backends.others.poll_all(question, REPORT_INTERVAL),
+            timeout(REPORT_INTERVAL, fetching)
         );
         self.off_thread(move |console| {
             let Some(status) = console.live.borrow().status.clone() else { return };
@@ -254,7 +261,8 @@ impl Console {
                 console.backends.node.info().uptime,
             );
             let inventory = reports.merge(&owners, console.backends.node.configured_paths());
-            console.publish(Some(Arc::new(Inventory { has_sessions, ..inventory })));
+            let problems = console.backends.problems.known().items;
+            console.publish(Some(Arc::new(Inventory { problems, has_sessions, ..inventory })));
         })
         .await;
     }

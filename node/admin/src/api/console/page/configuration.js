@@ -7,9 +7,13 @@ import { explain, get, post } from './api.js';
 import { badge, empty, h, panel, redraw } from './dom.js';
 import { number, sentence, time } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox } from './lists.js';
+import { problemPanel } from './problems.js';
 import { refine, route } from './route.js';
 
 /** @typedef {{ history: Revision[], shown: number, settings: string[][], inForce: string[][], changes: Difference[] | null }} Loaded */
+
+/** The problems that this page shows. */
+const CODES = ['fileNotLoaded', 'usersNotApplied', 'fileDiffers', 'permissionIgnored', 'pathUnplaceable'];
 
 /** The requested revisions and the last response. */
 let state = { key: '', error: '', loaded: /** @type {Loaded | null} */ (null) };
@@ -29,6 +33,7 @@ export const configurationView = {
     };
     return [
       h('div.title', {}, h('h1', {}, 'Configuration'), searchBox('Search keys and values')),
+      problemPanel(frame, ({ code }) => CODES.includes(code)),
       state.error && h('p.alert', { 'data-state': 'error' }, state.error, ' ', h('button', { onclick: retry }, 'Try again')),
       state.loaded ? content(state.loaded, frame) : !state.error && empty('Loading…'),
     ];

@@ -8,6 +8,7 @@ import { POINTS, STEP, charts } from './charts.js';
 import { badge, empty, h, panel } from './dom.js';
 import { age, bitrate, count, milliseconds, number, percent, sentence } from './format.js';
 import { eventList, pathTable, sessionTable, sourceOf, table } from './lists.js';
+import { isAbout, problemPanel } from './problems.js';
 import { href, nodeLink, route } from './route.js';
 import { LOSSY, topology } from './topology.js';
 
@@ -33,9 +34,13 @@ export const pathView = {
     const path = openPath(frame);
     if (!path) return events(frame);
     const { name } = path;
+    const listed = problemPanel(frame, (problem) => isAbout(problem, 'path', name));
     return [
-      path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
-      path.record === 'stopped' && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'This path is not being recorded. '), h('a', { href: href('recordings', { search: name }) }, 'See why')),
+      // The list lacks a failure that has just begun, and names only some of very many paths.
+      listed || [
+        path.error && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'The source is failing. '), sentence(path.error)),
+        path.record === 'stopped' && h('p.alert', { 'data-state': 'error' }, h('strong', {}, 'This path is not being recorded. '), h('a', { href: href('recordings', { search: name }) }, 'See why')),
+      ],
       h('div.columns', {}, panel('Route through the cluster', null, topology(frame, path)), panel('Stream', null, pathFacts(path, frame))),
       charts(record(path.load, frame), [path.load], ['readers', 'inbound', 'outbound']),
       panel('Sessions', h('a', { href: href('sessions', { path: name }) }, `All (${number(frame.sessionCount)})`), sessionTable(frame)),
@@ -54,13 +59,13 @@ export const nodeView = {
     const named = nodes.filter(({ name }) => name === node);
     const [member, load] = [named.find(({ state }) => state !== 'down') || named[0], frame.loads[node]];
     if (!member) return [h('div.title', {}, h('h1', {}, node)), h('p.alert', {}, 'The cluster has no node with this name.'), events(frame)];
-    const note = member.state === 'down' ? '' : !load ? 'This node reports no statistics: it is unreachable, busy, or running an older release.'
-      : member.state === 'draining' && `Draining: ${count(member.paths, 'path')} and ${count(load.readers, 'reader')} are left.`;
+    const note = member.state === 'draining' && load && `Draining: ${count(member.paths, 'path')} and ${count(load.readers, 'reader')} are left.`;
     return [
       h('div.title', {}, h('h1', {}, `Node ${node}`), badge(member.state), leader === node && badge('leader'),
         member.state === 'up' && h('button.end', { onclick: () => drain(member, nodes) }, 'Drain…'),
         member.state === 'draining' && h('button.end', { onclick: () => undrain(member) }, 'End drain…')),
       note && h('p.alert', { 'data-state': 'warning' }, note),
+      problemPanel(frame, (problem) => problem.nodes.includes(node) || isAbout(problem, 'node', node)),
       (load || member.state === 'down') && charts(frame.history, load ? [load] : []),
       h('div.columns', {}, panel('Links', null, linkTable(node, frame)), panel('Member', null, nodeFacts(member))),
       panel('Paths owned or relayed', h('a', { href: href('paths', { node }) }, `All (${number(frame.pathCount)})`), pathTable(frame, true)),

@@ -10,10 +10,11 @@ import { follow } from './connection.js';
 import { nodeView, pathView } from './details.js';
 import { byId, empty, h, patch } from './dom.js';
 import { footageView } from './footage.js';
-import { sentence, time } from './format.js';
+import { time } from './format.js';
 import { linksView } from './links.js';
 import { eventsView, pathsView, sessionsView } from './lists.js';
-import { overviewView, problems } from './overview.js';
+import { overviewView } from './overview.js';
+import { problemBadge, urgent } from './problems.js';
 import { href, route } from './route.js';
 import { setupView } from './setup.js';
 import { updateThumbnails } from './thumbnails.js';
@@ -111,7 +112,7 @@ function askForLogin(refusal = '') {
 
 function draw() {
   const focused = document.activeElement;
-  document.title = `${failure || (frame && problems(frame).length) ? '⚠ ' : ''}${view.section} · Weft`;
+  document.title = `${failure || (frame && urgent(frame).length) ? '⚠ ' : ''}${view.section} · Weft`;
   main.hidden = byId('header').hidden = !login.hidden;
   main.classList.toggle('stale', failure !== '');
   patch(byId('header'), header());
@@ -146,23 +147,21 @@ function header() {
     pages().length > 0 && h('nav', {}, pages().map(entry)),
     h('div.tools', {},
       viewer?.linkExpires && h('span', {}, `Link valid until ${time(viewer.linkExpires)}`),
+      frame && problemBadge(frame),
       viewer && status && h('span.dot', { 'data-state': failure ? 'down' : 'up' }, status),
       h('button.theme', { onclick: switchTheme, 'aria-label': 'Switch between light and dark', title: 'Light or dark' }),
       viewer && h('button.account', { onclick: () => askForLogin(), title: viewer.user || false }, viewer.user === null ? 'Log in' : 'Log out')),
   ];
 }
 
-/** Alerts that the rest of the page may be out of date, or that a permission is wider than it looks. */
+/** Alerts that the rest of the page may be out of date. */
 function alerts() {
   /** @type {(title: string, text: string) => HTMLElement} */
   const alert = (title, text) => h('p.alert', { 'data-state': 'error' }, h('strong', {}, title), ' ', text);
   if (!frame) return failure && alert('No connection.', `${failure} Trying again…`);
-  const { node, quorum, warnings = [] } = frame.status;
+  const { node, quorum } = frame.status;
   if (failure) return alert(`No connection to node ${node}.`, `${failure} This is the state at ${time(frame.time)}. Trying again…`);
-  return [
-    !quorum && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.'),
-    ['Overview', 'Config'].includes(view.section) && warnings.map((text) => h('p.alert', { 'data-state': 'warning' }, sentence(text))),
-  ];
+  return !quorum && alert(`Node ${node} has no quorum.`, 'Running streams continue; new publishers and changes wait. Owners may be out of date.');
 }
 
 /** Toggles the theme. Toggling back returns to the system setting. */

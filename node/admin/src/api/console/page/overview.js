@@ -4,17 +4,12 @@
 /** @import { Detour, Frame, View } from './types.js' */
 import { charts } from './charts.js';
 import { h, panel } from './dom.js';
-import { count, number, sentence } from './format.js';
+import { number } from './format.js';
 import { eventList, pathTable, table } from './lists.js';
+import { problemPanel } from './problems.js';
 import { href, nodeLink } from './route.js';
 import { welcome } from './setup.js';
 import { legend, topology } from './topology.js';
-
-const RECORDING_PROBLEMS = new Map([
-  ['copyMissing', 'A recording has no copy'], ['storageDown', 'Second storage down'], ['uploadFails', 'Uploads failing'],
-  ['foreignStorage', 'Second storage is foreign'], ['unreadable', 'A folder cannot be read'], ['undeletable', 'Recordings cannot be deleted'],
-  ['held', 'Footage is held'], ['clock', 'A clock is wrong'],
-]);
 
 /** @type {View} */
 export const overviewView = {
@@ -24,6 +19,7 @@ export const overviewView = {
   lead: (viewer, frame) => frame?.pathCount === 0 && welcome(viewer),
   render: (frame) => [
     summary(frame),
+    problemPanel(frame),
     charts(frame.history, Object.values(frame.loads)),
     h('div.columns', {},
       panel('Cluster', legend(), topology(frame)),
@@ -32,23 +28,6 @@ export const overviewView = {
     panel('Most watched', h('a', { href: href('paths') }, `All paths (${number(frame.pathCount)})`), pathTable({ ...frame, paths: frame.paths.slice(0, 6) }, false)),
   ],
 };
-
-/** Lists the problems that need attention, each with a link to its details. */
-export function problems(/** @type {Frame} */ { status, loads, failing, unrecorded, recordingProblems }) {
-  const found = status.nodes.filter(({ name, state }) => state !== 'up' || !loads[name]).map(({ name, state }) => {
-    const words = { up: 'reports no statistics', suspect: 'is suspected', joined: 'has not come up yet' }[state] || `is ${state}`;
-    return { text: `Node ${name} ${words}`, state: state === 'down' ? 'error' : 'warning', link: href('node', { node: name }) };
-  });
-  for (const { name } of status.nodes.filter(({ state, lagging }) => state === 'up' && lagging)) {
-    found.push({ text: `Node ${name} lags`, state: 'warning', link: href('node', { node: name }) });
-  }
-  if (failing) found.push({ text: `${count(failing, 'source')} failing`, state: 'error', link: href('paths', { search: 'failing' }) });
-  if (unrecorded) found.push({ text: `${count(unrecorded, 'path')} not being recorded`, state: 'error', link: href('recordings', { search: 'stopped' }) });
-  for (const kind of new Set(recordingProblems.map((problem) => problem.kind))) {
-    found.push({ text: RECORDING_PROBLEMS.get(kind) || 'A problem with recordings', state: 'warning', link: href('recordings') });
-  }
-  return [...found, ...status.troubles.map((text) => ({ text: sentence(text), state: 'error', link: href('node', { node: status.node }) }))];
-}
 
 /** Lists the pairs of nodes that have no direct link. */
 function detourPanel(/** @type {Detour[]} */ detours) {
@@ -66,6 +45,5 @@ function summary(/** @type {Frame} */ frame) {
     : up === nodes.length ? `All ${up} nodes are up` : `${up} of ${nodes.length} nodes in service`;
   return h('div.title', {},
     h('h1', {}, title),
-    problems(frame).map(({ text, state, link }) => h('a.badge', { href: link, 'data-state': state }, text)),
     nodes.length > 1 && h('span.soft.end', {}, leader ? `Leader ${leader} · term ${term}` : 'No leader'));
 }

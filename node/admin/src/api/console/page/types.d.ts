@@ -25,6 +25,11 @@ export interface Session {
 
 export interface ClusterEvent { id: number; time: string; level: string; text: string; detail: string }
 
+export interface Problem {
+  code: string; severity: string; title: string; subject: { type: string; names: string[]; omitted: number }; nodes: string[];
+  since: string; cause: string; remedy: string;
+}
+
 export interface RecordingProblem { kind: string; severity: string; subject: string; message: string; node: string }
 
 export interface Amount { segments: number; bytes: number }
@@ -41,9 +46,9 @@ export interface RecordingStatus {
 }
 
 export interface Frame {
-  time: string; user: string | null; revision: number; failing: number; omitted: number;
+  time: string; user: string | null; revision: number; problems: Problem[]; omitted: number;
   unrecorded: number; recordingProblems: RecordingProblem[];
-  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; troubles: string[]; warnings?: string[]; detours?: Detour[] };
+  status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; detours?: Detour[] };
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
   paths: Path[]; pathCount: number; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;

@@ -1,0 +1,44 @@
+// @ts-check
+// Shows the list of problems. The node decides what is wrong; pages only choose which entries concern them.
+
+/** @import { Child, Frame, Problem } from './types.js' */
+import { h, panel } from './dom.js';
+import { age, count, number, sentence, time } from './format.js';
+import { href, nodeLink, pathLink } from './route.js';
+
+/** The most subjects or nodes that an entry names. */
+const NAMES_MAX = 8;
+
+/** The problems that somebody should act on. */
+export const urgent = (/** @type {Frame} */ frame) => frame.problems.filter(({ severity }) => severity !== 'note');
+
+/** @type {(problem: Problem, type: string, name: string) => boolean} */
+export const isAbout = ({ subject }, type, name) => subject.type === type && subject.names.includes(name);
+
+/** A link to the whole list, if anything in it is urgent. */
+export function problemBadge(/** @type {Frame} */ frame) {
+  const problems = urgent(frame);
+  return problems.length > 0 && h('a.badge', { href: href('overview'), 'data-state': problems[0].severity }, count(problems.length, 'problem'));
+}
+
+/** @type {(frame: Frame, isShown?: (problem: Problem) => boolean) => Child} */
+export function problemPanel(frame, isShown = () => true) {
+  const problems = frame.problems.filter(isShown);
+  return problems.length > 0 && panel('Problems', null, h('ol.events.problems', {}, problems.map((problem) => entry(problem, frame))));
+}
+
+/** @type {(problem: Problem, frame: Frame) => Child} */
+function entry({ code, severity, title, subject, nodes, since, cause, remedy }, frame) {
+  const link = subject.type === 'path' ? pathLink : subject.type === 'node' ? nodeLink : String;
+  const showsNodes = subject.type !== 'node' && nodes.length > 0 && frame.status.nodes.length > 1;
+  return h('li', { 'data-key': `${code} ${subject.names[0]}`, 'data-state': severity, 'data-code': code },
+    h('span', {}, `${title}: `, names(subject.names, subject.omitted, link), showsNodes && [' on ', names(nodes, 0, nodeLink)]),
+    h('time', { datetime: since, title: `Since ${time(since)}` }, `for ${age(since, frame.time)}`),
+    h('small', {}, `${sentence(cause)} ${sentence(remedy)}`));
+}
+
+/** @type {(all: string[], omitted: number, link: (name: string) => Child) => Child} */
+function names(all, omitted, link) {
+  const more = Math.max(0, all.length - NAMES_MAX) + omitted;
+  return [all.slice(0, NAMES_MAX).map((name, index) => [index > 0 && ', ', link(name)]), more > 0 && ` and ${number(more)} more`];
+}

@@ -1,0 +1,253 @@
+//! Checks the members and the quorum, as this node sees them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_base::text::{count, sanitize};
+use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus};
+use weft_cluster::ownership::{MemberState, NodeId};
+use weft_proto::wire::check_in::RefusedBox;
+
+/// NTP keeps clocks within a tenth of this.
+const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
+
+/// A node that has just joined may have to fetch the whole state before it is up.
+const JOIN_DELAY: Duration = Duration::from_secs(30);
+
+/// One node's view of the cluster.
+#[derive(Clone, Copy)]
+pub(in crate::app) struct Members<'a> {
+    pub(in crate::app) status: &'a MemberStatus,
+    pub(in crate::app) me: NodeId,
+    /// The label of `me`, which may not be in its own copy of the state yet.
+    pub(in crate::app) name: &'a str,
+}
+
+impl<'a> Members<'a> {
+    pub(super) fn get(&self, id: NodeId) -> Option<&'a NodeStatus> {
+        self.status.nodes.iter().find(|node| node.id == id)
+    }
+
+    pub(super) fn is_edge(&self) -> bool {
+        self.get(self.me).is_some_and(|me| me.edge)
+    }
+
+    /// Whether this node speaks for the cluster: the leader, or without one the running core node with the lowest id.
+    pub(super) fn is_reporter(&self) -> bool {
+        let leader = self.status.raft_status.leader.and_then(|leader| self.get(leader));
+        let reporter = match leader {
+            Some(leader) if self.status.quorum && is_running(leader) => Some(leader.id),
+            _ => self.cores().filter(|node| node.id == self.me || is_running(node)).map(|node| node.id).min(),
+        };
+        reporter == Some(self.me)
+    }
+
+    pub(super) fn running_peers(&self) -> impl Iterator<Item = &'a NodeStatus> {
+        self.status.nodes.iter().filter(|node| node.id != self.me && is_running(node))
+    }
+
+    /// A node whose disk fails has no quorum either, and reports the disk instead.
+    pub(super) fn quorum(&self) -> Option<Finding> {
+        let raft = &self.status.raft_status;
+        if self.status.quorum || raft.stalled.is_some() {
+            return None;
+        }
+        if self.is_edge() {
+            return Some(self.own(ProblemCode::NoQuorum, "this edge has no contact with a leader", "check its uplink"));
+        }
+        let is_heard = |voter: NodeId| voter == self.me || self.get(voter).is_some_and(is_running);
+        let heard = raft.voters.iter().filter(|voter| is_heard(**voter)).count();
+        let voters = count(raft.voters.len(), "voter");
+        let remedy = if heard > raft.voters.len() / 2 {
+            "look for slow disks and overloaded machines among the voters"
+        } else {
+            "start or reconnect a majority of the voters"
+        };
+        let cause = format!("it hears {heard} of {voters}, and no leader; new publishers have to wait");
+        Some(self.own(ProblemCode::NoQuorum, cause, remedy))
+    }
+
+    pub(super) fn lag(&self) -> Option<Finding> {
+        if !self.status.quorum {
+            return None;
+        }
+        let cause = format!("its copy of the log lacks the latest {} of the leader's entries", self.status.behind?);
+        Some(self.own(ProblemCode::NodeLagging, cause, "check its load, and its link to the leader"))
+    }
+
+    /// Compares this node's clock with the median of the core nodes. All nodes choose the same one, so only those that differ
+    /// from it have a problem.
+    pub(super) fn clock(&self) -> Option<Finding> {
+        let offset = |node: &NodeStatus| if node.id == self.me { Some(0) } else { Some(node.link?.offset_micros) };
+        let running = self.cores().filter(|node| is_running(node));
+        let mut clocks: Vec<(i64, &NodeStatus)> = running.filter_map(|node| Some((offset(node)?, node))).collect();
+        clocks.sort_by_key(|(offset, _)| *offset);
+        let (offset, median) = clocks.get(clocks.len() / 2)?;
+        let difference = Duration::from_micros(offset.unsigned_abs());
+        // The offset is only known to half a round trip.
+        if difference <= CLOCK_OFFSET_MAX + median.link?.round_trip / 2 {
+            return None;
+        }
+        let direction = if *offset < 0 { "ahead of" } else { "behind" };
+        let cause = format!(
+            "its clock is {:.1} s {direction} that of {}, which shifts dates, traces and the expiry of tokens",
+            difference.as_secs_f64(),
+            median.facts.name
+        );
+        Some(self.own(ProblemCode::ClockWrong, cause, "run NTP on all nodes"))
+    }
+
+    /// The members that do not run. `stranded` counts the sources that only each of them may pull.
+    pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>) -> Vec<Finding> {
+        let absent = self.status.nodes.iter().filter(|node| node.id != self.me && !is_running(node));
+        absent.map(|node| self.describe_absence(node, stranded.get(&node.id).copied())).collect()
+    }
+
+    fn describe_absence(&self, node: &NodeStatus, stranded: Option<usize>) -> Finding {
+        let mut cause = match node.state {
+            _ if node.has_stopped => "it was shut down".to_owned(),
+            MemberState::Joined => "it has joined, but has never come up".to_owned(),
+            MemberState::Down => "the voters have declared it down".to_owned(),
+            MemberState::Up | MemberState::Draining => "its heartbeats do not arrive".to_owned(),
+        };
+        if let Some(sources) = stranded {
+            cause += &format!("; {} may run on no node that is up", count(sources, "source"));
+        }
+        let is_replaced =
+            self.status.nodes.iter().any(|other| other.facts.name == node.facts.name && is_running(other));
+        let remedy = if is_replaced {
+            format!("another node has its name now, so run `weft cluster remove {}`", node.id)
+        } else if node.has_stopped {
+            "start it, or remove it with `weft cluster remove`".to_owned()
+        } else if node.edge {
+            "check its power and its uplink".to_owned()
+        } else {
+            format!(
+                "check that it runs and that {} is reachable, or remove it with `weft cluster remove`",
+                node.facts.address
+            )
+        };
+        let code = if node.edge { ProblemCode::EdgeDown } else { ProblemCode::NodeDown };
+        let mut finding = Finding::new(code, SubjectKind::Node, &node.facts.name, cause, remedy);
+        if node.state == MemberState::Joined {
+            finding.delay = JOIN_DELAY;
+        }
+        finding
+    }
+
+    pub(super) fn draining(&self) -> Vec<Finding> {
+        let draining = self.status.nodes.iter().filter(|node| node.state == MemberState::Draining && is_running(node));
+        let cause = "it was asked to drain or to stop, and refuses new clients";
+        let remedy = "stop it, or run `weft cluster undrain`";
+        draining
+            .map(|node| Finding::new(ProblemCode::NodeDraining, SubjectKind::Node, &node.facts.name, cause, remedy))
+            .collect()
+    }
+
+    pub(super) fn single_voter(&self) -> Option<Finding> {
+        let voters = &self.status.raft_status.voters;
+        let cores = self.cores().count();
+        if voters.len() != 1 || cores < 2 {
+            return None;
+        }
+        let voter = self.get(*voters.first()?)?;
+        let cause = format!("it is the only voter among {cores} core nodes, so the cluster has no quorum without it");
+        let remedy = if cores == 2 {
+            "add a third node; a witness is enough"
+        } else {
+            "two more core nodes must be up, and accept connections from it"
+        };
+        Some(Finding::new(ProblemCode::SingleVoter, SubjectKind::Node, &voter.facts.name, cause, remedy))
+    }
+
+    fn cores(&self) -> impl Iterator<Item = &'a NodeStatus> + use<'a> {
+        self.status.nodes.iter().filter(|node| !node.edge)
+    }
+
+    fn own(&self, code: ProblemCode, cause: impl Into<String>, remedy: &str) -> Finding {
+        Finding::new(code, SubjectKind::Node, self.name, cause, remedy)
+    }
+}
+
+pub(super) fn is_running(node: &NodeStatus) -> bool {
+    matches!(node.state, MemberState::Up | MemberState::Draining) && !node.suspect
+}
+
+/// The boxes that this node turns away, and this node if it is such a box.
+pub(in crate::app) async fn refusals(cluster: &Cluster) -> Vec<Finding> {
+    if cluster.mesh().is_none() {
+        return Vec::new();
+    }
+    let refusal = |name: &str, cause: String| {
+        let remedy = "`weft cluster status` on a core node shows the edges and their addresses";
+        Finding::new(ProblemCode::EdgeRefused, SubjectKind::Node, sanitize(name), cause, remedy)
+    };
+    let mut findings = Vec::new();
+    if let Some(own) = cluster.own_refusal().await {
+        let name = crate::app::cluster_api::label(&cluster.state().read(), cluster.id());
+        findings.push(refusal(&name, format!("this edge is not let in: {own}")));
+    }
+    for (RefusedBox { node, facts, address, refusal: reason }, holder) in cluster.refused_boxes().await {
+        let holder = holder.map(|holder| format!(" (the running box is at {holder})")).unwrap_or_default();
+        let name = sanitize(&facts.name);
+        findings.push(refusal(
+            &name,
+            format!("the box `{name}` at {address} is not let in as edge {node}{holder}: {reason}"),
+        ));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::{described, healthy, seen_by};
+    use super::*;
+
+    #[test]
+    fn healthy_cluster_has_no_findings() {
+        let status = healthy();
+        let a = seen_by(&status, 0);
+        let single = [a.quorum(), a.lag(), a.clock(), a.single_voter()].into_iter().flatten();
+        assert_eq!(described(single.chain(a.absent(&BTreeMap::new())).chain(a.draining())), [""; 0]);
+    }
+
+    #[test]
+    fn stopped_node_is_not_blamed_on_the_network() {
+        let mut status = healthy();
+        status.nodes[1].state = MemberState::Down;
+        status.nodes[1].has_stopped = true;
+        status.nodes[2].suspect = true;
+        let findings = seen_by(&status, 0).absent(&[(NodeId(2), 10_000)].into());
+        assert!(!findings[0].remedy.contains("8700"), "{findings:?}");
+        let expected = [
+            "nodeDown b: it was shut down",
+            "nodeDown c: its heartbeats do not arrive; 10000 sources may run on no node that is up",
+        ];
+        assert_eq!(described(findings), expected);
+    }
+
+    #[test]
+    fn missing_quorum_is_explained_by_what_is_heard() {
+        let mut status = healthy();
+        status.quorum = false;
+        assert!(seen_by(&status, 1).quorum().unwrap().remedy.contains("slow disks"));
+        status.nodes[0].suspect = true;
+        status.nodes[2].suspect = true;
+        let finding = seen_by(&status, 1).quorum().unwrap();
+        assert!(finding.cause.starts_with("it hears 1 of 3 voters") && finding.remedy.starts_with("start"));
+        status.raft_status.stalled = Some("no space".into());
+        assert_eq!(seen_by(&status, 1).quorum(), None);
+    }
+
+    #[test]
+    fn one_node_speaks_for_the_cluster() {
+        let reporters = |status: &MemberStatus| [0, 1, 2].map(|index| seen_by(status, index).is_reporter());
+        let mut status = healthy();
+        status.raft_status.leader = Some(NodeId(2));
+        assert_eq!(reporters(&status), [false, false, true]);
+        status.quorum = false;
+        status.nodes[0].suspect = true;
+        assert_eq!(reporters(&status)[1..], [true, false]);
+    }
+}

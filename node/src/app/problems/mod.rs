@@ -1,0 +1,212 @@
+//! The checks behind the [list of problems](weft_admin::problems). Each returns what is wrong at this moment, from state
+//! that other parts of the node keep anyway. This file runs them, and announces the problems that start and end.
+//!
+//! | File | Checks |
+//! |---|---|
+//! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
+//! | `machine` | The data folder's disk, and certificates |
+//! | `settings`, `file_access` | The configuration and its file; the users of that file |
+//! | `sources`, `placement` | The sources on this node; those that no node runs |
+//! | `outputs`, `recordings` | Forwards and transcoding; recordings |
+//!
+//! A cause says only what was observed. Guesses belong in the remedy.
+
+mod file_access;
+pub(super) mod links;
+pub(super) mod machine;
+pub(super) mod members;
+mod outputs;
+mod peers;
+mod placement;
+mod recordings;
+pub(super) mod settings;
+mod sources;
+#[cfg(test)]
+mod testing;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::{error, info, warn};
+use weft_admin::api::ConfigSource as _;
+use weft_admin::problems::{Finding, ProblemBoard, ProblemChanges, ProblemSeverity, ProblemTracker};
+use weft_cluster::Storage;
+use weft_cluster::membership::{Cluster, MemberStatus};
+use weft_config::policy::ConfigPolicy;
+use weft_config::webhooks::{PROBLEM_END, PROBLEM_START};
+use weft_recording::Recording;
+use weft_serve::forward::ForwardRegistry;
+use weft_serve::pull::SourceRegistry;
+use weft_serve::session::Services;
+
+use self::members::Members;
+use self::placement::PlacementCheck;
+use self::settings::SettingsCheck;
+use super::configuration::ConfigManager;
+
+/// The bounds of the pause between two rounds of checks.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Within these bounds, the pause is this many times as long as a round, which grows with the number of sources.
+const PAUSE_FACTOR: u32 = 200;
+
+/// The latest findings of a check that runs elsewhere, because it waits for a disk or the network. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct SharedFindings(Arc<Mutex<Vec<Finding>>>);
+
+impl SharedFindings {
+    pub(super) fn set(&self, findings: impl IntoIterator<Item = Finding>) {
+        *self.0.lock() = findings.into_iter().collect();
+    }
+
+    fn get(&self) -> Vec<Finding> {
+        self.0.lock().clone()
+    }
+}
+
+/// The parts of the node that the checks look at.
+pub(super) struct CheckedParts {
+    pub(super) board: Arc<ProblemBoard>,
+    pub(super) cluster: Cluster,
+    /// `None` if the data folder is read-only.
+    pub(super) storage: Option<Storage>,
+    pub(super) services: Arc<Services>,
+    pub(super) policy: Arc<ConfigPolicy>,
+    pub(super) configuration: Arc<ConfigManager>,
+    pub(super) sources: SourceRegistry,
+    pub(super) forwards: ForwardRegistry,
+    pub(super) recording: Arc<Recording>,
+    /// Set by each reload.
+    pub(super) reload: SharedFindings,
+}
+
+struct Checker {
+    parts: CheckedParts,
+    machine: SharedFindings,
+    peers: SharedFindings,
+    settings: SettingsCheck,
+    placement: PlacementCheck,
+    tracker: ProblemTracker,
+    /// Whether this node speaks for the cluster.
+    is_reporter: Arc<AtomicBool>,
+}
+
+/// Spawns the checks on this thread. They run until the node stops.
+pub(super) fn start(parts: CheckedParts) {
+    let node = parts.services.fabric.node().to_owned();
+    let config = parts.services.config.clone();
+    let checker = Checker {
+        machine: machine::start(node.clone(), config.clone(), parts.storage.clone()),
+        peers: peers::start(&parts.cluster, config),
+        settings: SettingsCheck::new(&parts.cluster, parts.storage.clone()),
+        placement: PlacementCheck::default(),
+        tracker: ProblemTracker::new(node),
+        is_reporter: Arc::default(),
+        parts,
+    };
+    if checker.parts.cluster.mesh().is_some() && !checker.parts.cluster.is_edge() {
+        actix_rt::spawn(poll_peers(checker.parts.board.clone(), checker.is_reporter.clone()));
+    }
+    actix_rt::spawn(run(checker));
+}
+
+async fn poll_peers(board: Arc<ProblemBoard>, is_reporter: Arc<AtomicBool>) {
+    loop {
+        sleep(PAUSE_MIN).await;
+        board.poll(is_reporter.load(Ordering::Relaxed)).await;
+    }
+}
+
+async fn run(checker: Checker) {
+    let cluster = checker.parts.cluster.clone();
+    let checker = Arc::new(Mutex::new(checker));
+    while let Some(status) = cluster.status().await {
+        let refusals = members::refusals(&cluster).await;
+        let checker = checker.clone();
+        let round = spawn_blocking(move || {
+            let begun = Instant::now();
+            checker.lock().check(&status, refusals);
+            begun.elapsed()
+        });
+        // A panic has been logged. If it repeats, the board reports that the checks do not finish.
+        let took = round.await.unwrap_or(PAUSE_MAX);
+        sleep((took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+    }
+}
+
+impl Checker {
+    /// Runs one round. Never waits for a disk or the network.
+    fn check(&mut self, status: &MemberStatus, mut findings: Vec<Finding>) {
+        let CheckedParts { board, cluster, services, .. } = &self.parts;
+        let node = services.fabric.node();
+        let members = Members { status, me: cluster.id(), name: node };
+        let is_refused = members.is_edge() && !findings.is_empty();
+        let is_reporter = members.is_reporter();
+        self.is_reporter.store(is_reporter, Ordering::Relaxed);
+
+        let disk = self.parts.storage.as_ref().and_then(|storage| machine::disk(node, &storage.condition()));
+        // A disk that holds the node back explains its lag, and a refusal explains an edge's missing quorum.
+        if disk.is_none() {
+            findings.extend(members.lag());
+        }
+        if !is_refused {
+            findings.extend(members.quorum());
+        }
+        findings.extend(disk);
+        findings.extend(self.machine.get());
+        findings.extend(self.peers.get());
+        findings.extend(self.parts.reload.get());
+        findings.extend(recordings::check(node, &self.parts.recording));
+        findings.extend(members.clock());
+        findings.extend(links::check(&members));
+        findings.extend(sources::check(&self.parts, status.quorum));
+        findings.extend(outputs::check(&self.parts, &members));
+        findings.extend(self.settings.check(&self.parts.configuration.in_force()).iter().cloned());
+
+        if !members.is_edge() {
+            let placement = self.placement.check(cluster, &self.parts.policy);
+            findings.extend(placement.findings(status.quorum));
+            findings.extend(members.absent(&placement.stranded));
+            findings.extend(members.draining());
+            findings.extend(members.single_voter());
+            board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));
+            findings.extend(board.silent_peers());
+        }
+        if is_reporter {
+            findings.extend(placement::unapplied(cluster, &board.unapplied()));
+        }
+
+        let changes = self.tracker.update(findings, Instant::now(), SystemTime::now());
+        board.publish(&self.tracker);
+        log(&changes);
+        for (event, problems) in [(PROBLEM_END, &changes.ended), (PROBLEM_START, &changes.started)] {
+            // Only one node sends the event of a problem that all of them see.
+            for problem in problems.iter().filter(|problem| is_reporter || !problem.nodes.is_empty()) {
+                services.hooks.send_event(event, &serde_json::json!(problem));
+            }
+        }
+        // An edge sends its own events, but its log is hard to reach.
+        let edge_changes = board.take_edge_changes();
+        if is_reporter {
+            log(&edge_changes);
+        }
+    }
+}
+
+fn log(ProblemChanges { started, ended }: &ProblemChanges) {
+    for problem in ended {
+        info!(code = problem.code, "problem ended: {}", problem.headline());
+    }
+    for problem in started {
+        match problem.severity {
+            ProblemSeverity::Error => error!(code = problem.code, "problem started: {problem}"),
+            ProblemSeverity::Warning => warn!(code = problem.code, "problem started: {problem}"),
+            ProblemSeverity::Note => info!(code = problem.code, "problem started: {problem}"),
+        }
+    }
+}

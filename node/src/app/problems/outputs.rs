@@ -1,0 +1,46 @@
+//! Checks the forwards and the transcoded outputs of this node.
+
+use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+
+use super::CheckedParts;
+use super::members::Members;
+
+/// An output that keeps up with a smaller share of the frames is visibly broken.
+const SPEED_MIN: f64 = 0.9;
+
+pub(super) fn check(CheckedParts { forwards, services, .. }: &CheckedParts, members: &Members<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (path, failures) in forwards.failures() {
+        let remedy = "check the destination, and the path's `forward`";
+        findings.push(Finding::new(
+            ProblemCode::ForwardFailing,
+            SubjectKind::Path,
+            path.as_str(),
+            failures.join("; "),
+            remedy,
+        ));
+    }
+
+    let config = services.config.load();
+    if !config.paths.has_transcoding() {
+        return findings;
+    }
+    let transcodes_any = members.get(members.me).is_some_and(|me| !me.edge && !me.facts.witness);
+    if transcodes_any
+        && config.transcoder.encoder != "none"
+        && let Some(cause) = services.transcoders.problem()
+    {
+        let remedy = "install ffmpeg, or set `transcodeEncoder: none` on a node that should not transcode";
+        findings.push(Finding::new(ProblemCode::TranscodeFailing, SubjectKind::Node, members.name, cause, remedy));
+    }
+    for (output, status) in services.transcoders.outputs() {
+        if let Some(cause) = status.last_error
+            && status.speed < SPEED_MIN
+        {
+            let path = output.original().to_string();
+            let remedy = "if ffmpeg is too slow, lower `transcodeSlots` or the outputs; otherwise read the node's log";
+            findings.push(Finding::new(ProblemCode::TranscodeFailing, SubjectKind::Path, path, cause, remedy));
+        }
+    }
+    findings
+}

@@ -1,0 +1,141 @@
+//! Checks that every source has a node, and that this node knows it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
+
+use weft_admin::problems::{Finding, ProblemCode, SubjectKind, UnappliedEntries};
+use weft_cluster::Policy as _;
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, PublisherKind, State};
+use weft_config::Config;
+use weft_config::policy::{ConfigPolicy, unplaceable};
+use weft_proto::id::PathName;
+
+use crate::app::cluster_api::label;
+
+/// The paths that are looked up under one lock of the state. Commits wait for that lock.
+const PATHS_PER_LOCK: usize = 512;
+
+/// Keeps its result until the replicated state or the configuration changes.
+#[derive(Default)]
+pub(super) struct PlacementCheck {
+    applied: Option<u64>,
+    config: Weak<Config>,
+    result: Placement,
+}
+
+/// The sources that no node runs.
+#[derive(Default)]
+pub(super) struct Placement {
+    unplaceable: Vec<Finding>,
+    unassigned: Vec<Finding>,
+    /// The number of sources that wait for each absent node. They are part of that node's problem.
+    pub(super) stranded: BTreeMap<NodeId, usize>,
+}
+
+impl PlacementCheck {
+    pub(super) fn check(&mut self, cluster: &Cluster, policy: &ConfigPolicy) -> &Placement {
+        let applied = cluster.applied_index();
+        let config = policy.config.load_full();
+        if applied != self.applied || self.config.as_ptr() != Arc::as_ptr(&config) {
+            self.applied = applied;
+            self.config = Arc::downgrade(&config);
+            self.result = Placement::of(cluster, &config, &policy.sources());
+        }
+        &self.result
+    }
+}
+
+impl Placement {
+    /// Without a quorum no source can be assigned, and that is the problem.
+    pub(super) fn findings(&self, has_quorum: bool) -> impl Iterator<Item = Finding> {
+        let unassigned = if has_quorum { self.unassigned.as_slice() } else { &[] };
+        self.unplaceable.iter().chain(unassigned).cloned()
+    }
+
+    fn of(cluster: &Cluster, config: &Config, sources: &[PathName]) -> Self {
+        let mut placement = Self::default();
+        for entry in unplaceable(config, &cluster.state().read(), None) {
+            let cause = "`sourceZone` and `sourceNodes` match no member";
+            let remedy = "correct the name, join that node, or add the path to its scope";
+            placement.unplaceable.push(Finding::new(
+                ProblemCode::PathUnplaceable,
+                SubjectKind::Path,
+                entry,
+                cause,
+                remedy,
+            ));
+        }
+
+        let mut unowned = Vec::new();
+        for paths in sources.chunks(PATHS_PER_LOCK) {
+            let state = cluster.state().read();
+            unowned.extend(paths.iter().filter(|path| state.paths().get(path).is_none_or(|it| it.owner.is_none())));
+        }
+
+        // Thousands of paths share a few rules.
+        let mut permitted = HashMap::<_, Vec<NodeId>>::new();
+        for path in unowned {
+            let rule = cluster.source_rule(path);
+            if rule.is_hosted {
+                continue;
+            }
+            let state = cluster.state().read();
+            let nodes = permitted.entry((rule.zone.clone(), rule.nodes.clone())).or_insert_with(|| {
+                let members = state.members().iter().filter(|(_, member)| !member.facts.witness);
+                members.map(|(node, _)| node).filter(|node| rule.permits(&state, *node)).collect()
+            });
+            placement.add_unowned(&state, path, nodes);
+        }
+        placement
+    }
+
+    fn add_unowned(&mut self, state: &State, path: &PathName, permitted: &[NodeId]) {
+        let permitted = || permitted.iter().copied().filter(|node| state.may_use(*node, path));
+        let any_is = |wanted| permitted().any(|node| state.members().get(node).is_some_and(|it| it.state == wanted));
+        let (cause, remedy) = if any_is(MemberState::Up) {
+            (
+                "nodes that may pull it are up, but none has taken it",
+                "check that all nodes have the same version, and read the leader's log",
+            )
+        } else if any_is(MemberState::Draining) {
+            (
+                "the nodes that may pull it are draining",
+                "end a drain with `weft cluster undrain`, or let another node pull it",
+            )
+        } else {
+            // If no member may pull it, it is unplaceable.
+            if let Some(node) = permitted().next() {
+                *self.stranded.entry(node).or_default() += 1;
+            }
+            return;
+        };
+        self.unassigned.push(Finding::new(
+            ProblemCode::SourceUnassigned,
+            SubjectKind::Path,
+            path.as_str(),
+            cause,
+            remedy,
+        ));
+    }
+}
+
+/// The sources that were given to a node in entries that it has not applied. It cannot report them, because it does not
+/// know of them.
+pub(super) fn unapplied(cluster: &Cluster, behind: &[UnappliedEntries]) -> Vec<Finding> {
+    let state = cluster.state().read();
+    let mut findings = Vec::new();
+    for UnappliedEntries { node, indexes } in behind {
+        let epochs = state.epoch(*indexes.start())..=state.epoch(*indexes.end());
+        let name = label(&state, *node);
+        let cause = format!("it is assigned to node {name}, which has not applied that entry of the log");
+        let remedy = format!("see the problems of {name}; stopping that node moves its sources");
+        for (path, record) in state.paths().owned_by(*node) {
+            if epochs.contains(&record.epoch) && record.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled) {
+                let subject = path.original().to_string();
+                findings.push(Finding::new(ProblemCode::SourceNotStarted, SubjectKind::Path, subject, &cause, &remedy));
+            }
+        }
+    }
+    findings
+}

@@ -1,0 +1,133 @@
+//! Checks the configuration, and whether this node's file is in effect.
+
+use std::path::Path;
+use std::sync::{Arc, Weak};
+
+use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_cluster::Storage;
+use weft_cluster::membership::Cluster;
+use weft_config::EffectiveConfig;
+
+use super::file_access::{AppliedAccess, is_access_key};
+
+/// The most keys or users that a cause names.
+const NAMED_MAX: usize = 5;
+
+/// The data folder's record of [`AppliedAccess`].
+const APPLIED_FILE: &str = "file-access.json";
+
+/// Keeps its findings until the configuration changes.
+pub(super) struct SettingsCheck {
+    storage: Option<Storage>,
+    /// The cluster's id as text; `None` on a standalone node.
+    cluster: Option<String>,
+    is_edge: bool,
+    applied: AppliedAccess,
+    checked: Weak<EffectiveConfig>,
+    findings: Vec<Finding>,
+}
+
+impl SettingsCheck {
+    /// Reads a small file of the data folder.
+    pub(super) fn new(cluster: &Cluster, storage: Option<Storage>) -> Self {
+        let stored = storage.as_ref().and_then(|storage| std::fs::read(storage.folder().join(APPLIED_FILE)).ok());
+        Self {
+            storage,
+            cluster: cluster.mesh().map(|mesh| u128::from_be_bytes(mesh.cluster().0).to_string()),
+            is_edge: cluster.is_edge(),
+            applied: stored.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default(),
+            checked: Weak::new(),
+            findings: Vec::new(),
+        }
+    }
+
+    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>) -> &[Finding] {
+        if self.checked.as_ptr() != Arc::as_ptr(config) {
+            self.checked = Arc::downgrade(config);
+            self.findings = ignored_permissions(config);
+            self.findings.extend(unapplied_settings(config, self.is_edge));
+            let access = self.unapplied_access(config);
+            self.findings.extend(access);
+        }
+        &self.findings
+    }
+
+    fn unapplied_access(&mut self, config: &EffectiveConfig) -> Option<Finding> {
+        // An edge lacks the secrets to compare, and a new cluster has not chosen a file yet.
+        if self.is_edge || self.cluster.is_some() && config.document.whole.is_none() {
+            return None;
+        }
+        let before = self.applied.clone();
+        let pending = self.applied.update(&config.local.shared.global, &config.shared.global, self.cluster.as_deref());
+        if let Some(storage) = &self.storage
+            && self.applied != before
+        {
+            // Without the record, the next start compares the file with the settings alone.
+            drop(storage.replace(APPLIED_FILE, serde_json::to_vec(&self.applied).unwrap_or_default()));
+        }
+        if pending.is_empty() {
+            return None;
+        }
+        let winner = if config.document.whole.is_some() {
+            "the cluster's configuration"
+        } else {
+            "a change made through the API"
+        };
+        let cause = format!("{winner} overrides the file for {}", some_of(&pending));
+        let remedy = "apply the file with `weft config import`, or make the same change in the console";
+        Some(Finding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
+    }
+}
+
+/// The finding of a reload that has changed nothing. `file` is the configuration file, if there is one.
+pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str) -> Finding {
+    let cause = format!("{cause}, so the node keeps its earlier settings");
+    Finding::new(ProblemCode::FileNotLoaded, SubjectKind::File, name_of(file), cause, remedy)
+}
+
+fn ignored_permissions(config: &EffectiveConfig) -> Vec<Finding> {
+    let by_key = config.config.auth.ignored_paths.chunk_by(|a, b| a.0 == b.0);
+    let finding = |warnings: &[(&str, String)]| {
+        let cause = warnings.iter().take(NAMED_MAX).map(|(_, warning)| warning.as_str()).collect::<Vec<_>>().join("; ");
+        let remedy = "correct the permission, because it allows more than it seems to";
+        Finding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, warnings[0].0, cause, remedy)
+    };
+    by_key.map(finding).collect()
+}
+
+/// The keys that the file sets, and for which the cluster has other values. It is normal for a cluster to have more.
+fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<Finding> {
+    let mut keys = Vec::new();
+    for difference in config.file_differs() {
+        // A file without `paths` has this entry without saying so.
+        let is_implicit = difference.key == "paths.all_others";
+        if difference.to.is_some() && !is_implicit && !is_access_key(&difference.key) {
+            keys.push(format!("`{}`", difference.key));
+        }
+    }
+    if keys.is_empty() {
+        return None;
+    }
+    let cause = format!("the cluster's configuration overrides the file for {}", some_of(&keys));
+    let remedy = if is_edge {
+        "add these paths through a core node"
+    } else {
+        "`weft config diff` shows the differences, and `weft config import` applies the file"
+    };
+    Some(Finding::new(ProblemCode::FileDiffers, SubjectKind::File, file_name(config), cause, remedy))
+}
+
+fn file_name(config: &EffectiveConfig) -> String {
+    name_of(config.local.file.as_deref())
+}
+
+fn name_of(file: Option<&Path>) -> String {
+    file.map_or_else(|| "the environment and flags".to_owned(), |file| file.display().to_string())
+}
+
+fn some_of(names: &[String]) -> String {
+    match names.len().saturating_sub(NAMED_MAX) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..NAMED_MAX].join(", ")),
+    }
+}

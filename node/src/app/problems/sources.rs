@@ -1,0 +1,84 @@
+//! Checks the sources that this node should pull, and their cameras' events.
+
+use std::time::Duration;
+
+use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_cluster::ownership::PublisherKind;
+use weft_config::Config;
+use weft_proto::id::PathName;
+use weft_serve::pull::EventFailure;
+
+use super::CheckedParts;
+
+/// Within `readTimeout` and this margin, an attempt delivers media or fails.
+const ATTEMPT_MARGIN: Duration = Duration::from_secs(5);
+
+pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<Finding> {
+    let CheckedParts { cluster, sources, services, .. } = parts;
+    let config = services.config.load();
+    let mut findings = Vec::new();
+
+    for path in sources.failing() {
+        // Other nodes try a failing source for a moment. Its owner reports it.
+        let owner = cluster.state().read().paths().get(&path).and_then(|record| record.owner_node());
+        if owner.is_none_or(|owner| owner == cluster.id())
+            && let Some(failure) = sources.failure(&path)
+        {
+            findings.push(failing(&config, &path, &failure.reason));
+        }
+    }
+
+    for path in pulled_paths(parts) {
+        if services.fabric.is_online_here(&path) || sources.failure(&path).is_some() {
+            continue;
+        }
+        let Some(source) = config.path(&path).and_then(|(_, found)| found.pulled()) else { continue };
+        if let Some(unreachable) = sources.unreachable(&path) {
+            findings.push(failing(&config, &path, &unreachable.reason));
+        } else if source.on_demand.is_none() && (has_quorum || !source.exclusive) {
+            let cause = "it is assigned to this node, but has neither delivered media nor failed";
+            let remedy = "look for the path in the node's log, and try its URL with `weft inspect`";
+            let finding = Finding::new(ProblemCode::SourceNotStarted, SubjectKind::Path, subject(&path), cause, remedy);
+            findings.push(Finding { delay: config.read_timeout + ATTEMPT_MARGIN, ..finding });
+        }
+    }
+
+    findings.extend(sources.event_failures().into_iter().filter_map(|(path, failure)| events(&config, &path, failure)));
+    findings
+}
+
+/// The paths whose source the cluster has given to this node.
+fn pulled_paths(CheckedParts { cluster, .. }: &CheckedParts) -> Vec<PathName> {
+    let state = cluster.state().read();
+    let owned = state.paths().owned_by(cluster.id());
+    let pulled = owned.filter(|(_, record)| record.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled));
+    pulled.map(|(path, _)| path.clone()).collect()
+}
+
+fn failing(config: &Config, path: &PathName, reason: &str) -> Finding {
+    let remedy = "check the camera or server, and the path's `source`";
+    if !path.is_companion() && config.record(path).enabled {
+        let cause = format!("its source fails: {reason}");
+        return Finding::new(ProblemCode::NotRecorded, SubjectKind::Path, path.as_str(), cause, remedy);
+    }
+    Finding::new(ProblemCode::SourceFailing, SubjectKind::Path, subject(path), reason, remedy)
+}
+
+/// Users know a camera's further profiles by the name of its path.
+fn subject(path: &PathName) -> String {
+    path.original().to_string()
+}
+
+fn events(config: &Config, path: &PathName, failure: EventFailure) -> Option<Finding> {
+    let record = config.record(path);
+    let needs_clips = !record.enabled && !record.pre_roll.is_zero();
+    let cause = match failure {
+        EventFailure::Subscription(error) => format!("subscribing fails: {error}"),
+        EventFailure::NoService if needs_clips => "the camera has no event service".to_owned(),
+        // Many cameras have none, and nothing depends on it.
+        EventFailure::NoService => return None,
+    };
+    let cause = if needs_clips { format!("{cause}, so motion starts no clips") } else { cause };
+    let remedy = "check the camera's settings and its user's rights, or set `onvifEvents: []` to do without events";
+    Some(Finding::new(ProblemCode::CameraEventsFailing, SubjectKind::Path, path.as_str(), cause, remedy))
+}
