@@ -37,6 +37,8 @@ pub(super) enum CliCommand {
     /// Inspect and manage a cluster through any of its nodes
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// List what is wrong on any node: exit code 6 for a warning, 7 for an error
+    Problems(ApiArgs),
     /// List the paths of the cluster with their publishers and readers
     Paths {
         #[command(flatten)]
@@ -359,7 +361,7 @@ pub(super) struct ServeArgs {
 
 const AFTER_HELP: &str = "Without a file or flags, weft serves on MediaMTX's ports.
 
-Exit codes: 0 ok; 1 runtime failure; 2 wrong usage or configuration; 3 a port is in use; 4 the data folder cannot be used; 5 differences found.";
+Exit codes: 0 ok; 1 runtime failure; 2 wrong usage or configuration; 3 a port is in use; 4 the data folder cannot be used; 5 differences found; 6 and 7 the list of problems has warnings or errors.";
 
 /// Port flags and the keys whose port they replace. A flag with several keys assigns consecutive ports.
 const PORTS: [(&str, &[&str]); 13] = [

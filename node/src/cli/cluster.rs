@@ -16,13 +16,16 @@ use weft_config::{Config, LoadSource};
 use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::table::{age, some, table, text};
-use super::{balance, complain, drain, fleet, reach, refuse, say};
+use super::{balance, complain, drain, fleet, problems, reach, refuse, say};
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
     let api = |args| ApiClient::new(args, source);
     match task {
-        ClusterCommand::Status(client) => show(&api(client), "/cluster/status", status),
+        ClusterCommand::Status(client) => {
+            let api = api(client);
+            show(&api, "/cluster/status", |answer| status(answer, &problems::lines(&problems::fetch(&api))))
+        }
         ClusterCommand::Nodes(client) => show(&api(client), "/cluster/nodes", table_of_nodes),
         ClusterCommand::Paths(client) => show(&api(client), "/cluster/paths", paths),
         ClusterCommand::Why { path, ask: client } => {
@@ -111,27 +114,18 @@ pub(super) fn finish(result: Result<String, String>) -> Exit {
     }
 }
 
-fn status(status: &Value) -> String {
+fn status(status: &Value, problems: &[String]) -> String {
     let quorum = if status["quorum"] == true { "yes" } else { "NO: running streams continue, new publishers wait" };
-    let leader = text(&status["leader"]);
-    let configuration = configuration(&status["configuration"]);
-    let (level, nodes) = (&status["level"], table_of_nodes(&status["nodes"]));
-    let troubles = status["troubles"].as_array().into_iter().flatten().map(|one| format!("trouble: {}\n", text(one)));
-    let detours = reach::detours(status).into_iter().map(|detour| format!("detour: {detour}\n"));
-    let troubles: String = troubles.chain(detours).collect();
-    format!("leader: {leader}\nquorum: {quorum}\nlevel: {level}\n{configuration}{troubles}\n{nodes}")
-}
-
-/// Describes the node's current revision, and whether its file differs.
-fn configuration(configuration: &Value) -> String {
-    let Some(revision) = configuration["revision"].as_u64() else { return String::new() };
-    let file = &configuration["file"];
-    let differs: Vec<String> = file["differs"].as_array().into_iter().flatten().map(text).collect();
-    let differs = match differs.as_slice() {
-        [] => String::new(),
-        keys => format!("; {} differs and is not applied: {}", text(&file["name"]), keys.join(", ")),
-    };
-    format!("configuration: revision {revision}{differs}\n")
+    let mut lines = vec![
+        format!("leader: {}", text(&status["leader"])),
+        format!("quorum: {quorum}"),
+        format!("level: {}", status["level"]),
+    ];
+    let revision = status["configuration"]["revision"].as_u64();
+    lines.extend(revision.map(|revision| format!("configuration: revision {revision}")));
+    lines.extend(reach::detours(status).into_iter().map(|detour| format!("detour: {detour}")));
+    lines.push(if problems.is_empty() { "problems: none".to_owned() } else { format!("\n{}", problems.join("\n")) });
+    format!("{}\n\n{}", lines.join("\n"), table_of_nodes(&status["nodes"]))
 }
 
 /// Formats tables of the members, of their load, of the responding node's links to them, and of whom each reaches.

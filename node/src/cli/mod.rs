@@ -19,6 +19,7 @@ mod inspect;
 mod list;
 mod local_node;
 mod paths;
+mod problems;
 mod progress;
 mod prompt;
 mod reach;
@@ -80,6 +81,7 @@ where
         Some(CliCommand::Config(ConfigCommand::Sample)) => config::sample(),
         Some(CliCommand::Config(ConfigCommand::Docs)) => config::docs(),
         Some(CliCommand::Cluster(task)) => cluster::run(task, &source),
+        Some(CliCommand::Problems(ask)) => problems::run(&api(ask)),
         Some(CliCommand::Paths { filter, ask }) => finish(paths::run(&filter, &api(ask))),
         Some(CliCommand::Sessions { filter, ask }) => finish(sessions::run(&filter, &api(ask))),
         Some(CliCommand::Recordings(command)) => recordings::run(command, &source),

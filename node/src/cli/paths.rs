@@ -1,14 +1,17 @@
-//! `weft paths`: lists the paths of the whole cluster, and the state of their recordings.
+//! `weft paths`: lists the paths of the whole cluster, the state of their recordings, and their problems.
 
 use std::collections::BTreeSet;
 
 use clap::Args;
 use serde_json::Value;
+use weft_admin::problems::{Problem, ProblemSubject, SubjectKind};
+use weft_base::text::sanitize;
 use weft_cluster::relay::RELAY_KIND;
 
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
+use super::problems;
 use super::recordings::status;
 use super::table::{age, bytes, table, text, time};
 
@@ -25,15 +28,48 @@ pub(super) fn run(filter: &PathFilter, api: &ApiClient) -> Result<(), ApiClientE
     let mut list = ItemList::fetch(api, "paths")?;
     let wanted = filter.state.as_deref().unwrap_or_default();
     list.items.retain(|path| filter.common.matches(path, "name") && state(path).starts_with(wanted));
-    let is_recorded = list.items.iter().any(|path| path["recordState"].is_object());
-    // The list of paths is still useful if a disk hangs.
-    let recordings = (is_recorded && !api.json).then(|| status::fetch(api).ok()).flatten().map(|mut recordings| {
-        let listed: BTreeSet<&str> = list.items.iter().filter_map(|path| path["name"].as_str()).collect();
-        recordings.paths.retain(|path| listed.contains(path.name.as_str()));
-        format!("\n\n{}", status::render(&recordings))
-    });
-    list.print(api.json, |paths| render(paths) + &recordings.unwrap_or_default());
+    let details = if api.json { String::new() } else { details(&list.items, api) };
+    list.print(api.json, |paths| render(paths) + &details);
     Ok(())
+}
+
+/// Formats the recordings and the problems of the listed paths, and the problems that may affect any path.
+fn details(paths: &[Value], api: &ApiClient) -> String {
+    let listed: BTreeSet<&str> = paths.iter().filter_map(|path| path["name"].as_str()).collect();
+    let mut text = String::new();
+    // The list of paths is still useful if a disk hangs.
+    if paths.iter().any(|path| path["recordState"].is_object())
+        && let Ok(mut recordings) = status::fetch(api)
+    {
+        recordings.paths.retain(|path| listed.contains(path.name.as_str()));
+        recordings.problems.clear();
+        text += &format!("\n\n{}", status::render(&recordings));
+    }
+    let mut found = problems::fetch(api);
+    if let Ok(found) = &mut found {
+        let concerns = |subject: &ProblemSubject| subject.names.iter().any(|name| listed.contains(name.as_str()));
+        found.retain(|problem| problem.subject.kind != SubjectKind::Path || concerns(&problem.subject));
+    }
+    let lines = [problems::lines(&found), source_errors(paths, found.as_deref().unwrap_or_default())].concat();
+    if !lines.is_empty() {
+        text += &format!("\n\n{}", lines.join("\n"));
+    }
+    text
+}
+
+/// Formats the errors of sources that the problems do not show: they have just begun, or the list is too short for them.
+fn source_errors(paths: &[Value], problems: &[Problem]) -> Vec<String> {
+    let describe = |path: &Value| {
+        let name = path["name"].as_str()?;
+        let error = path["sourceError"].as_str()?;
+        let shows =
+            |problem: &Problem| problem.cause.ends_with(error) && problem.subject.names.iter().any(|it| it == name);
+        if path["online"] == true || problems.iter().any(shows) {
+            return None;
+        }
+        Some(sanitize(&format!("{name}: {error} (since {})", time(&path["sourceErrorTime"]))))
+    };
+    paths.iter().filter_map(describe).collect()
 }
 
 pub(super) fn reader_count(path: &Value) -> u64 {
@@ -50,8 +86,7 @@ fn render(paths: &[Value]) -> String {
         vec![name, node, state(path), source(path), tracks, reader_count(path).to_string(), received, sent]
     };
     let heads = ["PATH", "NODE", "STATE", "SOURCE", "TRACKS", "READERS", "IN", "OUT"];
-    let troubles: Vec<String> = paths.iter().filter(|path| path["online"] != true).filter_map(trouble).collect();
-    [vec![table(&heads, paths.iter().map(row))], troubles].concat().join("\n")
+    table(&heads, paths.iter().map(row))
 }
 
 /// Whether a path has a publisher. A relay shows as its source only if the owner is silent, and outlasts a dead owner.
@@ -90,16 +125,6 @@ fn codec(label: &Value) -> String {
     }
 }
 
-/// Formats the error of a path's source, if it has one.
-fn trouble(path: &Value) -> Option<String> {
-    Some(format!(
-        "{}: {} (since {})",
-        text(&path["name"]),
-        path["sourceError"].as_str()?,
-        time(&path["sourceErrorTime"])
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -114,8 +139,11 @@ mod tests {
         };
         let shown = render(&[path(false)]);
         assert!(shown.lines().any(|line| line.contains(" failing ")), "{shown}");
-        assert_eq!(shown.lines().last(), Some("cam: closed by the server (since 2026-12-01T08:00:00Z)"));
-        assert!(!render(&[path(true)]).contains("closed"), "the error is hidden once the path is online");
+        assert_eq!(source_errors(&[path(false)], &[]), ["cam: closed by the server (since 2026-12-01T08:00:00Z)"]);
+        assert_eq!(source_errors(&[path(true)], &[]), [""; 0], "the error is hidden once the path is online");
+        let subject = ProblemSubject { names: vec!["cam".into()], ..ProblemSubject::default() };
+        let problem = Problem { subject, cause: "closed by the server".into(), ..Problem::default() };
+        assert_eq!(source_errors(&[path(false)], &[problem]), [""; 0], "the list shows it");
     }
 
     #[test]

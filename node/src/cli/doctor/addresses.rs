@@ -90,10 +90,10 @@ pub(super) fn for_nodes(config: &Config) -> Vec<Diagnosis> {
         let advice = "set `cluster.address` and `cluster.advertise` to addresses on their network";
         found.push((CheckStatus::Warning, format!("other machines cannot reach this node at {ip}: {advice}")));
     }
-    or_ok(found, "all configured peers are reachable".into())
+    or_ok(found, "all configured peers accept TCP connections".into())
 }
 
-pub(super) const OPEN_PORTS: &str = "start it, or open that port for TCP and UDP, and the next one for UDP";
+const OPEN_PORTS: &str = "start it, or open that port for TCP and UDP, and the next one for UDP";
 
 /// Returns `None` for a wildcard address.
 fn bound_ip(address: &Address) -> Option<IpAddr> {

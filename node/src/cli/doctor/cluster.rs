@@ -1,56 +1,79 @@
-//! Checks a running node's view of its peers: roles, reachability, detours and clock offsets.
+//! Shows a running node's list of problems, and describes its cluster and its recordings.
 
 use serde_json::Value;
+use weft_admin::problems::{Problem, ProblemCode, ProblemSeverity};
 
-use super::addresses::OPEN_PORTS;
-use super::{CheckStatus, Diagnosis, or_ok};
+use super::{CheckStatus, Diagnosis, recordings};
 use crate::cli::client::ApiClient;
-use crate::cli::reach;
 use crate::cli::table::text;
+use crate::cli::{problems, reach};
 
-pub(super) fn check(api: Option<&ApiClient>) -> Vec<Diagnosis> {
-    match api.map(|api| api.get("/cluster/status")) {
-        Some(Ok(status)) => judge(&status),
-        Some(Err(error)) => vec![(CheckStatus::Warning, error.to_string())],
-        None => vec![(CheckStatus::Note, "members and clocks are checked once the node runs with its API on".into())],
-    }
+/// The findings about a running node.
+#[derive(Default)]
+pub(super) struct NodeReport {
+    pub(super) cluster: Vec<Diagnosis>,
+    pub(super) recordings: Vec<Diagnosis>,
 }
 
-fn judge(status: &Value) -> Vec<Diagnosis> {
-    let list = |field: &str| status[field].as_array().into_iter().flatten();
-    let mut found: Vec<Diagnosis> =
-        list("troubles").chain(list("warnings")).map(|trouble| (CheckStatus::Warning, text(trouble))).collect();
-    let is_edge = list("nodes").any(|node| node["name"] == status["node"] && node["role"] == "edge");
-    if status["quorum"] != true && is_edge {
-        found.push((CheckStatus::Error, "this edge has no contact with a leader: check its uplink".into()));
-    } else if status["quorum"] != true {
-        found.push((CheckStatus::Error, "no quorum: start or reconnect a majority of the voters".into()));
-    }
-    let mut offset_max: f64 = 0.0;
-    for node in list("nodes") {
-        let [name, state, address] = ["name", "state", "address"].map(|field| text(&node[field]));
-        let is_away = matches!(state.as_str(), "down" | "suspect");
-        if is_away && node["role"] == "edge" {
-            found.push((CheckStatus::Warning, format!("the edge {name} is {state}: {EDGE_ADVICE}")));
-        } else if is_away {
-            found.push((CheckStatus::Error, format!("node {name} is {state} at {address}: {OPEN_PORTS}")));
-        } else if node["lagging"] == true {
-            found.push((CheckStatus::Warning, format!("node {name} lags behind the leader: check its line and disk")));
-        }
-        let offset = node["clockOffsetMs"].as_f64().unwrap_or(0.0).abs();
-        offset_max = offset_max.max(offset);
-        if offset > OFFSET_MS_MAX {
-            let harm = "which shifts dates, traces and the expiry of tokens: run NTP on both";
-            found.push((CheckStatus::Warning, format!("the clock of {name} differs by {:.1} s, {harm}", offset / 1e3)));
-        }
-    }
-    let good = match list("nodes").count() {
-        1 => "this is the only node".to_owned(),
-        count => format!("all {count} nodes answer; their clocks are within {offset_max:.0} ms"),
+/// `is_checked_here` says that the other checks have looked at the machine and the file of the node behind `api`.
+pub(super) fn check(api: Option<&ApiClient>, is_checked_here: bool) -> NodeReport {
+    let only = |status, message: String| NodeReport { cluster: vec![(status, message)], ..NodeReport::default() };
+    let Some(api) = api else {
+        return only(CheckStatus::Note, "problems are listed once the node runs with its API on".into());
     };
-    let mut found = or_ok(found, good);
-    found.extend(list("nodes").filter_map(describe_role).map(|note| (CheckStatus::Note, note)));
-    found.extend(reach::detours(status).into_iter().map(|detour| (CheckStatus::Note, detour)));
+    let status: Value = match api.get("/cluster/status") {
+        Ok(status) => status,
+        Err(error) => return only(CheckStatus::Warning, error.to_string()),
+    };
+    let mut problems = match problems::fetch(api) {
+        Ok(problems) => problems,
+        Err(error) if status["quorum"] == true => return only(CheckStatus::Warning, error.to_string()),
+        Err(error) => return only(CheckStatus::Error, format!("no quorum; {error}")),
+    };
+    if is_checked_here {
+        problems.retain(|problem| !is_repeated(problem, &text(&status["node"])));
+    }
+    let is_about_recordings = |it: &Problem| ProblemCode::parse(&it.code).is_some_and(ProblemCode::is_about_recordings);
+    let (of_recordings, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(is_about_recordings);
+
+    let mut report = NodeReport { cluster: diagnose(&others), recordings: diagnose(&of_recordings) };
+    report.cluster.extend(describe(&status, has_error(&others)));
+    report.recordings.extend(recordings::describe(api, has_error(&of_recordings)));
+    report
+}
+
+/// Whether the checks of this machine have found the problem too.
+fn is_repeated(problem: &Problem, node: &str) -> bool {
+    let codes = [ProblemCode::DiskAlmostFull, ProblemCode::CertificateExpiring, ProblemCode::CertificateInvalid];
+    problem.nodes == [node] && codes.iter().any(|code| code.name() == problem.code)
+}
+
+fn has_error(problems: &[Problem]) -> bool {
+    problems.iter().any(|problem| problem.severity == ProblemSeverity::Error)
+}
+
+fn diagnose(problems: &[Problem]) -> Vec<Diagnosis> {
+    let status = |severity| match severity {
+        ProblemSeverity::Error => CheckStatus::Error,
+        ProblemSeverity::Warning => CheckStatus::Warning,
+        ProblemSeverity::Note => CheckStatus::Note,
+    };
+    problems.iter().map(|problem| (status(problem.severity), format!("{problem} [{}]", problem.code))).collect()
+}
+
+/// Counts the members, and describes their roles and detours.
+fn describe(status: &Value, has_error: bool) -> Vec<Diagnosis> {
+    let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
+    let answering = nodes.iter().filter(|node| node["state"] == "up" || node["state"] == "draining").count();
+    let summary = match nodes.len() {
+        1 => "this is the only node".to_owned(),
+        all if answering == all => format!("all {all} nodes answer"),
+        all => format!("{answering} of {all} nodes answer"),
+    };
+    let is_fine = answering == nodes.len() && status["quorum"] == true && !has_error;
+    let mut found = vec![(if is_fine { CheckStatus::Ok } else { CheckStatus::Note }, summary)];
+    let notes = nodes.iter().filter_map(describe_role).chain(reach::detours(status));
+    found.extend(notes.map(|note| (CheckStatus::Note, note)));
     found
 }
 
@@ -63,40 +86,26 @@ fn describe_role(node: &Value) -> Option<String> {
     (role != "voter" || dials_only).then(|| format!("the {role} {name}{inbound} reaches {peers}"))
 }
 
-const EDGE_ADVICE: &str = "check its power and uplink, and that it may connect to the core nodes' cluster ports";
-
-/// NTP keeps clocks within a tenth of this.
-const OFFSET_MS_MAX: f64 = 500.0;
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn clock_offset_is_reported() {
-        let with = |offset| {
-            judge(
-                &serde_json::json!({"quorum": true, "nodes": [{"name": "a"}, {"name": "b", "clockOffsetMs": offset}]}),
-            )
-        };
-        assert_eq!(with(-3), [(CheckStatus::Ok, "all 2 nodes answer; their clocks are within 3 ms".into())]);
-        assert!(matches!(&with(-2500)[..], [(CheckStatus::Warning, text)] if text.contains("of b differs by 2.5 s")));
-    }
-
-    #[test]
-    fn edges_and_detours_are_reported() {
+    fn edges_and_detours_are_described() {
         let with = |state: &str| {
-            judge(&serde_json::json!({
+            let status = serde_json::json!({
                 "quorum": true,
                 "nodes": [
-                    {"name": "a", "role": "voter", "reaches": ["d"], "acceptsConnections": true},
+                    {"name": "a", "role": "voter", "state": "up", "reaches": ["d"], "acceptsConnections": true},
                     {"name": "d", "role": "edge", "state": state, "reaches": ["a"], "acceptsConnections": false},
                 ],
                 "detours": [{"from": "b", "to": "d", "via": "a"}],
-            }))
+            });
+            describe(&status, false)
         };
         let notes: Vec<String> = with("up").into_iter().skip(1).map(|(_, note)| note).collect();
         assert_eq!(notes, ["the edge d accepts no connections and reaches a", "b reaches d only through a"]);
-        assert_eq!((with("up")[0].0, with("down")[0].0), (CheckStatus::Ok, CheckStatus::Warning));
+        assert_eq!(with("up")[0], (CheckStatus::Ok, "all 2 nodes answer".into()));
+        assert_eq!(with("down")[0], (CheckStatus::Note, "1 of 2 nodes answer".into()));
     }
 }

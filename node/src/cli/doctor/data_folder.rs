@@ -9,6 +9,7 @@ use weft_base::sys::fs::private_file;
 use weft_base::sys::{machine, resources};
 
 use super::{CheckStatus, Diagnosis, or_ok};
+use crate::app::FREE_BYTES_MIN;
 use crate::cli::table::bytes;
 
 pub(super) fn check(folder: &Path) -> Vec<Diagnosis> {
@@ -57,9 +58,6 @@ fn time_a_sync(folder: &Path) -> io::Result<Duration> {
         file.write_all(&[0; 4096]).and_then(|()| file.sync_data()).map(|()| best.min(began.elapsed()))
     })
 }
-
-/// The Raft log can reach 60 MB, and after a failure it is rewritten next to the old one.
-const FREE_BYTES_MIN: u64 = 200_000_000;
 
 /// A spinning disk takes a third of this.
 const SYNC_MAX: Duration = Duration::from_millis(50);

@@ -1,5 +1,5 @@
 //! `weft doctor`: finds problems on this machine that keep a node from starting or working well. The node does not
-//! have to be running.
+//! have to be running; if it is, its list of problems is shown too.
 
 mod addresses;
 mod certificates;
@@ -73,9 +73,10 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
     let warnings = loaded.warnings.iter().map(|problem| {
         (if is_grave(&problem.message) { CheckStatus::Warning } else { CheckStatus::Note }, problem.to_string())
     });
-    let mut cluster = cluster::check(asks_node.then_some(&api));
+    let mut running = cluster::check(asks_node.then_some(&api), node.is_some() && is_api_here);
     // The running node repeats what its file has.
-    cluster.retain(|(_, message)| !is_grave(message));
+    let grave = || config.auth.ignored_paths.iter().map(|(_, warning)| warning.as_str());
+    running.cluster.retain(|(_, message)| !grave().any(|warning| message.contains(warning)));
     let file =
         loaded.file.as_ref().map_or_else(|| "no file: defaults".into(), |file| format!("{} is valid", file.display()));
     let kernel_limits = |found: Vec<Diagnosis>| if HAS_KERNEL_LIMITS { found } else { Vec::new() };
@@ -91,8 +92,8 @@ pub(super) fn run(mut api: ApiArgs, source: &LoadSource) -> Exit {
         ("browsers", addresses::for_browsers(config)),
         ("transcoding", transcoding::check(config)),
         ("other nodes", addresses::for_nodes(config)),
-        ("cluster", cluster),
-        ("recordings", if asks_node { recordings::check(&api) } else { Vec::new() }),
+        ("cluster", running.cluster),
+        ("recordings", running.recordings),
     ];
     let results = subjects.into_iter().flat_map(|(subject, found)| {
         found.into_iter().map(move |(status, message)| CheckResult { subject, status, message })

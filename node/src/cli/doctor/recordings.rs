@@ -1,8 +1,7 @@
-//! Checks a running node's view of all recordings: stops, problems, and how much the disks hold.
+//! Describes all recordings: how many paths are recorded, and how much the disks hold.
 
 use serde_json::json;
 use weft_base::text::{count, size};
-use weft_recording::problems::ProblemSeverity;
 use weft_recording::status::{DiskStatus, RecordingStatus};
 
 use super::{CheckStatus, Diagnosis};
@@ -11,25 +10,13 @@ use crate::cli::recordings::status;
 use crate::cli::table::age;
 
 /// A node that does not answer is reported by the check of the cluster.
-pub(super) fn check(api: &ApiClient) -> Vec<Diagnosis> {
-    status::fetch(api).map(|status| judge(&status)).unwrap_or_default()
-}
-
-fn judge(status: &RecordingStatus) -> Vec<Diagnosis> {
-    let mut found = Vec::new();
-    for problem in &status.problems {
-        let level = match problem.severity {
-            ProblemSeverity::Error => CheckStatus::Error,
-            ProblemSeverity::Warning => CheckStatus::Warning,
-            ProblemSeverity::Note => CheckStatus::Note,
-        };
-        found.push((level, status::describe(problem)));
+pub(super) fn describe(api: &ApiClient, has_error: bool) -> Vec<Diagnosis> {
+    let status = status::fetch(api).unwrap_or_default();
+    if status.paths.is_empty() {
+        return Vec::new();
     }
-    if !status.paths.is_empty() {
-        let is_fine = found.iter().all(|(level, _)| *level == CheckStatus::Note);
-        found.push((if is_fine { CheckStatus::Ok } else { CheckStatus::Note }, summarize(status)));
-        found.extend(status.disks.iter().map(|disk| (CheckStatus::Note, describe_disk(disk))));
-    }
+    let mut found = vec![(if has_error { CheckStatus::Note } else { CheckStatus::Ok }, summarize(&status))];
+    found.extend(status.disks.iter().map(|disk| (CheckStatus::Note, describe_disk(disk))));
     found
 }
 

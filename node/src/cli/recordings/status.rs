@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 use weft_base::text::{sanitize, size};
 use weft_recording::Amount;
-use weft_recording::problems::{ProblemSeverity, RecordingProblem};
+use weft_recording::problems::RecordingProblem;
 use weft_recording::status::{DiskStatus, PathFootage, RecordingStatus, StorageStatus};
 
 use crate::cli::client::{ApiClient, ApiClientError};
 use crate::cli::table::{age, table, wrapped};
-use crate::cli::{complain, say};
+use crate::cli::{complain, problems, say};
 
 const ROUTE: &str = "/v3/recordings/status";
 
@@ -43,21 +43,12 @@ pub(in crate::cli) fn render(status: &RecordingStatus) -> String {
         blocks.push(table(&["STORAGE", "STATE", "STORED"], status.storages.iter().map(row)));
     }
     let line = |problem: &RecordingProblem| {
-        let prefix = match problem.severity {
-            ProblemSeverity::Error => "ERROR ",
-            ProblemSeverity::Warning => "WARN  ",
-            ProblemSeverity::Note => "note  ",
-        };
-        wrapped(prefix, &describe(problem))
+        wrapped(problems::label(problem.severity), &format!("node {}: {}", problem.node, problem.message))
     };
     if !status.problems.is_empty() {
         blocks.push(status.problems.iter().map(line).collect::<Vec<_>>().join("\n"));
     }
     blocks.join("\n\n")
-}
-
-pub(in crate::cli) fn describe(problem: &RecordingProblem) -> String {
-    format!("node {}: {}", problem.node, problem.message)
 }
 
 fn path_row(path: &PathFootage) -> Vec<String> {

@@ -19,6 +19,7 @@ use self::view::{ClusterSample, SortColumn, TopView};
 use super::client::{ApiClient, ApiClientError};
 use super::filter::ListFilter;
 use super::list::ItemList;
+use super::problems;
 
 #[derive(Debug, Args)]
 pub(super) struct TopArgs {
@@ -53,7 +54,9 @@ pub(super) fn run(args: TopArgs, api: ApiClient) -> Result<(), ApiClientError> {
 }
 
 fn sample(api: &ApiClient) -> Result<ClusterSample, ApiClientError> {
-    Ok(ClusterSample { status: api.get("/cluster/status")?, at: Instant::now(), paths: ItemList::fetch(api, "paths")? })
+    let status = api.get("/cluster/status")?;
+    let problems = problems::fetch(api);
+    Ok(ClusterSample { status, problems, at: Instant::now(), paths: ItemList::fetch(api, "paths")? })
 }
 
 fn interact(mut view: TopView, api: ApiClient, interval: Duration) -> io::Result<()> {

@@ -5,16 +5,19 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 use serde_json::{Value, json};
+use weft_admin::problems::Problem;
 use weft_base::text::sanitize;
 
+use crate::cli::client::ApiClientError;
 use crate::cli::filter::ListFilter;
 use crate::cli::list::ItemList;
-use crate::cli::paths;
 use crate::cli::table::{bit_rate, table, text};
+use crate::cli::{paths, problems};
 
 pub(super) struct ClusterSample {
     pub(super) at: Instant,
     pub(super) status: Value,
+    pub(super) problems: Result<Vec<Problem>, ApiClientError>,
     pub(super) paths: ItemList,
 }
 
@@ -33,6 +36,9 @@ pub(super) struct TopView {
     filter: ListFilter,
     sort: SortColumn,
 }
+
+/// The paths must stay on the screen.
+const PROBLEM_LINES_MAX: usize = 5;
 
 const IN: &str = "inboundBitsPerSecond";
 const OUT: &str = "outboundBitsPerSecond";
@@ -70,7 +76,12 @@ impl TopView {
     }
 
     pub(super) fn json(&self) -> Value {
-        json!({"cluster": self.sample.status, "paths": self.paths(), "missingNodes": self.sample.paths.missing_nodes})
+        json!({
+            "cluster": self.sample.status,
+            "problems": self.sample.problems.as_ref().ok(),
+            "paths": self.paths(),
+            "missingNodes": self.sample.paths.missing_nodes,
+        })
     }
 
     pub(super) fn text(&self) -> String {
@@ -87,7 +98,9 @@ impl TopView {
         let nodes = table(&["NODE", "ZONE", "STATE", "ROLE", "PATHS", "READERS", "RTT"], nodes);
         let paths =
             table(&["PATH", "NODE", "STATE", "SOURCE", "READERS", "IN", "OUT"], paths.into_iter().map(path_row));
-        format!("{}\n\n{nodes}\n\n{paths}", sanitize(&head))
+        let mut lines = vec![sanitize(&head)];
+        lines.extend(problems::some_lines(&self.sample.problems, PROBLEM_LINES_MAX));
+        format!("{}\n\n{nodes}\n\n{paths}", lines.join("\n"))
     }
 
     /// Returns the filtered, sorted paths. Ties stay in name order.
@@ -139,7 +152,12 @@ mod tests {
             paths.items.extend(
                 ["a", "b", "c"].iter().zip(sent).map(|(name, sent)| json!({"name": name, "outboundBytes": sent})),
             );
-            ClusterSample { at: began + Duration::from_secs(seconds), status: json!({}), paths }
+            ClusterSample {
+                at: began + Duration::from_secs(seconds),
+                status: json!({}),
+                problems: Ok(Vec::new()),
+                paths,
+            }
         };
         let mut view = TopView::new(sample(0, [900, 0, 0]), ListFilter::default(), SortColumn::Out);
         view.update(sample(2, [5, 1000, 500_000]));
