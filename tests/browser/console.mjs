@@ -123,6 +123,7 @@ const steps = {
   },
   'c is drawn as down': () => sees('.node[title=c][data-state=down]'),
   'the cause is told': () => sees('.events li', 'Node c lost ownership because'),
+  'the problem is listed': () => Promise.all([sees('.problems li', 'Node down: c'), sees('header .badge', 'problem')]),
   'no quorum': () => sees('#alerts', 'Node a has no quorum'),
   'no connection': () => sees('#alerts', 'No connection to node a'),
   async reconnect() {

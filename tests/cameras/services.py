@@ -9,6 +9,7 @@
 | off | has ONVIF switched off |
 | brief | grants subscriptions of 10 s, which pulling does not extend |
 | no-renew | refuses to renew a subscription |
+| no-events, no-subscriptions | has no event service; refuses to create a subscription |
 | no-timeout, no-stop | refuses a move with a timeout; lacks Stop. No camera here ends a move by itself |
 | mute | has no back channel |
 | discoverable | answers probes |
@@ -49,8 +50,9 @@ class Camera:
     def now(self) -> datetime:
         return datetime.now(UTC) + self.clock_offset
 
-    def control(self, notify: list[str] | None = None, *, reboot: bool = False) -> None:
-        """Sends a topic with an item's name and value, or forgets the time, the nonce and all subscriptions."""
+    def control(self, notify: list[str] | None = None, drop_habit: str = "", *, reboot: bool = False) -> None:
+        """Sends a topic with an item's name and value, drops a habit, or forgets time, nonce and subscriptions."""
+        self.habits.discard(drop_habit)
         if reboot:
             self.boots += 1
             self.clock_offset -= timedelta(days=365)
@@ -67,6 +69,7 @@ class Camera:
 
     def describe(self, operation: str, request: Element) -> str:
         address = f"<XAddr>http://{REPORTED_HOST}/onvif/service</XAddr>"
+        services = {name: it for name, it in SERVICES.items() if it != "Events" or "no-events" not in self.habits}
         match operation:
             case "GetSystemDateAndTime":
                 names = ["Year", "Month", "Day", "Hour", "Minute", "Second"]
@@ -74,13 +77,15 @@ class Camera:
                 return f"<SystemDateAndTime><UTCDateTime>{fields}</UTCDateTime></SystemDateAndTime>"
             case "GetServices" if "old" not in self.habits:
                 service = "<Service><Namespace>http://www.onvif.org/{}/wsdl</Namespace>{}</Service>"
-                return "".join(service.format(name, address) for name in [*SERVICES, "ver20/media"])
+                return "".join(service.format(name, address) for name in [*services, "ver20/media"])
             case "GetCapabilities":
-                return f"<Capabilities>{''.join(f'<{it}>{address}</{it}>' for it in SERVICES.values())}</Capabilities>"
+                return f"<Capabilities>{''.join(f'<{it}>{address}</{it}>' for it in services.values())}</Capabilities>"
             case "GetProfiles":
                 return "".join(profile(*it, is_media2="ver20" in request.tag) for it in [("sub", 320), ("main", 640)])
             case "GetStreamUri":
                 return f"<Uri>rtsp://{REPORTED_HOST}:{self.rtsp_port}/{request.findtext('{*}ProfileToken')}</Uri>"
+            case "CreatePullPointSubscription" if "no-subscriptions" in self.habits:
+                pass
             case "CreatePullPointSubscription" if request.findtext("{*}InitialTerminationTime") == "PT600S":
                 key = str(time.time_ns())
                 times = self.extend(key, queue.Queue())

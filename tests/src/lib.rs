@@ -39,6 +39,7 @@ pub mod onvif;
 pub mod origin;
 pub mod players;
 pub mod ports;
+pub mod problems;
 pub mod process;
 pub mod publisher;
 pub mod pulled;

@@ -76,6 +76,11 @@ impl OnvifCamera {
         self.control(&json!({"reboot": true}));
     }
 
+    /// Makes it give up a habit.
+    pub fn drop_habit(&self, habit: &str) {
+        self.control(&json!({"drop_habit": habit}));
+    }
+
     fn control(&self, change: &Value) {
         let response = http::send("POST", self.address, "/control", &change.to_string(), Duration::from_secs(20));
         assert_eq!(response.expect("the camera answers").status, 200);

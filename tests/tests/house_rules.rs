@@ -234,7 +234,7 @@ fn node_modules_use_only_lower_layers() {
             "service playback",
         ],
     );
-    assert_layers("node/admin/src", &["limits", "acme api metrics"]);
+    assert_layers("node/admin/src", &["limits", "problems", "acme api metrics"]);
     assert_layers("node/src", &["limits", "app", "cli"]);
 }
 

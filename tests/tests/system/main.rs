@@ -16,6 +16,7 @@ mod hooks;
 mod limits;
 mod metrics;
 mod operations;
+mod problems;
 mod recording;
 mod renditions;
 mod snapshots;

@@ -65,7 +65,7 @@ fn console_works_in_browser() {
     let killed = cluster.nodes[2].kill();
     after("c is drawn as down");
     println!("the drawing changed {:?} after the kill", killed.elapsed());
-    after("the cause is told");
+    after("the problem is listed");
     cluster.nodes[1].kill();
     after("no quorum");
     cluster.nodes[0].kill();

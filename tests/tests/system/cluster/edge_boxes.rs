@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::{http, ports, tools, wait};
 
 use super::edges::{add_path, administer, is_live, join_scoped, play, receive, wait_held, wait_rejoined};
@@ -143,6 +144,8 @@ fn edges_return_after_recover_and_with_approval_after_restore() {
     cluster.nodes[stolen].start();
     let waiting = |cluster: &Cluster| cluster.nodes[0].status().and_then(|it| it["refused"].as_array().map(Vec::len));
     cluster.wait("all boxes to ask", |cluster| waiting(cluster) == Some(3));
+    let api = cluster.nodes[0].api_address();
+    wait_start(api, "edgeRefused", &["stolen"]);
     assert!(administer(&cluster, "approve shop").ends_with("shop/*"));
     assert!(administer(&cluster, "approve late").ends_with("none"));
     wait_door(&cluster, shop);
@@ -151,4 +154,6 @@ fn edges_return_after_recover_and_with_approval_after_restore() {
     assert_ne!(cluster.nodes[stolen].ready(), Some(200));
     assert_eq!(cluster.nodes[0].send("POST", "/cluster/nodes/nobody/approve", &json!({})).status, 404);
     assert_eq!(cameras.accesses_of("door").len(), 1, "the camera was interrupted");
+    administer(&cluster, "approve stolen");
+    wait_end(api, "edgeRefused");
 }

@@ -145,7 +145,11 @@ fn doctor_distinguishes_own_node_from_conflicts() {
     let dead = usize::from(status["leader"] == "b");
     cluster.nodes[dead].kill();
     cluster.wait("the dead node", |it| {
-        finds(&it.nodes[1 - dead], "", &[("error", "is suspect at"), ("warning", "cannot connect to the peer")])
+        finds(
+            &it.nodes[1 - dead],
+            "",
+            &[("error", "its heartbeats do not arrive"), ("warning", "cannot connect to the peer")],
+        )
     });
     let (node, holder) =
         (&cluster.nodes[dead], format!("(pid {}): stop it, or change `rtspAddress`", std::process::id()));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::{http, rust_files, tools, wait};
 
 use super::minio::{S3Service, Treatment};
@@ -67,11 +68,13 @@ fn faults_affect_only_their_own_folder_object_or_bucket() {
     let api = cluster.nodes[0].api_address();
     assert!(wait_problem(api, "unreadable").contains("s3://video/private/"));
     assert!(wait_problem(api, "storageDown").contains("s3://vidoe/: the bucket does not exist"));
+    wait_start(api, "folderUnreadable", &["s3://video/private/"]);
     service.wait_segments("video", 6);
 
     change(api, "PATCH", "pathdefaults/patch", &json!({"recordUploadDeleteAfter": "1d"}));
     service.wait_segments("video/cam", 1);
     assert!(wait_problem(api, "undeletable").contains("2 segments"));
+    wait_start(api, "footageUndeletable", &["2 segments"]);
     fs::remove_dir_all(service.home.path().join("r")).unwrap();
     let names = wait_status(api, "the stored paths", |_| {
         let list = http::get(api, "/v3/recordings/list").ok()?.json();
@@ -83,6 +86,8 @@ fn faults_affect_only_their_own_folder_object_or_bucket() {
     service.wait_segments("video", 2);
     wait_no_problem(api, "undeletable");
     wait_no_problem(api, "unreadable");
+    wait_end(api, "footageUndeletable");
+    wait_end(api, "folderUnreadable");
 }
 
 #[test]
@@ -99,15 +104,19 @@ fn locked_bucket_gets_checksums_and_warns_of_versions() {
     let cluster = start(&service, S3Service::node(), &location);
     let api = cluster.nodes[0].api_address();
     assert!(wait_problem(api, "uploadFails").contains("403"));
-    let token = fs::read_to_string(cluster.nodes[0].data().join("api.token")).unwrap();
-    let header = format!("Authorization: Bearer {}\r\n", token.trim());
-    let keys = json!({"recordUploadPath": format!("{location}&checksum=sha256")}).to_string();
-    let changed =
-        http::send_with("PATCH", api, "/v3/config/pathdefaults/patch", &header, &keys, Duration::from_secs(20));
-    assert_eq!(changed.unwrap().status, 200);
+    wait_start(api, "uploadFailing", &["403"]);
+    let upload_to = |location: String| {
+        let keys = json!({"recordUploadPath": location});
+        assert_eq!(cluster.nodes[0].send_as_owner("PATCH", "/v3/config/pathdefaults/patch", &keys).status, 200);
+    };
+    upload_to(format!("{location}&checksum=sha256"));
     service.wait_segments("locked", 1);
     assert!(wait_problem(api, "versioned").contains("lifecycle rule"));
     wait_no_problem(api, "uploadFails");
+    wait_end(api, "uploadFailing");
+    wait_start(api, "storageVersioned", &["lifecycle rule"]);
+    upload_to(service.location("video"));
+    wait_end(api, "storageVersioned");
 }
 
 #[test]

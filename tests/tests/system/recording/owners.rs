@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::{tools, wait};
 
@@ -38,12 +39,14 @@ fn foreign_storage_is_not_cleaned_until_it_is_adopted() {
     wait_stored(storage, 10);
     let api = shop.api_address();
     assert!(wait_problem(api, "foreignStorage").contains("weft recordings adopt"));
+    wait_start(api, "storageForeign", &["weft recordings adopt"]);
     assert_says(recordings(api, "delete cam --end 5d"), 1, &["belongs to another installation"]);
     assert_eq!(stored_files(storage).len(), 10);
 
     assert_says(recordings(api, "adopt"), 0, &["Adopted"]);
     wait_stored(storage, 3);
     wait_no_problem(api, "foreignStorage");
+    wait_end(api, "storageForeign");
     wait_problem(farm.api_address(), "foreignStorage");
 }
 
@@ -76,12 +79,14 @@ fn empty_mount_point_takes_no_uploads() {
     server.start_again();
     let api = server.api_address();
     assert!(wait_problem(api, "storageDown").contains("mount it"));
+    wait_start(api, "storageDown", &["mount it"]);
     server.wait_log(&["cannot upload a segment"]);
     assert!(count_existing(&waiting) == 1 && fs::read_dir(&mount_point).unwrap().next().is_none());
 
     fs::rename(&share, &mount_point).unwrap();
     wait_stored(&mount_point, 2);
     wait_no_problem(api, "storageDown");
+    wait_end(api, "storageDown");
 
     // The user replaces the share by an empty one.
     fs::rename(&mount_point, &share).unwrap();

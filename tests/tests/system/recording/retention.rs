@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::wait;
 
@@ -48,6 +49,7 @@ fn replaced_or_deleted_path_keeps_its_footage() {
     assert_eq!([&door, &yard].map(|files| count_existing(files)), [20, 20]);
     wait_footage(api, "door", |door| door["held"]["segments"] == 19);
     assert!(wait_problem(api, "held").contains("weft recordings release"));
+    wait_start(api, "footageHeld", &["38 segments", "door, yard"]);
 
     assert_says(recordings(api, "release door --dry-run"), 0, &["Would delete 19 segments"]);
     assert_says(recordings(api, "release door"), 0, &["19 segments"]);
@@ -55,6 +57,7 @@ fn replaced_or_deleted_path_keeps_its_footage() {
     assert_eq!([&door, &yard].map(|files| count_existing(files)), [1, 20]);
     assert_says(recordings(api, "release"), 0, &["19 segments"]);
     wait_no_problem(api, "held");
+    wait_end(api, "footageHeld");
     assert_eq!(count_existing(&yard), 1);
 }
 

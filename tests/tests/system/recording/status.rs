@@ -1,6 +1,7 @@
 //! A stop of recording shows wherever the owner looks.
 
 use serde_json::{Value, json};
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::{http, ports, wait};
 
@@ -34,8 +35,9 @@ fn stop_is_shown_everywhere() {
     let stopped = wait_footage(api, "cam", |cam| cam["state"] == "stopped");
     assert!(stopped["reason"].as_str().unwrap().contains("recordMinFree"), "{stopped}");
     assert_eq!(server.path("cam").unwrap()["recordState"]["state"], "stopped");
-    assert_says(weft("paths"), 0, &["stopped", "cam is not being recorded"]);
-    assert_says(weft("doctor --config weft.yml --data data"), 1, &["cam is not being recorded"]);
+    wait_start(api, "notRecorded", &["recordMinFree"]);
+    assert_says(weft("paths"), 0, &["stopped", "Not being recorded: cam"]);
+    assert_says(weft("doctor --config weft.yml --data data"), 1, &["Not being recorded: cam"]);
     assert!(http::get(metrics, "/metrics").unwrap().body.contains("weft_record_problems{kind=\"stopped\"} 1"));
     let lines = open_stream(api, "paths=1&events=9").unwrap().take(120);
     let mut frames = lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
@@ -47,4 +49,5 @@ fn stop_is_shown_everywhere() {
     assert_eq!([&events[0]["type"], &events[1]["type"]], ["recordStop", "recordResume"]);
     assert_eq!(events[0]["data"]["path"], "cam");
     wait_footage(api, "cam", |cam| cam["state"] == "recording");
+    wait_end(api, "notRecorded");
 }

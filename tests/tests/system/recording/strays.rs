@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::json;
 use weft_proto::recording::RecordingFormat;
 use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::{Ports, Server};
 use weft_tests::{http, wait};
 
@@ -23,6 +24,7 @@ fn footage_of_an_unknown_path_is_found_and_kept() {
     server.kill_and_start();
     let api = server.api_address();
     assert!(wait_problem(api, "unconfigured").contains("renamed"));
+    wait_start(api, "footageUnconfigured", &["renamed"]);
     assert_says(recordings(api, "list"), 0, &["renamed"]);
     let clip = server.folder().join("clip.mp4");
     let export = format!("export renamed '{}' --playback http://{playback}", clip.display());
@@ -31,6 +33,7 @@ fn footage_of_an_unknown_path_is_found_and_kept() {
     assert_eq!(count_existing(&old), 3);
     assert_says(recordings(api, "delete renamed --all"), 0, &["Deleted 3 segments"]);
     assert_eq!(count_existing(&old), 0);
+    wait_end(api, "footageUnconfigured");
 }
 
 #[test]

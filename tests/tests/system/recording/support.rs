@@ -14,10 +14,10 @@ use weft_tests::{http, tools, wait};
 use super::write_plain_segment;
 
 /// A path whose short retention makes the rounds on the disks one second apart.
-pub(super) const TICK: &str = "recordDeleteAfter: 2s";
+pub(crate) const TICK: &str = "recordDeleteAfter: 2s";
 
 /// Writes one segment for each of these ages in days, named by `%s`. Each is ten minutes older than that.
-pub(super) fn write_days(folder: &Path, days: impl IntoIterator<Item = u64>) -> Vec<PathBuf> {
+pub(crate) fn write_days(folder: &Path, days: impl IntoIterator<Item = u64>) -> Vec<PathBuf> {
     let name = |day| folder.join(format!("{}.mp4", unix_seconds() - day * 86_400 - 600));
     let files: Vec<PathBuf> = days.into_iter().map(name).collect();
     let scratch = tempfile::tempdir().unwrap();
@@ -58,7 +58,7 @@ pub(super) fn call(api: SocketAddr, method: &str, target: &str, body: &Value) ->
 }
 
 /// Changes the configuration, and returns the warnings of the answer.
-pub(super) fn change(api: SocketAddr, method: &str, route: &str, keys: &Value) -> String {
+pub(crate) fn change(api: SocketAddr, method: &str, route: &str, keys: &Value) -> String {
     let answer = call(api, method, &format!("/v3/config/{route}"), keys);
     assert_eq!(answer.status, 200, "{}", answer.body);
     answer.json()["warnings"].to_string()
@@ -109,6 +109,6 @@ pub(super) fn recordings(api: SocketAddr, arguments: &str) -> (i32, String) {
 }
 
 #[track_caller]
-pub(super) fn assert_says((code, text): (i32, String), expected: i32, words: &[&str]) {
+pub(crate) fn assert_says((code, text): (i32, String), expected: i32, words: &[&str]) {
     assert!(code == expected && words.iter().all(|word| text.contains(word)), "{code}: {text}");
 }
