@@ -52,6 +52,18 @@ fn is_dangerous(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Cuts every URL in a text down to its scheme and host. Any other part may be a stream key or a password.
+pub fn without_url_paths(text: &str) -> String {
+    let shorten = |word: &str| {
+        let Some((scheme, rest)) = word.split_once("://") else { return word.to_owned() };
+        let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let host = authority.rsplit('@').next().unwrap_or(authority);
+        let punctuation = &tail[tail.trim_end_matches([':', ';', ',', ')', '"', '`']).len()..];
+        format!("{scheme}://{host}{punctuation}")
+    };
+    text.split(' ').map(shorten).collect::<Vec<_>>().join(" ")
+}
+
 /// Formats an amount with the largest fitting unit. Each unit is a thousand times the one before.
 pub fn scaled(mut amount: f64, units: &[&str]) -> String {
     let mut unit = 0;
@@ -93,5 +105,16 @@ mod tests {
     #[test]
     fn escapes_controls_and_keeps_letters() {
         assert_eq!(sanitize("Büro 東京 \u{1b}[31m\n\u{202e}"), r"Büro 東京 \u{1b}[31m\n\u{202e}");
+    }
+
+    #[test]
+    fn urls_keep_only_scheme_and_host() {
+        for (text, shown) in [
+            ("rtsp://u:pw@h:554/live/KEY: closed", "rtsp://h:554: closed"),
+            ("404 (rtsp://h/user=admin&password=PW), or whip://h?KEY", "404 (rtsp://h), or whip://h"),
+            ("cannot connect to h:554", "cannot connect to h:554"),
+        ] {
+            assert_eq!(without_url_paths(text), shown);
+        }
     }
 }

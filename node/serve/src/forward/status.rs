@@ -160,7 +160,10 @@ impl ForwardRegistry {
     pub fn failures(&self) -> Vec<(PathName, Vec<String>)> {
         let mut failures = Vec::new();
         for (path, statuses) in self.all() {
-            let described: Vec<String> = statuses.iter().filter_map(|status| status.describe_failure()).collect();
+            let describe = |(number, status): (usize, &Arc<ForwardStatus>)| {
+                Some(format!("destination {number}, {}", status.describe_failure()?))
+            };
+            let described: Vec<String> = (1..).zip(&statuses).filter_map(describe).collect();
             if !described.is_empty() {
                 failures.push((path, described));
             }

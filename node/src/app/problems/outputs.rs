@@ -1,6 +1,7 @@
 //! Checks the forwards and the transcoded outputs of this node.
 
 use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_base::text::without_url_paths;
 
 use super::CheckedParts;
 use super::members::Members;
@@ -16,7 +17,7 @@ pub(super) fn check(CheckedParts { forwards, services, .. }: &CheckedParts, memb
             ProblemCode::ForwardFailing,
             SubjectKind::Path,
             path.as_str(),
-            failures.join("; "),
+            without_url_paths(&failures.join("; ")),
             remedy,
         ));
     }
