@@ -11,6 +11,7 @@
 //!
 //! A cause says only what was observed. Guesses belong in the remedy.
 
+mod announcer;
 mod file_access;
 pub(super) mod links;
 pub(super) mod machine;
@@ -37,12 +38,12 @@ use weft_admin::problems::{Finding, ProblemBoard, ProblemChanges, ProblemSeverit
 use weft_cluster::Storage;
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_config::policy::ConfigPolicy;
-use weft_config::webhooks::{PROBLEM_END, PROBLEM_START};
 use weft_recording::Recording;
 use weft_serve::forward::ForwardRegistry;
 use weft_serve::pull::SourceRegistry;
 use weft_serve::session::Services;
 
+use self::announcer::Announcer;
 use self::members::Members;
 use self::placement::PlacementCheck;
 use self::settings::SettingsCheck;
@@ -94,6 +95,7 @@ struct Checker {
     tracker: ProblemTracker,
     /// Whether this node speaks for the cluster.
     is_reporter: Arc<AtomicBool>,
+    announcer: Announcer,
 }
 
 /// Spawns the checks on this thread. They run until the node stops.
@@ -107,6 +109,7 @@ pub(super) fn start(parts: CheckedParts) {
         placement: PlacementCheck::default(),
         tracker: ProblemTracker::new(node),
         is_reporter: Arc::default(),
+        announcer: Announcer::default(),
         parts,
     };
     if checker.parts.cluster.mesh().is_some() && !checker.parts.cluster.is_edge() {
@@ -184,11 +187,8 @@ impl Checker {
         let changes = self.tracker.update(findings, Instant::now(), SystemTime::now());
         board.publish(&self.tracker);
         log(&changes);
-        for (event, problems) in [(PROBLEM_END, &changes.ended), (PROBLEM_START, &changes.started)] {
-            // Only one node sends the event of a problem that all of them see.
-            for problem in problems.iter().filter(|problem| is_reporter || !problem.nodes.is_empty()) {
-                services.hooks.send_event(event, &serde_json::json!(problem));
-            }
+        for (event, problem) in self.announcer.events(&changes, is_reporter) {
+            services.hooks.send_event(event, &serde_json::json!(problem));
         }
         // An edge sends its own events, but its log is hard to reach.
         let edge_changes = board.take_edge_changes();
