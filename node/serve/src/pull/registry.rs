@@ -22,6 +22,9 @@ const IDLE_MAX: usize = 4096;
 /// A connection that takes longer to open is probably being dropped by a firewall or sent nowhere.
 const SLOW_CONNECT: Duration = Duration::from_secs(2);
 
+/// A source that breaks this soon after it has recovered is unsteady, until it has run for this long.
+const STEADY_AFTER: Duration = Duration::from_secs(30);
+
 /// All sources of a node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct SourceRegistry {
@@ -61,11 +64,35 @@ pub struct Unreachable {
     pub status: Arc<SourceStatus>,
 }
 
+/// What a source has been through lately.
+#[derive(Debug, Default)]
+struct RecentBreaks {
+    /// When it last recovered from a failure.
+    recovered: Option<Instant>,
+    /// The reason of the latest break, if that came soon after a recovery.
+    relapse: Option<String>,
+}
+
+impl RecentBreaks {
+    fn has_just_recovered(&self, now: Instant) -> bool {
+        self.recovered.is_some_and(|at| now - at < STEADY_AFTER)
+    }
+
+    fn broke(&mut self, reason: &str, now: Instant) {
+        self.relapse = self.has_just_recovered(now).then(|| reason.to_owned());
+    }
+
+    fn unsteady(&self, now: Instant) -> Option<String> {
+        if self.has_just_recovered(now) { self.relapse.clone() } else { None }
+    }
+}
+
 /// The status of one source.
 #[derive(Debug)]
 pub struct SourceStatus {
     url: String,
     failure: Mutex<Option<SourceFailure>>,
+    breaks: Mutex<RecentBreaks>,
     event_failure: Mutex<Option<EventFailure>>,
     pub(super) logged: Mutex<RetryLogThrottle>,
     pub(super) activity: Arc<SourceActivity>,
@@ -147,6 +174,13 @@ impl SourceRegistry {
         self.statuses.lock().iter().filter(|(_, status)| status.is_failing()).map(|(path, _)| path.clone()).collect()
     }
 
+    /// Returns the paths whose source keeps breaking, each with the latest reason. It may be running at this moment.
+    pub fn unsteady(&self) -> Vec<(PathName, String)> {
+        let now = Instant::now();
+        let statuses = self.statuses.lock();
+        statuses.iter().filter_map(|(path, status)| Some((path.clone(), status.breaks.lock().unsteady(now)?))).collect()
+    }
+
     /// Returns the paths whose camera delivers media but no events, sorted by name.
     pub fn event_failures(&self) -> Vec<(PathName, EventFailure)> {
         let statuses = self.statuses.lock();
@@ -169,6 +203,7 @@ impl SourceStatus {
         Self {
             url: url.to_owned(),
             failure,
+            breaks: Mutex::default(),
             event_failure: Mutex::default(),
             logged,
             activity: Arc::default(),
@@ -190,12 +225,27 @@ impl SourceStatus {
         self.is_unreachable.store(is_unreachable || *self.has_address.lock() == Some(false), Ordering::Relaxed);
         let mut failure = self.failure.lock();
         let since = failure.as_ref().map_or_else(SystemTime::now, |before| before.since);
-        *failure = Some(SourceFailure { reason: without_errno(&reason), since });
+        let shown = without_errno(&reason);
+        if failure.is_none() {
+            self.breaks.lock().broke(&shown, Instant::now());
+        }
+        *failure = Some(SourceFailure { reason: shown, since });
         reason
     }
 
-    /// Clears the failure when the source recovers or stops.
-    pub(crate) fn clear_failure(&self) {
+    /// Records that a failing source delivers media again.
+    pub(crate) fn recovered(&self) {
+        self.breaks.lock().recovered = Some(Instant::now());
+        self.clear_failure();
+    }
+
+    /// Records that the source is no longer pulled.
+    pub(crate) fn stopped(&self) {
+        *self.breaks.lock() = RecentBreaks::default();
+        self.clear_failure();
+    }
+
+    fn clear_failure(&self) {
         *self.failure.lock() = None;
         *self.connecting.lock() = None;
         *self.has_address.lock() = None;
@@ -297,6 +347,23 @@ mod tests {
         assert_eq!(registry.failing(), [path()]);
         record.clear_failure();
         assert_eq!((registry.failure(&path()), registry.failing()), (None, Vec::new()));
+    }
+
+    #[test]
+    fn source_is_unsteady_from_a_relapse_until_it_has_run() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut breaks = RecentBreaks::default();
+        breaks.broke("closed", at(0));
+        breaks.recovered = Some(at(1));
+        assert_eq!(breaks.unsteady(at(2)), None, "one break is no pattern");
+        breaks.broke("timed out", at(14));
+        breaks.recovered = Some(at(15));
+        assert_eq!(breaks.unsteady(at(44)).as_deref(), Some("timed out"));
+        assert_eq!(breaks.unsteady(at(45)), None);
+        breaks.broke("closed", at(100));
+        breaks.recovered = Some(at(101));
+        assert_eq!(breaks.unsteady(at(102)), None);
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
             () = pull.stop.cancelled() => SourceEnd::Stopped,
         };
         if is_final(&end) {
-            pull.record.clear_failure();
+            pull.record.stopped();
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
@@ -58,7 +58,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
         tokio::select! {
             biased;
             () = pull.stop.cancelled() => {
-                pull.record.clear_failure();
+                pull.record.stopped();
                 info!(%path, source = kind, "source stopped");
                 return;
             }
@@ -80,7 +80,7 @@ async fn watch_recovery(pull: &PullContext, attempt: impl Future<Output = Source
         }
         let by_now = received();
         if by_now != 0 && by_now != before && pull.fabric.is_online_here(&pull.path) {
-            pull.record.clear_failure();
+            pull.record.recovered();
             if pull.record.logged.lock().should_log_recovery(Instant::now()) {
                 info!(path = %pull.path, source = pull.config.kind.name, "source recovered");
             }

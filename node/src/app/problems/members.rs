@@ -54,7 +54,8 @@ impl<'a> Members<'a> {
             return None;
         }
         if self.is_edge() {
-            return Some(self.own(ProblemCode::NoQuorum, "this edge has no contact with a leader", "check its uplink"));
+            let remedy = "check its uplink, and that the core nodes have a quorum";
+            return Some(self.own(ProblemCode::NoQuorum, "this edge has no contact with a leader", remedy));
         }
         let is_heard = |voter: NodeId| voter == self.me || self.get(voter).is_some_and(is_running);
         let heard = raft.voters.iter().filter(|voter| is_heard(**voter)).count();
@@ -112,7 +113,7 @@ impl<'a> Members<'a> {
             MemberState::Up | MemberState::Draining => "its heartbeats do not arrive".to_owned(),
         };
         if let Some(sources) = stranded {
-            cause += &format!("; {} may run on no node that is up", count(sources, "source"));
+            cause += &format!("; no running node is permitted to pull its {}", count(sources, "source"));
         }
         let is_replaced =
             self.status.nodes.iter().any(|other| other.facts.name == node.facts.name && is_running(other));
@@ -222,7 +223,7 @@ mod tests {
         assert!(!findings[0].remedy.contains("8700"), "{findings:?}");
         let expected = [
             "nodeDown b: it was shut down",
-            "nodeDown c: its heartbeats do not arrive; 10000 sources may run on no node that is up",
+            "nodeDown c: its heartbeats do not arrive; no running node is permitted to pull its 10000 sources",
         ];
         assert_eq!(described(findings), expected);
     }

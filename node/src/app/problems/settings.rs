@@ -74,7 +74,8 @@ impl SettingsCheck {
             "a change made through the API"
         };
         let cause = format!("{winner} overrides the file for {}", some_of(&pending));
-        let remedy = "apply the file with `weft config import`, or make the same change in the console";
+        let remedy = "make the same change in the console, or see what `weft config import FILE --dry-run` would do; an \
+                      import also removes what the file lacks";
         Some(Finding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
     }
 }
@@ -112,7 +113,7 @@ fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<Finding
     let remedy = if is_edge {
         "add these paths through a core node"
     } else {
-        "`weft config diff` shows the differences, and `weft config import` applies the file"
+        "`weft config diff` shows the differences; `weft config import FILE` applies the file, and removes what it lacks"
     };
     Some(Finding::new(ProblemCode::FileDiffers, SubjectKind::File, file_name(config), cause, remedy))
 }

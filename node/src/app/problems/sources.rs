@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
-use weft_cluster::ownership::PublisherKind;
+use weft_base::text::without_url_paths;
+use weft_cluster::ownership::{MemberState, PublisherKind};
 use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_serve::pull::EventFailure;
@@ -28,12 +29,23 @@ pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<Finding> {
         }
     }
 
+    // Of two findings for a path the first counts, so this one bridges the moments in which the source runs.
+    for (path, reason) in sources.unsteady() {
+        findings.push(failing(&config, &path, &format!("it keeps breaking: {reason}")));
+    }
+
+    let is_draining =
+        cluster.state().read().members().get(cluster.id()).is_some_and(|me| me.state == MemberState::Draining);
     for path in pulled_paths(parts) {
         if services.fabric.is_online_here(&path) || sources.failure(&path).is_some() {
             continue;
         }
         let Some(source) = config.path(&path).and_then(|(_, found)| found.pulled()) else { continue };
-        if let Some(unreachable) = sources.unreachable(&path) {
+        if is_draining && source.on_demand.is_none() {
+            let remedy = "end the drain with `weft cluster undrain`, or let another node pull it".to_owned();
+            findings
+                .push(Finding { remedy, ..failing(&config, &path, "its node was drained, and no other has taken it") });
+        } else if let Some(unreachable) = sources.unreachable(&path) {
             findings.push(failing(&config, &path, &unreachable.reason));
         } else if source.on_demand.is_none() && (has_quorum || !source.exclusive) {
             let cause = "it is assigned to this node, but has neither delivered media nor failed";
@@ -56,6 +68,8 @@ fn pulled_paths(CheckedParts { cluster, .. }: &CheckedParts) -> Vec<PathName> {
 }
 
 fn failing(config: &Config, path: &PathName, reason: &str) -> Finding {
+    // Servers echo the URL, whose path may hold a password.
+    let reason = without_url_paths(reason);
     let remedy = "check the camera or server, and the path's `source`";
     if !path.is_companion() && config.record(path).enabled {
         let cause = format!("its source fails: {reason}");
@@ -73,7 +87,7 @@ fn events(config: &Config, path: &PathName, failure: EventFailure) -> Option<Fin
     let record = config.record(path);
     let needs_clips = !record.enabled && !record.pre_roll.is_zero();
     let cause = match failure {
-        EventFailure::Subscription(error) => format!("subscribing fails: {error}"),
+        EventFailure::Subscription(error) => format!("subscribing fails: {}", without_url_paths(&error)),
         EventFailure::NoService if needs_clips => "the camera has no event service".to_owned(),
         // Many cameras have none, and nothing depends on it.
         EventFailure::NoService => return None,

@@ -187,7 +187,7 @@ fn cut_off_edge_is_one_problem_on_each_side() {
     assert!(at_edge.contains("door") && !at_edge.contains("lobby"), "{at_edge}");
 
     shop.cut_off("*");
-    wait_start(api, "edgeDown", &["2 sources may run on no node"]);
+    wait_start(api, "edgeDown", &["permitted to pull its 2 sources"]);
     wait_start(api, "sourceFailing", &[r#""names":["lobby"]"#]);
     wait_codes(api, &["edgeDown", "sourceFailing"]);
     wait_start(shop.api_address(), "noQuorum", &["uplink"]);

@@ -51,6 +51,22 @@ fn camera_that_never_answers_is_listed() {
 }
 
 #[test]
+fn camera_that_keeps_breaking_is_listed_while_it_runs() {
+    let _limit = Deadline::seconds(120);
+    let cameras = Cameras::start();
+    let server = Server::with_paths("", &format!("  door: {{source: '{}', record: yes}}\n", cameras.url("door")));
+    server.wait_ready("door");
+    let is_failing = || server.path("door").is_some_and(|path| path["sourceError"].is_string());
+    for _ in 0..2 {
+        cameras.turn_off();
+        wait::until("the source to fail", 30, || is_failing().then_some(()));
+        cameras.turn_on();
+        wait::until("the source to recover", 30, || (!is_failing()).then_some(()));
+    }
+    wait_start(server.api_address(), "notRecorded", &["door", "it keeps breaking"]);
+}
+
+#[test]
 fn drained_node_leaves_its_source_without_a_node() {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
@@ -67,6 +83,11 @@ fn drained_node_leaves_its_source_without_a_node() {
     administer(&cluster, "undrain c");
     wait_end(api, "sourceUnassigned");
     cluster.wait_readable("door");
+
+    administer(&cluster, "drain c --deadline 1s");
+    wait_start(api, "sourceFailing", &["door", "weft cluster undrain"]);
+    administer(&cluster, "undrain c");
+    wait_end(api, "sourceFailing");
 }
 
 #[test]
@@ -94,10 +115,14 @@ fn dead_camera_events_are_listed() {
 #[test]
 fn refused_forward_is_listed_without_its_key() {
     let _limit = Deadline::seconds(90);
-    let server = Server::with_paths("", "  cam: {forward: [{dest: 'rtmp://127.0.0.1:9/live#s3cret'}]}\n");
+    let server = Server::with_paths(
+        "",
+        "  cam: {forward: [{dest: 'rtmp://127.0.0.1:9/live#s3cret'}, {dest: 'rtsp://127.0.0.1:9/s3cret'}]}\n",
+    );
     let api = server.api_address();
     let publisher = Publisher::start(server.rtsp_address(), "cam").unwrap();
-    let problem = wait_start(api, "forwardFailing", &["cam", "127.0.0.1:9"]);
+    let problem =
+        wait_start(api, "forwardFailing", &["cam", "rtmp://127.0.0.1:9", "destination 2, rtsp://127.0.0.1:9"]);
     assert!(!problem.to_string().contains("s3cret"), "{problem}");
     drop(publisher);
     wait_end(api, "forwardFailing");
@@ -142,6 +167,6 @@ fn ten_thousand_paths_give_a_short_list() {
     assert_eq!(entries, 10);
 
     cluster.nodes[2].terminate();
-    wait_start(api, "nodeDown", &["10000 sources may run on no node that is up"]);
+    wait_start(api, "nodeDown", &["permitted to pull its 10000 sources"]);
     wait_codes(api, &["nodeDown"]);
 }
