@@ -15,10 +15,13 @@ pub mod reader;
 pub mod rtmp;
 pub mod rtp;
 pub mod rtsp;
+mod session;
+mod sink;
 pub mod srt;
 pub mod stamp;
 pub mod stream;
 pub mod trust;
+mod url;
 pub mod webrtc;
 
 use std::io;

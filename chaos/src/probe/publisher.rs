@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use super::clock::{now_ns, sleep_until};
 use super::h264::H264Generator;
-use super::protocol::{self, SilentAudio, Sink, StreamParams, Transport, Url};
+use super::protocol;
+use super::sink::{SilentAudio, Sink, StreamParams};
+use super::url::{Transport, Url};
 use super::{ProbeError, aac};
 
 /// Maximum streams per thread, which limits how many a blocking write can delay.

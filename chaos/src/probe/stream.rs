@@ -8,7 +8,7 @@ use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 
 use super::ProbeError;
-use super::protocol::Url;
+use super::url::Url;
 use crate::sys;
 
 /// Upper bound on the plaintext that rustls yields from one socket read.

@@ -11,7 +11,8 @@ pub use viewer::HlsViewer;
 use super::ProbeError;
 use super::clock::now_ns;
 use super::http::exchange;
-use super::protocol::{MediaTransport, ReaderSession, Url};
+use super::session::{MediaTransport, ReaderSession};
+use super::url::Url;
 use crate::probe::stream::Stream;
 
 /// Response timeout. A server may delay its response until the stream is ready.

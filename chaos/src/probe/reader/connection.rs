@@ -3,12 +3,11 @@
 use std::io;
 use std::net::UdpSocket;
 
-use super::ReaderId;
 use super::interleaved::{HEAD, InterleavedParser};
 use super::stats::{EndpointMeter, ReaderStats};
 use crate::probe::clock::now_ns;
-use crate::probe::protocol::{Keepalive, MediaTransport, ReaderSession};
 use crate::probe::rtmp;
+use crate::probe::session::{Keepalive, MediaTransport, ReaderSession};
 use crate::probe::stream::Stream;
 use crate::probe::webrtc::WhepReader;
 use crate::sys::{Epoll, RecvBatch};
@@ -27,6 +26,17 @@ const DATAGRAM_MAX: usize = 2_048;
 const ACKNOWLEDGED_BYTES: u64 = 500_000;
 /// An empty receiver report (RFC 3550 section 6.4.2). Players send reports, so servers may expect them.
 const EMPTY_REPORT: [u8; 8] = [0x80, 201, 0, 1, 0, 0, 0, 0];
+
+/// Identifies a reader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReaderId {
+    /// Index of the endpoint that it reads from.
+    pub endpoint: u16,
+    /// Index of the publisher whose stream it expects.
+    pub path: u16,
+    /// Index of this reader among the endpoint's readers.
+    pub turn: usize,
+}
 
 /// Receive buffers shared by all readers of a thread.
 pub(super) struct ReadBuffers {

@@ -2,14 +2,17 @@
 //! tool far less than it costs the server.
 
 mod connection;
+mod frame;
 mod interleaved;
 mod sequence;
 mod single;
 mod stats;
 mod unstamped;
 
+pub use connection::ReaderId;
+pub(crate) use frame::ReceivedFrame;
 pub use sequence::{SequenceStatus, SequenceTracker};
-pub(crate) use single::{ReceivedFrame, SingleReader};
+pub(crate) use single::SingleReader;
 pub use stats::{EndpointMeter, ReaderStats, Stall};
 pub(crate) use unstamped::UnstampedReader;
 
@@ -21,7 +24,7 @@ use std::time::Duration;
 
 use super::ProbeError;
 use super::clock::{cpu_of, now_ns};
-use super::protocol::ReaderSession;
+use super::session::ReaderSession;
 use crate::sys::{self, Epoll, EventFd};
 use connection::{Connection, ReadBuffers};
 
@@ -40,17 +43,6 @@ const MAINTAIN_NS: u64 = 1_000_000_000;
 pub struct ReaderThread {
     shared: Arc<ReaderThreadState>,
     thread: JoinHandle<Measurements>,
-}
-
-/// Identifies a reader.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReaderId {
-    /// Index of the endpoint that it reads from.
-    pub endpoint: u16,
-    /// Index of the publisher whose stream it expects.
-    pub path: u16,
-    /// Index of this reader among the endpoint's readers.
-    pub turn: usize,
 }
 
 /// A handle for adding readers to a [`ReaderThread`].

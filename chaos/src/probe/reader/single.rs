@@ -2,21 +2,11 @@
 //! publishers change.
 
 use super::connection::{Connection, ReadBuffers};
-use super::{CATCH_UP_MS, EndpointMeter, IDLE_MS, MAINTAIN_NS, ReaderId};
+use super::{CATCH_UP_MS, EndpointMeter, IDLE_MS, MAINTAIN_NS, ReaderId, ReceivedFrame};
 use crate::probe::ProbeError;
 use crate::probe::clock::now_ns;
-use crate::probe::protocol::ReaderSession;
-use crate::probe::stamp::Stamp;
+use crate::probe::session::ReaderSession;
 use crate::sys::Epoll;
-
-/// A video unit that arrived in full.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReceivedFrame {
-    pub(crate) stamp: Stamp,
-    pub(crate) arrived_ns: u64,
-    /// Whether the payload differs from what was sent.
-    pub(crate) is_corrupt: bool,
-}
 
 pub(crate) struct SingleReader {
     connection: Connection,

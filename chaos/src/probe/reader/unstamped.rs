@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::interleaved::InterleavedParser;
 use super::{IDLE_MS, ReceivedFrame};
 use crate::probe::clock::now_ns;
-use crate::probe::protocol::{Keepalive, MediaTransport, ReaderSession};
+use crate::probe::session::{Keepalive, MediaTransport, ReaderSession};
 use crate::probe::stamp::Stamp;
 use crate::probe::stream::Stream;
 

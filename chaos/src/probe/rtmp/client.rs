@@ -7,7 +7,7 @@ use weft_proto::rtmp::message::kind;
 use weft_proto::rtmp::{self, ClientEvent, ClientMachine, OutboundMessage};
 
 use super::super::ProbeError;
-use super::super::protocol::Url;
+use super::super::url::Url;
 use super::{CHUNK_BYTES, ChunkParser, put_message};
 use crate::probe::stream::Stream;
 

@@ -2,7 +2,8 @@
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
-use super::super::protocol::{MediaTransport, ReaderSession, Url};
+use super::super::session::{MediaTransport, ReaderSession};
+use super::super::url::Url;
 use super::client::{RtmpConnection, begin};
 
 /// Starts reading the RTMP stream at `url`.

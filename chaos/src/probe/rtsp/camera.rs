@@ -8,8 +8,8 @@ use weft_proto::rtsp::{MessageReader, Method, Request, Response, RtspMessage, St
 
 use super::sdp;
 use crate::probe::h264::Unit;
-use crate::probe::protocol::{Sink, StreamParams};
 use crate::probe::rtp::{Packer, PacketBuf};
+use crate::probe::sink::{Sink, StreamParams};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

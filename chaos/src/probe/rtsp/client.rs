@@ -5,7 +5,8 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use super::super::ProbeError;
-use super::super::protocol::{Keepalive, Url};
+use super::super::session::Keepalive;
+use super::super::url::Url;
 use super::sdp;
 use crate::probe::stream::Stream;
 

@@ -4,7 +4,8 @@ use std::net::UdpSocket;
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
-use super::super::protocol::{MediaTransport, ReaderSession, Transport, Url};
+use super::super::session::{MediaTransport, ReaderSession};
+use super::super::url::{Transport, Url};
 use super::client::{Client, RtspResponse};
 use super::sdp;
 

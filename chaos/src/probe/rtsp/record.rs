@@ -8,8 +8,10 @@ use weft_proto::time::{NtpTime, WallClock};
 
 use super::super::ProbeError;
 use super::super::h264::Unit;
-use super::super::protocol::{Keepalive, Sink, StreamParams, Transport, Url};
 use super::super::rtp::{Packer, PacketBuf};
+use super::super::session::Keepalive;
+use super::super::sink::{Sink, StreamParams};
+use super::super::url::{Transport, Url};
 use super::client::Client;
 use super::{play, sdp};
 use crate::probe::stream::Stream;

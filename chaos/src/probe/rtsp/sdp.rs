@@ -1,7 +1,7 @@
 //! Writes our session descriptions (RFC 4566) and parses the parts of a server's description that a reader needs.
 
 use super::super::aac;
-use super::super::protocol::StreamParams;
+use super::super::sink::StreamParams;
 
 /// The control URLs of the tracks we read.
 #[derive(Debug, PartialEq, Eq)]

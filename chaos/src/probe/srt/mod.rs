@@ -5,6 +5,7 @@
 
 mod crypto;
 mod play;
+mod reader;
 mod record;
 
 use std::io::{self, ErrorKind};
@@ -17,11 +18,12 @@ use weft_proto::srt::{
 };
 use weft_proto::time::Now;
 
-pub use self::play::{SrtReader, play};
+pub use self::play::play;
+pub use self::reader::SrtReader;
 pub use self::record::{SrtSink, record};
 use super::ProbeError;
 use super::clock::now_ns;
-use super::protocol::Url;
+use super::url::Url;
 
 const LINK_OPTIONS: [&str; 4] = ["passphrase", "pbkeylen", "latency", "kmrefreshrate"];
 

@@ -11,7 +11,8 @@ use weft_proto::ts::TsMuxer;
 
 use super::{SrtCall, now};
 use crate::probe::h264::Unit;
-use crate::probe::protocol::{Sink, StreamParams, Url};
+use crate::probe::sink::{Sink, StreamParams};
+use crate::probe::url::Url;
 use crate::probe::{ProbeError, aac};
 
 const VIDEO: TrackId = TrackId(0);

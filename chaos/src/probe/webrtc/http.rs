@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::super::ProbeError;
 use super::super::http::{HttpResponse, exchange};
-use super::super::protocol::Url;
 use super::super::stream::Stream;
+use super::super::url::Url;
 
 /// Response timeout. A server may delay its response until the stream is ready.
 const TIMEOUT: Duration = Duration::from_secs(20);

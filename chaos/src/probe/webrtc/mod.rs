@@ -12,11 +12,14 @@ mod http;
 mod ice;
 mod offer;
 mod play;
+mod reader;
 mod record;
 mod retransmit;
 mod session;
 
-pub use play::{WhepReader, play};
+pub use offer::RtcpMode;
+pub use play::play;
+pub use reader::WhepReader;
 pub use record::{WhipSink, record};
 
 /// A 20 ms frame of Opus silence at 48 kHz (RFC 6716 section 3.1: CELT, fullband, stereo).

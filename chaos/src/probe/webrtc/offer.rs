@@ -8,7 +8,6 @@ use weft_proto::webrtc::description::{
     self, DtlsSetup, ExtMap, Fingerprint, IceCredentials, MediaSection, PayloadParams, RemoteDescription, SectionKind,
 };
 
-use super::super::protocol::RtcpMode;
 use super::feedback::FeedbackParams;
 
 /// Payload type of H.264 in our offers.
@@ -20,6 +19,16 @@ pub(super) const AUDIO_TYPE: u8 = 111;
 pub(super) const REPAIR_TYPE: u8 = 97;
 /// Id of the transport-wide sequence number extension.
 pub(super) const TRANSPORT_ID: u8 = 3;
+
+/// The RTCP feedback that a reader sends. Only applies to WebRTC.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RtcpMode {
+    /// Send receiver reports, transport-wide feedback and NACKs, as browsers do.
+    #[default]
+    Browser,
+    /// Send receiver reports only.
+    Plain,
+}
 
 /// The direction of the media.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

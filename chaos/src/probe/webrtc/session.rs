@@ -9,7 +9,7 @@ use rtc::srtp::context::Context;
 
 use super::super::ProbeError;
 use super::super::clock::now_ns;
-use super::super::protocol::Url;
+use super::super::url::Url;
 use super::DatagramKind;
 use super::dtls::{DtlsAssociation, DtlsIdentity, HandshakeProgress, SrtpContexts};
 use super::http::{SessionResource, SignalingClient};
