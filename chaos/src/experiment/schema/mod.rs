@@ -3,7 +3,9 @@
 
 mod chaos_mesh;
 mod file;
+mod keyword;
 mod probe;
+mod protocol;
 mod selector;
 mod step;
 #[cfg(test)]
@@ -18,7 +20,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub(crate) use self::file::{parse, read};
+pub(crate) use self::keyword::keyword;
 pub(crate) use self::probe::{Measure, Probe, ReaderGroup, Tolerance};
+pub(crate) use self::protocol::Protocol;
 pub(crate) use self::selector::{Mode, Role, Selector};
 pub(crate) use self::step::{Action, PacketDirection, Plane, Step};
 pub(crate) use self::units::{Bitrate, Time, TimeRange};
@@ -196,33 +200,6 @@ impl Default for StreamSpec {
     }
 }
 
-/// The protocol that a client uses to connect to a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Protocol {
-    Rtsp,
-    RtspUdp,
-    Rtmp,
-    Hls,
-    Webrtc,
-    Srt,
-}
-
-impl Protocol {
-    pub(crate) const ALL: [Self; 6] = [Self::Rtsp, Self::RtspUdp, Self::Rtmp, Self::Hls, Self::Webrtc, Self::Srt];
-
-    pub(crate) const fn title(self) -> &'static str {
-        match self {
-            Self::Rtsp => "RTSP",
-            Self::RtspUdp => "RTSP/UDP",
-            Self::Rtmp => "RTMP",
-            Self::Hls => "HLS",
-            Self::Webrtc => "WebRTC",
-            Self::Srt => "SRT",
-        }
-    }
-}
-
 /// Conditions that must hold before the first fault and again after the last.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -290,9 +267,4 @@ impl Experiment {
     pub(crate) fn stream(&self, path: Option<&str>) -> Option<&StreamSpec> {
         self.workload.streams.iter().find(|stream| path.is_none_or(|path| path == stream.path))
     }
-}
-
-/// Returns an enum variant's name as it is spelled in experiment files.
-pub(crate) fn keyword(variant: impl Serialize) -> String {
-    serde_json::to_value(variant).ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use super::network::run_in;
+use super::programs::run_in;
 use crate::experiment::Result;
 use crate::experiment::schema::{Bitrate, SiteSpec};
 use crate::sys::namespace::Namespace;

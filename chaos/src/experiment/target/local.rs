@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::network::Network;
 use super::ports::PortBlock;
-use super::{ApiClient, Interruption, Node, START_TIMEOUT, Target, retry};
+use super::{ApiClient, Node, START_TIMEOUT, retry};
 use crate::access::AccessArgs;
 use crate::experiment::Result;
 use crate::experiment::guardian::{Guardian, Held, Undo};
@@ -34,7 +34,7 @@ pub(crate) struct LocalCluster {
     /// Whether each node's data folder is a small disk of its own.
     has_small_disks: bool,
     ports: BTreeMap<String, PortBlock>,
-    nodes: Vec<Arc<Node>>,
+    pub(super) nodes: Vec<Arc<Node>>,
     processes: Mutex<BTreeMap<String, (Child, Held)>>,
     guardian: Guardian,
     /// Only set if the nodes run in namespaces.
@@ -171,7 +171,7 @@ impl LocalCluster {
         config
     }
 
-    fn spawn(&self, node: &str) -> Result<()> {
+    pub(super) fn spawn(&self, node: &str) -> Result<()> {
         let log = || {
             File::options().create(true).append(true).open(self.file(node, "log")).map_err(|error| error.to_string())
         };
@@ -216,7 +216,7 @@ impl LocalCluster {
     }
 
     /// Signals the node's process. Returns false if it is not running.
-    fn signal(&self, node: &str, signal: Signal) -> bool {
+    pub(super) fn signal(&self, node: &str, signal: Signal) -> bool {
         let running = |(child, _): &mut (Child, Held)| matches!(child.try_wait(), Ok(None)).then(|| child.id());
         self.processes.lock().get_mut(node).and_then(running).map(|pid| process::signal(pid, signal)).is_some()
     }
@@ -229,37 +229,6 @@ impl LocalCluster {
             let _ = child.wait();
             held.release();
         }
-    }
-}
-
-impl Target for LocalCluster {
-    fn nodes(&self) -> Vec<Arc<Node>> {
-        self.nodes.clone()
-    }
-
-    fn interrupt(&self, node: &str, how: Interruption) -> Result<Option<Held>> {
-        // A restart must not hide a crash.
-        if !self.signal(node, Signal::Continue) {
-            return Err(format!("node {node} exited unexpectedly"));
-        }
-        match how {
-            Interruption::Kill => self.end(node, Signal::Kill),
-            Interruption::Terminate => self.end(node, Signal::Terminate),
-            Interruption::Pause => drop(self.signal(node, Signal::Stop)),
-        }
-        Ok(None)
-    }
-
-    fn restore(&self, node: &str, from: Interruption) -> Result<()> {
-        if from != Interruption::Pause {
-            return self.spawn(node);
-        }
-        self.signal(node, Signal::Continue);
-        Ok(())
-    }
-
-    fn local(&self) -> Option<&LocalCluster> {
-        Some(self)
     }
 }
 

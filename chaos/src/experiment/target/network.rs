@@ -14,8 +14,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::execute;
 use super::line::Line;
+use super::programs::{run_here, run_in};
 use crate::experiment::Result;
 use crate::experiment::schema::{ClusterSpec, SiteSpec};
 use crate::sys::namespace::Namespace;
@@ -55,15 +55,6 @@ pub(super) fn isolated(work: impl FnOnce() -> Result<()> + Send) -> Result<()> {
         .map_err(|error| format!("--namespaces needs root: cannot create a network namespace: {error}"))?;
     run_in(&own, "ip link set lo up")?;
     own.inside(work).map_err(|error| error.to_string())?
-}
-
-/// Runs one command per line in a namespace, and returns the output of the last.
-pub(super) fn run_in(namespace: &Namespace, commands: &str) -> Result<String> {
-    namespace.inside(|| run_here(commands)).map_err(|error| error.to_string())?
-}
-
-fn run_here(commands: &str) -> Result<String> {
-    commands.lines().try_fold(String::new(), |_, line| execute(&line.split_whitespace().collect::<Vec<_>>()))
 }
 
 impl Network {

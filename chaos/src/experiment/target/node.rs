@@ -1,6 +1,7 @@
 //! A node's identity and endpoints, discovered from its own configuration.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -9,6 +10,16 @@ use crate::access::AccessArgs;
 use crate::experiment::Result;
 use crate::experiment::schema::Protocol;
 use crate::probe::protocol::Url;
+
+/// Time to wait for a node to start. It is generous because a pod may have to be scheduled first.
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(90);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::experiment) enum Interruption {
+    Kill,
+    Terminate,
+    Pause,
+}
 
 #[derive(Debug)]
 pub(crate) struct Node {
