@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use hdrhistogram::Histogram;
 
-use super::observe::watch::{DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
+use super::observe::{DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
 use super::observe::{Download, NodeRecord, Observations, ReaderRecord, fencing, history, slope};
 use super::schema::{Action, Measure, Probe};
 use super::{SECOND_NS, millis};

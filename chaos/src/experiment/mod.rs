@@ -1,13 +1,16 @@
 //! Chaos experiments. A file defines the workload, the faults and the pass criteria; running it produces a verdict.
 //!
 //! [`schema`] parses the file and [`schedule`] derives the fault times from it and a seed. A [`run`] starts the
-//! [`workload`] on a [`target`] and injects [`faults`], while [`observe`] records what clients and nodes see.
-//! [`verdict`] evaluates those observations. The [`guardian`] cleans up if the tool dies.
+//! [`workload`] on a [`target`] and injects [`faults`], which share its [`state`]. The clients and [`collect`] write
+//! what they see to the records in [`observe`], and [`verdict`] evaluates those. The [`guardian`] cleans up if the tool
+//! dies.
 //!
 //! Each client, watcher and fault runs on its own blocking thread. Times are in nanoseconds, as returned by
 //! [`crate::probe::clock::now_ns`].
 
+mod collect;
 pub(crate) mod command;
+mod encoder;
 mod faults;
 pub(crate) mod guardian;
 mod library;
@@ -17,6 +20,7 @@ mod run;
 mod schedule;
 pub(crate) mod schema;
 mod select;
+mod state;
 mod suite;
 pub(crate) mod target;
 mod verdict;

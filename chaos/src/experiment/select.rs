@@ -6,9 +6,9 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::Result;
-use super::run::Run;
 use super::schedule::Seeded;
 use super::schema::{Mode, Role, Selector};
+use super::state::Run;
 use super::target::{Node, PathStatus};
 
 impl Run {

@@ -5,8 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::observe::watch::HEAP;
-use crate::experiment::observe::{Observations, ReaderRecord, fencing};
+use crate::experiment::observe::{HEAP, Observations, ReaderRecord, fencing};
 use crate::experiment::schema::{Action, Experiment, ReaderGroup};
 
 /// Maximum number of points per curve.

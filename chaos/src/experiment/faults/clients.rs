@@ -3,17 +3,13 @@
 use std::sync::Arc;
 use std::thread;
 
-use super::{Evidence, Injection, in_parallel};
-use crate::experiment::run::Run;
-use crate::experiment::schema::{Action, Protocol, Step, StreamSpec};
+use super::{Evidence, Injection, in_parallel, stream};
+use crate::experiment::encoder::Encoder;
+use crate::experiment::schema::{Action, Protocol};
 use crate::experiment::target::Node;
-use crate::experiment::workload::{Encoder, Viewer, Visit};
+use crate::experiment::workload::{Viewer, Visit};
 use crate::experiment::{Result, millis, nanos};
 use crate::probe::clock::now_ns;
-
-pub(super) fn stream<'a>(run: &'a Run, step: &Step) -> Result<&'a StreamSpec> {
-    run.experiment.stream(step.path.as_deref()).ok_or_else(|| "the workload has no such stream".into())
-}
 
 impl Injection<'_> {
     /// Disconnects the publisher for the whole duration or, when flapping, for half of each cycle.

@@ -11,10 +11,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::observe::FaultRecord;
-use super::run::Run;
 use super::schedule::{Planned, Seeded};
-use super::schema::{Action, Step};
+use super::schema::{Action, Step, StreamSpec};
 use super::select::choose;
+use super::state::Run;
 use super::target::{Interruption, Node, retry};
 use super::{Result, nanos, verdict};
 use crate::probe::clock::now_ns;
@@ -68,7 +68,7 @@ fn select(run: &Run, step: &Step, seed: u64) -> Result<Vec<Arc<Node>>> {
     }
     let mut candidates = run.matching(&step.selector)?;
     if step.action.is_on_publisher() {
-        let encoders = run.encoders_of(&run.path(&clients::stream(run, step)?.path));
+        let encoders = run.encoders_of(&run.path(&stream(run, step)?.path));
         candidates.retain(|node| encoders.iter().all(|encoder| encoder.state.lock().node != node.name));
     }
     // Select and mark under one lock, so that two faults never stop the same process.
@@ -77,6 +77,10 @@ fn select(run: &Run, step: &Step, seed: u64) -> Result<Vec<Arc<Node>>> {
     let nodes = choose(candidates, (step.mode, step.value), run.target.nodes().len(), &mut Seeded::new(seed))?;
     stopped.extend(nodes.iter().filter(|_| step.action.stops_process()).map(|node| node.name.clone()));
     Ok(nodes)
+}
+
+fn stream<'a>(run: &'a Run, step: &Step) -> Result<&'a StreamSpec> {
+    run.experiment.stream(step.path.as_deref()).ok_or_else(|| "the workload has no such stream".into())
 }
 
 impl Injection<'_> {

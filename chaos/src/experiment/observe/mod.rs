@@ -1,24 +1,23 @@
 //! Observations of a run, written by the client and watcher threads. Probe values and the verdict are pure functions of
 //! them.
 
-pub(super) mod download;
+mod claim;
+mod download;
 pub(crate) mod fencing;
 pub(super) mod history;
 mod node;
 mod reader;
-pub(super) mod recording;
 mod traces;
-pub(crate) mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-pub(super) use self::download::Download;
-pub(super) use self::history::ClaimRecord;
-pub(crate) use self::node::NodeRecord;
-pub(super) use self::node::slope;
+pub(super) use self::claim::ClaimRecord;
+pub(super) use self::download::{Download, RecordedFrame};
+pub(super) use self::node::{ClusterView, DECLARED_DOWN, DESCRIPTORS, MEMORY, PANICS, slope};
+pub(crate) use self::node::{HEAP, NodeRecord};
 pub(crate) use self::reader::ReaderRecord;
-pub(super) use self::traces::{TraceCollector, Traces};
+pub(super) use self::traces::Traces;
 use super::schema::{Action, Protocol, ReaderGroup};
 use super::{Result, SECOND_NS};
 

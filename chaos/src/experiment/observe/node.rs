@@ -5,6 +5,11 @@ use std::ops::Range;
 
 use crate::experiment::SECOND_NS;
 
+pub(crate) const MEMORY: &str = "process_resident_memory_bytes";
+pub(crate) const HEAP: &str = "weft_heap_bytes";
+pub(crate) const DESCRIPTORS: &str = "process_open_fds";
+pub(crate) const PANICS: &str = "weft_panics_total";
+pub(crate) const DECLARED_DOWN: &str = "weft_false_alarms_total{stage=\"declared_down\"}";
 const START: &str = "process_start_time_seconds";
 
 #[derive(Debug, Default)]
@@ -53,7 +58,7 @@ impl NodeRecord {
         self.views.iter().rfind(|(since, _)| *since <= at_ns).map(|(_, view)| view.clone()).unwrap_or_default()
     }
 
-    pub(super) fn note_view(&mut self, view: ClusterView, now_ns: u64) {
+    pub(crate) fn note_view(&mut self, view: ClusterView, now_ns: u64) {
         if self.views.last().is_none_or(|(_, last)| *last != view) {
             self.views.push((now_ns, view));
         }
@@ -74,7 +79,7 @@ impl NodeRecord {
     }
 
     /// Records the `watched` series from a page in the Prometheus text format.
-    pub(super) fn note_metrics(&mut self, page: &str, watched: &[&str], now_ns: u64) {
+    pub(crate) fn note_metrics(&mut self, page: &str, watched: &[&str], now_ns: u64) {
         if self.lifetimes.is_empty() || self.values.get(START).copied() != sum(page, START) {
             self.values.clear();
             self.lifetimes.push(BTreeMap::new());

@@ -1,21 +1,9 @@
-//! An OTLP receiver for local nodes, and a check that each stream's trace is complete.
+//! The spans that local nodes have sent, and a check that each stream's trace is complete.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Weak};
-use std::thread;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{KeyValue, any_value};
-use parking_lot::Mutex;
-use prost::Message as _;
-
-use super::Observations;
-use crate::experiment::Result;
-
-/// Ten times the size of a batch of 512 spans.
-const REQUEST_BYTES_MAX: u64 = 2 << 20;
 
 /// Spans keyed by trace id, then by span id.
 #[derive(Debug, Default)]
@@ -47,7 +35,7 @@ impl Traces {
         self.of(path).flat_map(BTreeMap::values).map(|span| &span.node).collect::<BTreeSet<_>>().len()
     }
 
-    fn add(&mut self, request: ExportTraceServiceRequest) {
+    pub(crate) fn add(&mut self, request: ExportTraceServiceRequest) {
         for batch in request.resource_spans {
             let node = batch.resource.and_then(|resource| text(&resource.attributes, "weft.node")).unwrap_or_default();
             for span in batch.scope_spans.into_iter().flat_map(|scope| scope.spans) {
@@ -66,46 +54,6 @@ fn text(attributes: &[KeyValue], key: &str) -> Option<String> {
         any_value::Value::StringValue(text) => Some(text.clone()),
         _ => None,
     }
-}
-
-/// Receives spans on the loopback interface until dropped.
-pub(crate) struct TraceCollector(Arc<TcpListener>, SocketAddr);
-
-impl TraceCollector {
-    pub(crate) fn start(seen: &Arc<Mutex<Observations>>) -> Result<Self> {
-        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-            .and_then(|listener| Ok((listener.local_addr()?, Arc::new(listener))));
-        let (address, listener) = bound.map_err(|error| format!("listen for traces: {error}"))?;
-        let (accepting, seen) = (listener.clone(), Arc::downgrade(seen));
-        thread::spawn(move || {
-            while let Ok((socket, _)) = accepting.accept() {
-                let (mut socket, seen) = (BufReader::new(socket), seen.clone());
-                thread::spawn(move || while receive(&mut socket, &seen).is_some() {});
-            }
-        });
-        Ok(Self(listener, address))
-    }
-
-    pub(crate) fn url(&self) -> String {
-        format!("http://{}", self.1)
-    }
-}
-
-impl Drop for TraceCollector {
-    fn drop(&mut self) {
-        let _ = socket2::SockRef::from(&*self.0).shutdown(std::net::Shutdown::Both);
-    }
-}
-
-fn receive(socket: &mut BufReader<TcpStream>, seen: &Weak<Mutex<Observations>>) -> Option<()> {
-    let (mut head, mut body, mut request) = (Vec::new(), Vec::new(), socket.by_ref().take(REQUEST_BYTES_MAX));
-    while request.read_until(b'\n', &mut head).ok()? > "\r\n".len() {}
-    let mut headers = [httparse::EMPTY_HEADER; 32];
-    httparse::Request::new(&mut headers).parse(&head).ok()?;
-    let length = headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"))?;
-    request.take(str::from_utf8(length.value).ok()?.parse().ok()?).read_to_end(&mut body).ok()?;
-    seen.upgrade()?.lock().traces.add(ExportTraceServiceRequest::decode(&body[..]).ok()?);
-    socket.get_mut().write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").ok()
 }
 
 #[cfg(test)]

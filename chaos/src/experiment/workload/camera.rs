@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::feed::{FeedAction, feed, with_offer};
 use crate::experiment::Result;
-use crate::experiment::run::Run;
 use crate::experiment::schema::StreamSpec;
+use crate::experiment::state::Run;
 use crate::probe::rtsp::CameraSession;
 
 /// Interval between checks for the end of the run.

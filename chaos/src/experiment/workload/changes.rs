@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::experiment::Result;
-use crate::experiment::run::Run;
+use crate::experiment::state::Run;
 use crate::experiment::target::{Node, retry};
 
 /// Number of changes left unverified, so that each has to survive some faults before it is checked.

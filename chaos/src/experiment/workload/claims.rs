@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::feed::with_offer;
 use crate::experiment::observe::ClaimRecord;
-use crate::experiment::run::Run;
 use crate::experiment::schema::{Protocol, StreamSpec};
+use crate::experiment::state::Run;
 use crate::experiment::{Result, nanos};
 use crate::probe::clock::now_ns;
 use crate::probe::protocol::{StreamParams, Transport};

@@ -1,54 +1,14 @@
 //! A reconnecting publisher. It fails over to the next node or, if the stream has two publishers, reconnects to its own
 //! node as a standby.
 
-use std::sync::Arc;
-
-use parking_lot::Mutex;
-
-use super::RECONNECT;
 use super::feed::{FeedAction, feed, with_offer};
 use crate::experiment::Result;
-use crate::experiment::run::Run;
-use crate::experiment::schema::StreamSpec;
+use crate::experiment::encoder::{Encoder, EncoderState};
+use crate::experiment::state::{RECONNECT, Run};
 use crate::probe::ProbeError;
 use crate::probe::protocol::{self, Transport};
 
-pub(in crate::experiment) struct Encoder {
-    stream: StreamSpec,
-    path: String,
-    pub(crate) state: Mutex<EncoderState>,
-}
-
-/// Mutable publisher state. Faults modify `node`, `drops` and `stalls`.
-#[derive(Debug, Default)]
-pub(crate) struct EncoderState {
-    /// The node that it is publishing to or will try next.
-    pub(crate) node: String,
-    /// Number of active faults that keep it disconnected.
-    pub(crate) drops: u32,
-    /// Number of active faults that stall it.
-    pub(crate) stalls: u32,
-    /// Number of frames skipped while stalled.
-    pub(crate) skipped: u64,
-    pub(crate) connections: u32,
-    pub(crate) refusals: u32,
-    is_standby: bool,
-    connected_to: Option<String>,
-    error: String,
-}
-
 impl Encoder {
-    pub(crate) fn new(stream: &StreamSpec, path: &str, node: &str, is_standby: bool) -> Self {
-        let state = EncoderState { node: node.into(), is_standby, ..EncoderState::default() };
-        Self { stream: stream.clone(), path: path.into(), state: Mutex::new(state) }
-    }
-
-    /// Returns the node that the publisher is connected to.
-    pub(crate) fn connection(&self) -> Result<String> {
-        let state = self.state.lock();
-        state.connected_to.clone().ok_or_else(|| format!("the publisher is not connected. {}", state.error))
-    }
-
     pub(super) fn keep_publishing(&self, run: &Run) {
         while !run.over.is_set() {
             let is_dropped = self.state.lock().drops > 0;
@@ -99,12 +59,5 @@ impl EncoderState {
         }
         self.skipped += u64::from(self.stalls > 0);
         if self.stalls > 0 { FeedAction::Skip } else { FeedAction::Send }
-    }
-}
-
-impl Run {
-    /// Returns the path's primary publisher, followed by its standby.
-    pub(in crate::experiment) fn encoders_of(&self, path: &str) -> Vec<Arc<Encoder>> {
-        self.encoders.lock().iter().filter(|encoder| encoder.path == path).cloned().collect()
     }
 }

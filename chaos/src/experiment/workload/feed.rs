@@ -4,8 +4,8 @@ use std::io;
 
 use crate::experiment::SECOND_NS;
 use crate::experiment::observe::PublisherRecord;
-use crate::experiment::run::Run;
 use crate::experiment::schema::StreamSpec;
+use crate::experiment::state::Run;
 use crate::probe::aac;
 use crate::probe::clock::now_ns;
 use crate::probe::h264::H264Generator;

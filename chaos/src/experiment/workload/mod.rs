@@ -8,22 +8,18 @@ mod feed;
 mod viewer;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
-pub(super) use self::encoder::Encoder;
 pub(super) use self::viewer::{Viewer, Visit};
 use super::Result;
+use super::encoder::Encoder;
 use super::guardian::Undo;
-use super::run::Run;
 use super::schedule::Seeded;
 use super::schema::{Mode, Protocol, Selector, StreamSpec};
 use super::select::choose;
+use super::state::Run;
 use super::target::retry;
-
-/// Delay between a client's connection attempts. It is included in every gap that involves a reconnect.
-const RECONNECT: Duration = Duration::from_millis(50);
 
 pub(super) fn start(run: &Arc<Run>, seed: u64) -> Result<()> {
     crate::sys::raise_descriptor_limit();

@@ -1,9 +1,8 @@
 //! A reader that always reconnects to the same node.
 
-use super::RECONNECT;
 use crate::experiment::observe::ReaderRecord;
-use crate::experiment::run::Run;
 use crate::experiment::schema::{Protocol, StreamSpec};
+use crate::experiment::state::{RECONNECT, Run};
 use crate::experiment::{Result, SECOND_NS};
 use crate::probe::clock::now_ns;
 use crate::probe::protocol::{self, RtcpMode, Transport, Url};

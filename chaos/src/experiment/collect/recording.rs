@@ -5,8 +5,8 @@ use std::ops::Range;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::experiment::run::Run;
 use crate::experiment::schema::Measure;
+use crate::experiment::state::Run;
 use crate::experiment::target::retry;
 use crate::experiment::{Result, SECOND_NS};
 use crate::probe::clock::now_ns;

@@ -4,16 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::node::ClusterView;
-use crate::experiment::run::Run;
+use crate::experiment::observe::{ClusterView, DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
+use crate::experiment::state::Run;
 use crate::experiment::target::{ClusterStatus, Node};
 use crate::probe::clock::now_ns;
-
-pub(crate) const MEMORY: &str = "process_resident_memory_bytes";
-pub(crate) const HEAP: &str = "weft_heap_bytes";
-pub(crate) const DESCRIPTORS: &str = "process_open_fds";
-pub(crate) const PANICS: &str = "weft_panics_total";
-pub(crate) const DECLARED_DOWN: &str = "weft_false_alarms_total{stage=\"declared_down\"}";
 
 /// Status polling interval. Cluster timings such as `down-time` are overestimated by up to this much.
 const POLL: Duration = Duration::from_millis(50);
