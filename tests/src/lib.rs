@@ -29,6 +29,7 @@ pub mod figures;
 pub mod flood;
 pub mod hls;
 pub mod http;
+pub mod imports;
 pub mod live;
 pub mod media;
 pub mod mock;

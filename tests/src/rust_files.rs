@@ -13,6 +13,19 @@ pub struct RustFile {
     pub production_lines: usize,
 }
 
+impl RustFile {
+    /// `["a", "b"]` for `CRATE/src/a/b.rs` and for `CRATE/src/a/b/mod.rs`.
+    pub fn module_path(&self) -> Vec<String> {
+        let path = self.path.with_extension("");
+        path.iter()
+            .skip_while(|part| *part != "src")
+            .skip(1)
+            .map(|part| part.to_string_lossy().into_owned())
+            .filter(|part| part != "mod")
+            .collect()
+    }
+}
+
 /// The workspace's root.
 pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests crate is in the workspace")
@@ -69,7 +82,7 @@ fn read(path: &Path) -> RustFile {
     // Tests are in a module at the end of the file.
     let tests = lines.windows(2).position(|pair| {
         pair[0].trim() == "#[cfg(test)]"
-            && pair[1].trim_start().starts_with("mod ")
+            && pair[1].split(' ').any(|word| word == "mod")
             && pair[1].trim_end().ends_with('{')
     });
     let lines = &lines[..tests.unwrap_or(lines.len())];

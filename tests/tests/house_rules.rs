@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use serde_json::Value;
+use weft_tests::imports::modules_in_circles;
 use weft_tests::rust_files::{RustFile, crates_in, production, production_in, root};
 
 /// The crates in layers, lowest first. A crate may use only those of lower layers.
@@ -79,17 +80,6 @@ fn first_word(text: &str) -> &str {
     text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
 }
 
-/// `["a", "b"]` for `CRATE/src/a/b.rs` and for `CRATE/src/a/b/mod.rs`.
-fn module_path(file: &RustFile) -> Vec<String> {
-    let path = file.path.with_extension("");
-    path.iter()
-        .skip_while(|part| *part != "src")
-        .skip(1)
-        .map(|part| part.to_string_lossy().into_owned())
-        .filter(|part| part != "mod")
-        .collect()
-}
-
 /// Asserts that every module is in one of `layers`, listed lowest first, and imports only from lower layers.
 fn assert_layers(folder: &str, layers: &[&str]) {
     let modules: Vec<(usize, &str)> =
@@ -99,7 +89,7 @@ fn assert_layers(folder: &str, layers: &[&str]) {
         modules.iter().copied().find(|(_, name)| starts_with(*name))
     };
     assert_nowhere(&production(folder), |file, line| {
-        let path = module_path(file);
+        let path = file.module_path();
         let name = path.join("::");
         let Some((own_layer, own)) = module_of(&name) else {
             let is_parent = modules.iter().any(|(_, module)| module.starts_with(&format!("{name}::")));
@@ -271,6 +261,14 @@ fn proto_modules_use_only_lower_layers() {
 }
 
 #[test]
+fn chaos_has_no_import_circles() {
+    for folder in ["chaos/src/experiment", "chaos/src/probe"] {
+        let modules = modules_in_circles(&production(folder));
+        assert!(modules.is_empty(), "move the shared items to a file below their users: {modules:#?}");
+    }
+}
+
+#[test]
 fn shared_code_names_no_protocol() {
     let protocols = protocols();
     // The configuration has the keys of all protocols, and `egress` knows the client libraries of each.
@@ -313,7 +311,7 @@ fn os_specific_code_is_in_sys() {
         "target_os",
     ];
     let files = PARTS.into_iter().flat_map(production_in);
-    let others: Vec<RustFile> = files.filter(|file| !module_path(file).contains(&"sys".to_owned())).collect();
+    let others: Vec<RustFile> = files.filter(|file| !file.module_path().contains(&"sys".to_owned())).collect();
     assert_nowhere(&others, |_, line| names(line, &words));
 }
 
@@ -424,7 +422,7 @@ fn type_names_are_unique_per_crate() {
     for name in PARTS {
         let mut files = production_in(name);
         // The Windows code mirrors the types of the Linux code.
-        files.retain(|file| !module_path(file).contains(&"windows".to_owned()));
+        files.retain(|file| !file.module_path().contains(&"windows".to_owned()));
         let all: Vec<&str> =
             files.iter().flat_map(|file| &file.code).filter_map(|(_, line)| defined_type(line)).collect();
         assert_nowhere(&files, |_, line| {
