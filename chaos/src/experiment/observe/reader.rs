@@ -2,7 +2,7 @@
 //!
 //! All publishers of a stream number their frames from a shared clock, like encoders fed by one camera. A missing
 //! number is therefore a loss regardless of which publisher should have sent it, and a standby that repeats its latest
-//! group causes none.
+//! group causes none. Only a new frame ends a gap: a reader that receives old frames again still shows frozen video.
 
 use std::ops::Range;
 
@@ -15,6 +15,8 @@ use crate::probe::stamp::Stamp;
 
 /// Maximum number of gaps and publisher changes recorded per reader.
 const EVENTS_MAX: usize = 10_000;
+/// How long after a reconnect frames without stamps are ignored, because they may be the node's buffered group.
+const REPLAY_NS: u64 = SECOND_NS / 2;
 
 #[derive(Debug)]
 pub(crate) struct ReaderRecord {
@@ -27,9 +29,11 @@ pub(crate) struct ReaderRecord {
     pub(crate) reads_copy: bool,
     /// The rendition that it reads instead of the original.
     pub(crate) rendition: Option<String>,
+    /// Whether its frames carry the publisher's stamps. Otherwise, each connection numbers them as they arrive.
+    pub(crate) has_stamps: bool,
     /// The stream's nominal frame interval.
     pub(crate) frame_ns: u64,
-    /// Frame inter-arrival times in nanoseconds.
+    /// Inter-arrival times of new frames in nanoseconds.
     pub(crate) intervals: Histogram<u32>,
     /// Publisher-to-reader latencies in nanoseconds, excluding the buffered frames at the start of a connection.
     pub(crate) latencies: Histogram<u32>,
@@ -44,6 +48,7 @@ pub(crate) struct ReaderRecord {
     /// Arrival times of frames from a different publisher in the middle of a group.
     pub(crate) interleaved: Vec<u64>,
     pub(super) sources: Vec<FrameRun>,
+    /// The last frame that it had not received before.
     newest: Option<ReceivedFrame>,
     highest_seq: Option<u32>,
     /// The previous frame on the current connection.
@@ -78,6 +83,7 @@ impl ReaderRecord {
             is_added,
             reads_copy: false,
             rendition: None,
+            has_stamps: true,
             frame_ns: SECOND_NS / u64::from(fps),
             intervals: Self::histogram(),
             latencies: Self::histogram(),
@@ -117,6 +123,7 @@ impl ReaderRecord {
     /// Records a frame. `joining` spans from the connection's first request to its acceptance.
     pub(crate) fn frame(&mut self, frame: ReceivedFrame, joining: &Range<u64>) {
         let ReceivedFrame { stamp, arrived_ns, is_corrupt } = frame;
+        let is_new = self.is_new(frame, joining);
         self.corrupt += u64::from(is_corrupt);
         self.follow_source(stamp, arrived_ns);
         self.lost += self.highest_seq.map_or(0, |highest| stamp.seq.saturating_sub(highest + 1).into());
@@ -127,12 +134,25 @@ impl ReaderRecord {
         if stamp.sent_ns > joining.end {
             self.latencies.saturating_record(arrived_ns.saturating_sub(stamp.sent_ns));
         }
-        if let Some(before) = self.newest.replace(frame) {
-            let interval = arrived_ns.saturating_sub(before.arrived_ns);
-            self.intervals.saturating_record(interval);
-            if interval > self.noticeable_ns() && self.gaps.len() < EVENTS_MAX {
-                self.gaps.push(before.arrived_ns..arrived_ns);
-            }
+        if is_new {
+            self.end_gap(frame);
+        }
+    }
+
+    fn is_new(&self, frame: ReceivedFrame, joining: &Range<u64>) -> bool {
+        if self.has_stamps {
+            return self.highest_seq.is_none_or(|highest| frame.stamp.seq > highest);
+        }
+        let has_reconnected = self.newest.is_some_and(|newest| newest.arrived_ns < joining.end);
+        !has_reconnected || frame.arrived_ns >= joining.end + REPLAY_NS
+    }
+
+    fn end_gap(&mut self, frame: ReceivedFrame) {
+        let Some(before) = self.newest.replace(frame) else { return };
+        let interval = frame.arrived_ns.saturating_sub(before.arrived_ns);
+        self.intervals.saturating_record(interval);
+        if interval > self.noticeable_ns() && self.gaps.len() < EVENTS_MAX {
+            self.gaps.push(before.arrived_ns..frame.arrived_ns);
         }
     }
 
@@ -167,7 +187,7 @@ impl ReaderRecord {
         }
     }
 
-    /// Returns the time since the last frame, or 0 for an added reader, which may have left on purpose.
+    /// Returns the time since the last new frame, or 0 for an added reader, which may have left on purpose.
     pub(crate) fn silence_ns(&self, now_ns: u64) -> u64 {
         self.newest.filter(|_| !self.is_added).map_or(0, |newest| now_ns.saturating_sub(newest.arrived_ns))
     }
@@ -233,6 +253,42 @@ pub(super) mod tests {
             }
             assert_eq!(reader.longest_wait_ns().map(|wait_ns| wait_ns / SECOND_NS), Some(4));
         }
+    }
+
+    /// Delivers the frames `seqs` of a stream at 10 fps all at once, on a connection that began at `joined_s`.
+    pub(in crate::experiment) fn deliver(reader: &mut ReaderRecord, seqs: Range<u32>, joined_s: u64, arrived_s: u64) {
+        let joined_ns = joined_s * SECOND_NS;
+        for seq in seqs {
+            let sent_ns = u64::from(seq) * SECOND_NS / 10;
+            let stamp = Stamp { path: 0, seq, key: seq % 10 == 0, sent_ns, pad_len: 0 };
+            let frame = ReceivedFrame { stamp, arrived_ns: arrived_s * SECOND_NS, is_corrupt: false };
+            reader.frame(frame, &(joined_ns..joined_ns));
+        }
+    }
+
+    fn gap_seconds(reader: &ReaderRecord, now_s: u64) -> Vec<(u64, u64)> {
+        reader.gaps(now_s * SECOND_NS).map(|gap| (gap.start / SECOND_NS, gap.end / SECOND_NS)).collect()
+    }
+
+    #[test]
+    fn old_frames_do_not_end_a_gap() {
+        let mut reader = reader_of(&[(0, 0..21)]);
+        reader.disconnected(14 * SECOND_NS);
+        deliver(&mut reader, 20..21, 14, 14);
+        assert_eq!(gap_seconds(&reader, 20), [(2, 20)]);
+        deliver(&mut reader, 270..271, 14, 27);
+        assert_eq!(gap_seconds(&reader, 27), [(2, 27)]);
+        assert_eq!(reader.intervals.max() / SECOND_NS, 25);
+    }
+
+    #[test]
+    fn unstamped_replay_does_not_end_a_gap() {
+        let mut reader = reader_of(&[(0, 0..21)]);
+        reader.has_stamps = false;
+        reader.disconnected(14 * SECOND_NS);
+        deliver(&mut reader, 0..5, 14, 14);
+        deliver(&mut reader, 5..6, 14, 27);
+        assert_eq!(gap_seconds(&reader, 27), [(2, 27)]);
     }
 
     #[test]

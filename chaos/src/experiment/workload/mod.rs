@@ -109,7 +109,7 @@ fn start_forward_reader(
     let node = choose(run.matching(selector)?, (Mode::One, None), 1, random)?.remove(0);
     let destination = format!("{path}-forwarded");
     configure(run, &destination, &json!({}))?;
-    let viewer = Viewer::new(run, &node.name, stream, &destination, Protocol::Rtsp, None).without_stamps();
+    let viewer = Viewer::new(run, &node.name, stream, &destination, Protocol::Rtsp, None).without_stamps(run);
     run.spawn(move |run| viewer.watch(run));
     Ok(node.url(Protocol::Rtsp, &destination)?.to_string())
 }

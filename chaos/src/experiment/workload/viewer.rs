@@ -67,11 +67,12 @@ impl Viewer {
     /// Makes it read a rendition instead of the original.
     pub(in crate::experiment) fn of_rendition(self, run: &Run, name: &str) -> Self {
         run.seen.lock().readers[self.index].rendition = Some(name.into());
-        Self { rendition: Some(name.into()), ..self.without_stamps() }
+        Self { rendition: Some(name.into()), ..self.without_stamps(run) }
     }
 
     /// Makes it note only the arrival of frames, because they may be transcoded or repeated.
-    pub(in crate::experiment) fn without_stamps(self) -> Self {
+    pub(in crate::experiment) fn without_stamps(self, run: &Run) -> Self {
+        run.seen.lock().readers[self.index].has_stamps = false;
         Self { checks_stamps: false, ..self }
     }
 
