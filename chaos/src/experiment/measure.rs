@@ -6,7 +6,7 @@ use std::ops::Range;
 use hdrhistogram::Histogram;
 
 use super::observe::{DECLARED_DOWN, DESCRIPTORS, HEAP, MEMORY, PANICS};
-use super::observe::{Download, NodeRecord, Observations, ReaderRecord, fencing, history, slope};
+use super::observe::{Download, NodeRecord, Observations, ReaderRecord, fencing, history, recovery, slope};
 use super::schema::{Action, Measure, Probe};
 use super::{SECOND_NS, millis};
 use crate::report::quantile;
@@ -27,7 +27,7 @@ pub(super) fn offenders(probe: &Probe, seen: &Observations, now_ns: u64) -> BTre
 }
 
 fn readers_of<'a>(probe: &Probe, seen: &'a Observations) -> Vec<&'a ReaderRecord> {
-    let mut readers = seen.readers(probe.readers, probe.protocol);
+    let mut readers = seen.readers(probe.readers(), probe.protocol);
     readers.retain(|reader| {
         covers_path(probe, &reader.path) && probe.node.as_ref().is_none_or(|node| *node == reader.node)
     });
@@ -59,6 +59,7 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
         FramesMixed => readers.sum(|reader| fencing::mixed_frames(seen, reader)),
         Disconnects => readers.sum(|reader| reader.disconnects.len() as u64),
         ReadersStalled => readers.sum(|reader| reader.is_stalled(now_ns).into()),
+        RecoveryTime => recovery::longest_ns(seen, &readers.0, now_ns).map(millis),
         PublishersRefused => count(seen.publishers_refused),
         StandbysMissing => standbys_missing(seen),
         PullOverlap => pull_overlap(seen).map(millis),
@@ -250,8 +251,7 @@ mod tests {
         let mut seen = Observations::default();
         seen.begin(SECOND_NS);
         for (action, second) in [(Action::NodeKill, 5), (Action::UplinkCut, 30)] {
-            let time = second * SECOND_NS..60 * SECOND_NS;
-            seen.faults.push(FaultRecord { step: 0, action, nodes: Vec::new(), time, evidence: Ok(String::new()) });
+            seen.faults.push(FaultRecord::begin(0, action, Vec::new(), second * SECOND_NS));
         }
         for (term, second, needless) in [(1, 0, 0), (2, 6, 0), (3, 31, 1)] {
             seen.leaders.insert(term, ("a".into(), second * SECOND_NS));

@@ -69,7 +69,8 @@ pub(super) fn conclude(experiment: &Experiment, seen: &Observations, now_ns: u64
     for protocol in Protocol::ALL {
         let of = |measure| {
             let mut probe = Probe::zero(measure, "");
-            (probe.readers, probe.protocol) = (readers, Some(protocol));
+            probe.readers = Some(readers);
+            probe.protocol = Some(protocol);
             figure(&probe, seen, now_ns)
         };
         let Some(gap_max_ms) = of(Measure::GapMax) else { continue };

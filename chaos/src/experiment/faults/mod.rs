@@ -40,14 +40,8 @@ pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
     let title = if names.is_empty() { step.name() } else { format!("{} on {}", step.name(), names.join(", ")) };
     run.log_progress(&title);
     let index = {
-        let (faults, evidence) = (&mut run.seen.lock().faults, Err("still in progress".into()));
-        faults.push(FaultRecord {
-            step: planned.step,
-            action: step.action,
-            nodes: names.clone(),
-            time: now_ns()..now_ns(),
-            evidence,
-        });
+        let faults = &mut run.seen.lock().faults;
+        faults.push(FaultRecord::begin(planned.step, step.action, names.clone(), now_ns()));
         faults.len() - 1
     };
     let evidence = selected.and_then(|nodes| Injection { run, step, planned, nodes, index }.apply());
@@ -58,7 +52,9 @@ pub(super) fn inject(run: &Arc<Run>, planned: &Planned) {
         Ok(evidence) => run.log_progress(&format!("{title} is over: {evidence}")),
         Err(why) => run.log_progress(&format!("{title} failed: {why}")),
     }
-    run.seen.lock().faults[index].evidence = evidence;
+    let record = &mut run.seen.lock().faults[index];
+    record.evidence = evidence;
+    record.is_over = true;
 }
 
 fn select(run: &Run, step: &Step, seed: u64) -> Result<Vec<Arc<Node>>> {
@@ -137,7 +133,7 @@ impl Injection<'_> {
 
     fn hold_until(&self, end_ns: u64) {
         self.run.aborted.sleep_until(end_ns);
-        self.run.seen.lock().faults[self.index].time.end = now_ns();
+        self.run.seen.lock().end_fault(self.index, now_ns());
     }
 
     /// Returns the end time of the fault if it starts now.

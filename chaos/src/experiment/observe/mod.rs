@@ -6,7 +6,8 @@ mod download;
 pub(crate) mod fencing;
 pub(super) mod history;
 mod node;
-mod reader;
+pub(super) mod reader;
+pub(super) mod recovery;
 mod traces;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,8 +57,16 @@ pub(crate) struct FaultRecord {
     pub(crate) action: Action,
     pub(crate) nodes: Vec<String>,
     pub(crate) time: Range<u64>,
+    /// Whether `time` and `evidence` are final.
+    pub(crate) is_over: bool,
     /// Evidence that the fault took effect, or the reason why it did not.
     pub(crate) evidence: Result<String>,
+}
+
+impl FaultRecord {
+    pub(super) fn begin(step: usize, action: Action, nodes: Vec<String>, now_ns: u64) -> Self {
+        Self { step, action, nodes, time: now_ns..now_ns, is_over: false, evidence: Err("still in progress".into()) }
+    }
 }
 
 /// One connection of a publisher, or one pull of the camera.
@@ -85,6 +94,12 @@ impl Observations {
         self.publishers_refused = 0;
         self.readers.iter_mut().for_each(ReaderRecord::begin);
         self.nodes.values_mut().for_each(|node| node.increases.clear());
+    }
+
+    /// Notes the end of the fault with this index. A fault that has several phases ends after each.
+    pub(super) fn end_fault(&mut self, index: usize, now_ns: u64) {
+        self.faults[index].time.end = now_ns;
+        self.readers.iter_mut().for_each(|reader| reader.fault_ended(now_ns));
     }
 
     /// Returns when the method began, or `u64::MAX` if it has not begun yet.

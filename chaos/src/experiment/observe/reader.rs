@@ -4,6 +4,7 @@
 //! number is therefore a loss regardless of which publisher should have sent it, and a standby that repeats its latest
 //! group causes none. Only a new frame ends a gap: a reader that receives old frames again still shows frozen video.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use hdrhistogram::Histogram;
@@ -15,6 +16,8 @@ use crate::probe::stamp::Stamp;
 
 /// Maximum number of gaps and publisher changes recorded per reader.
 const EVENTS_MAX: usize = 10_000;
+/// Maximum age of a live frame.
+const LIVE_NS: u64 = SECOND_NS;
 /// How long after a reconnect frames without stamps are ignored, because they may be the node's buffered group.
 const REPLAY_NS: u64 = SECOND_NS / 2;
 
@@ -48,6 +51,8 @@ pub(crate) struct ReaderRecord {
     /// Arrival times of frames from a different publisher in the middle of a group.
     pub(crate) interleaved: Vec<u64>,
     pub(super) sources: Vec<FrameRun>,
+    /// For the end of each fault, the arrival of the first live frame that was sent after it.
+    recoveries: BTreeMap<u64, Option<u64>>,
     /// The last frame that it had not received before.
     newest: Option<ReceivedFrame>,
     highest_seq: Option<u32>,
@@ -96,6 +101,7 @@ impl ReaderRecord {
             corrupt: 0,
             interleaved: Vec::new(),
             sources: Vec::new(),
+            recoveries: BTreeMap::new(),
             newest: None,
             highest_seq: None,
             previous: None,
@@ -136,6 +142,7 @@ impl ReaderRecord {
         }
         if is_new {
             self.end_gap(frame);
+            self.note_recovery(frame);
         }
     }
 
@@ -154,6 +161,28 @@ impl ReaderRecord {
         if interval > self.noticeable_ns() && self.gaps.len() < EVENTS_MAX {
             self.gaps.push(before.arrived_ns..frame.arrived_ns);
         }
+    }
+
+    fn note_recovery(&mut self, ReceivedFrame { stamp, arrived_ns, .. }: ReceivedFrame) {
+        if arrived_ns > stamp.sent_ns + LIVE_NS {
+            return;
+        }
+        let latest_first = self.recoveries.range_mut(..=stamp.sent_ns).rev();
+        for (_, recovered_ns) in latest_first.take_while(|(_, recovered_ns)| recovered_ns.is_none()) {
+            *recovered_ns = Some(arrived_ns);
+        }
+    }
+
+    /// Starts waiting for a live frame. An added reader does not wait, because it may have left on purpose.
+    pub(super) fn fault_ended(&mut self, end_ns: u64) {
+        if !self.is_added {
+            self.recoveries.insert(end_ns, None);
+        }
+    }
+
+    /// Returns when it had live frames after the fault that ended at `end_ns`, or `now_ns` if it still waits for them.
+    pub(crate) fn recovered_ns(&self, end_ns: u64, now_ns: u64) -> Option<u64> {
+        self.recoveries.get(&end_ns).map(|recovered_ns| recovered_ns.unwrap_or(now_ns))
     }
 
     fn follow_source(&mut self, stamp: Stamp, arrived_ns: u64) {
@@ -205,7 +234,7 @@ impl ReaderRecord {
 
     /// Whether the reader has received no frame that was sent within the last second.
     pub(crate) fn is_stalled(&self, now_ns: u64) -> bool {
-        !self.is_added && self.newest.is_none_or(|newest| newest.stamp.sent_ns + SECOND_NS < now_ns)
+        !self.is_added && self.newest.is_none_or(|newest| newest.stamp.sent_ns + LIVE_NS < now_ns)
     }
 
     /// Returns the gap threshold: two frame intervals, plus an allowance for the 200 ms parts of HLS.

@@ -11,8 +11,8 @@ pub(crate) struct Probe {
     pub(crate) probe: Measure,
     /// Restricts the probe to readers of this protocol.
     pub(crate) protocol: Option<Protocol>,
-    #[serde(default)]
-    pub(crate) readers: ReaderGroup,
+    /// The readers that the file asks for. [`Self::readers`] applies the default.
+    pub(crate) readers: Option<ReaderGroup>,
     /// Restricts the probe to readers of this stream.
     pub(crate) path: Option<String>,
     /// Restricts the probe to readers on this node.
@@ -28,12 +28,16 @@ impl Probe {
     /// Creates a probe that requires a value of 0 across all readers.
     pub(crate) fn zero(probe: Measure, name: &str) -> Self {
         let (name, tolerance) = (Some(name.into()), Tolerance::Exactly(0.0));
-        let readers = ReaderGroup::All;
+        let readers = Some(ReaderGroup::All);
         Self { name, probe, protocol: None, readers, path: None, node: None, metric: None, tolerance, aim: None }
     }
 
+    pub(crate) fn readers(&self) -> ReaderGroup {
+        self.readers.unwrap_or(self.probe.default_readers())
+    }
+
     pub(crate) fn name(&self) -> String {
-        let readers = (self.readers != ReaderGroup::Spared).then(|| keyword(self.readers));
+        let readers = (self.readers() != self.probe.default_readers()).then(|| keyword(self.readers()));
         let (path, node) = (self.path.clone(), self.node.as_ref().map(|node| format!("on {node}")));
         let words = [Some(keyword(self.probe)), self.metric.clone(), self.protocol.map(keyword), readers, path, node];
         self.name.clone().unwrap_or_else(|| words.into_iter().flatten().collect::<Vec<_>>().join(" "))
@@ -57,6 +61,7 @@ pub(crate) enum Measure {
     FramesMixed,
     Disconnects,
     ReadersStalled,
+    RecoveryTime,
     PublishersRefused,
     StandbysMissing,
     PullOverlap,
@@ -96,6 +101,10 @@ pub(crate) enum Measure {
 }
 
 impl Measure {
+    const fn default_readers(self) -> ReaderGroup {
+        if matches!(self, Self::RecoveryTime) { ReaderGroup::All } else { ReaderGroup::Spared }
+    }
+
     /// Whether it is measured from downloads of the recordings.
     pub(crate) const fn needs_download(self) -> bool {
         use Measure::*;
@@ -114,7 +123,9 @@ impl Measure {
         use Measure::*;
         match self {
             GapMax | GapP99 | LatencyP50 | LatencyP99 | FirstFrameP50 | FirstFrameP99 | BehindLive | PullOverlap
-            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap | RecordedGapMax => "ms",
+            | ClaimGap | ClaimP50 | ClaimP99 | DownTime | HealTime | RecordingGap | RecordedGapMax | RecoveryTime => {
+                "ms"
+            }
             MemorySlope | HeapSlope => "MB/h",
             DescriptorSlope => "per hour",
             _ => "",
@@ -123,11 +134,10 @@ impl Measure {
 }
 
 /// Selects the readers that a probe measures.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ReaderGroup {
     /// Readers of the workload on nodes that no fault has stopped, drained or partitioned.
-    #[default]
     Spared,
     /// Readers of the workload on all other nodes.
     Hit,

@@ -109,6 +109,14 @@ pub(crate) enum Action {
 }
 
 impl Action {
+    pub(crate) const fn is_fault(self) -> bool {
+        !matches!(self, Self::Check | Self::Wait)
+    }
+
+    pub(crate) const fn adds_readers(self) -> bool {
+        matches!(self, Self::SlowReader | Self::ReaderStorm)
+    }
+
     /// Whether the process is paused or not running during the fault.
     pub(crate) const fn stops_process(self) -> bool {
         self.replaces_process() || matches!(self, Self::NodePause)

@@ -53,6 +53,7 @@ fn errors_describe_the_mistake() {
         ("action: disk-fill, duration: 1s}, {action: node-kill", "cannot be combined"),
         ("action: publisher-move, path: other", "no stream"),
         ("action: check, probes: [{probe: claim-gap, tolerance: 0}]", "workload.claims"),
+        ("action: check, probes: [{probe: recovery-time, tolerance: 0}]", "a step with a fault"),
         ("action: check, probes: [{probe: gap-max, tolerance: low}]", "[least, most]"),
     ] {
         let error = parse(&format!("metadata: {{name: x}}\nmethod: [{{{step}}}]")).unwrap_err();

@@ -149,17 +149,14 @@ impl Step {
             require(!is_counted || matches!(value, Some(1..=100)), "its mode needs a `value` from 1 to 100")?;
         }
         let stream = experiment.stream(self.path.as_deref());
-        require(
-            !matches!(self.action, SlowReader | ReaderStorm) || stream.is_some(),
-            "`path` matches no stream in the workload",
-        )?;
+        require(!self.action.adds_readers() || stream.is_some(), "`path` matches no stream in the workload")?;
         let is_pushed = stream.is_some_and(StreamSpec::is_pushed);
         require(!self.action.is_on_publisher() || is_pushed, "`path` matches no stream that the workload publishes")
     }
 }
 
 impl Probe {
-    fn validate(&self, Experiment { workload, .. }: &Experiment) -> Result<()> {
+    fn validate(&self, Experiment { workload, method, .. }: &Experiment) -> Result<()> {
         use Measure::*;
         let is_reversed = matches!(self.tolerance, Tolerance::Between([least, most]) if least > most);
         require(!is_reversed, "write the tolerance as [least, most]")?;
@@ -171,6 +168,7 @@ impl Probe {
         let is_known = self.path.as_ref().is_none_or(|path| workload.streams.iter().any(|stream| stream.path == *path));
         require(is_known, "`path` matches no stream in the workload")?;
         match self.probe {
+            RecoveryTime => require(method.iter().any(|step| step.action.is_fault()), "it needs a step with a fault"),
             CamerasMisplaced => {
                 require(workload.streams.iter().any(|stream| stream.site.is_some()), "it needs a stream with a `site`")
             }
