@@ -193,8 +193,14 @@ impl RunArgs {
             let (name, seed, progress) = (&experiment.metadata.name, experiment.seed, self.progress());
             progress(&format!("{name} on {}, seed {seed}", target.kind()));
             let journal = run(experiment, &RunOptions { target, access: &self.access, seed, progress });
-            print(&terminal::summary(&journal));
-            print(&format!("report: {}", report::save(&journal, &self.out.join(name))?.display()));
+            terminal::results(&journal).iter().for_each(|line| print(line));
+            let saved = report::save(&journal, &self.out.join(name));
+            if let Ok(page) = &saved {
+                print(&format!("report: {}", page.display()));
+            }
+            // The verdict is the last line, even if the report could not be saved.
+            print(&terminal::verdict(&journal));
+            saved?;
             journals.push(journal);
         }
         Ok(exit_code(journals.iter(), Journal::has_passed))

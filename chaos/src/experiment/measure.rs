@@ -26,7 +26,7 @@ pub(super) fn offenders(probe: &Probe, seen: &Observations, now_ns: u64) -> BTre
     readers.into_iter().map(ReaderRecord::name).collect()
 }
 
-fn readers_of<'a>(probe: &Probe, seen: &'a Observations) -> Vec<&'a ReaderRecord> {
+pub(super) fn readers_of<'a>(probe: &Probe, seen: &'a Observations) -> Vec<&'a ReaderRecord> {
     let mut readers = seen.readers(probe.readers(), probe.protocol);
     readers.retain(|reader| {
         covers_path(probe, &reader.path) && probe.node.as_ref().is_none_or(|node| *node == reader.node)
@@ -46,7 +46,7 @@ fn figure_of(readers: &ReaderFigures<'_>, probe: &Probe, seen: &Observations, no
     let downloads = || seen.downloads.iter().filter(|(path, _)| covers_path(probe, path));
     let recorded = |of: fn(&Download) -> usize| downloads().map(move |(_, download)| of(download));
     match probe.probe {
-        GapMax => readers.worst(|reader| reader.intervals.max().max(reader.silence_ns(now_ns))).map(millis),
+        GapMax => readers.worst(|reader| reader.longest_gap_ns(now_ns)).map(millis),
         GapP99 => readers.quantile(|reader| &reader.intervals, 0.99),
         LatencyP50 => readers.quantile(|reader| &reader.latencies, 0.5),
         LatencyP99 => readers.quantile(|reader| &reader.latencies, 0.99),

@@ -12,6 +12,7 @@ mod collect;
 pub(crate) mod command;
 mod encoder;
 mod faults;
+mod freezes;
 pub(crate) mod guardian;
 mod library;
 mod measure;

@@ -41,7 +41,9 @@ impl Suite<'_> {
             {
                 let seed = experiment.seed.wrapping_add(turn.into());
                 let journal = run(experiment, &RunOptions { target, access: self.access, seed, progress: |_| {} });
-                (self.progress)(&format!("[{number}/{total}] {}", terminal::headline(&journal)));
+                let mut lines = vec![format!("[{number}/{total}] {}", terminal::headline(&journal))];
+                lines.extend(terminal::readers(&journal));
+                (self.progress)(&lines.join("\n"));
                 report::save(&journal, &self.stem(experiment, turn))?;
             }
             Ok(())

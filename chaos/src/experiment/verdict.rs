@@ -1,9 +1,9 @@
 //! The built-in rules that apply to every experiment, and the verdict of a run.
 
-use super::Result;
 use super::measure::{figure, offenders};
 use super::observe::Observations;
 use super::schema::{Action, Experiment, Measure, Probe, Protocol, ReaderGroup, Step, Tolerance};
+use super::{Result, freezes};
 use crate::report::journal::{Journal, ProbeResult, ProtocolFigures};
 
 /// Returns the probes that check that the cluster is serving its workload.
@@ -80,6 +80,7 @@ pub(super) fn conclude(experiment: &Experiment, seen: &Observations, now_ns: u64
         let figures = ProtocolFigures { readers, gap_max_ms, gap_p99_ms, frames_lost, disconnects, first_frame_ms };
         journal.weft.protocols.insert(protocol, figures);
     }
+    journal.weft.readers = Some(freezes::summarize(experiment, seen, now_ns));
     journal.record(experiment, seen, now_ns);
 }
 

@@ -1,6 +1,7 @@
 //! The HTML report of a run: a self-contained page without scripts.
 
 use super::journal::{Journal, ProbeResult};
+use super::readers::ReaderSummary;
 use super::{escape, number, picture};
 use crate::experiment::schema::ReaderGroup;
 
@@ -25,6 +26,7 @@ pub(super) fn page(journal: &Journal) -> String {
     let sections = [
         results("This experiment", &weft.probes),
         readers(journal),
+        journal.weft.readers.as_ref().map(all_readers).unwrap_or_default(),
         results("Built-in rules", &weft.rules),
         results("Steady state at the end", journal.last_steady_state()),
         faults(journal),
@@ -60,6 +62,16 @@ fn readers(journal: &Journal) -> String {
         false => "Readers (every node was affected)",
     };
     table("", title, &["Protocol", "Longest gap", "Gap p99", "Frames lost", "Disconnects"], rows)
+}
+
+fn all_readers(summary: &ReaderSummary) -> String {
+    let rows = summary.protocols.iter().map(|figures| {
+        let freeze = format!("{:.0} ms ({})", figures.gap_max_ms, figures.gap_max_at);
+        ("", vec![figures.title(), freeze, figures.frames_lost.to_string(), figures.disconnects.to_string()])
+    });
+    let figures = table("", "Readers on all nodes", &["Protocol", "Longest gap", "Frames lost", "Disconnects"], rows);
+    let unjudged = summary.unjudged_lines().into_iter().map(|line| ("", vec![line]));
+    figures + &table("", "Not judged for freezes", &["Readers"], unjudged)
 }
 
 fn faults(journal: &Journal) -> String {

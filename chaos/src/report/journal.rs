@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::number;
+use super::readers::ReaderSummary;
 use super::timeline::Timeline;
 use crate::experiment::observe::Observations;
 use crate::experiment::schema::{Expectation, Experiment, Probe, Protocol, ReaderGroup, Tolerance};
@@ -84,6 +85,8 @@ pub(crate) struct Findings {
     /// Results of the experiment's own probes.
     pub(crate) probes: Vec<ProbeResult>,
     pub(crate) protocols: BTreeMap<Protocol, ProtocolFigures>,
+    /// Missing if the method never began, and in the journals of 0.3.0 and older.
+    pub(crate) readers: Option<ReaderSummary>,
     pub(super) timeline: Timeline,
     /// CPU steal time on the tool's virtual machine during the run, summed over all cores.
     #[serde(default)]
@@ -185,8 +188,14 @@ impl Journal {
         self.has_verdict() && is_sound && self.has_passed() == (self.weft.expect == Expectation::Pass)
     }
 
+    /// Whether it passed although no probe would have noticed a frozen reader.
+    pub(super) fn has_passed_unjudged(&self) -> bool {
+        self.has_passed() && self.weft.readers.as_ref().is_some_and(|readers| readers.judged == 0)
+    }
+
     pub(super) fn verdict(&self) -> &'static str {
         match self.status {
+            RunStatus::Completed if self.has_passed_unjudged() => "passed, but judged no reader for freezes",
             RunStatus::Completed if self.has_passed() => "passed",
             RunStatus::Completed if self.is_as_expected() => "failed, as expected",
             RunStatus::Completed => "failed",

@@ -4,6 +4,7 @@
 mod html;
 pub(crate) mod journal;
 mod picture;
+pub(crate) mod readers;
 pub(crate) mod table;
 pub(crate) mod terminal;
 mod timeline;

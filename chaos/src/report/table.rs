@@ -11,7 +11,7 @@ const LEGEND: &str = "Figures are median / worst over the runs, or median / p99 
     Each protocol column shows the longest gap in ms and, in brackets, the most frames lost by one reader.\n\
     Readers on a node that was taken out of service count only if all nodes were.\n";
 
-/// Renders one row per experiment, followed by a list of the runs that were skipped or had an unexpected result.
+/// Renders one row per experiment, followed by the runs that had an unexpected result, judged no reader or were skipped.
 pub(crate) fn markdown(experiments: &[Vec<Journal>]) -> String {
     let protocols = Protocol::ALL.map(Protocol::title).join(" | ");
     let mut text = format!(
@@ -25,8 +25,9 @@ pub(crate) fn markdown(experiments: &[Vec<Journal>]) -> String {
         let readers = Protocol::ALL.map(|protocol| readers(runs, protocol).unwrap_or_else(|| "–".into())).join(" | ");
         text += &format!("| {} | {tally} | {readers} | {} |\n", runs[0].weft.name, aims(runs));
     }
-    let unexpected = run.into_iter().flatten().filter(|run| !run.is_as_expected());
-    let notes = unexpected.chain(skipped.into_iter().map(|runs| &runs[0]));
+    let unjudged = run.iter().filter_map(|runs| runs.iter().find(|run| run.has_passed_unjudged()));
+    let unexpected = run.iter().copied().flatten().filter(|run| !run.is_as_expected());
+    let notes = unexpected.chain(unjudged).chain(skipped.into_iter().map(|runs| &runs[0]));
     format!("{text}\n{LEGEND}{}", notes.map(|run| format!("\n- {}", terminal::headline(run))).collect::<String>())
 }
 

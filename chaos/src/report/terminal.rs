@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 
-use super::journal::Journal;
+use super::journal::{Journal, ProbeResult};
+use super::readers::FreezeFigures;
 use crate::experiment::schema::Metadata;
 
 const COLUMNS: usize = 80;
@@ -27,13 +28,28 @@ pub(crate) fn headline(journal: &Journal) -> String {
     [vec![verdict], journal.problems()].concat().join("; ")
 }
 
-/// Formats all probe results, followed by the verdict.
-pub(crate) fn summary(journal: &Journal) -> String {
-    let lines = journal
-        .results()
-        .map(|result| format!("  {:6}  {result}\n", if result.tolerance_met { "ok" } else { "FAILED" }));
+/// Formats all probe results and the readers' figures, one per line.
+pub(crate) fn results(journal: &Journal) -> Vec<String> {
+    let line = |result: &ProbeResult| format!("  {:6}  {result}", if result.tolerance_met { "ok" } else { "FAILED" });
+    journal.results().map(line).chain(readers(journal)).collect()
+}
+
+/// Formats the figures of each protocol, followed by the readers that no probe judges.
+pub(crate) fn readers(journal: &Journal) -> Vec<String> {
+    let Some(summary) = &journal.weft.readers else { return Vec::new() };
+    let figures = summary.protocols.iter().map(|figures| {
+        let FreezeFigures { gap_max_ms, gap_max_at, frames_lost, disconnects, .. } = figures;
+        let freeze = format!("longest freeze {gap_max_ms:.0} ms ({gap_max_at})");
+        format!("  {:8}  {freeze}, frames lost {frames_lost}, disconnects {disconnects}", figures.title())
+    });
+    let unjudged = summary.unjudged_lines().into_iter().map(|line| format!("  not judged for freezes: {line}"));
+    figures.chain(unjudged).collect()
+}
+
+/// Formats the last line of a run.
+pub(crate) fn verdict(journal: &Journal) -> String {
     let reason = journal.weft.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    format!("{}{} {}{reason}", lines.collect::<String>(), journal.weft.name, journal.verdict())
+    format!("{} {}{reason}", journal.weft.name, journal.verdict())
 }
 
 /// Formats an experiment's name and labels, with its wrapped description below.
@@ -47,4 +63,27 @@ pub(crate) fn listing(Metadata { name, description, labels }: &Metadata) -> Stri
         (text, column) = (text + " " + word, column + 1 + word.len());
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::readers::ReaderSummary;
+
+    #[test]
+    fn pass_without_judged_readers_says_so() {
+        let mut journal = Journal::default();
+        journal.weft.name = "x".into();
+        for (judged, expected) in [(0, "x passed, but judged no reader for freezes"), (1, "x passed")] {
+            journal.weft.readers = Some(ReaderSummary { judged, ..ReaderSummary::default() });
+            assert_eq!(verdict(&journal), expected);
+        }
+    }
+
+    #[test]
+    fn journal_without_reader_summary_loads() {
+        let mut saved = serde_json::to_value(Journal::default()).unwrap();
+        saved["weft"].as_object_mut().unwrap().remove("readers").unwrap();
+        assert_eq!(serde_json::from_value::<Journal>(saved).unwrap().verdict(), "passed");
+    }
 }

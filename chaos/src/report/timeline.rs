@@ -99,7 +99,7 @@ fn gaps(seen: &Observations, now_ns: u64) -> Vec<TimelineRow> {
         for gap in reader.gaps(now_ns) {
             let is_muted = hits().any(|fault| fault.time.start < gap.end && gap.start < fault.time.end);
             let length = format!("{} ms", (gap.end - gap.start) / 1_000_000);
-            row.intervals.push(Interval { is_muted, ..interval(seen, &gap, length, stream_name(&reader.path).into()) });
+            row.intervals.push(Interval { is_muted, ..interval(seen, &gap, length, reader.stream().into()) });
         }
         row.marks.extend(reader.disconnects.iter().map(|at_ns| seen.seconds(*at_ns)));
         row.intervals.sort_by(|one, other| one.from.total_cmp(&other.from));
@@ -111,7 +111,7 @@ fn mixed(seen: &Observations) -> Vec<TimelineRow> {
     let of = |reader: &ReaderRecord| {
         let stale = fencing::stale_times(seen, reader).into_iter().map(|time| (time, "old owner"));
         let all = stale.chain(reader.interleaved.iter().map(|at_ns| (*at_ns..at_ns + reader.frame_ns, "interleaved")));
-        let intervals = all.map(|(time, label)| interval(seen, &time, label.into(), stream_name(&reader.path).into()));
+        let intervals = all.map(|(time, label)| interval(seen, &time, label.into(), reader.stream().into()));
         TimelineRow { intervals: intervals.collect(), ..row(reader.name()) }
     };
     seen.readers.iter().map(of).filter(|row| !row.intervals.is_empty()).collect()
@@ -123,7 +123,7 @@ fn repeated(seen: &Observations) -> Vec<TimelineRow> {
             let kind = if repeat.stamp.key { "keyframe" } else { "frame" };
             let label = format!("{kind} {} after {}", repeat.stamp.seq, repeat.after);
             let time = repeat.arrived_ns..repeat.arrived_ns + reader.frame_ns;
-            interval(seen, &time, label, stream_name(&reader.path).into())
+            interval(seen, &time, label, reader.stream().into())
         });
         TimelineRow { intervals: intervals.collect(), ..row(reader.name()) }
     };

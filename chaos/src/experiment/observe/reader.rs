@@ -112,6 +112,11 @@ impl ReaderRecord {
         format!("{} on {}", self.rendition.as_deref().unwrap_or_else(|| self.protocol.title()), self.node)
     }
 
+    /// Returns its path without the run's prefix, which has two parts.
+    pub(crate) fn stream(&self) -> &str {
+        self.path.splitn(3, '/').last().unwrap_or(&self.path)
+    }
+
     /// Creates a histogram that covers one microsecond to one day with 1 % precision.
     pub(crate) fn histogram() -> Histogram<u32> {
         Histogram::new_with_bounds(1000, 86_400 * SECOND_NS, 2).unwrap_or_else(|_| unreachable!("constants are valid"))
@@ -221,6 +226,11 @@ impl ReaderRecord {
         self.newest.filter(|_| !self.is_added).map_or(0, |newest| now_ns.saturating_sub(newest.arrived_ns))
     }
 
+    /// Returns the longest time without a new frame, including a gap that is still open.
+    pub(crate) fn longest_gap_ns(&self, now_ns: u64) -> u64 {
+        self.intervals.max().max(self.silence_ns(now_ns))
+    }
+
     /// Returns the longest wait for the first keyframe or between two frames.
     pub(crate) fn longest_wait_ns(&self) -> Option<u64> {
         self.first_frame_ns.map(|first_ns| first_ns.max(self.intervals.max()))
@@ -244,7 +254,7 @@ impl ReaderRecord {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(in crate::experiment) mod tests {
     use super::*;
 
     /// Builds a reader on node a that received these frames without delay, at 10 fps with a keyframe every tenth frame.
