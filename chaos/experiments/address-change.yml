@@ -23,3 +23,4 @@ verdict:
   probes:
     - {probe: cameras-misplaced, tolerance: 0}
     - {probe: gap-max, path: centre, tolerance: [0, 10000]}
+    - {probe: recovery-time, tolerance: [0, 15000]}

@@ -18,3 +18,4 @@ verdict:
     - {probe: claim-p99, tolerance: [0, 3000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}

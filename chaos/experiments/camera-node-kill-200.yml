@@ -13,3 +13,4 @@ verdict:
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 9000], aim: 5000}
     - {probe: disconnects, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 10000]}

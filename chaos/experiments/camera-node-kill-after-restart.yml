@@ -13,4 +13,6 @@ verdict:
   expect: pass
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 3500], aim: 2000}
+    - {probe: gap-max, tolerance: [0, 3500]}
     - {probe: disconnects, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -13,5 +13,7 @@ verdict:
   expect: pass
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 2000}
+    - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: pull-overlap, tolerance: [0, 1000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -14,4 +14,6 @@ verdict:
   probes:
     - {probe: down-time, tolerance: [0, 5000], aim: 1200}
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 1200}
+    - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -13,3 +13,4 @@ verdict:
   probes:
     - {probe: claim-p50, tolerance: [0, 1000], aim: 2}
     - {probe: claim-p99, tolerance: [0, 3000], aim: 15}
+    - {probe: gap-max, tolerance: [0, 2000]}

@@ -12,3 +12,4 @@ verdict:
   probes:
     - {probe: first-frame-p99, readers: added, tolerance: [0, 2000], aim: 150}
     - {probe: behind-live, readers: added, tolerance: [0, 3000], aim: 300}
+    - {probe: gap-max, readers: added, tolerance: [0, 2000]}

@@ -11,3 +11,5 @@ verdict:
   probes:
     - {probe: false-alarms, tolerance: 0}
     - {probe: disconnects, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 5000]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

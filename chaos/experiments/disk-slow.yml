@@ -14,3 +14,5 @@ verdict:
     - {probe: claim-gap, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

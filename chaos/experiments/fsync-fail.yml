@@ -13,3 +13,4 @@ verdict:
   expect: pass
   probes:
     - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
+    - {probe: recovery-time, tolerance: [0, 10000]}

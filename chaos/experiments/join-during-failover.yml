@@ -14,3 +14,4 @@ verdict:
   probes:
     - {probe: first-frame-p99, readers: added, tolerance: [0, 2000], aim: 700}
     - {probe: disconnects, readers: added, tolerance: 0}
+    - {probe: gap-max, readers: added, tolerance: [0, 5000]}

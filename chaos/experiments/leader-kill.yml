@@ -16,3 +16,5 @@ verdict:
     - {probe: claim-gap, tolerance: [0, 5000], aim: 500}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -10,6 +10,7 @@ method:
 verdict:
   expect: pass
   probes:
-    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000]}
+    - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: false-alarms, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -17,3 +17,4 @@ verdict:
     - {probe: disconnects, tolerance: 0}
     - {probe: epoch-changes, tolerance: 0}
     - {probe: false-alarms, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -8,6 +8,8 @@ verdict:
   expect: pass
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 700}
+    - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
     - {probe: false-alarms, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

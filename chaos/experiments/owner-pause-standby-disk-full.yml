@@ -15,3 +15,5 @@ method:
   - {action: disk-full, selector: {nodes: [c]}, at: 1s, duration: 7s}
 verdict:
   expect: pass
+  probes:
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -15,3 +15,5 @@ verdict:
     - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

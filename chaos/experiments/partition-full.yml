@@ -12,3 +12,4 @@ verdict:
   probes:
     - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
     - {probe: disconnects, readers: all, protocol: rtsp, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -14,5 +14,7 @@ verdict:
   expect: pass
   probes:
     - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 1200}
+    - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: heal-time, tolerance: [0, 10000], aim: 3000}
     - {probe: disconnects, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

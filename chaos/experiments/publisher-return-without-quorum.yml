@@ -9,7 +9,8 @@ method:
 verdict:
   expect: pass
   probes:
-    - {probe: gap-max, protocol: rtsp, tolerance: [0, 2000]}
+    - {probe: gap-max, tolerance: [0, 2000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: publishers-refused, tolerance: 0}
     - {probe: owner-changes, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -15,3 +15,5 @@ verdict:
   probes:
     - {probe: publishers-refused, tolerance: 1}
     - {probe: disconnects, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -15,3 +15,6 @@ verdict:
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
     - {probe: first-frame-p99, readers: added, tolerance: [0, 1500]}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: gap-max, readers: added, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -14,3 +14,6 @@ verdict:
     - {probe: behind-live, readers: added, tolerance: [0, 3000], aim: 300}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: gap-max, readers: added, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -32,3 +32,5 @@ verdict:
     - {probe: recorded-clips, tolerance: 2}
     - {probe: recorded-frames-duplicated, tolerance: 0}
     - {probe: recorded-frames-corrupt, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

@@ -9,6 +9,12 @@ workload:
     - {path: cam, read: [rtsp], config: {record: true}}
 method:
   - {action: recording-loss, selector: {role: owner-of(cam)}, at: 1s..2s, duration: 2s}
+  # In the verdict, a failure of these probes would count as expected.
+  - action: check
+    duration: 10s
+    probes:
+      - {probe: readers-stalled, readers: all, tolerance: 0}
+      - {probe: recovery-time, tolerance: [0, 10000]}
 verdict:
   expect: fail
   probes:

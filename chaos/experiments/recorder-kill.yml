@@ -21,3 +21,5 @@ verdict:
     - {probe: recorded-gap-max, tolerance: [0, 3000], aim: 1000}
     - {probe: disconnects, tolerance: 0}
     - {probe: owner-changes, tolerance: [1, 3]}
+    - {probe: gap-max, tolerance: [0, 5000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -17,3 +17,4 @@ verdict:
   probes:
     - {probe: claim-gap, tolerance: [0, 5000]}
     - {probe: heal-time, tolerance: [0, 10000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -22,3 +22,4 @@ verdict:
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
     - {probe: false-alarms, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}

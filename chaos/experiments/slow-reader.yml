@@ -10,7 +10,8 @@ method:
 verdict:
   expect: pass
   probes:
-    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000]}
+    - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
     - {probe: frames-lost, readers: added, tolerance: [1, 200]}
+    - {probe: recovery-time, tolerance: [0, 5000]}

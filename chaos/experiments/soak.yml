@@ -53,3 +53,5 @@ verdict:
     - {probe: descriptor-slope, tolerance: [-1000, 20]}
     - {probe: metric, metric: weft_record_uploads_total, tolerance: [1, 1000000]}
     - {probe: changes-acknowledged, tolerance: [1, 1000000]}
+    # A reader gives up a silent connection after 12 s. Then it reconnects and waits for a keyframe.
+    - {probe: recovery-time, tolerance: [0, 20000]}

@@ -23,3 +23,5 @@ verdict:
     - {probe: leader-changes, tolerance: 0}
     - {probe: disconnects, tolerance: 0}
     - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -14,3 +14,5 @@ verdict:
     - {probe: trace-breaks, tolerance: 0}
     - {probe: trace-nodes, tolerance: 3}
     - {probe: metric-increase, metric: weft_takeovers_total, tolerance: [1, 3]}
+    - {probe: gap-max, tolerance: [0, 5000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

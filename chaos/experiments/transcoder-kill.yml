@@ -17,4 +17,6 @@ verdict:
   probes:
     - {probe: gap-max, readers: rendition, tolerance: [200, 6000], aim: 2000}
     - {probe: disconnects, readers: all, tolerance: 0}
-    - {probe: frames-lost, protocol: rtsp, tolerance: 0}
+    - {probe: frames-lost, tolerance: 0}
+    - {probe: gap-max, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 10000]}

@@ -40,3 +40,4 @@ verdict:
     - {probe: readers-stalled, readers: all, tolerance: 0}
     - {probe: false-alarms, tolerance: 0}
     - {probe: heal-time, tolerance: [0, 20000], aim: 5000}
+    - {probe: recovery-time, tolerance: [0, 20000]}

@@ -24,3 +24,5 @@ verdict:
     - {probe: cameras-misplaced, tolerance: 0}
     - {probe: needless-elections, tolerance: 0}
     - {probe: heal-time, tolerance: [0, 20000], aim: 5000}
+    - {probe: gap-max, readers: added, tolerance: [0, 2000]}
+    - {probe: recovery-time, tolerance: [0, 20000]}

@@ -12,3 +12,4 @@ verdict:
   probes:
     - {probe: gap-max, tolerance: [0, 5000]}
     - {probe: disconnects, tolerance: 0}
+    - {probe: recovery-time, tolerance: [0, 5000]}

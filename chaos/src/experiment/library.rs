@@ -43,6 +43,50 @@ fn load_one(path: &Path) -> Result<Vec<Experiment>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::experiment::freezes::unjudged;
+    use crate::experiment::observe::{FaultRecord, Observations, ReaderRecord};
+    use crate::experiment::schema::Protocol;
+
+    /// Builds the readers of each stream and protocol on node `a`, and on node `b` if a step can take that away.
+    fn readers_of_workload(experiment: &Experiment) -> Observations {
+        let mut seen = Observations::default();
+        let mut nodes = vec!["a"];
+        if let Some(step) = experiment.method.iter().find(|step| step.action.takes_node_away()) {
+            seen.faults.push(FaultRecord::begin(0, step.action, vec!["b".into()], 0));
+            nodes.push("b");
+        }
+        for stream in &experiment.workload.streams {
+            let path = format!("weft-chaos/0/{}", stream.path);
+            for node in &nodes {
+                let reader = |path: &str, protocol| ReaderRecord::new(node, path, protocol, stream.fps, false);
+                let protocols = stream.read.as_deref().unwrap_or(&Protocol::ALL);
+                seen.readers.extend(protocols.iter().map(|protocol| reader(&path, *protocol)));
+                if stream.read_rendition.is_some() {
+                    let mut of_rendition = reader(&path, Protocol::Rtsp);
+                    of_rendition.rendition.clone_from(&stream.read_rendition);
+                    seen.readers.push(of_rendition);
+                }
+                if stream.forward_to.is_some() {
+                    seen.readers.push(reader(&format!("{path}-forwarded"), Protocol::Rtsp));
+                }
+            }
+        }
+        seen
+    }
+
+    #[test]
+    fn builtin_experiments_judge_all_their_readers() {
+        for experiment in load(&[]).unwrap() {
+            let mut seen = readers_of_workload(&experiment);
+            // Added readers are part of a fault, unless they are the only ones.
+            if seen.readers.is_empty() {
+                let protocols = experiment.method.iter().map(|step| step.protocol.unwrap_or(Protocol::Rtsp));
+                seen.readers.extend(protocols.map(|protocol| ReaderRecord::new("a", "cam", protocol, 25, true)));
+            }
+            let names: Vec<String> = unjudged(&experiment, &seen).into_iter().map(ReaderRecord::name).collect();
+            assert!(names.is_empty(), "{} does not judge {names:?}", experiment.metadata.name);
+        }
+    }
 
     #[test]
     fn builtin_experiments_are_valid() {
