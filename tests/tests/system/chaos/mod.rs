@@ -2,6 +2,7 @@
 
 mod cleanup;
 mod experiments_in_containers;
+mod freezes;
 mod namespaces;
 mod recordings;
 mod scenarios;
