@@ -8,47 +8,28 @@ use std::time::Duration;
 use openraft::error::{ClientWriteError, LinearizableReadError, RaftError};
 use openraft::impls::EmptyNode;
 use openraft::rt::WatchReceiver;
-use openraft::{ChangeMembers, Config, Raft, ReadPolicy, SnapshotPolicy};
+use openraft::{ChangeMembers, Raft, ReadPolicy};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, ProposeResponse, ReadIndex};
 use weft_proto::wire::entry::{Entry, EntryResponse, NodeId};
+use weft_proto::wire::levels;
 use weft_proto::wire::view::CentreStatus;
-use weft_proto::wire::{levels, raft as wire};
 
 use super::batch::transfer_time;
 use super::disk::{Disk, DiskImage};
 use super::log::{LogStore, entry_weight};
 use super::network::NetworkFactory;
+use super::requests::PartialSnapshot;
 use super::spans::{failed_process, trace_commit};
-use super::state_machine::{Observer, SharedState, StateMachine, is_snapshot};
-use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
+use super::state_machine::{Observer, SharedState, StateMachine};
+use super::timings::{RaftTimings, settings};
+use super::types::TypeConfig;
 use super::{clock, watch};
-use crate::limits::{LOG_BYTES_MAX, SNAPSHOT_BYTES_MAX};
+use crate::limits::LOG_BYTES_MAX;
 use crate::mesh::Transport;
 use crate::metrics::METRICS;
 use crate::topology::Topology;
-
-/// Raft heartbeat and election timings. All nodes should use the same values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RaftTimings {
-    /// Interval and timeout of the leader's heartbeats. It must exceed nearly every round trip between the nodes.
-    pub heartbeat: Duration,
-    /// A follower starts an election after `election_max` of silence plus a random time between this and
-    /// `election_max`. A failed leader is therefore detected within twice `election_max`.
-    pub election_min: Duration,
-    /// See [`Self::election_min`]; also the leader's lease.
-    pub election_max: Duration,
-}
-
-impl Default for RaftTimings {
-    /// Suits round trips well below 40 ms. A failed leader is replaced within 400 ms, so claims succeed again within
-    /// 500 ms.
-    fn default() -> Self {
-        let ms = Duration::from_millis;
-        Self { heartbeat: ms(40), election_min: ms(100), election_max: ms(200) }
-    }
-}
 
 /// The configuration of a Raft instance.
 pub struct ConsensusConfig<T> {
@@ -132,45 +113,15 @@ pub struct RaftStatus {
 #[derive(Clone)]
 pub struct Consensus<T> {
     id: NodeId,
-    raft: Raft<TypeConfig, StateMachine>,
+    pub(super) raft: Raft<TypeConfig, StateMachine>,
     log: LogStore,
     disk: Arc<dyn Disk>,
     transport: T,
     topology: Topology,
     state: SharedState,
-    incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
+    pub(super) incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
     /// Set once this node has left Raft to follow a view.
     centre: watch::Sender<Option<CentreStatus>>,
-}
-
-/// A partly received snapshot, identified so that parts of different snapshots are never mixed.
-struct PartialSnapshot {
-    from: NodeId,
-    vote: wire::Vote,
-    last: Option<wire::LogId>,
-    total: u64,
-    bytes: Vec<u8>,
-}
-
-impl PartialSnapshot {
-    fn begin(from: NodeId, part: &wire::SnapshotPart) -> Self {
-        Self { from, vote: part.vote, last: part.last, total: part.total, bytes: Vec::new() }
-    }
-
-    /// Whether the part belongs to this snapshot.
-    fn is_of(&self, from: NodeId, part: &wire::SnapshotPart) -> bool {
-        self.is_by(from, part) && (self.last, self.total) == (part.last, part.total)
-    }
-
-    fn is_by(&self, from: NodeId, part: &wire::SnapshotPart) -> bool {
-        (self.from, self.vote) == (from, part.vote)
-    }
-
-    /// Whether the part is a late one from an older snapshot of the same leader.
-    fn supersedes(&self, from: NodeId, part: &wire::SnapshotPart) -> bool {
-        let index = |last: Option<wire::LogId>| last.map(|id| id.index);
-        self.is_by(from, part) && index(self.last) > index(part.last)
-    }
 }
 
 /// The retry delay while the leader is unknown.
@@ -296,7 +247,7 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// The disk error that is blocking durable writes, if any. Requests would hang inside Raft, so they are refused.
-    fn stalled(&self) -> Option<String> {
+    pub(super) fn stalled(&self) -> Option<String> {
         self.disk.failure().filter(|failure| failure.waits).map(|failure| failure.cause)
     }
 
@@ -385,7 +336,7 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
+    pub(super) async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
         if self.follows_view() {
             return Ok(ProposeResponse::NotLeader(None));
         }
@@ -433,7 +384,7 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    async fn read_index_here(&self) -> Result<ReadIndex, ProposeError> {
+    pub(super) async fn read_index_here(&self) -> Result<ReadIndex, ProposeError> {
         if self.follows_view() {
             return Ok(ReadIndex::Unsure);
         }
@@ -508,153 +459,4 @@ impl<T: Transport> Consensus<T> {
         // An error means that it has already stopped.
         let _ = self.raft.shutdown().await;
     }
-
-    /// Handles a request from another node.
-    pub async fn answer(&self, from: NodeId, request: ControlRequest) -> ControlResponse {
-        // Proposals and reads time out, but other requests would hang.
-        let waits = !matches!(request, ControlRequest::Propose(_) | ControlRequest::ReadIndex(()));
-        if waits && self.stalled().is_some() || self.follows_view() {
-            return ControlResponse::Unable(());
-        }
-        match request {
-            ControlRequest::Append(append) => self.append(append).await,
-            ControlRequest::Vote(ballot) => voted(self.raft.vote(ballot_from_wire(ballot)).await),
-            ControlRequest::PreVote(ballot) => voted(self.raft.pre_vote(ballot_from_wire(ballot)).await),
-            ControlRequest::Snapshot(part) => self.snapshot_part(from, part).await,
-            ControlRequest::Transfer(transfer) => self.transferred(&transfer).await,
-            ControlRequest::Propose(entry) => {
-                let proposed = self.propose_here(&entry).await;
-                proposed.map_or(ControlResponse::Unable(()), ControlResponse::Proposed)
-            }
-            // These are not Raft requests and are handled earlier.
-            ControlRequest::AuthorityKey(())
-            | ControlRequest::Certificate(_)
-            | ControlRequest::Rekey(_)
-            | ControlRequest::IsMember(_)
-            | ControlRequest::Reached(_)
-            | ControlRequest::Links(_)
-            | ControlRequest::Forward(_)
-            | ControlRequest::Forwarded(_)
-            | ControlRequest::DialBack(())
-            | ControlRequest::Demand(_)
-            | ControlRequest::View(_)
-            | ControlRequest::ViewPart(_)
-            | ControlRequest::Holder(())
-            | ControlRequest::BoxRefused(_)
-            | ControlRequest::Query(_) => ControlResponse::Unsupported(()),
-            ControlRequest::ReadIndex(()) => {
-                self.read_index_here().await.map_or(ControlResponse::Unable(()), ControlResponse::ReadIndex)
-            }
-        }
-    }
-
-    async fn append(&self, append: wire::AppendRequest) -> ControlResponse {
-        use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-        let Some(entries) = append.entries.into_iter().map(types::entry).collect::<Option<Vec<_>>>() else {
-            return ControlResponse::Unsupported(());
-        };
-        let request = AppendEntriesRequest {
-            vote: types::vote(append.vote),
-            prev_log_id: append.previous.map(types::log_id),
-            entries,
-            leader_commit: append.committed.map(types::log_id),
-        };
-        match self.raft.append_entries(request).await {
-            Ok(AppendEntriesResponse::Success) => ControlResponse::Appended(wire::AppendResponse::All),
-            Ok(AppendEntriesResponse::PartialSuccess(id)) => {
-                ControlResponse::Appended(wire::AppendResponse::Upto(id.map(types::log_id_to_wire)))
-            }
-            Ok(AppendEntriesResponse::Conflict) => ControlResponse::Appended(wire::AppendResponse::Conflict),
-            Ok(AppendEntriesResponse::HigherVote(vote)) => {
-                ControlResponse::Appended(wire::AppendResponse::HigherVote(types::vote_to_wire(&vote)))
-            }
-            Err(_) => ControlResponse::Unable(()),
-        }
-    }
-
-    /// Receives one snapshot part. A part at offset 0 restarts the transfer, and out-of-order parts are refused.
-    async fn snapshot_part(&self, from: NodeId, part: wire::SnapshotPart) -> ControlResponse {
-        let Some(bytes) = self.collect(from, &part) else { return ControlResponse::Unable(()) };
-        let Some(bytes) = bytes else { return ControlResponse::SnapshotTaken(part.vote) };
-        let (membership_log_id, members) = part.membership;
-        let Some(last_membership) = types::stored_membership(membership_log_id, members) else {
-            return ControlResponse::Unsupported(());
-        };
-        let meta = SnapshotMeta { last_log_id: part.last.map(types::log_id), last_membership };
-        // An invalid snapshot would be a fatal error inside Raft.
-        if !is_snapshot(&bytes, &meta) {
-            return ControlResponse::Unable(());
-        }
-        let snapshot = Snapshot { meta, snapshot: bytes };
-        match self.raft.install_full_snapshot(types::vote(part.vote), snapshot).await {
-            Ok(answer) => ControlResponse::SnapshotTaken(types::vote_to_wire(&answer.vote)),
-            Err(_) => ControlResponse::Unable(()),
-        }
-    }
-
-    /// Returns the whole snapshot once the last part arrives, or `None` for an out-of-order part.
-    #[expect(clippy::option_option, reason = "refused, not yet complete, complete")]
-    fn collect(&self, from: NodeId, part: &wire::SnapshotPart) -> Option<Option<Vec<u8>>> {
-        let total = usize::try_from(part.total).ok().filter(|total| *total <= SNAPSHOT_BYTES_MAX)?;
-        let mut incoming = self.incoming_snapshot.lock();
-        if part.offset == 0 && !incoming.as_ref().is_some_and(|known| known.supersedes(from, part)) {
-            *incoming = Some(PartialSnapshot::begin(from, part));
-        }
-        let known = incoming.as_mut().filter(|known| known.is_of(from, part))?;
-        if known.bytes.len() as u64 != part.offset || known.bytes.len() + part.bytes.len() > total {
-            return None;
-        }
-        known.bytes.extend_from_slice(&part.bytes);
-        let complete = known.bytes.len() == total;
-        Some(incoming.take_if(|_| complete).map(|whole| whole.bytes))
-    }
-
-    async fn transferred(&self, transfer: &wire::TransferRequest) -> ControlResponse {
-        let last = transfer.last.map(types::log_id);
-        let request = openraft::raft::TransferLeaderRequest::new(types::vote(transfer.from), transfer.to, last);
-        match self.raft.handle_transfer_leader(request).await {
-            Ok(taken) => ControlResponse::Transferred(taken.is_ok()),
-            Err(_) => ControlResponse::Unable(()),
-        }
-    }
-}
-
-fn settings(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    Config {
-        cluster_name: "weft".into(),
-        heartbeat_interval: ms(timings.heartbeat),
-        election_timeout_min: ms(timings.election_min),
-        election_timeout_max: ms(timings.election_max),
-        enable_pre_vote: Some(true),
-        // Lets an isolated leader notice that it lost its quorum. Its lease expires before any election timeout.
-        quorum_loss_probe_interval: Some(ms(timings.election_max) * 4),
-        // A leader replicates entries before they are on its own disk. If it resumed the same term after a restart, two
-        // different entries could commit with the same log id, as the simulation showed. It must be re-elected.
-        enable_leader_restore: Some(false),
-        max_payload_entries: 512,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(8192),
-        max_in_snapshot_log_to_keep: 1024,
-        replication_lag_threshold: 16384,
-        ..Config::default()
-    }
-    .validate()
-}
-
-fn ballot_from_wire(ballot: wire::VoteRequest) -> openraft::raft::VoteRequest<TypeConfig> {
-    openraft::raft::VoteRequest {
-        vote: types::vote(ballot.vote),
-        last_log_id: ballot.last.map(types::log_id),
-        leadership_transfer: ballot.leadership_transfer,
-    }
-}
-
-fn voted(answer: Result<openraft::raft::VoteResponse<TypeConfig>, RaftError<TypeConfig>>) -> ControlResponse {
-    answer.map_or(ControlResponse::Unable(()), |answer| {
-        ControlResponse::Voted(wire::VoteResponse {
-            vote: types::vote_to_wire(&answer.vote),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.map(types::log_id_to_wire),
-        })
-    })
 }

@@ -13,23 +13,26 @@ mod consensus;
 mod disk;
 mod log;
 mod network;
+mod requests;
 mod rewrite;
 mod runtime;
 mod spans;
 mod state_machine;
 #[cfg(test)]
 mod tests;
+mod timings;
 mod types;
 mod watch;
 
 #[cfg(test)]
 pub(crate) use clock::NodeClock;
-pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, RaftTimings, StartError};
+pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, StartError};
 pub use disk::{Disk, DiskFailure, DiskImage, MemoryDisk, Write, WriteCallback};
 pub use rewrite::{backup, begin_alone, read_backup, replay_log};
 pub use runtime::seed;
 pub(crate) use spans::trace_failover;
 pub use state_machine::{Observer, SharedState};
+pub use timings::RaftTimings;
 
 /// The released name of [`WriteCallback`].
 #[deprecated(note = "renamed to `WriteCallback`")]
