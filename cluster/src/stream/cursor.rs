@@ -95,6 +95,8 @@ pub struct Cursor {
     audio_is_true: bool,
     /// One bit per track that is waiting for a random access point.
     waiting: u32,
+    /// One bit per track that has had no unit in this generation.
+    unstarted: u32,
     generation: u32,
     skipped: u64,
     tokens: u64,
@@ -121,6 +123,7 @@ impl Cursor {
             audio_given: i64::MIN,
             audio_is_true: false,
             waiting: 0,
+            unstarted: 0,
             generation: 0,
             skipped: 0,
             tokens: PACE_BURST_BYTES,
@@ -176,6 +179,7 @@ impl Cursor {
                 break;
             }
             if self.next < self.ahead && !entry.is_dependent() {
+                self.follow_generation(entry);
                 self.next += 1;
                 continue;
             }
@@ -321,14 +325,24 @@ impl Cursor {
         self.squeeze = TimeCompression::new(from_micros, live, paced.max(BURST));
     }
 
-    /// Whether to deliver the entry. Drops undecodable units, and non-reference frames if the reader is late.
-    fn admits(&mut self, entry: &Entry, now: Now) -> bool {
+    /// A publisher starts each dependent track with a random access point, so a new generation need not wait for one,
+    /// unless a relay has lost its beginning.
+    fn follow_generation(&mut self, entry: &Entry) {
         if entry.generation != self.generation {
-            // A publisher starts each dependent track with a random access point, so there is no need to wait.
             self.generation = entry.generation;
             self.waiting = 0;
+            self.unstarted = dependent_tracks(entry);
             self.squeeze = self.squeeze.filter(|squeeze| squeeze.covers(entry.dts_micros));
         }
+        if entry.missed {
+            self.waiting |= self.unstarted;
+        }
+        self.unstarted &= !bit(entry);
+    }
+
+    /// Whether to deliver the entry. Drops undecodable units, and non-reference frames if the reader is late.
+    fn admits(&mut self, entry: &Entry, now: Now) -> bool {
+        self.follow_generation(entry);
         if entry.is_omitted() && self.videos == VideoSet::ALL {
             self.waiting |= bit(entry);
             self.skipped += 1;

@@ -97,6 +97,23 @@ fn backlog_within_group_is_compressed() {
 }
 
 #[test]
+fn new_publisher_whose_keyframe_was_lost_starts_at_the_next() {
+    // The relay notices the gap at the first unit behind it, which may be audio.
+    for first_track in [0, 1] {
+        let mut log = log(2, 25);
+        let mut cursor = Cursor::new(PLAYER, StartLimits::default());
+        read(&mut cursor, &log, at(1));
+        for (n, track, key) in [(3, first_track, first_track == 1), (4, 0, false), (5, 0, true), (6, 0, false)] {
+            let entry = Arc::into_inner(entry_on(track, n, key, 1000)).unwrap();
+            log.push(Arc::new(Entry { generation: 1, missed: n == 3, ..entry }));
+        }
+        let mut video = read(&mut cursor, &log, at(6));
+        video.retain(|n| *n != 3 || first_track == 0);
+        assert_eq!(video, [5, 6]);
+    }
+}
+
+#[test]
 fn evicted_reader_resumes_at_keyframe() {
     let limits = LogLimits { group_bytes_max: 20_000, keep: Duration::from_millis(200), ..LogLimits::default() };
     let mut log = Log::new(limits);
