@@ -1,5 +1,6 @@
 //! The parent's side of a relay: accepts a child's subscriptions and serves them.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -29,13 +30,17 @@ const SCOPE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves a child until its connection ends.
 pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: NodeId) {
-    info!(%child, "relay subscriber connected");
+    // A connection that only checks the port is not logged.
+    let is_used = Cell::new(false);
     let relays = &shard.relays.0;
     let sender = RelaySender::new(connection.clone(), relays.clock, relays.latency_max);
     let number = shard.children.borrow_mut().add(child, connection.clone(), sender.clone());
     shard.has_work.notify_one();
     let subscriptions = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
+            if !is_used.replace(true) {
+                info!(%child, "relay subscriber connected");
+            }
             let (shard, sender) = (shard.clone(), sender.clone());
             spawn_local(async move {
                 if subscription(&shard, &sender, child, send, recv).await.is_none() {
@@ -49,8 +54,10 @@ pub(super) async fn serve(shard: &Rc<Shard>, connection: Connection, child: Node
         () = sender.run() => {}
     }
     shard.children.borrow_mut().remove(number);
-    let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
-    info!(%child, reason, "relay subscriber disconnected");
+    if is_used.get() {
+        let reason = connection.close_reason().map(|reason| reason.to_string()).unwrap_or_default();
+        info!(%child, reason, "relay subscriber disconnected");
+    }
 }
 
 async fn subscription(
