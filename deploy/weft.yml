@@ -97,9 +97,9 @@ apiPrivilegedIPs: []
 #   peers: []
 #   # The host name under which clients reach this node.
 #   publicHost: ''
-#   # Interval of the Raft leader's heartbeats. If unset, at least the measured round trip between the nodes.
+#   # Interval of the Raft leader's heartbeats. If `electionTimeout` is unset too, Weft chooses both.
 #   heartbeat: 40ms
-#   # Time without a heartbeat before an election; at least four heartbeats. If unset, five measured heartbeats.
+#   # Time without a heartbeat before an election; at least four heartbeats. Best left unset, with `heartbeat`.
 #   electionTimeout: 200ms
 #   # A node that is silent for this long is suspect. If unset, at least two measured round trips.
 #   suspectAfter: 300ms

@@ -1,13 +1,15 @@
-//! Adapts the timings to the measured round-trip times.
+//! Adapts the timings to the measured round-trip times and to the disk, and starts an election when the leader is gone.
 
 use std::time::Duration;
 
 use tracing::{info, warn};
 use weft_proto::time::Now;
 
-use super::member::{Inner, Member};
+use super::config::MemberTimings;
+use super::elections::ratio;
+use super::member::{Inner, Member, MemberTask};
 use crate::mesh::Transport;
-use crate::raft::RaftStatus;
+use crate::raft::{RaftStatus, RaftTimings, stretch};
 
 /// Selects the timings that adapt to round-trip times. Explicitly configured timings stay fixed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,15 +20,49 @@ pub struct AdaptiveTimings {
     pub liveness: bool,
 }
 
+impl MemberTimings {
+    /// The steps in which the timings follow the round trip.
+    pub(super) fn round_trip_step(&self) -> Duration {
+        if self.follow.raft { RaftTimings::default().heartbeat } else { self.raft.heartbeat }
+    }
+}
+
 impl<T: Transport> Member<T> {
+    /// Sets the speed of Raft's clock. Called on every tick.
+    pub(super) fn pace_raft(&self, inner: &mut Inner, raft_status: &RaftStatus, hears_majority: bool) {
+        let MemberTimings { raft, follow, .. } = self.shared.timings;
+        let for_distance = if follow.raft { ratio(inner.distance.max_round_trip(), raft.heartbeat) } else { 1 };
+        // Followers with slow disks acknowledge late. That must not cost the leader its lease.
+        let is_late = raft_status.confirmed.is_some_and(|age| age > stretch(raft.election_max / 2));
+        let disk = self.consensus().disk().latency();
+        let patience = inner.elections.slowness(raft_status, disk, is_late && hears_majority);
+        self.consensus().slow_down(for_distance.max(patience));
+    }
+
+    /// Ends the lease of a leader that is gone, and asks for votes when it is this node's turn.
+    pub(super) fn review_leader(&self, raft_status: &RaftStatus) {
+        let vacancy = {
+            let state = self.consensus().state().read();
+            let Inner { elections, heartbeats, distance, .. } = &mut *self.shared.inner.lock();
+            elections.vacancy(&state, raft_status, heartbeats, distance.max_round_trip(), self.now())
+        };
+        if let Some(vacancy) = vacancy
+            && self.consensus().end_lease(vacancy.term)
+            && vacancy.is_my_turn
+        {
+            self.once(MemberTask::Canvass, |member| async move { member.consensus().canvass().await });
+        }
+    }
+
     /// Scales the timings to the round-trip time to the other voters. Called on every tick.
     pub(super) fn follow(&self, inner: &mut Inner, raft_status: &RaftStatus, now: Now) {
         let longest = self.longest_round_trip(inner, raft_status);
-        let Some(factor) = inner.distance.update(longest, now) else { return };
-        let (timings, reach) = (self.shared.timings, inner.distance.max_round_trip());
-        if timings.follow.raft {
-            self.shared.consensus.slow_down(factor);
+        if inner.distance.update(longest, now).is_none() {
+            return;
         }
+        let timings = self.shared.timings;
+        let reach = inner.distance.max_round_trip();
+        let factor = ratio(reach, timings.raft.heartbeat);
         if timings.follow.liveness {
             inner.heartbeats.set_timings(timings.liveness.for_round_trip(reach));
         }

@@ -290,6 +290,11 @@ impl Heartbeats {
         self.has_stopped(node, incarnation) || self.window.is_cut(node, incarnation)
     }
 
+    /// This node's own verdict on a process.
+    pub(super) fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
+        self.window.health(node, incarnation, now)
+    }
+
     /// The highest incarnation of a node that is known here.
     pub(super) fn incarnation_of(&self, node: NodeId) -> Option<u64> {
         self.window.incarnation(node)

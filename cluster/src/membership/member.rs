@@ -19,6 +19,7 @@ use weft_proto::wire::view::CentreStatus;
 use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
 use super::edge::Uplink;
+use super::elections::Elections;
 use super::fleet::{EdgeStanding, RefusalBoard, SavedView, SettingsProjector, ViewFeed, ViewProgress};
 use super::gossip::Gossip;
 use super::heartbeats::Heartbeats;
@@ -83,6 +84,7 @@ pub(super) struct Inner {
     pub(super) peer_verdicts: PeerVerdicts,
     pub(super) removed_since: Option<Now>,
     pub(super) distance: RttScaler,
+    pub(super) elections: Elections,
     pub(super) gossip: Gossip,
     pub(super) lag: LagTracker,
     pub(super) uplink: Uplink,
@@ -144,6 +146,8 @@ pub(super) enum MemberTask {
     CheckIn,
     View,
     StoreView,
+    /// Asking for votes, because the leader is gone.
+    Canvass,
     /// Transferring leadership.
     Resign,
     Change,
@@ -204,7 +208,8 @@ impl<T: Transport> Member<T> {
             remembered: BTreeMap::new(),
             peer_verdicts: PeerVerdicts::default(),
             removed_since: None,
-            distance: RttScaler::new(config.timings.raft.heartbeat),
+            distance: RttScaler::new(config.timings.round_trip_step()),
+            elections: Elections::new(config.id, config.timings.raft, config.timings.follow.raft),
             gossip: Gossip::default(),
             lag: LagTracker::default(),
             uplink: Uplink::default(),
@@ -420,8 +425,10 @@ impl<T: Transport> Member<T> {
         let unseen = inner.heartbeats.unseen(state.members(), now);
         inner.note(&raft_status);
         self.follow(&mut inner, &raft_status, now);
+        self.pace_raft(&mut inner, &raft_status, !is_isolated);
         drop(inner);
         drop(state);
+        self.review_leader(&raft_status);
         self.shared.events.quorum(is_part);
         self.shared.events.isolated(is_isolated);
         self.shared.events.unseen(unseen);
@@ -526,6 +533,7 @@ impl<T: Transport> Member<T> {
         drop((inner, state));
         self.shared.events.unseen(unseen);
         self.shared.contact_lost.notify_waiters();
+        self.review_leader(&self.shared.consensus.raft_status());
     }
 
     fn take(&self, event: Incoming) {

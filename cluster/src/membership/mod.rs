@@ -15,6 +15,7 @@ mod config;
 mod demand;
 mod edge;
 mod edge_guard;
+mod elections;
 mod fleet;
 mod gossip;
 mod heartbeats;

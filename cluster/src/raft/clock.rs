@@ -1,8 +1,7 @@
-//! Raft's per-thread clock, which can run slower than real time.
+//! Raft's per-thread clock, which can run slower than real time, stand still, and jump ahead.
 //!
-//! openraft's timings are fixed at construction and measured on its runtime's clock. Slowing that clock for distant
-//! nodes scales heartbeats, elections and leases together at run time. Safety does not depend on the clock, because a
-//! majority confirms every read.
+//! openraft's timings are fixed at construction and measured on its runtime's clock. Slowing that clock scales heartbeats,
+//! elections and leases together at run time. Safety does not depend on the clock, because a majority confirms every read.
 
 use std::cell::Cell;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -14,7 +13,9 @@ use tokio::time::Instant;
 struct ClockScale {
     /// Real time per unit of Raft time.
     slowness: u32,
-    /// The time of the last change, on both clocks.
+    /// The most Raft time that passes between two readings.
+    step_max: Duration,
+    /// The time of the last reading, on both clocks.
     world: Instant,
     raft: Instant,
 }
@@ -24,10 +25,36 @@ thread_local! {
     static PACE: Cell<Option<ClockScale>> = const { Cell::new(None) };
 }
 
+impl ClockScale {
+    fn advanced(self) -> Self {
+        let world = Instant::now();
+        let step = (world - self.world) / self.slowness;
+        Self { world, raft: self.raft + step.min(self.step_max), ..self }
+    }
+}
+
+fn adjust(change: impl FnOnce(&mut ClockScale)) {
+    let now = Instant::now();
+    let unscaled = ClockScale { slowness: 1, step_max: Duration::MAX, world: now, raft: now };
+    let mut pace = PACE.get().map_or(unscaled, ClockScale::advanced);
+    change(&mut pace);
+    PACE.set(Some(pace));
+}
+
 /// Slows Raft's clock by this factor from now on. 1 is normal speed.
 pub(crate) fn slow_down(slowness: u32) {
-    let (world, raft) = (Instant::now(), RaftInstant::at_present().0);
-    PACE.set(Some(ClockScale { slowness: slowness.max(1), world, raft }));
+    adjust(|pace| pace.slowness = slowness.max(1));
+}
+
+/// Makes any pause of this thread count as at most `step_max`. A node that did not run cannot tell whether others were
+/// silent. openraft reads the clock several times in each heartbeat interval, so a longer step is such a pause.
+pub(super) fn shorten_pauses(step_max: Duration) {
+    adjust(|pace| pace.step_max = step_max);
+}
+
+/// Moves the clock forward to `instant`, unless that has passed.
+pub(super) fn skip_to(instant: RaftInstant) {
+    adjust(|pace| pace.raft = pace.raft.max(instant.0));
 }
 
 /// The clock of one simulated node. Simulated nodes share a thread, but each scales its own clock.
@@ -56,9 +83,10 @@ pub(crate) fn stretch(duration: Duration) -> Duration {
 pub(crate) struct RaftInstant(Instant);
 
 impl RaftInstant {
-    fn at_present() -> Self {
-        let now = Instant::now();
-        Self(PACE.get().map_or(now, |pace| pace.raft + (now - pace.world) / pace.slowness))
+    pub(super) fn at_present() -> Self {
+        let pace = PACE.get().map(ClockScale::advanced);
+        PACE.set(pace);
+        Self(pace.map_or_else(Instant::now, |pace| pace.raft))
     }
 
     /// Converts to a real instant at the current scale.
@@ -130,5 +158,17 @@ mod tests {
         slow_down(1);
         tokio::time::advance(ms(10)).await;
         assert_eq!(RaftInstant::at_present() - start, ms(120));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clock_omits_pauses_and_skips_only_forward() {
+        let ms = Duration::from_millis;
+        shorten_pauses(ms(200));
+        let start = RaftInstant::at_present();
+        tokio::time::advance(ms(5000)).await;
+        assert_eq!(RaftInstant::at_present() - start, ms(200));
+        skip_to(start + ms(1000));
+        skip_to(start + ms(500));
+        assert_eq!(RaftInstant::at_present() - start, ms(1000));
     }
 }

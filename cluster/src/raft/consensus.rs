@@ -18,6 +18,7 @@ use weft_proto::wire::view::CentreStatus;
 
 use super::batch::transfer_time;
 use super::disk::{Disk, DiskImage};
+use super::lease::LeaderLease;
 use super::log::{LogStore, entry_weight};
 use super::network::NetworkFactory;
 use super::requests::PartialSnapshot;
@@ -120,6 +121,7 @@ pub struct Consensus<T> {
     topology: Topology,
     state: SharedState,
     pub(super) incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
+    pub(super) lease: LeaderLease,
     /// Set once this node has left Raft to follow a view.
     centre: watch::Sender<Option<CentreStatus>>,
 }
@@ -129,6 +131,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The timeout for one attempt at one node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1000);
+
+/// A proposal's timeout doubles with each attempt that runs out, because other nodes may have slow disks.
+pub(super) const ATTEMPT_DOUBLINGS_MAX: u32 = 2;
+
+/// A commit waits for the write before its own, and an election before it needs several more.
+const WRITES_PER_COMMIT: u32 = 4;
+
+/// A disk is hung once a write has taken this long.
+const HUNG_AFTER: Duration = Duration::from_secs(4);
 
 impl<T: Transport> Consensus<T> {
     /// Starts from the `image` returned by [`Disk::load`].
@@ -142,6 +153,7 @@ impl<T: Transport> Consensus<T> {
             return Err(StartError::TooOld(level));
         }
         let settings = settings(&timings).map_err(|error| StartError::Raft(error.to_string()))?;
+        clock::shorten_pauses(timings.heartbeat * 2);
         let network = NetworkFactory::new(id, transport.clone());
         let raft = Raft::new(id, Arc::new(settings), network, log.clone(), machine).await;
         let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
@@ -154,6 +166,7 @@ impl<T: Transport> Consensus<T> {
             transport,
             state,
             incoming_snapshot: Arc::default(),
+            lease: LeaderLease::new(timings.election_max),
             centre: watch::channel(None).0,
         })
     }
@@ -165,7 +178,7 @@ impl<T: Transport> Consensus<T> {
         self.raft.initialize(voters).await.map_err(|error| StartError::Raft(error.to_string()))
     }
 
-    /// Multiplies all Raft timings on this thread by `factor`, for high-latency links.
+    /// Multiplies all Raft timings on this thread by `factor`, for long links and slow disks.
     pub fn slow_down(&self, factor: u32) {
         clock::slow_down(factor);
     }
@@ -174,6 +187,22 @@ impl<T: Transport> Consensus<T> {
     pub async fn campaign(&self) {
         // Fails only if Raft has stopped, which the next proposal reports.
         let _ = self.raft.trigger().elect(false).await;
+    }
+
+    /// Lets this node vote for a successor of the leader of `term`, which is gone. Returns false if an election has begun.
+    pub(crate) fn end_lease(&self, term: u64) -> bool {
+        // The metrics lag while a vote is being written.
+        let is_current = self.log.vote().is_some_and(|vote| vote.committed && vote.leader_id.term == term);
+        if is_current {
+            self.lease.end();
+        }
+        is_current
+    }
+
+    /// Asks the voters whether they would elect this node, and starts an election if a majority would.
+    pub(crate) async fn canvass(&self) {
+        // Fails only if Raft has stopped, which the next proposal reports.
+        let _ = self.raft.trigger().elect(true).await;
     }
 
     /// This node's copy of the replicated state.
@@ -236,9 +265,11 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    /// The time that commits and reads get on top of their deadlines, for the distance to the other core nodes.
+    /// The time that commits and reads get on top of their deadlines, for the distance to the other core nodes and for
+    /// this node's disk.
     pub fn allowance(&self) -> Duration {
-        self.topology.read().commit_allowance(self.id)
+        let write = self.disk.latency().latest.min(HUNG_AFTER / 2);
+        self.topology.read().commit_allowance(self.id) + write * WRITES_PER_COMMIT
     }
 
     /// The node's storage.
@@ -246,9 +277,12 @@ impl<T: Transport> Consensus<T> {
         &*self.disk
     }
 
-    /// The disk error that is blocking durable writes, if any. Requests would hang inside Raft, so they are refused.
+    /// What blocks durable writes, if anything. Requests would hang inside Raft, so they are refused.
     pub(super) fn stalled(&self) -> Option<String> {
-        self.disk.failure().filter(|failure| failure.waits).map(|failure| failure.cause)
+        if let Some(failure) = self.disk.failure() {
+            return failure.waits.then_some(failure.cause);
+        }
+        (self.disk.latency().waiting >= HUNG_AFTER).then(|| "a write to the data folder does not finish".to_owned())
     }
 
     /// The current leader. Cheaper than [`Self::raft_status`], since every proposal needs it.
@@ -280,10 +314,15 @@ impl<T: Transport> Consensus<T> {
         let deadline = Instant::now() + within + self.allowance();
         let attempts = async {
             let mut hint = None;
+            let mut doublings = 0;
             loop {
-                match self.propose_once(hint.take(), entry).await? {
+                let begun = Instant::now();
+                match self.propose_once(hint.take(), entry, doublings).await? {
                     ProposeResponse::Done { index, answer } => return Ok((index, answer)),
                     ProposeResponse::NotLeader(leader) => hint = leader,
+                }
+                if begun.elapsed() >= ATTEMPT_TIMEOUT {
+                    doublings = ATTEMPT_DOUBLINGS_MAX.min(doublings + 1);
                 }
                 if hint.is_none() {
                     sleep(RETRY_DELAY).await;
@@ -294,21 +333,26 @@ impl<T: Transport> Consensus<T> {
     }
 
     /// Proposes at the hinted leader, or else at the known one.
-    async fn propose_once(&self, hint: Option<NodeId>, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
+    async fn propose_once(
+        &self,
+        hint: Option<NodeId>,
+        entry: &Entry,
+        doublings: u32,
+    ) -> Result<ProposeResponse, ProposeError> {
         // If Raft has stopped here, the others could commit the entry but this node would never apply it.
         let known = self.leader()?;
         let Some(leader) = hint.or(known).filter(|leader| *leader != self.id) else {
-            return self.propose_here(entry).await;
+            return self.propose_here(entry, doublings).await;
         };
-        match self.ask(leader, ControlRequest::Propose(entry.clone()), self.attempt_timeout(entry)).await {
+        match self.ask(leader, ControlRequest::Propose(entry.clone()), self.attempt_timeout(entry, doublings)).await {
             Some(ControlResponse::Proposed(proposed)) => Ok(proposed),
             _ => Ok(ProposeResponse::NotLeader(None)),
         }
     }
 
     /// A large entry on a thin line is not proposed again while it is still being sent.
-    fn attempt_timeout(&self, entry: &Entry) -> Duration {
-        ATTEMPT_TIMEOUT + self.allowance() + transfer_time(entry_weight(entry))
+    fn attempt_timeout(&self, entry: &Entry, doublings: u32) -> Duration {
+        ATTEMPT_TIMEOUT * (1 << doublings) + self.allowance() + transfer_time(entry_weight(entry))
     }
 
     /// Sends a request to the leader. Gives up when the leader changes, so a dead leader costs only one election.
@@ -336,12 +380,13 @@ impl<T: Transport> Consensus<T> {
         }
     }
 
-    pub(super) async fn propose_here(&self, entry: &Entry) -> Result<ProposeResponse, ProposeError> {
+    pub(super) async fn propose_here(&self, entry: &Entry, doublings: u32) -> Result<ProposeResponse, ProposeError> {
         if self.follows_view() {
             return Ok(ProposeResponse::NotLeader(None));
         }
         let (begun, failed) = (Instant::now(), failed_process(entry, &self.state));
-        match tokio::time::timeout(self.attempt_timeout(entry), self.raft.client_write(entry.clone())).await {
+        match tokio::time::timeout(self.attempt_timeout(entry, doublings), self.raft.client_write(entry.clone())).await
+        {
             Ok(Ok(written)) => {
                 let (index, answer) = (written.log_id.index, written.data);
                 trace_commit((index, entry, answer), failed, &self.state.read(), begun.elapsed());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 /// A write operation. Writes take effect in submission order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +53,11 @@ pub trait Disk: Send + Sync + 'static {
         None
     }
 
+    /// How long durable writes take at present.
+    fn latency(&self) -> DiskLatency {
+        DiskLatency::default()
+    }
+
     /// Marks the node as standalone, so no peer relies on its acknowledgements. From now on, blocked writes are
     /// acknowledged anyway and written when possible.
     fn stand_alone(&self) {}
@@ -74,6 +80,15 @@ pub struct DiskFailure {
     pub cause: String,
     /// Whether writes are blocked until the disk recovers.
     pub waits: bool,
+}
+
+/// The speed of a disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskLatency {
+    /// The duration of the latest durable write.
+    pub latest: Duration,
+    /// How long the oldest unfinished write has been running.
+    pub waiting: Duration,
 }
 
 impl DiskImage {

@@ -74,6 +74,11 @@ impl LogStore {
         self.inner.lock().bytes
     }
 
+    /// The latest vote, which may not be on the disk yet.
+    pub(super) fn vote(&self) -> Option<Vote> {
+        self.inner.lock().vote
+    }
+
     /// Drops the entries from memory, once Raft has shut down.
     pub(crate) fn clear(&self) {
         *self.inner.lock() = Inner::default();

@@ -11,6 +11,7 @@ mod batch;
 mod clock;
 mod consensus;
 mod disk;
+mod lease;
 mod log;
 mod network;
 mod requests;
@@ -26,8 +27,9 @@ mod watch;
 
 #[cfg(test)]
 pub(crate) use clock::NodeClock;
+pub(crate) use clock::stretch;
 pub use consensus::{Consensus, ConsensusConfig, ProposeError, RaftStatus, StartError};
-pub use disk::{Disk, DiskFailure, DiskImage, MemoryDisk, Write, WriteCallback};
+pub use disk::{Disk, DiskFailure, DiskImage, DiskLatency, MemoryDisk, Write, WriteCallback};
 pub use rewrite::{backup, begin_alone, read_backup, replay_log};
 pub use runtime::seed;
 pub(crate) use spans::trace_failover;

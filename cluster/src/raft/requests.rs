@@ -5,7 +5,7 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::raft as wire;
 
-use super::consensus::Consensus;
+use super::consensus::{ATTEMPT_DOUBLINGS_MAX, Consensus};
 use super::state_machine::is_snapshot;
 use super::types::{self, Snapshot, SnapshotMeta, TypeConfig};
 use crate::limits::SNAPSHOT_BYTES_MAX;
@@ -50,13 +50,13 @@ impl<T: Transport> Consensus<T> {
             return ControlResponse::Unable(());
         }
         match request {
-            ControlRequest::Append(append) => self.append(append).await,
+            ControlRequest::Append(append) => self.lease.renewed_by(self.append(append)).await,
             ControlRequest::Vote(ballot) => voted(self.raft.vote(ballot_from_wire(ballot)).await),
             ControlRequest::PreVote(ballot) => voted(self.raft.pre_vote(ballot_from_wire(ballot)).await),
-            ControlRequest::Snapshot(part) => self.snapshot_part(from, part).await,
+            ControlRequest::Snapshot(part) => self.lease.renewed_by(self.snapshot_part(from, part)).await,
             ControlRequest::Transfer(transfer) => self.transferred(&transfer).await,
             ControlRequest::Propose(entry) => {
-                let proposed = self.propose_here(&entry).await;
+                let proposed = self.propose_here(&entry, ATTEMPT_DOUBLINGS_MAX).await;
                 proposed.map_or(ControlResponse::Unable(()), ControlResponse::Proposed)
             }
             // These are not Raft requests and are handled earlier.

@@ -10,15 +10,24 @@ pub struct RaftTimings {
     /// Interval and timeout of the leader's heartbeats. It must exceed nearly every round trip between the nodes.
     pub heartbeat: Duration,
     /// A follower starts an election after `election_max` of silence plus a random time between this and
-    /// `election_max`. A failed leader is therefore detected within twice `election_max`.
+    /// `election_max`. It starts one sooner if it has evidence that the leader is gone.
     pub election_min: Duration,
     /// See [`Self::election_min`]; also the leader's lease.
     pub election_max: Duration,
 }
 
+impl RaftTimings {
+    /// For a node whose user has set no Raft timing. The timer is then only a backstop, because the failure detector
+    /// finds a dead leader sooner.
+    pub const PATIENT: Self = Self {
+        heartbeat: Duration::from_millis(100),
+        election_min: Duration::from_millis(500),
+        election_max: Duration::from_secs(1),
+    };
+}
+
 impl Default for RaftTimings {
-    /// Suits round trips well below 40 ms. A failed leader is replaced within 400 ms, so claims succeed again within
-    /// 500 ms.
+    /// The values of a timing that the user has not set, beside one that is set. They suit round trips well below 40 ms.
     fn default() -> Self {
         let ms = Duration::from_millis;
         Self { heartbeat: ms(40), election_min: ms(100), election_max: ms(200) }

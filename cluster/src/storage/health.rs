@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::faults::DiskFaults;
-use crate::raft::DiskFailure;
+use crate::raft::{DiskFailure, DiskLatency};
 
 /// A durable write that takes this long is slow. A spinning disk needs a fifth of it.
 const SLOW_WRITE: Duration = Duration::from_millis(100);
@@ -46,6 +46,7 @@ struct WriteTimes {
     is_slow: bool,
     /// The latest writes that contradict `is_slow`.
     streak: u8,
+    latest: Duration,
     latest_slow: Duration,
 }
 
@@ -76,6 +77,11 @@ impl DiskHealth {
         result
     }
 
+    pub(super) fn latency(&self) -> DiskLatency {
+        let times = self.times.lock();
+        DiskLatency { latest: times.latest, waiting: times.waiting(Instant::now()) }
+    }
+
     pub(super) fn condition(&self) -> DiskCondition {
         let failure = self.cause.lock().clone();
         DiskCondition { failure, ..self.times.lock().condition(Instant::now()) }
@@ -91,9 +97,10 @@ impl WriteTimes {
         if let Some(index) = self.running.iter().position(|running| *running == begun) {
             self.running.swap_remove(index);
         }
-        let is_slow = now - begun >= SLOW_WRITE;
+        self.latest = now - begun;
+        let is_slow = self.latest >= SLOW_WRITE;
         if is_slow {
-            self.latest_slow = now - begun;
+            self.latest_slow = self.latest;
         }
         self.streak = if is_slow == self.is_slow { 0 } else { self.streak + 1 };
         if self.streak == STREAK {
@@ -102,10 +109,14 @@ impl WriteTimes {
         }
     }
 
+    fn waiting(&self, now: Instant) -> Duration {
+        self.running.iter().min().map_or(Duration::ZERO, |begun| now - *begun)
+    }
+
     fn condition(&self, now: Instant) -> DiskCondition {
         DiskCondition {
             failure: None,
-            waiting: self.running.iter().min().map_or(Duration::ZERO, |begun| now - *begun),
+            waiting: self.waiting(now),
             slow_write: self.is_slow.then_some(self.latest_slow),
             needs_probe: self.running.is_empty() && (self.is_slow || self.streak > 0),
         }

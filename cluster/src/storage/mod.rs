@@ -21,7 +21,7 @@ use weft_proto::wire::hello::ClusterId;
 
 use self::durable_log::DurableLog;
 use self::health::DiskHealth;
-use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
+use crate::raft::{Disk, DiskFailure, DiskImage, DiskLatency, Write, WriteCallback};
 use crate::sys;
 
 pub use self::faults::{DiskFault, DiskFaultLease, DiskFaults};
@@ -269,6 +269,10 @@ impl Disk for Storage {
 
     fn failure(&self) -> Option<DiskFailure> {
         self.health.failure()
+    }
+
+    fn latency(&self) -> DiskLatency {
+        self.health.latency()
     }
 
     fn stand_alone(&self) {

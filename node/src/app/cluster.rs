@@ -154,8 +154,13 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn timings(configured: &ClusterTimings) -> MemberTimings {
     let ClusterTimings { heartbeat, election_timeout, suspect_after, down_after, claim_timeout, .. } = *configured;
+    let raft = if configured.elections_follow {
+        RaftTimings::PATIENT
+    } else {
+        RaftTimings { heartbeat, election_min: election_timeout / 2, election_max: election_timeout }
+    };
     MemberTimings {
-        raft: RaftTimings { heartbeat, election_min: election_timeout / 2, election_max: election_timeout },
+        raft,
         liveness: LivenessTimings { suspect_after, down_after, ..LivenessTimings::default() },
         claim_timeout,
         voter_replace_after: configured.voter_replace_after,

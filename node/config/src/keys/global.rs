@@ -160,7 +160,7 @@ pub(crate) static CLUSTER: &[Key] = &[
         "heartbeat",
         Duration(10, 5_000),
         "40ms",
-        "Interval of the Raft leader's heartbeats. If unset, at least the measured round trip between the nodes.",
+        "Interval of the Raft leader's heartbeats. If `electionTimeout` is unset too, Weft chooses both.",
     )
     .same_on_all_nodes()
     .served(),
@@ -168,7 +168,7 @@ pub(crate) static CLUSTER: &[Key] = &[
         "electionTimeout",
         Duration(50, 50_000),
         "200ms",
-        "Time without a heartbeat before an election; at least four heartbeats. If unset, five measured heartbeats.",
+        "Time without a heartbeat before an election; at least four heartbeats. Best left unset, with `heartbeat`.",
     )
     .same_on_all_nodes()
     .served(),
