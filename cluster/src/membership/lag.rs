@@ -1,4 +1,4 @@
-//! Detects that this node's log stays behind the leader's. Performs no I/O.
+//! Detects that a node's log stays behind the leader's. Performs no I/O.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use weft_proto::time::Now;
 const LAG_AFTER: Duration = Duration::from_secs(1);
 
 /// Compares this node's progress with the indexes that the leader announces.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LagTracker {
     /// The highest announced index.
     latest: u64,

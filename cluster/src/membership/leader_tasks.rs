@@ -45,6 +45,8 @@ pub struct LeaderTasks {
     planned: u32,
     /// Assigns unowned sources to nodes.
     placer: SourcePlacer,
+    /// The nodes that are being removed.
+    leaving: BTreeSet<NodeId>,
     /// The link map, without which every node counts as reachable.
     topology: Option<Topology>,
     #[cfg(debug_assertions)]
@@ -72,6 +74,7 @@ impl LeaderTasks {
             last_scan: None,
             planned: 0,
             placer: SourcePlacer::new(),
+            leaving: BTreeSet::new(),
             topology: None,
             #[cfg(debug_assertions)]
             rehearsed: None,
@@ -82,6 +85,19 @@ impl LeaderTasks {
     pub(super) fn constrained_by(mut self, rules: SourceRules, topology: Topology, loads: LoadBoard) -> Self {
         (self.placer.rules, self.placer.loads, self.topology) = (rules, Some(loads), Some(topology));
         self
+    }
+
+    /// Notes which nodes must get no vote, and which no work. Called on every tick on every node.
+    pub(super) fn review_followers(
+        &mut self,
+        state: &State,
+        raft_status: &RaftStatus,
+        leaving: BTreeSet<NodeId>,
+        allowance: Duration,
+        now: Now,
+    ) {
+        self.leaving = leaving;
+        self.placer.stragglers.update(state, raft_status, allowance, now);
     }
 
     /// Returns the actions that are due. Called on every tick on every node; followers get none.
@@ -107,16 +123,18 @@ impl LeaderTasks {
         let mut actions: Vec<LeaderAction> = base(state, wall_micros).into_iter().collect();
         actions.extend(self.deaths(state, raft_status, heartbeats, now));
         actions.extend(replaced(state).map(LeaderAction::Propose));
+        actions.extend(self.placer.stragglers.withdrawals(state, raft_status).into_iter().map(LeaderAction::Propose));
         actions.extend(self.forget());
         actions.extend(unusable_standbys(state));
         actions.extend(is_scan_due.then(|| paths_beyond_scope(state)).into_iter().flatten());
         actions.extend(self.level(state));
         #[cfg(debug_assertions)]
         actions.extend(self.rehearse(state, raft_status.term, now));
-        let replicated = match &self.topology {
+        let mut replicated = match &self.topology {
             Some(topology) => voter_candidates(state, raft_status, &topology.read()),
             None => raft_status.replicated.iter().filter_map(|(node, at)| Some((*node, (*at)?))).collect(),
         };
+        replicated.retain(|node, _| !self.leaving.contains(node) && !self.is_straggler(*node));
         let planner = VoterPlanner {
             members: state.members(),
             voters: &raft_status.voters,
@@ -148,6 +166,10 @@ impl LeaderTasks {
             LeaderAction::Propose(claim)
         };
         placed.into_iter().map(entry).collect()
+    }
+
+    fn is_straggler(&self, node: NodeId) -> bool {
+        self.placer.stragglers.nodes().contains(&node)
     }
 
     /// Creates a claim id on behalf of another node. It is unique because each term has one leader.
@@ -187,7 +209,8 @@ impl LeaderTasks {
                 PeerHealth::Alive => {}
                 PeerHealth::Suspect => {
                     let is_healthy = |claim: &ClaimId| {
-                        heartbeats.verdict(claim.node, claim.incarnation, &raft_status.voters, now) == PeerHealth::Alive
+                        let health = heartbeats.verdict(claim.node, claim.incarnation, &raft_status.voters, now);
+                        health == PeerHealth::Alive && !self.is_straggler(claim.node)
                     };
                     actions.extend(promotions(state, node, is_healthy));
                 }
@@ -211,7 +234,8 @@ impl LeaderTasks {
         let mut sources = Vec::new();
         for (path, ownership) in state.paths().owned_by(dead) {
             let mut others = ownership.standbys.iter().filter(|standby| standby.claim.node != dead);
-            let standby = others.find(|standby| state.members().is_serving(standby.claim.node));
+            let standby =
+                others.find(|it| state.members().is_serving(it.claim.node) && !self.is_straggler(it.claim.node));
             if let Some(standby) = standby {
                 let (to, claim) = (standby.claim.node, standby.claim);
                 plan.push(PathMove { path: path.clone(), epoch: ownership.epoch, to, claim });
@@ -219,7 +243,7 @@ impl LeaderTasks {
                 sources.push((path, ownership.epoch));
             }
         }
-        let candidates = candidates(state, Some(dead), self.placer.loads.as_ref());
+        let candidates = self.placer.candidates(state, Some(dead));
         let wanted: Vec<&PathName> = sources.iter().map(|(path, _)| *path).collect();
         let placed = self.placer.rules.choose(state, &wanted, &candidates);
         for ((path, epoch), to) in sources.into_iter().zip(placed) {

@@ -404,11 +404,14 @@ impl<T: Transport> Member<T> {
         if self.shared.inner.lock().voters != raft_status.voters {
             self.review_members();
         }
+        let leaving = self.shared.consensus.leaving_voters();
+        let allowance = self.shared.consensus.allowance();
         let state = self.shared.consensus.state().read();
         let mut inner = self.shared.inner.lock();
         let incarnation = inner.incarnation;
         let heartbeats = inner.heartbeats.tick(state.members(), incarnation, now, wall_micros);
         let Inner { leader_tasks, heartbeats: seen, .. } = &mut *inner;
+        leader_tasks.review_followers(&state, &raft_status, leaving, allowance, now);
         let mut actions = leader_tasks.actions(&state, &raft_status, seen, now, wall_micros);
         actions.extend(leader_tasks.place_sources(
             &state,

@@ -39,6 +39,7 @@ mod rtt_scaler;
 mod rtt_window;
 mod source_rules;
 mod status;
+mod stragglers;
 mod successors;
 mod thread;
 mod transcoders;

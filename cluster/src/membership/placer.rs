@@ -10,6 +10,7 @@ use weft_proto::time::Now;
 use super::leader_tasks::candidates;
 use super::loads::LoadBoard;
 use super::source_rules::SourceRules;
+use super::stragglers::Stragglers;
 use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::PlacementCandidate;
 use crate::raft::RaftStatus;
@@ -22,6 +23,7 @@ pub(super) struct SourcePlacer {
     placed: BTreeMap<PathName, LastPlacement>,
     pub(super) rules: SourceRules,
     pub(super) loads: Option<LoadBoard>,
+    pub(super) stragglers: Stragglers,
 }
 
 /// The latest placement of a source.
@@ -47,7 +49,20 @@ const DECLINE_COOLDOWN: Duration = Duration::from_secs(10);
 impl SourcePlacer {
     /// Creates a placer with no placements.
     pub(super) const fn new() -> Self {
-        Self { leader_since: None, placed: BTreeMap::new(), rules: SourceRules::NONE, loads: None }
+        Self {
+            leader_since: None,
+            placed: BTreeMap::new(),
+            rules: SourceRules::NONE,
+            loads: None,
+            stragglers: Stragglers::new(),
+        }
+    }
+
+    /// The nodes that can take a source, except `dead`.
+    pub(super) fn candidates(&self, state: &State, dead: Option<NodeId>) -> Vec<PlacementCandidate> {
+        let mut able = candidates(state, dead, self.loads.as_ref());
+        able.retain(|candidate| !self.stragglers.nodes().contains(&candidate.node));
+        able
     }
 
     /// Chooses a node and incarnation for each wanted source that has no owner.
@@ -74,7 +89,7 @@ impl SourcePlacer {
         let is_unowned = |path: &&PathName| state.paths().get(path).and_then(|known| known.owner_node()).is_none();
         let (tried, fresh): (Vec<&PathName>, Vec<&PathName>) =
             wanted.iter().filter(is_unowned).partition(|path| self.placed.contains_key(*path));
-        let all = candidates(state, None, self.loads.as_ref());
+        let all = self.candidates(state, None);
         let mut found: Vec<_> = self.rules.choose(state, &fresh, &all).into_iter().zip(fresh).collect();
         found.extend(tried.into_iter().filter_map(|path| Some((self.place_again(path, state, &all, now)?, path))));
         let taken = found.into_iter().filter_map(|(node, path)| {

@@ -21,6 +21,7 @@ use super::disk::{Disk, DiskImage};
 use super::lease::LeaderLease;
 use super::log::{LogStore, entry_weight};
 use super::network::NetworkFactory;
+use super::removal::LeavingVoters;
 use super::requests::PartialSnapshot;
 use super::spans::{failed_process, trace_commit};
 use super::state_machine::{Observer, SharedState, StateMachine};
@@ -122,6 +123,7 @@ pub struct Consensus<T> {
     state: SharedState,
     pub(super) incoming_snapshot: Arc<Mutex<Option<PartialSnapshot>>>,
     pub(super) lease: LeaderLease,
+    pub(super) leaving: LeavingVoters,
     /// Set once this node has left Raft to follow a view.
     centre: watch::Sender<Option<CentreStatus>>,
 }
@@ -167,6 +169,7 @@ impl<T: Transport> Consensus<T> {
             state,
             incoming_snapshot: Arc::default(),
             lease: LeaderLease::new(timings.election_max),
+            leaving: LeavingVoters::default(),
             centre: watch::channel(None).0,
         })
     }
@@ -382,6 +385,11 @@ impl<T: Transport> Consensus<T> {
 
     pub(super) async fn propose_here(&self, entry: &Entry, doublings: u32) -> Result<ProposeResponse, ProposeError> {
         if self.follows_view() {
+            return Ok(ProposeResponse::NotLeader(None));
+        }
+        if let Entry::Remove { node } = entry
+            && !self.retire_voter(*node, self.attempt_timeout(entry, doublings)).await
+        {
             return Ok(ProposeResponse::NotLeader(None));
         }
         let (begun, failed) = (Instant::now(), failed_process(entry, &self.state));

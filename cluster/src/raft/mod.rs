@@ -14,6 +14,7 @@ mod disk;
 mod lease;
 mod log;
 mod network;
+mod removal;
 mod requests;
 mod rewrite;
 mod runtime;

@@ -427,9 +427,15 @@ pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a Node
     }
 }
 
-/// Whether a majority of the remaining voters is up.
+/// Whether a majority of the remaining voters works. The only voter hands its vote to another core node.
 fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
-    let others: Vec<&NodeStatus> = status.nodes.iter().filter(|other| other.voter && other.id != node.id).collect();
-    let up = others.iter().filter(|other| other.state == MemberState::Up && !other.suspect).count();
-    !others.is_empty() && up > others.len() / 2
+    let works = |other: &&NodeStatus| {
+        matches!(other.state, MemberState::Up | MemberState::Draining) && !other.suspect && !other.is_lagging
+    };
+    let others = status.nodes.iter().filter(|other| other.id != node.id && !other.edge);
+    let voters = others.clone().filter(|other| other.voter);
+    match voters.clone().count() {
+        0 => others.clone().any(|other| works(&other)),
+        count => voters.filter(works).count() > count / 2,
+    }
 }

@@ -17,4 +17,5 @@ mod reachability;
 mod recovery_times;
 mod rejoin;
 mod relays;
+mod shrinking;
 mod stolen_edge;
