@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,9 +10,11 @@ use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::raft::{Disk, DiskFailure, DiskImage, Write, WriteCallback};
+use crate::raft::{Disk, DiskFailure, DiskImage, DiskLatency, Write, WriteCallback};
+
+const FASTEST_FSYNC: Duration = Duration::from_micros(100);
 
 /// A node's disk, which outlives its processes. Clones share state.
 #[derive(Clone)]
@@ -26,9 +29,14 @@ struct Inner {
     view: Option<Vec<u8>>,
     incarnation: u64,
     pending: VecDeque<(Write, Option<WriteCallback>)>,
-    /// The maximum fsync latency.
-    latency: Duration,
+    /// How long an fsync takes.
+    latency: RangeInclusive<Duration>,
+    /// When the running fsync began, and how long the previous one took.
+    busy_since: Option<Instant>,
+    latest: Duration,
     full: bool,
+    /// Writes neither finish nor fail.
+    hung: bool,
     /// Writes are acknowledged before they are durable.
     lies: bool,
 }
@@ -63,8 +71,11 @@ impl SimDisk {
             view: None,
             incarnation: 0,
             pending: VecDeque::new(),
-            latency: Duration::from_millis(2),
+            latency: FASTEST_FSYNC..=Duration::from_millis(2),
+            busy_since: None,
+            latest: Duration::ZERO,
             full: false,
+            hung: false,
             lies,
         };
         Self { inner: Arc::new(Mutex::new(inner)), written: Arc::default() }
@@ -72,7 +83,18 @@ impl SimDisk {
 
     /// Sets the maximum write latency.
     pub(super) fn set_latency(&self, latency: Duration) {
-        self.inner.lock().latency = latency;
+        self.inner.lock().latency = FASTEST_FSYNC..=latency;
+    }
+
+    /// Makes every write take about this long.
+    pub(super) fn set_slow(&self, latency: Duration) {
+        self.inner.lock().latency = latency..=latency + latency / 10;
+    }
+
+    /// Holds writes back without an error, or lets them go on.
+    pub(super) fn set_hung(&self, hung: bool) {
+        self.inner.lock().hung = hung;
+        self.written.notify_one();
     }
 
     /// Blocks or unblocks writes.
@@ -91,6 +113,8 @@ impl SimDisk {
     /// Simulates a crash, keeping a prefix of the pending writes. Returns whether any were lost.
     pub(super) fn crash(&self, lose: bool) -> bool {
         let mut inner = self.inner.lock();
+        inner.busy_since = None;
+        inner.latest = Duration::ZERO;
         let count = inner.pending.len();
         let kept = if lose { inner.rng.random_range(0..=count) } else { count };
         let survivors: Vec<Write> = inner.pending.drain(..).take(kept).map(|(write, _)| write).collect();
@@ -117,13 +141,7 @@ impl SimDisk {
     /// Makes writes durable. Runs as part of the process.
     pub(super) async fn run(self) {
         loop {
-            let latency = {
-                let mut inner = self.inner.lock();
-                let most = inner.latency.as_micros() as u64;
-                let some = inner.rng.random_range(100..=most.max(101));
-                (!inner.pending.is_empty() && !inner.full).then_some((inner.pending.len(), Duration::from_micros(some)))
-            };
-            let Some((count, latency)) = latency else {
+            let Some((count, latency)) = self.next_fsync() else {
                 self.written.notified().await;
                 continue;
             };
@@ -134,8 +152,24 @@ impl SimDisk {
         }
     }
 
+    /// The number of writes that the next fsync covers, and its duration.
+    fn next_fsync(&self) -> Option<(usize, Duration)> {
+        let mut inner = self.inner.lock();
+        if inner.pending.is_empty() || inner.full {
+            inner.busy_since = None;
+            return None;
+        }
+        inner.busy_since.get_or_insert_with(Instant::now);
+        if inner.hung {
+            return None;
+        }
+        let latency = inner.latency.clone();
+        Some((inner.pending.len(), inner.rng.random_range(latency)))
+    }
+
     fn sync(&self, count: usize) -> Vec<WriteCallback> {
         let mut inner = self.inner.lock();
+        inner.latest = inner.busy_since.take().map_or(Duration::ZERO, |begun| begun.elapsed());
         let batch: Vec<(Write, Option<WriteCallback>)> = inner.pending.drain(..count).collect();
         batch
             .into_iter()
@@ -177,6 +211,11 @@ impl Disk for SimDisk {
         inner.durable = DiskImage::default();
         inner.pending.iter_mut().for_each(|(write, _)| *write = Write::Append(Vec::new()));
         done(Ok(()));
+    }
+
+    fn latency(&self) -> DiskLatency {
+        let inner = self.inner.lock();
+        DiskLatency { latest: inner.latest, waiting: inner.busy_since.map_or(Duration::ZERO, |begun| begun.elapsed()) }
     }
 
     fn failure(&self) -> Option<DiskFailure> {

@@ -27,6 +27,7 @@ enum SimFault {
     Conditions,
     Heal,
     SlowDisk,
+    HungDisk,
     FullDisk,
     ClockJump,
     FalseAlarm,
@@ -46,7 +47,7 @@ enum SimFault {
     Recover,
 }
 
-const FAULTS: [SimFault; 30] = [
+const FAULTS: [SimFault; 31] = [
     SimFault::Kill,
     SimFault::KillAndRestart,
     SimFault::KillLeader,
@@ -60,6 +61,7 @@ const FAULTS: [SimFault; 30] = [
     SimFault::Conditions,
     SimFault::Heal,
     SimFault::SlowDisk,
+    SimFault::HungDisk,
     SimFault::FullDisk,
     SimFault::ClockJump,
     SimFault::FalseAlarm,
@@ -145,6 +147,12 @@ async fn inject(world: &mut World, fault: SimFault) {
             world.machines[n].disk.set_latency(latency);
             world.checker.count("slow disks");
         }
+        SimFault::HungDisk => {
+            world.machines[n].disk.set_hung(true);
+            world.checker.count("hung disks");
+            sleep(Duration::from_millis(world.rng.random_range(100..6_000))).await;
+            world.machines[n].disk.set_hung(false);
+        }
         SimFault::FullDisk => {
             world.machines[n].disk.set_full(true);
             world.checker.count("full disks");
@@ -200,7 +208,7 @@ fn stop(world: &mut World, n: usize) {
     }
 }
 
-fn leader(world: &World) -> Option<usize> {
+pub(super) fn leader(world: &World) -> Option<usize> {
     let leader = leader_status(world)?.leader?;
     world.machines.iter().position(|machine| machine.id == leader)
 }
@@ -343,7 +351,7 @@ async fn late_verdict(world: &mut World, n: usize, lose: bool) {
     }
 }
 
-async fn hand_over(world: &World, n: usize) {
+pub(super) async fn hand_over(world: &World, n: usize) {
     let to = world.machines[n].id;
     let leader = world.members().find(|member| member.consensus().raft_status().leads);
     if let Some(leader) = leader.filter(|leader| leader.id() != to) {

@@ -8,7 +8,8 @@
 //! run exactly.
 //!
 //! `Checker` observes every applied entry, client response and accepted frame. At the end all faults are healed, and
-//! the cluster must recover within a deadline.
+//! the cluster must recover within a deadline. The scenarios in `progress_test` and `operator_test` ask for more: that it
+//! works while a fault lasts.
 //!
 //! `WEFT_SEEDS=10000 tests/run measure drawn_seeds` runs more seeds than the default.
 //! `WEFT_SEED=17` runs one seed and prints its events; add `RUST_LOG=openraft=debug` for Raft's logs.
@@ -24,7 +25,10 @@ mod fleet_test;
 mod joining;
 mod links;
 mod net;
+mod operator_test;
 mod process;
+mod progress;
+mod progress_test;
 mod registry;
 mod scale_test;
 mod sites;

@@ -41,6 +41,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "frames",
     "frames fenced off",
     "full disks",
+    "hung disks",
     "isolations",
     "kills",
     "kills that lost writes",

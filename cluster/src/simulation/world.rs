@@ -27,7 +27,7 @@ use crate::clock::Clock;
 use crate::membership::{AdaptiveTimings, Incarnations, Member, MemberConfig, MemberExit, MemberTimings, levels};
 use crate::mesh::PeerAddress;
 use crate::ownership::{ClaimError, MemberInfo, MemberState, NodeId, PublisherKind};
-use crate::raft::Disk;
+use crate::raft::{Disk, RaftTimings};
 
 /// Options that differ from a default run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,14 +38,15 @@ pub(super) struct Options {
     pub(super) lying_disks: bool,
     /// No clients run.
     pub(super) idle: bool,
-    /// The timings follow the measured round trips.
+    /// The user has set no timings, so they follow the measured round trips.
     pub(super) adaptive_timings: bool,
 }
 
 impl Options {
     fn timings(self) -> MemberTimings {
         let follow = AdaptiveTimings { raft: self.adaptive_timings, liveness: self.adaptive_timings };
-        MemberTimings { voter_replace_after: Duration::from_secs(3), follow, ..MemberTimings::default() }
+        let raft = if self.adaptive_timings { RaftTimings::PATIENT } else { RaftTimings::default() };
+        MemberTimings { raft, voter_replace_after: Duration::from_secs(3), follow, ..MemberTimings::default() }
     }
 }
 
@@ -95,7 +96,8 @@ pub(super) const EPOCH_MICROS: i64 = 1_700_000_000_000_000;
 
 /// Runs a cluster for some simulated seconds under faults.
 pub(super) fn run(seed: u64, options: Options) -> Report {
-    run_scenario(seed, options, World::live)
+    // Most users set no timings.
+    run_scenario(seed, Options { adaptive_timings: !seed.is_multiple_of(4), ..options }, World::live)
 }
 
 /// Runs a scenario on machines that have not been started yet.
@@ -292,6 +294,7 @@ impl World {
             let machine = &mut self.machines[n];
             machine.disk.set_latency(Duration::from_millis(2));
             machine.disk.set_full(false);
+            machine.disk.set_hung(false);
             machine.stopped = false;
             if let Some(process) = &machine.process {
                 process.resume();
