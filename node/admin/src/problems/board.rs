@@ -4,7 +4,6 @@
 //! answered, so an edge learns nothing about other sites.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -12,7 +11,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::ready;
 use parking_lot::Mutex;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{MemberInfo, NodeId, OwnershipClient as _};
+use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_serve::server::PeerResponder;
 
 use super::code::ProblemCode;
@@ -67,16 +66,6 @@ struct PeerProblems {
     problems: Vec<Problem>,
     /// Set while its problems are unknown.
     silent_since: Option<SystemTime>,
-    unapplied: Option<RangeInclusive<u64>>,
-}
-
-/// Entries of the Raft log that this node had applied before it asked another, and that the other had not.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnappliedEntries {
-    /// The other node.
-    pub node: NodeId,
-    /// The indexes of the entries.
-    pub indexes: RangeInclusive<u64>,
 }
 
 impl ProblemBoard {
@@ -146,12 +135,12 @@ impl ProblemBoard {
         ProblemList { node: self.node.clone(), items: summarize(problems) }
     }
 
-    /// Asks again the nodes that were silent or behind, so that these findings end. With `polls_all`, also asks the others
+    /// Asks again the nodes that were silent, so that these findings end. With `polls_all`, also asks the others
     /// in turn, so that such findings start although nobody looks at the list.
     pub async fn poll(&self, polls_all: bool) {
         let interval = Duration::from_secs((self.peers.lock().len() / POLLS_PER_SECOND) as u64).max(POLL_INTERVAL_MIN);
         self.fetch(|peer| {
-            let is_suspect = peer.silent_since.is_some() || peer.unapplied.is_some();
+            let is_suspect = peer.silent_since.is_some();
             let is_due = polls_all && !peer.is_metered && peer.is_older_than(interval);
             is_due || is_suspect && peer.is_older_than(REPORT_LIFETIME)
         })
@@ -169,13 +158,6 @@ impl ProblemBoard {
         self.peers.lock().values().filter(|peer| peer.silent_since.is_some()).map(PeerProblems::silence).collect()
     }
 
-    /// The core nodes that were behind this one when they were last asked.
-    pub fn unapplied(&self) -> Vec<UnappliedEntries> {
-        let peers = self.peers.lock();
-        let behind = peers.iter().filter_map(|(node, peer)| Some((*node, peer.unapplied.clone()?)));
-        behind.map(|(node, indexes)| UnappliedEntries { node, indexes }).collect()
-    }
-
     /// The number of subjects of each code, among the problems that this node has or sees by itself.
     pub(crate) fn counts(&self) -> BTreeMap<ProblemCode, usize> {
         self.own.lock().counts.clone()
@@ -190,7 +172,7 @@ impl ProblemBoard {
                 return None;
             }
             let problems = board.own.lock().local.clone();
-            let report = ProblemReport { applied: board.cluster.applied_index(), problems };
+            let report = ProblemReport { problems };
             Some(ready(report.encode()).boxed_local())
         })
     }
@@ -211,7 +193,6 @@ impl ProblemBoard {
         if due.is_empty() {
             return;
         }
-        let applied = self.cluster.applied_index();
         let question = serde_json::to_vec(&ProblemQuery::ProblemReport).unwrap_or_default();
         let questions = due.iter().map(|node| (*node, question.clone())).collect();
         let responses = self.cluster.query_client().query_slowly(questions, RESPONSE_TIMEOUT).await;
@@ -222,17 +203,12 @@ impl ProblemBoard {
             let scope = state.is_edge(*node).then(|| state.scope(*node));
             let report = answers.get(node).and_then(|answer| ProblemReport::decode(answer, &peer.name, scope));
             peer.asked_at = Some(Instant::now());
-            peer.unapplied = None;
             let Some(report) = report else {
                 peer.silent_since.get_or_insert_with(SystemTime::now);
                 continue;
             };
             if scope.is_some() {
                 self.edge_changes.lock().add_differences(&peer.problems, &report.problems);
-            } else if let Some((theirs, own)) = report.applied.zip(applied)
-                && theirs < own
-            {
-                peer.unapplied = Some(theirs + 1..=own);
             }
             peer.silent_since = None;
             peer.problems = report.problems;
@@ -251,7 +227,6 @@ impl PeerProblems {
             asked_at: None,
             problems: Vec::new(),
             silent_since: None,
-            unapplied: None,
         };
         peer.silent_since = (!peer.has_list()).then(SystemTime::now);
         peer

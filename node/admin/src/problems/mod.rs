@@ -22,7 +22,7 @@ mod tracker;
 
 pub use weft_recording::problems::ProblemSeverity;
 
-pub use self::board::{ProblemBoard, UnappliedEntries};
+pub use self::board::ProblemBoard;
 pub use self::code::ProblemCode;
 pub use self::problem::{Finding, Problem, ProblemList, ProblemSubject, SubjectKind};
 pub use self::tracker::{ProblemChanges, ProblemTracker};

@@ -20,8 +20,6 @@ pub(super) enum ProblemQuery {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ProblemReport {
-    /// The last entry of the Raft log that the node has applied.
-    pub(super) applied: Option<u64>,
     pub(super) problems: Vec<Problem>,
 }
 
@@ -82,7 +80,7 @@ mod tests {
             problem(ProblemCode::DiskSlow, SubjectKind::Node, "bank", ""),
             problem(ProblemCode::NodeDown, SubjectKind::Node, "shop", ""),
         ];
-        let bytes = ProblemReport { applied: None, problems }.encode();
+        let bytes = ProblemReport { problems }.encode();
         let scope = PathScope::parse(&["shop/*".into()]).unwrap();
         let kept = ProblemReport::decode(&bytes, "shop", Some(&scope)).unwrap().problems;
         assert_eq!(kept.iter().map(Problem::headline).collect::<Vec<_>>(), ["Source failing: shop/door (on shop)"]);
@@ -92,7 +90,7 @@ mod tests {
     #[test]
     fn long_report_keeps_its_first_problems() {
         let long = problem(ProblemCode::SourceFailing, SubjectKind::Path, "door", &"x".repeat(100_000));
-        let bytes = ProblemReport { applied: Some(7), problems: vec![long; 4] }.encode();
+        let bytes = ProblemReport { problems: vec![long; 4] }.encode();
         assert_eq!(ProblemReport::decode(&bytes, "a", None).unwrap().problems.len(), 2);
         assert!(ProblemReport::decode(&[bytes.clone(), vec![b' '; bytes.len()]].concat(), "a", None).is_none());
     }

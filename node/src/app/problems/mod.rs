@@ -180,9 +180,6 @@ impl Checker {
             board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));
             findings.extend(board.silent_peers());
         }
-        if is_reporter {
-            findings.extend(placement::unapplied(cluster, &board.unapplied()));
-        }
 
         let changes = self.tracker.update(findings, Instant::now(), SystemTime::now());
         board.publish(&self.tracker);

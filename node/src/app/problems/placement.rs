@@ -1,17 +1,15 @@
-//! Checks that every source has a node, and that this node knows it.
+//! Checks that every source has a node.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind, UnappliedEntries};
+use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
 use weft_cluster::Policy as _;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, PublisherKind, State};
+use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, State};
 use weft_config::Config;
 use weft_config::policy::{ConfigPolicy, unplaceable};
 use weft_proto::id::PathName;
-
-use crate::app::cluster_api::label;
 
 /// The paths that are looked up under one lock of the state. Commits wait for that lock.
 const PATHS_PER_LOCK: usize = 512;
@@ -96,7 +94,7 @@ impl Placement {
         let (cause, remedy) = if any_is(MemberState::Up) {
             (
                 "nodes that may pull it are up, but none has taken it",
-                "check that all nodes have the same version, and read the leader's log",
+                "see the problems of those nodes, because one that cannot store the log gets no source",
             )
         } else if any_is(MemberState::Draining) {
             (
@@ -118,24 +116,4 @@ impl Placement {
             remedy,
         ));
     }
-}
-
-/// The sources that were given to a node in entries that it has not applied. It cannot report them, because it does not
-/// know of them.
-pub(super) fn unapplied(cluster: &Cluster, behind: &[UnappliedEntries]) -> Vec<Finding> {
-    let state = cluster.state().read();
-    let mut findings = Vec::new();
-    for UnappliedEntries { node, indexes } in behind {
-        let epochs = state.epoch(*indexes.start())..=state.epoch(*indexes.end());
-        let name = label(&state, *node);
-        let cause = format!("it is assigned to node {name}, which has not applied that entry of the log");
-        let remedy = format!("see the problems of {name}; stopping that node moves its sources");
-        for (path, record) in state.paths().owned_by(*node) {
-            if epochs.contains(&record.epoch) && record.owner.is_some_and(|owner| owner.kind == PublisherKind::Pulled) {
-                let subject = path.original().to_string();
-                findings.push(Finding::new(ProblemCode::SourceNotStarted, SubjectKind::Path, subject, &cause, &remedy));
-            }
-        }
-    }
-    findings
 }

@@ -10,7 +10,7 @@ use weft_tests::problems::{wait_codes, wait_end, wait_start};
 use weft_tests::server::{self, Server};
 use weft_tests::tools;
 
-use crate::cluster::edges::{add_path, administer};
+use crate::cluster::edges::add_path;
 
 #[test]
 fn slow_disk_is_named_and_recovers_while_idle() {
@@ -29,7 +29,7 @@ fn slow_disk_is_named_and_recovers_while_idle() {
 }
 
 #[test]
-fn hung_disk_keeps_a_source_from_starting() {
+fn node_with_a_hung_disk_gets_no_sources() {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
     let cluster = Cluster::form(&["a", "b", "c"]);
@@ -37,18 +37,21 @@ fn hung_disk_keeps_a_source_from_starting() {
     let hung = cluster.nodes.iter().find(|node| node.name != leader.name).unwrap();
     let api = leader.api_address();
     hung.slow_disk(300_000);
-    add_path(&cluster, "one", &json!({}));
-    // A node applies entries without waiting for its disk, until it has to write a vote.
-    administer(&cluster, &format!("drain {}", leader.name));
-    let keys = json!({"source": cameras.url("door"), "sourceNodes": [hung.name]});
-    assert_eq!(leader.send("POST", "/v3/config/paths/add/door", &keys).status, 200);
+    assert_eq!(leader.send("POST", "/v3/config/paths/add/one", &json!({})).status, 200);
     wait_start(api, "diskHung", &[&format!(r#"["{}"]"#, hung.name)]);
-    wait_start(api, "sourceNotStarted", &["door", &format!("assigned to node {}", hung.name)]);
+    let pinned = json!({"source": cameras.url("door"), "sourceNodes": [hung.name]});
+    assert_eq!(leader.send("POST", "/v3/config/paths/add/door", &pinned).status, 200);
+    for number in 0..6 {
+        let keys = json!({"source": cameras.url(&format!("free{number}"))});
+        assert_eq!(leader.send("POST", &format!("/v3/config/paths/add/free{number}"), &keys).status, 200);
+    }
+    cluster.wait("the other nodes to pull", |_| (0..6).all(|number| cameras.readers(&format!("free{number}")) == 1));
+    wait_start(api, "sourceUnassigned", &[r#""names":["door"]"#]);
     // The disk explains the lag.
     wait_end(api, "nodeLagging");
     hung.heal();
     wait_end(api, "diskHung");
-    wait_end(api, "sourceNotStarted");
+    wait_end(api, "sourceUnassigned");
     cluster.wait_readable("door");
 }
 

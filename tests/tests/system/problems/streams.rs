@@ -1,12 +1,14 @@
 //! Sources, cameras' events, forwards and transcoding.
 
 use std::fmt::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use serde_json::{Value, json};
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
+use weft_tests::mock::MockServer;
 use weft_tests::onvif::OnvifCamera;
 use weft_tests::problems::{wait_codes, wait_end, wait_list, wait_start};
 use weft_tests::publisher::Publisher;
@@ -48,6 +50,23 @@ fn camera_that_never_answers_is_listed() {
     let server = Server::with_paths("readTimeout: 2s", &paths);
     wait_start(server.api_address(), "sourceFailing", &["timed out"]);
     assert!(!server.process.log().contains("Source not started"), "one cause gave two problems");
+}
+
+#[test]
+fn source_that_neither_delivers_nor_fails_is_listed() {
+    let _limit = Deadline::seconds(120);
+    let origin = MockServer::start(|mut stream, _| {
+        let playlist = "#EXTM3U\n#EXT-X-VERSION:3\n#EXT-X-TARGETDURATION:60\n#EXT-X-MEDIA-SEQUENCE:0\n";
+        let request = BufReader::new(&stream).lines().map_while(Result::ok);
+        request.take_while(|line| !line.is_empty()).for_each(drop);
+        write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{playlist}", playlist.len())
+    });
+    let server =
+        Server::with_paths("readTimeout: 2s", &format!("  tv: {{source: 'http://{}/a.m3u8'}}\n", origin.address()));
+    let api = server.api_address();
+    wait_start(api, "sourceNotStarted", &["tv", "neither delivered media nor failed"]);
+    change(api, "DELETE", "paths/delete/tv", &Value::Null);
+    wait_end(api, "sourceNotStarted");
 }
 
 #[test]
