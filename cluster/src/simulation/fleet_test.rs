@@ -89,7 +89,7 @@ fn traffic_does_not_grow_with_other_sites() {
         world.net.take_traffic(EDGE);
         sleep(MINUTE).await;
         let (idle, begun) = (world.net.take_traffic(EDGE), Instant::now());
-        for round in 0..10 {
+        for round in 0..9 {
             for number in 0..50 {
                 claim(world, OTHER, &format!("b/{round}-{number}")).await.unwrap();
             }

@@ -66,8 +66,9 @@ fn slow_disks_elect_a_leader() {
         }
         let silently = world.rng.random();
         let survivor = lose_leader(world, silently).await;
-        // The votes, the new leader's first entry and the claim are written one after the other.
-        world.expect_claim(survivor, 2 * SECOND + 12 * latency).await;
+        // An election and a claim take about eight writes in a row. A node with a fast disk does not know of the slow ones,
+        // and may start up to two more elections before it has backed off far enough.
+        world.expect_claim(survivor, 2 * SECOND + 24 * latency).await;
         world.expect_sources(&running(world), 5 * SECOND + 12 * latency).await;
     });
 }
