@@ -143,10 +143,10 @@ impl Destination {
 
     /// Whether RTMPS goes to one of YouTube's hosts for plain RTMP. A pinned certificate needs no matching name.
     fn has_wrong_youtube_host(&self) -> bool {
-        let is_rtmp_host = |host: &str| host.to_ascii_lowercase().ends_with(".rtmp.youtube.com");
+        let is_unencrypted_host = |host: &str| host.to_ascii_lowercase().ends_with(".rtmp.youtube.com");
         self.scheme() == Some("rtmps")
             && self.fingerprint.is_empty()
-            && parse_template(&self.template).is_ok_and(|url| url.host_str().is_some_and(is_rtmp_host))
+            && parse_template(&self.template).is_ok_and(|url| url.host_str().is_some_and(is_unencrypted_host))
     }
 
     fn find_mistake(&self, earlier: &[Self]) -> Option<String> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use serde_json::Value;
-use weft_admin::problems::{Problem, ProblemSubject, SubjectKind};
+use weft_admin::problems::{ProblemEntry, ProblemSubject, SubjectKind};
 use weft_base::text::sanitize;
 use weft_cluster::relay::RELAY_KIND;
 
@@ -58,12 +58,13 @@ fn details(paths: &[Value], api: &ApiClient) -> String {
 }
 
 /// Formats the errors of sources that the problems do not show: they have just begun, or the list is too short for them.
-fn source_errors(paths: &[Value], problems: &[Problem]) -> Vec<String> {
+fn source_errors(paths: &[Value], problems: &[ProblemEntry]) -> Vec<String> {
     let describe = |path: &Value| {
         let name = path["name"].as_str()?;
         let error = path["sourceError"].as_str()?;
-        let shows =
-            |problem: &Problem| problem.cause.ends_with(error) && problem.subject.names.iter().any(|it| it == name);
+        let shows = |problem: &ProblemEntry| {
+            problem.cause.ends_with(error) && problem.subject.names.iter().any(|it| it == name)
+        };
         if path["online"] == true || problems.iter().any(shows) {
             return None;
         }
@@ -142,7 +143,7 @@ mod tests {
         assert_eq!(source_errors(&[path(false)], &[]), ["cam: closed by the server (since 2026-12-01T08:00:00Z)"]);
         assert_eq!(source_errors(&[path(true)], &[]), [""; 0], "the error is hidden once the path is online");
         let subject = ProblemSubject { names: vec!["cam".into()], ..ProblemSubject::default() };
-        let problem = Problem { subject, cause: "closed by the server".into(), ..Problem::default() };
+        let problem = ProblemEntry { subject, cause: "closed by the server".into(), ..ProblemEntry::default() };
         assert_eq!(source_errors(&[path(false)], &[problem]), [""; 0], "the list shows it");
     }
 

@@ -1,7 +1,7 @@
 //! `weft problems`, and the list of problems as other commands show it.
 
 use serde_json::{Value, json};
-use weft_admin::problems::{Problem, ProblemList, ProblemSeverity};
+use weft_admin::problems::{ProblemEntry, ProblemList, ProblemSeverity};
 use weft_base::exit::Exit;
 use weft_base::text::{count, sanitize};
 
@@ -37,7 +37,7 @@ pub(super) fn run(api: &ApiClient) -> Exit {
     }
 }
 
-pub(super) fn fetch(api: &ApiClient) -> Result<Vec<Problem>, ApiClientError> {
+pub(super) fn fetch(api: &ApiClient) -> Result<Vec<ProblemEntry>, ApiClientError> {
     api.get::<ProblemList>(ROUTE).map(|list| list.items).map_err(explain)
 }
 
@@ -51,7 +51,7 @@ fn explain(error: ApiClientError) -> ApiClientError {
 }
 
 /// Formats a line for each problem, or one that says why they are unknown.
-pub(super) fn lines(problems: &Result<Vec<Problem>, ApiClientError>) -> Vec<String> {
+pub(super) fn lines(problems: &Result<Vec<ProblemEntry>, ApiClientError>) -> Vec<String> {
     match problems {
         Ok(problems) => problems.iter().map(line).collect(),
         Err(error) => vec![sanitize(&format!("problems unknown: {error}"))],
@@ -59,7 +59,7 @@ pub(super) fn lines(problems: &Result<Vec<Problem>, ApiClientError>) -> Vec<Stri
 }
 
 /// Like [`lines`], but at most `max`. The last one then counts the rest.
-pub(super) fn some_lines(problems: &Result<Vec<Problem>, ApiClientError>, max: usize) -> Vec<String> {
+pub(super) fn some_lines(problems: &Result<Vec<ProblemEntry>, ApiClientError>, max: usize) -> Vec<String> {
     let mut lines = lines(problems);
     if lines.len() > max {
         let rest = lines.split_off(max - 1);
@@ -68,11 +68,11 @@ pub(super) fn some_lines(problems: &Result<Vec<Problem>, ApiClientError>, max: u
     lines
 }
 
-fn line(problem: &Problem) -> String {
+fn line(problem: &ProblemEntry) -> String {
     sanitize(&format!("{}{}: {} ({})", label(problem.severity), problem.what(), problem.cause, circumstances(problem)))
 }
 
-fn details(problem: &Problem) -> String {
+fn details(problem: &ProblemEntry) -> String {
     let severity = label(problem.severity);
     let indent = " ".repeat(severity.len());
     let head = format!("{} ({}) [{}]", problem.what(), circumstances(problem), problem.code);
@@ -82,7 +82,7 @@ fn details(problem: &Problem) -> String {
 }
 
 /// Where and for how long: `on a, for 5m`.
-fn circumstances(problem: &Problem) -> String {
+fn circumstances(problem: &ProblemEntry) -> String {
     let place = problem.place().map(|place| place + ", ").unwrap_or_default();
     format!("{place}for {}", age(&json!(problem.since)))
 }
@@ -102,14 +102,15 @@ mod tests {
 
     #[test]
     fn text_of_a_camera_stays_text() {
-        let problem = Problem { title: "Source failing".into(), cause: "\u{1b}[2J\nok".into(), ..Problem::default() };
+        let problem =
+            ProblemEntry { title: "Source failing".into(), cause: "\u{1b}[2J\nok".into(), ..ProblemEntry::default() };
         assert!([line(&problem), details(&problem)].iter().all(|text| !text.contains('\u{1b}')));
         assert_eq!(line(&problem).lines().count(), 1);
     }
 
     #[test]
     fn short_view_counts_the_rest() {
-        let shown = some_lines(&Ok(vec![Problem::default(); 9]), 3);
+        let shown = some_lines(&Ok(vec![ProblemEntry::default(); 9]), 3);
         assert_eq!(shown.len(), 3);
         assert_eq!(shown[2], "and 7 other problems: run `weft problems`");
     }

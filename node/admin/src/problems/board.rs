@@ -15,7 +15,7 @@ use weft_cluster::ownership::{MemberInfo, NodeId};
 use weft_serve::server::PeerResponder;
 
 use super::code::ProblemCode;
-use super::problem::{Finding, Problem, ProblemList, SubjectKind};
+use super::problem::{ProblemEntry, ProblemFinding, ProblemList, SubjectKind};
 use super::report::{ProblemQuery, ProblemReport};
 use super::summary::summarize;
 use super::tracker::{ProblemChanges, ProblemTracker};
@@ -51,8 +51,8 @@ pub struct ProblemBoard {
 /// The result of this node's latest checks.
 struct OwnProblems {
     checked_at: Instant,
-    local: Vec<Problem>,
-    shared: Vec<Problem>,
+    local: Vec<ProblemEntry>,
+    shared: Vec<ProblemEntry>,
     counts: BTreeMap<ProblemCode, usize>,
 }
 
@@ -63,7 +63,7 @@ struct PeerProblems {
     is_metered: bool,
     asked_at: Option<Instant>,
     /// Those of its latest report, which do not count while it is silent.
-    problems: Vec<Problem>,
+    problems: Vec<ProblemEntry>,
     /// Set while its problems are unknown.
     silent_since: Option<SystemTime>,
 }
@@ -123,7 +123,8 @@ impl ProblemBoard {
         };
         if self.is_stale() {
             let cause = "its checks have not finished for half a minute";
-            let finding = Finding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.node, cause, SILENT_REMEDY);
+            let finding =
+                ProblemFinding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.node, cause, SILENT_REMEDY);
             problems.push(finding.to_problem(&self.node, SystemTime::now() - CHECKS_STALE_AFTER));
         }
         for peer in self.peers.lock().values() {
@@ -154,7 +155,7 @@ impl ProblemBoard {
     }
 
     /// The running nodes whose problems are unknown.
-    pub fn silent_peers(&self) -> Vec<Finding> {
+    pub fn silent_peers(&self) -> Vec<ProblemFinding> {
         self.peers.lock().values().filter(|peer| peer.silent_since.is_some()).map(PeerProblems::silence).collect()
     }
 
@@ -242,12 +243,12 @@ impl PeerProblems {
         self.asked_at.is_none_or(|at| at.elapsed() >= lifetime)
     }
 
-    fn silence(&self) -> Finding {
+    fn silence(&self) -> ProblemFinding {
         let (cause, remedy) = if self.has_list() {
             ("it counts as running, but did not send its problems when asked".to_owned(), SILENT_REMEDY)
         } else {
             (format!("it runs Weft {}, which does not report problems", self.version), "upgrade it")
         };
-        Finding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.name, cause, remedy)
+        ProblemFinding::new(ProblemCode::NodeSilent, SubjectKind::Node, &self.name, cause, remedy)
     }
 }

@@ -1,7 +1,7 @@
 //! The list of problems. The API, the console, the commands, the metrics, the log and the webhooks all show this list,
 //! and judge nothing themselves.
 //!
-//! A problem is state. About once a second the node's checks, which are in `weft-node`, return every [`Finding`] that
+//! A problem is state. About once a second the node's checks, which are in `weft-node`, return every [`ProblemFinding`] that
 //! holds at that moment. A problem therefore ends as soon as its cause or its subject does. Nothing passes through Raft.
 //!
 //! | File | Job |
@@ -24,5 +24,5 @@ pub use weft_recording::problems::ProblemSeverity;
 
 pub use self::board::ProblemBoard;
 pub use self::code::ProblemCode;
-pub use self::problem::{Finding, Problem, ProblemList, ProblemSubject, SubjectKind};
+pub use self::problem::{ProblemEntry, ProblemFinding, ProblemList, ProblemSubject, SubjectKind};
 pub use self::tracker::{ProblemChanges, ProblemTracker};

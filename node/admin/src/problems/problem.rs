@@ -39,7 +39,7 @@ pub enum SubjectKind {
 
 /// Something that is wrong at this moment. It becomes a problem if it lasts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct ProblemFinding {
     /// Its kind.
     pub code: ProblemCode,
     /// The kind of its subject.
@@ -57,7 +57,7 @@ pub struct Finding {
 /// An entry of the list of problems.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-pub struct Problem {
+pub struct ProblemEntry {
     /// Its kind, which the troubleshooting page explains. Later releases add others.
     pub code: String,
     /// How urgent it is.
@@ -97,10 +97,10 @@ pub struct ProblemList {
     /// The responding node.
     pub node: String,
     /// The most urgent come first.
-    pub items: Vec<Problem>,
+    pub items: Vec<ProblemEntry>,
 }
 
-impl Finding {
+impl ProblemFinding {
     /// Creates a finding with the delay of its code.
     pub fn new(
         code: ProblemCode,
@@ -113,8 +113,8 @@ impl Finding {
     }
 
     /// Makes it an entry. `node` is the label of the node that has found it.
-    pub fn to_problem(&self, node: &str, since: SystemTime) -> Problem {
-        Problem {
+    pub fn to_problem(&self, node: &str, since: SystemTime) -> ProblemEntry {
+        ProblemEntry {
             code: self.code.name().to_owned(),
             severity: self.code.severity(),
             title: self.code.title().to_owned(),
@@ -127,7 +127,7 @@ impl Finding {
     }
 }
 
-impl Problem {
+impl ProblemEntry {
     /// The title and the subjects: `Source failing: door, yard`.
     pub fn what(&self) -> String {
         format!("{}: {}", self.title, list_names(&self.subject.names, self.subject.omitted))
@@ -149,7 +149,7 @@ impl Problem {
 }
 
 /// The whole problem in one line.
-impl fmt::Display for Problem {
+impl fmt::Display for ProblemEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}; {}", self.headline(), self.cause, self.remedy)
     }
@@ -169,7 +169,8 @@ mod tests {
 
     #[test]
     fn sentence_names_a_few_subjects() {
-        let finding = Finding::new(ProblemCode::SourceFailing, SubjectKind::Path, "door", "timed out", "check it");
+        let finding =
+            ProblemFinding::new(ProblemCode::SourceFailing, SubjectKind::Path, "door", "timed out", "check it");
         let mut problem = finding.to_problem("a", SystemTime::UNIX_EPOCH);
         assert_eq!(problem.to_string(), "Source failing: door (on a): timed out; check it");
         problem.subject.names = (1..=7).map(|number| number.to_string()).collect();
@@ -180,7 +181,7 @@ mod tests {
     #[test]
     fn entry_of_a_newer_node_is_understood() {
         let text = r#"{"code": "lensDirty", "subject": {"type": "lens", "names": ["left"]}, "hint": 1}"#;
-        let problem: Problem = serde_json::from_str(text).unwrap();
+        let problem: ProblemEntry = serde_json::from_str(text).unwrap();
         assert_eq!(
             problem.subject,
             ProblemSubject { kind: SubjectKind::Other, names: vec!["left".into()], omitted: 0 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use weft_cluster::ownership::PathScope;
 
 use super::code::ProblemCode;
-use super::problem::{Problem, SubjectKind};
+use super::problem::{ProblemEntry, SubjectKind};
 use crate::limits::{PROBLEM_NAMES_MAX, PROBLEM_REPORT_BYTES_MAX, PROBLEM_TEXT_BYTES_MAX, PROBLEMS_PER_REPORT_MAX};
 
 /// The request for a [`ProblemReport`].
@@ -20,7 +20,7 @@ pub(super) enum ProblemQuery {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ProblemReport {
-    pub(super) problems: Vec<Problem>,
+    pub(super) problems: Vec<ProblemEntry>,
 }
 
 impl ProblemReport {
@@ -65,11 +65,11 @@ impl ProblemReport {
 mod tests {
     use std::time::SystemTime;
 
-    use super::super::problem::Finding;
+    use super::super::problem::ProblemFinding;
     use super::*;
 
-    fn problem(code: ProblemCode, kind: SubjectKind, subject: &str, cause: &str) -> Problem {
-        Finding::new(code, kind, subject, cause, "").to_problem("bank", SystemTime::UNIX_EPOCH)
+    fn problem(code: ProblemCode, kind: SubjectKind, subject: &str, cause: &str) -> ProblemEntry {
+        ProblemFinding::new(code, kind, subject, cause, "").to_problem("bank", SystemTime::UNIX_EPOCH)
     }
 
     #[test]
@@ -83,7 +83,10 @@ mod tests {
         let bytes = ProblemReport { problems }.encode();
         let scope = PathScope::parse(&["shop/*".into()]).unwrap();
         let kept = ProblemReport::decode(&bytes, "shop", Some(&scope)).unwrap().problems;
-        assert_eq!(kept.iter().map(Problem::headline).collect::<Vec<_>>(), ["Source failing: shop/door (on shop)"]);
+        assert_eq!(
+            kept.iter().map(ProblemEntry::headline).collect::<Vec<_>>(),
+            ["Source failing: shop/door (on shop)"]
+        );
         assert_eq!(kept[0].cause.len(), PROBLEM_TEXT_BYTES_MAX);
     }
 

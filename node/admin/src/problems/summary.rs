@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use super::code::ProblemCode;
-use super::problem::Problem;
+use super::problem::ProblemEntry;
 use crate::limits::{PROBLEM_NAMES_MAX, PROBLEMS_PER_CODE_MAX};
 
 /// Precedes the cause of the entry that stands for the rest of its code.
 const VARIOUS_CAUSES: &str = "various causes, such as: ";
 
 /// Returns one entry for each cause, the most urgent first. Of one code, the newest causes share the last entry.
-pub(super) fn summarize(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
-    let mut by_cause = BTreeMap::<_, Problem>::new();
+pub(super) fn summarize(problems: impl IntoIterator<Item = ProblemEntry>) -> Vec<ProblemEntry> {
+    let mut by_cause = BTreeMap::<_, ProblemEntry>::new();
     for problem in problems {
         match by_cause.entry((
             problem.code.clone(),
@@ -24,12 +24,12 @@ pub(super) fn summarize(problems: impl IntoIterator<Item = Problem>) -> Vec<Prob
             Entry::Occupied(mut entry) => absorb(entry.get_mut(), problem),
         }
     }
-    let mut distinct: Vec<Problem> = by_cause.into_values().collect();
+    let mut distinct: Vec<ProblemEntry> = by_cause.into_values().collect();
     distinct.sort_by_cached_key(|it| {
         (it.severity, ProblemCode::parse(&it.code), it.code.clone(), it.subject.kind, it.since.clone())
     });
 
-    let mut list: Vec<Problem> = Vec::new();
+    let mut list: Vec<ProblemEntry> = Vec::new();
     let mut similar = 0;
     for problem in distinct {
         let is_similar =
@@ -48,7 +48,7 @@ pub(super) fn summarize(problems: impl IntoIterator<Item = Problem>) -> Vec<Prob
     list
 }
 
-fn absorb(entry: &mut Problem, other: Problem) {
+fn absorb(entry: &mut ProblemEntry, other: ProblemEntry) {
     let left_out = add_names(&mut entry.subject.names, other.subject.names);
     entry.subject.omitted = entry.subject.omitted.saturating_add(other.subject.omitted).saturating_add(left_out);
     add_names(&mut entry.nodes, other.nodes);
@@ -74,12 +74,12 @@ fn add_names(names: &mut Vec<String>, more: Vec<String>) -> usize {
 mod tests {
     use std::time::{Duration, SystemTime};
 
-    use super::super::problem::{Finding, SubjectKind};
+    use super::super::problem::{ProblemFinding, SubjectKind};
     use super::*;
 
-    fn problem(code: ProblemCode, node: &str, subject: &str, cause: &str, second: u64) -> Problem {
+    fn problem(code: ProblemCode, node: &str, subject: &str, cause: &str, second: u64) -> ProblemEntry {
         let since = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
-        Finding::new(code, SubjectKind::Path, subject, cause, "").to_problem(node, since)
+        ProblemFinding::new(code, SubjectKind::Path, subject, cause, "").to_problem(node, since)
     }
 
     #[test]
@@ -90,7 +90,7 @@ mod tests {
             problem(ProblemCode::SourceFailing, "a", "till", "401", 7),
             problem(ProblemCode::NotRecorded, "a", "safe", "401", 8),
         ]);
-        let headlines: Vec<String> = list.iter().map(Problem::headline).collect();
+        let headlines: Vec<String> = list.iter().map(ProblemEntry::headline).collect();
         let expected =
             ["Not being recorded: safe (on a)", "Source failing: door, yard (on a, b)", "Source failing: till (on a)"];
         assert_eq!(headlines, expected);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, SystemTime};
 
 use super::code::ProblemCode;
-use super::problem::{Finding, Problem};
+use super::problem::{ProblemEntry, ProblemFinding};
 use super::summary::summarize;
 
 /// The findings of one node, and since when each has held.
@@ -16,7 +16,7 @@ pub struct ProblemTracker {
 
 #[derive(Debug)]
 struct TrackedFinding {
-    finding: Finding,
+    finding: ProblemFinding,
     first_seen: Instant,
     since: SystemTime,
     has_started: bool,
@@ -26,25 +26,25 @@ struct TrackedFinding {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ProblemChanges {
     /// The new problems.
-    pub started: Vec<Problem>,
+    pub started: Vec<ProblemEntry>,
     /// The former problems, as they last were.
-    pub ended: Vec<Problem>,
+    pub ended: Vec<ProblemEntry>,
 }
 
 impl ProblemChanges {
     /// Adds the differences between two reports of another node.
-    pub(super) fn add_differences(&mut self, before: &[Problem], after: &[Problem]) {
+    pub(super) fn add_differences(&mut self, before: &[ProblemEntry], after: &[ProblemEntry]) {
         self.started.extend(without(after, before));
         self.ended.extend(without(before, after));
     }
 }
 
 /// Returns the problems with only those subjects that do not have the same code in `others`.
-fn without(problems: &[Problem], others: &[Problem]) -> Vec<Problem> {
+fn without(problems: &[ProblemEntry], others: &[ProblemEntry]) -> Vec<ProblemEntry> {
     let known: BTreeSet<(&String, &String)> =
         others.iter().flat_map(|other| other.subject.names.iter().map(|name| (&other.code, name))).collect();
     let mut rest = problems.to_vec();
-    rest.retain_mut(|Problem { code, subject, .. }| {
+    rest.retain_mut(|ProblemEntry { code, subject, .. }| {
         subject.names.retain(|name| !known.contains(&(code, name)));
         !subject.names.is_empty()
     });
@@ -58,7 +58,7 @@ impl ProblemTracker {
     }
 
     /// Takes all findings that hold now. Of several with the same code and subject, the first counts.
-    pub fn update(&mut self, findings: Vec<Finding>, now: Instant, wall: SystemTime) -> ProblemChanges {
+    pub fn update(&mut self, findings: Vec<ProblemFinding>, now: Instant, wall: SystemTime) -> ProblemChanges {
         let mut before = std::mem::take(&mut self.known);
         let mut started = Vec::new();
         for finding in findings {
@@ -81,7 +81,7 @@ impl ProblemTracker {
     }
 
     /// The current problems whose code matches.
-    pub(super) fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<Problem> {
+    pub(super) fn problems(&self, is_wanted: impl Fn(ProblemCode) -> bool) -> Vec<ProblemEntry> {
         summarize(self.started().filter(|it| is_wanted(it.finding.code)).map(|it| self.to_problem(it)))
     }
 
@@ -98,7 +98,7 @@ impl ProblemTracker {
         self.known.values().filter(|tracked| tracked.has_started)
     }
 
-    fn to_problem(&self, tracked: &TrackedFinding) -> Problem {
+    fn to_problem(&self, tracked: &TrackedFinding) -> ProblemEntry {
         tracked.finding.to_problem(&self.node, tracked.since)
     }
 }
@@ -117,14 +117,14 @@ mod tests {
         let mut log = Vec::new();
         for (second, failures) in (0..).zip(rounds) {
             let finding = |(path, cause): &(&str, &str)| {
-                Finding::new(ProblemCode::SourceFailing, SubjectKind::Path, *path, *cause, "")
+                ProblemFinding::new(ProblemCode::SourceFailing, SubjectKind::Path, *path, *cause, "")
             };
             let elapsed = Duration::from_secs(second);
             let findings = failures.iter().map(finding).collect();
             let ProblemChanges { started, ended } =
                 tracker.update(findings, start + elapsed, SystemTime::UNIX_EPOCH + elapsed);
             for (what, problems) in [("start", started), ("end", ended)] {
-                for Problem { subject, cause, since, .. } in problems {
+                for ProblemEntry { subject, cause, since, .. } in problems {
                     log.push(format!("{second}: {what} {} {cause} since {}", subject.names.join(","), &since[17..19]));
                 }
             }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use weft_admin::problems::{Problem, ProblemChanges};
+use weft_admin::problems::{ProblemChanges, ProblemEntry};
 use weft_config::webhooks::{PROBLEM_END, PROBLEM_START};
 
 #[derive(Default)]
@@ -26,9 +26,9 @@ impl Announcer {
         &mut self,
         changes: &'a ProblemChanges,
         is_reporter: bool,
-    ) -> Vec<(&'static str, &'a Problem)> {
-        let subjects = |problem: &Problem| problem.subject.names.len() + problem.subject.omitted;
-        let is_own = |problem: &Problem| !problem.nodes.is_empty();
+    ) -> Vec<(&'static str, &'a ProblemEntry)> {
+        let subjects = |problem: &ProblemEntry| problem.subject.names.len() + problem.subject.omitted;
+        let is_own = |problem: &ProblemEntry| !problem.nodes.is_empty();
         let mut events = Vec::new();
         for problem in &changes.ended {
             let open = self.open.entry(problem.code.clone()).or_default();
@@ -54,13 +54,14 @@ impl Announcer {
 mod tests {
     use std::time::SystemTime;
 
-    use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+    use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 
     use super::*;
 
     /// The events of a problem that starts and ends, if this node is the reporter at these two moments.
     fn events(announcer: &mut Announcer, code: ProblemCode, is_reporter: [bool; 2]) -> Vec<&'static str> {
-        let problem = vec![Finding::new(code, SubjectKind::Node, "b", "", "").to_problem("a", SystemTime::UNIX_EPOCH)];
+        let problem =
+            vec![ProblemFinding::new(code, SubjectKind::Node, "b", "", "").to_problem("a", SystemTime::UNIX_EPOCH)];
         let start = ProblemChanges { started: problem.clone(), ended: Vec::new() };
         let end = ProblemChanges { started: Vec::new(), ended: problem };
         let mut events = announcer.events(&start, is_reporter[0]);

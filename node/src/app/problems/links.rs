@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::membership::{Detour, NodeStatus};
 use weft_cluster::ownership::NodeId;
 
 use super::members::{Members, is_running};
 
 /// The missing links. An edge reports only its own.
-pub(super) fn check(members: &Members<'_>) -> Vec<Finding> {
+pub(super) fn check(members: &Members<'_>) -> Vec<ProblemFinding> {
     let is_edge = members.is_edge();
     find(members, |detour| !is_edge || has_end(detour, members.me)).collect()
 }
@@ -28,10 +28,10 @@ pub(in crate::app) fn unreadable(members: &Members<'_>) -> Vec<String> {
 
 fn sentences(members: &Members<'_>, is_wanted: impl Fn(&Detour) -> bool) -> Vec<String> {
     let found = find(members, |detour| has_end(detour, members.me) && is_wanted(detour));
-    found.map(|Finding { subject, cause, remedy, .. }| format!("{subject}: {cause}; {remedy}")).collect()
+    found.map(|ProblemFinding { subject, cause, remedy, .. }| format!("{subject}: {cause}; {remedy}")).collect()
 }
 
-fn find<'a>(members: &Members<'a>, is_wanted: impl Fn(&Detour) -> bool) -> impl Iterator<Item = Finding> {
+fn find<'a>(members: &Members<'a>, is_wanted: impl Fn(&Detour) -> bool) -> impl Iterator<Item = ProblemFinding> {
     let running: BTreeMap<NodeId, &NodeStatus> =
         members.status.nodes.iter().filter(|node| is_running(node)).map(|node| (node.id, node)).collect();
     let wanted = members.status.detours.iter().filter(move |detour| is_wanted(detour));
@@ -44,7 +44,7 @@ fn has_end(detour: &Detour, node: NodeId) -> bool {
     detour.between.0 == node || detour.between.1 == node
 }
 
-fn describe(mut ends: [&NodeStatus; 2], has_detour: bool) -> Option<Finding> {
+fn describe(mut ends: [&NodeStatus; 2], has_detour: bool) -> Option<ProblemFinding> {
     ends.sort_by_key(|node| &node.facts.name);
     let [a, b] = ends;
     let subject = format!("{} to {}", a.facts.name, b.facts.name);
@@ -54,14 +54,14 @@ fn describe(mut ends: [&NodeStatus; 2], has_detour: bool) -> Option<Finding> {
         let cause = format!("control messages pass, but no relay connection can be opened; {effect}");
         let ports: BTreeSet<String> = ends.into_iter().filter(|node| !node.edge).filter_map(relay_port).collect();
         let remedy = format!("allow UDP to port {}", Vec::from_iter(ports).join(" or "));
-        return Some(Finding::new(ProblemCode::RelayBlocked, SubjectKind::Link, subject, cause, remedy));
+        return Some(ProblemFinding::new(ProblemCode::RelayBlocked, SubjectKind::Link, subject, cause, remedy));
     }
     // Two nodes behind NAT routers are not meant to have a link.
     if has_detour && ends.iter().all(|node| node.is_dialable == Some(false)) {
         return None;
     }
     let cause = format!("both run, but they do not hear each other; {effect}");
-    Some(Finding::new(
+    Some(ProblemFinding::new(
         ProblemCode::LinkDown,
         SubjectKind::Link,
         subject,

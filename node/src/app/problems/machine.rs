@@ -7,7 +7,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::sys::resources;
 use weft_base::text::{length, size};
 use weft_cluster::{DiskCondition, Storage};
@@ -29,7 +29,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const SURVEY_INTERVAL: Duration = Duration::from_secs(8);
 
 /// Judges the disk by the node's own writes.
-pub(super) fn disk(node: &str, condition: &DiskCondition) -> Option<Finding> {
+pub(super) fn disk(node: &str, condition: &DiskCondition) -> Option<ProblemFinding> {
     let (code, cause, remedy) = if let Some(failure) = &condition.failure {
         (ProblemCode::DiskFailed, failure.clone(), "free some space or repair the disk; the node recovers by itself")
     } else if condition.waiting >= HUNG_AFTER {
@@ -40,7 +40,7 @@ pub(super) fn disk(node: &str, condition: &DiskCondition) -> Option<Finding> {
         let cause = format!("a write to the data folder takes {millis} ms, which delays elections and new publishers");
         (ProblemCode::DiskSlow, cause, "move the data folder to a faster disk, or take other load off this one")
     };
-    Some(Finding::new(code, SubjectKind::Node, node, cause, remedy))
+    Some(ProblemFinding::new(code, SubjectKind::Node, node, cause, remedy))
 }
 
 /// Spawns the work that touches the disk on this thread. It is apart from the other checks, because it can hang.
@@ -75,14 +75,14 @@ async fn probe_disk(storage: Storage) {
 }
 
 /// Blocks.
-fn survey(node: &str, config: &Config) -> Vec<Finding> {
+fn survey(node: &str, config: &Config) -> Vec<ProblemFinding> {
     let mut findings = Vec::new();
     if let Ok(volume) = resources::volume(&config.data_dir)
         && volume.free_bytes < FREE_BYTES_MIN
     {
         let cause = format!("the disk of the data folder has {} free", size(volume.free_bytes));
         let remedy = format!("keep at least {} free", size(FREE_BYTES_MIN));
-        findings.push(Finding::new(ProblemCode::DiskAlmostFull, SubjectKind::Node, node, cause, remedy));
+        findings.push(ProblemFinding::new(ProblemCode::DiskAlmostFull, SubjectKind::Node, node, cause, remedy));
     }
     for (name, validity) in certificates::check(config, &config.data_dir, Vec::new()) {
         let code = match validity {
@@ -90,7 +90,7 @@ fn survey(node: &str, config: &Config) -> Vec<Finding> {
             Validity::Expiring { .. } => ProblemCode::CertificateExpiring,
             Validity::Expired { .. } | Validity::NotYet => ProblemCode::CertificateInvalid,
         };
-        findings.push(Finding::new(code, SubjectKind::File, name, format!("it {validity}"), validity.remedy()));
+        findings.push(ProblemFinding::new(code, SubjectKind::File, name, format!("it {validity}"), validity.remedy()));
     }
     findings
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::text::{count, sanitize};
 use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus};
 use weft_cluster::ownership::{MemberState, NodeId};
@@ -48,7 +48,7 @@ impl<'a> Members<'a> {
     }
 
     /// A node whose disk fails has no quorum either, and reports the disk instead.
-    pub(super) fn quorum(&self) -> Option<Finding> {
+    pub(super) fn quorum(&self) -> Option<ProblemFinding> {
         let raft = &self.status.raft_status;
         if self.status.quorum || raft.stalled.is_some() {
             return None;
@@ -69,7 +69,7 @@ impl<'a> Members<'a> {
         Some(self.own(ProblemCode::NoQuorum, cause, remedy))
     }
 
-    pub(super) fn lag(&self) -> Option<Finding> {
+    pub(super) fn lag(&self) -> Option<ProblemFinding> {
         if !self.status.quorum {
             return None;
         }
@@ -79,7 +79,7 @@ impl<'a> Members<'a> {
 
     /// Compares this node's clock with the median of the core nodes. All nodes choose the same one, so only those that differ
     /// from it have a problem.
-    pub(super) fn clock(&self) -> Option<Finding> {
+    pub(super) fn clock(&self) -> Option<ProblemFinding> {
         let offset = |node: &NodeStatus| if node.id == self.me { Some(0) } else { Some(node.link?.offset_micros) };
         let running = self.cores().filter(|node| is_running(node));
         let mut clocks: Vec<(i64, &NodeStatus)> = running.filter_map(|node| Some((offset(node)?, node))).collect();
@@ -100,12 +100,12 @@ impl<'a> Members<'a> {
     }
 
     /// The members that do not run. `stranded` counts the sources that only each of them may pull.
-    pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>) -> Vec<Finding> {
+    pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>) -> Vec<ProblemFinding> {
         let absent = self.status.nodes.iter().filter(|node| node.id != self.me && !is_running(node));
         absent.map(|node| self.describe_absence(node, stranded.get(&node.id).copied())).collect()
     }
 
-    fn describe_absence(&self, node: &NodeStatus, stranded: Option<usize>) -> Finding {
+    fn describe_absence(&self, node: &NodeStatus, stranded: Option<usize>) -> ProblemFinding {
         let mut cause = match node.state {
             _ if node.has_stopped => "it was shut down".to_owned(),
             MemberState::Joined => "it has joined, but has never come up".to_owned(),
@@ -130,23 +130,25 @@ impl<'a> Members<'a> {
             )
         };
         let code = if node.edge { ProblemCode::EdgeDown } else { ProblemCode::NodeDown };
-        let mut finding = Finding::new(code, SubjectKind::Node, &node.facts.name, cause, remedy);
+        let mut finding = ProblemFinding::new(code, SubjectKind::Node, &node.facts.name, cause, remedy);
         if node.state == MemberState::Joined {
             finding.delay = JOIN_DELAY;
         }
         finding
     }
 
-    pub(super) fn draining(&self) -> Vec<Finding> {
+    pub(super) fn draining(&self) -> Vec<ProblemFinding> {
         let draining = self.status.nodes.iter().filter(|node| node.state == MemberState::Draining && is_running(node));
         let cause = "it was asked to drain or to stop, and refuses new clients";
         let remedy = "stop it, or run `weft cluster undrain`";
         draining
-            .map(|node| Finding::new(ProblemCode::NodeDraining, SubjectKind::Node, &node.facts.name, cause, remedy))
+            .map(|node| {
+                ProblemFinding::new(ProblemCode::NodeDraining, SubjectKind::Node, &node.facts.name, cause, remedy)
+            })
             .collect()
     }
 
-    pub(super) fn single_voter(&self) -> Option<Finding> {
+    pub(super) fn single_voter(&self) -> Option<ProblemFinding> {
         let voters = &self.status.raft_status.voters;
         let cores = self.cores().count();
         if voters.len() != 1 || cores < 2 {
@@ -159,15 +161,15 @@ impl<'a> Members<'a> {
         } else {
             "two more core nodes must be up, and accept connections from it"
         };
-        Some(Finding::new(ProblemCode::SingleVoter, SubjectKind::Node, &voter.facts.name, cause, remedy))
+        Some(ProblemFinding::new(ProblemCode::SingleVoter, SubjectKind::Node, &voter.facts.name, cause, remedy))
     }
 
     fn cores(&self) -> impl Iterator<Item = &'a NodeStatus> + use<'a> {
         self.status.nodes.iter().filter(|node| !node.edge)
     }
 
-    fn own(&self, code: ProblemCode, cause: impl Into<String>, remedy: &str) -> Finding {
-        Finding::new(code, SubjectKind::Node, self.name, cause, remedy)
+    fn own(&self, code: ProblemCode, cause: impl Into<String>, remedy: &str) -> ProblemFinding {
+        ProblemFinding::new(code, SubjectKind::Node, self.name, cause, remedy)
     }
 }
 
@@ -176,13 +178,13 @@ pub(super) fn is_running(node: &NodeStatus) -> bool {
 }
 
 /// The boxes that this node turns away, and this node if it is such a box.
-pub(in crate::app) async fn refusals(cluster: &Cluster) -> Vec<Finding> {
+pub(in crate::app) async fn refusals(cluster: &Cluster) -> Vec<ProblemFinding> {
     if cluster.mesh().is_none() {
         return Vec::new();
     }
     let refusal = |name: &str, cause: String| {
         let remedy = "`weft cluster status` on a core node shows the edges and their addresses";
-        Finding::new(ProblemCode::EdgeRefused, SubjectKind::Node, sanitize(name), cause, remedy)
+        ProblemFinding::new(ProblemCode::EdgeRefused, SubjectKind::Node, sanitize(name), cause, remedy)
     };
     let mut findings = Vec::new();
     if let Some(own) = cluster.own_refusal().await {

@@ -34,7 +34,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
-use weft_admin::problems::{Finding, ProblemBoard, ProblemChanges, ProblemSeverity, ProblemTracker};
+use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, ProblemTracker};
 use weft_cluster::Storage;
 use weft_cluster::membership::{Cluster, MemberStatus};
 use weft_config::policy::ConfigPolicy;
@@ -58,14 +58,14 @@ const PAUSE_FACTOR: u32 = 200;
 
 /// The latest findings of a check that runs elsewhere, because it waits for a disk or the network. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct SharedFindings(Arc<Mutex<Vec<Finding>>>);
+pub(super) struct SharedFindings(Arc<Mutex<Vec<ProblemFinding>>>);
 
 impl SharedFindings {
-    pub(super) fn set(&self, findings: impl IntoIterator<Item = Finding>) {
+    pub(super) fn set(&self, findings: impl IntoIterator<Item = ProblemFinding>) {
         *self.0.lock() = findings.into_iter().collect();
     }
 
-    fn get(&self) -> Vec<Finding> {
+    fn get(&self) -> Vec<ProblemFinding> {
         self.0.lock().clone()
     }
 }
@@ -144,7 +144,7 @@ async fn run(checker: Checker) {
 
 impl Checker {
     /// Runs one round. Never waits for a disk or the network.
-    fn check(&mut self, status: &MemberStatus, mut findings: Vec<Finding>) {
+    fn check(&mut self, status: &MemberStatus, mut findings: Vec<ProblemFinding>) {
         let CheckedParts { board, cluster, services, .. } = &self.parts;
         let node = services.fabric.node();
         let members = Members { status, me: cluster.id(), name: node };

@@ -1,6 +1,6 @@
 //! Checks the forwards and the transcoded outputs of this node.
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::text::without_url_paths;
 
 use super::CheckedParts;
@@ -9,11 +9,14 @@ use super::members::Members;
 /// An output that keeps up with a smaller share of the frames is visibly broken.
 const SPEED_MIN: f64 = 0.9;
 
-pub(super) fn check(CheckedParts { forwards, services, .. }: &CheckedParts, members: &Members<'_>) -> Vec<Finding> {
+pub(super) fn check(
+    CheckedParts { forwards, services, .. }: &CheckedParts,
+    members: &Members<'_>,
+) -> Vec<ProblemFinding> {
     let mut findings = Vec::new();
     for (path, failures) in forwards.failures() {
         let remedy = "check the destination, and the path's `forward`";
-        findings.push(Finding::new(
+        findings.push(ProblemFinding::new(
             ProblemCode::ForwardFailing,
             SubjectKind::Path,
             path.as_str(),
@@ -32,7 +35,13 @@ pub(super) fn check(CheckedParts { forwards, services, .. }: &CheckedParts, memb
         && let Some(cause) = services.transcoders.problem()
     {
         let remedy = "install ffmpeg, or set `transcodeEncoder: none` on a node that should not transcode";
-        findings.push(Finding::new(ProblemCode::TranscodeFailing, SubjectKind::Node, members.name, cause, remedy));
+        findings.push(ProblemFinding::new(
+            ProblemCode::TranscodeFailing,
+            SubjectKind::Node,
+            members.name,
+            cause,
+            remedy,
+        ));
     }
     for (output, status) in services.transcoders.outputs() {
         if let Some(cause) = status.last_error
@@ -40,7 +49,7 @@ pub(super) fn check(CheckedParts { forwards, services, .. }: &CheckedParts, memb
         {
             let path = output.original().to_string();
             let remedy = "if ffmpeg is too slow, lower `transcodeSlots` or the outputs; otherwise read the node's log";
-            findings.push(Finding::new(ProblemCode::TranscodeFailing, SubjectKind::Path, path, cause, remedy));
+            findings.push(ProblemFinding::new(ProblemCode::TranscodeFailing, SubjectKind::Path, path, cause, remedy));
         }
     }
     findings

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures_util::future::join_all;
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::{ConnectionRefusal, Mesh};
 use weft_cluster::ownership::NodeId;
@@ -67,7 +67,7 @@ async fn run(mesh: Mesh, me: NodeId, config: Arc<ArcSwap<Config>>, findings: Sha
                 // It is about to join, or nothing is known about it.
                 Ok(_) | Err(_) => continue,
             };
-            found.push(Finding::new(ProblemCode::ForeignPeer, SubjectKind::Peer, address, cause, remedy));
+            found.push(ProblemFinding::new(ProblemCode::ForeignPeer, SubjectKind::Peer, address, cause, remedy));
         }
         findings.set(found);
     }

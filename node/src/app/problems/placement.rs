@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Policy as _;
 use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, State};
@@ -25,8 +25,8 @@ pub(super) struct PlacementCheck {
 /// The sources that no node runs.
 #[derive(Default)]
 pub(super) struct Placement {
-    unplaceable: Vec<Finding>,
-    unassigned: Vec<Finding>,
+    unplaceable: Vec<ProblemFinding>,
+    unassigned: Vec<ProblemFinding>,
     /// The number of sources that wait for each absent node. They are part of that node's problem.
     pub(super) stranded: BTreeMap<NodeId, usize>,
 }
@@ -46,7 +46,7 @@ impl PlacementCheck {
 
 impl Placement {
     /// Without a quorum no source can be assigned, and that is the problem.
-    pub(super) fn findings(&self, has_quorum: bool) -> impl Iterator<Item = Finding> {
+    pub(super) fn findings(&self, has_quorum: bool) -> impl Iterator<Item = ProblemFinding> {
         let unassigned = if has_quorum { self.unassigned.as_slice() } else { &[] };
         self.unplaceable.iter().chain(unassigned).cloned()
     }
@@ -56,7 +56,7 @@ impl Placement {
         for entry in unplaceable(config, &cluster.state().read(), None) {
             let cause = "`sourceZone` and `sourceNodes` match no member";
             let remedy = "correct the name, join that node, or add the path to its scope";
-            placement.unplaceable.push(Finding::new(
+            placement.unplaceable.push(ProblemFinding::new(
                 ProblemCode::PathUnplaceable,
                 SubjectKind::Path,
                 entry,
@@ -108,7 +108,7 @@ impl Placement {
             }
             return;
         };
-        self.unassigned.push(Finding::new(
+        self.unassigned.push(ProblemFinding::new(
             ProblemCode::SourceUnassigned,
             SubjectKind::Path,
             path.as_str(),

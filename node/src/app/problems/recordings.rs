@@ -1,10 +1,10 @@
 //! Takes over the problems that the recorders, the uploader and the retention keep.
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_recording::Recording;
 use weft_recording::problems::{DISKS, ProblemKind};
 
-pub(super) fn check(node: &str, recording: &Recording) -> Vec<Finding> {
+pub(super) fn check(node: &str, recording: &Recording) -> Vec<ProblemFinding> {
     recording
         .all_problems()
         .into_iter()
@@ -12,7 +12,7 @@ pub(super) fn check(node: &str, recording: &Recording) -> Vec<Finding> {
         .collect()
 }
 
-fn finding(node: &str, kind: ProblemKind, subject: &str, message: &str) -> Finding {
+fn finding(node: &str, kind: ProblemKind, subject: &str, message: &str) -> ProblemFinding {
     use SubjectKind::{File, Node, Path, Setting, Storage};
     let is_on_disks = subject == DISKS;
     let place = if is_on_disks { Node } else { Storage };
@@ -55,5 +55,5 @@ fn finding(node: &str, kind: ProblemKind, subject: &str, message: &str) -> Findi
         Path => (subject, message.split_once(": ").map_or(message, |(_, cause)| cause)),
         _ => (subject, message),
     };
-    Finding::new(code, subject_kind, subject, cause, remedy)
+    ProblemFinding::new(code, subject_kind, subject, cause, remedy)
 }

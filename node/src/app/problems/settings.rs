@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Storage;
 use weft_cluster::membership::Cluster;
 use weft_config::EffectiveConfig;
@@ -24,7 +24,7 @@ pub(super) struct SettingsCheck {
     is_edge: bool,
     applied: AppliedAccess,
     checked: Weak<EffectiveConfig>,
-    findings: Vec<Finding>,
+    findings: Vec<ProblemFinding>,
 }
 
 impl SettingsCheck {
@@ -41,7 +41,7 @@ impl SettingsCheck {
         }
     }
 
-    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>) -> &[Finding] {
+    pub(super) fn check(&mut self, config: &Arc<EffectiveConfig>) -> &[ProblemFinding] {
         if self.checked.as_ptr() != Arc::as_ptr(config) {
             self.checked = Arc::downgrade(config);
             self.findings = ignored_permissions(config);
@@ -52,7 +52,7 @@ impl SettingsCheck {
         &self.findings
     }
 
-    fn unapplied_access(&mut self, config: &EffectiveConfig) -> Option<Finding> {
+    fn unapplied_access(&mut self, config: &EffectiveConfig) -> Option<ProblemFinding> {
         // An edge lacks the secrets to compare, and a new cluster has not chosen a file yet.
         if self.is_edge || self.cluster.is_some() && config.document.whole.is_none() {
             return None;
@@ -76,28 +76,28 @@ impl SettingsCheck {
         let cause = format!("{winner} overrides the file for {}", some_of(&pending));
         let remedy = "make the same change in the console, or see what `weft config import FILE --dry-run` would do; an \
                       import also removes what the file lacks";
-        Some(Finding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
+        Some(ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
     }
 }
 
 /// The finding of a reload that has changed nothing. `file` is the configuration file, if there is one.
-pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str) -> Finding {
+pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str) -> ProblemFinding {
     let cause = format!("{cause}, so the node keeps its earlier settings");
-    Finding::new(ProblemCode::FileNotLoaded, SubjectKind::File, name_of(file), cause, remedy)
+    ProblemFinding::new(ProblemCode::FileNotLoaded, SubjectKind::File, name_of(file), cause, remedy)
 }
 
-fn ignored_permissions(config: &EffectiveConfig) -> Vec<Finding> {
+fn ignored_permissions(config: &EffectiveConfig) -> Vec<ProblemFinding> {
     let by_key = config.config.auth.ignored_paths.chunk_by(|a, b| a.0 == b.0);
     let finding = |warnings: &[(&str, String)]| {
         let cause = warnings.iter().take(NAMED_MAX).map(|(_, warning)| warning.as_str()).collect::<Vec<_>>().join("; ");
         let remedy = "correct the permission, because it allows more than it seems to";
-        Finding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, warnings[0].0, cause, remedy)
+        ProblemFinding::new(ProblemCode::PermissionIgnored, SubjectKind::Setting, warnings[0].0, cause, remedy)
     };
     by_key.map(finding).collect()
 }
 
 /// The keys that the file sets, and for which the cluster has other values. It is normal for a cluster to have more.
-fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<Finding> {
+fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<ProblemFinding> {
     let mut keys = Vec::new();
     for difference in config.file_differs() {
         // A file without `paths` has this entry without saying so.
@@ -115,7 +115,7 @@ fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<Finding
     } else {
         "`weft config diff` shows the differences; `weft config import FILE` applies the file, and removes what it lacks"
     };
-    Some(Finding::new(ProblemCode::FileDiffers, SubjectKind::File, file_name(config), cause, remedy))
+    Some(ProblemFinding::new(ProblemCode::FileDiffers, SubjectKind::File, file_name(config), cause, remedy))
 }
 
 fn file_name(config: &EffectiveConfig) -> String {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weft_admin::problems::{Finding, ProblemCode, SubjectKind};
+use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::text::without_url_paths;
 use weft_cluster::ownership::{MemberState, PublisherKind};
 use weft_config::Config;
@@ -14,7 +14,7 @@ use super::CheckedParts;
 /// Within `readTimeout` and this margin, an attempt delivers media or fails.
 const ATTEMPT_MARGIN: Duration = Duration::from_secs(5);
 
-pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<Finding> {
+pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<ProblemFinding> {
     let CheckedParts { cluster, sources, services, .. } = parts;
     let config = services.config.load();
     let mut findings = Vec::new();
@@ -43,15 +43,18 @@ pub(super) fn check(parts: &CheckedParts, has_quorum: bool) -> Vec<Finding> {
         let Some(source) = config.path(&path).and_then(|(_, found)| found.pulled()) else { continue };
         if is_draining && source.on_demand.is_none() {
             let remedy = "end the drain with `weft cluster undrain`, or let another node pull it".to_owned();
-            findings
-                .push(Finding { remedy, ..failing(&config, &path, "its node was drained, and no other has taken it") });
+            findings.push(ProblemFinding {
+                remedy,
+                ..failing(&config, &path, "its node was drained, and no other has taken it")
+            });
         } else if let Some(unreachable) = sources.unreachable(&path) {
             findings.push(failing(&config, &path, &unreachable.reason));
         } else if source.on_demand.is_none() && (has_quorum || !source.exclusive) {
             let cause = "it is assigned to this node, but has neither delivered media nor failed";
             let remedy = "look for the path in the node's log, and try its URL with `weft inspect`";
-            let finding = Finding::new(ProblemCode::SourceNotStarted, SubjectKind::Path, subject(&path), cause, remedy);
-            findings.push(Finding { delay: config.read_timeout + ATTEMPT_MARGIN, ..finding });
+            let finding =
+                ProblemFinding::new(ProblemCode::SourceNotStarted, SubjectKind::Path, subject(&path), cause, remedy);
+            findings.push(ProblemFinding { delay: config.read_timeout + ATTEMPT_MARGIN, ..finding });
         }
     }
 
@@ -67,15 +70,15 @@ fn pulled_paths(CheckedParts { cluster, .. }: &CheckedParts) -> Vec<PathName> {
     pulled.map(|(path, _)| path.clone()).collect()
 }
 
-fn failing(config: &Config, path: &PathName, reason: &str) -> Finding {
+fn failing(config: &Config, path: &PathName, reason: &str) -> ProblemFinding {
     // Servers echo the URL, whose path may hold a password.
     let reason = without_url_paths(reason);
     let remedy = "check the camera or server, and the path's `source`";
     if !path.is_companion() && config.record(path).enabled {
         let cause = format!("its source fails: {reason}");
-        return Finding::new(ProblemCode::NotRecorded, SubjectKind::Path, path.as_str(), cause, remedy);
+        return ProblemFinding::new(ProblemCode::NotRecorded, SubjectKind::Path, path.as_str(), cause, remedy);
     }
-    Finding::new(ProblemCode::SourceFailing, SubjectKind::Path, subject(path), reason, remedy)
+    ProblemFinding::new(ProblemCode::SourceFailing, SubjectKind::Path, subject(path), reason, remedy)
 }
 
 /// Users know a camera's further profiles by the name of its path.
@@ -83,7 +86,7 @@ fn subject(path: &PathName) -> String {
     path.original().to_string()
 }
 
-fn events(config: &Config, path: &PathName, failure: EventFailure) -> Option<Finding> {
+fn events(config: &Config, path: &PathName, failure: EventFailure) -> Option<ProblemFinding> {
     let record = config.record(path);
     let needs_clips = !record.enabled && !record.pre_roll.is_zero();
     let cause = match failure {
@@ -94,5 +97,5 @@ fn events(config: &Config, path: &PathName, failure: EventFailure) -> Option<Fin
     };
     let cause = if needs_clips { format!("{cause}, so motion starts no clips") } else { cause };
     let remedy = "check the camera's settings and its user's rights, or set `onvifEvents: []` to do without events";
-    Some(Finding::new(ProblemCode::CameraEventsFailing, SubjectKind::Path, path.as_str(), cause, remedy))
+    Some(ProblemFinding::new(ProblemCode::CameraEventsFailing, SubjectKind::Path, path.as_str(), cause, remedy))
 }

@@ -1,6 +1,6 @@
 //! A healthy cluster for the tests of the checks.
 
-use weft_admin::problems::Finding;
+use weft_admin::problems::ProblemFinding;
 use weft_cluster::membership::{MemberStatus, NodeStatus};
 use weft_cluster::ownership::{MemberInfo, MemberState, NodeId};
 use weft_cluster::raft::RaftStatus;
@@ -47,6 +47,6 @@ pub(super) fn seen_by(status: &MemberStatus, index: usize) -> Members<'_> {
 }
 
 /// Each finding as `code subject: cause`.
-pub(super) fn described(findings: impl IntoIterator<Item = Finding>) -> Vec<String> {
+pub(super) fn described(findings: impl IntoIterator<Item = ProblemFinding>) -> Vec<String> {
     findings.into_iter().map(|it| format!("{} {}: {}", it.code.name(), it.subject, it.cause)).collect()
 }

@@ -1,7 +1,7 @@
 //! Shows a running node's list of problems, and describes its cluster and its recordings.
 
 use serde_json::Value;
-use weft_admin::problems::{Problem, ProblemCode, ProblemSeverity};
+use weft_admin::problems::{ProblemCode, ProblemEntry, ProblemSeverity};
 
 use super::{CheckStatus, Diagnosis, recordings};
 use crate::cli::client::ApiClient;
@@ -10,14 +10,17 @@ use crate::cli::{problems, reach};
 
 /// The findings about a running node.
 #[derive(Default)]
-pub(super) struct NodeReport {
+pub(super) struct RunningNodeChecks {
     pub(super) cluster: Vec<Diagnosis>,
     pub(super) recordings: Vec<Diagnosis>,
 }
 
 /// `is_checked_here` says that the other checks have looked at the machine and the file of the node behind `api`.
-pub(super) fn check(api: Option<&ApiClient>, is_checked_here: bool) -> NodeReport {
-    let only = |status, message: String| NodeReport { cluster: vec![(status, message)], ..NodeReport::default() };
+pub(super) fn check(api: Option<&ApiClient>, is_checked_here: bool) -> RunningNodeChecks {
+    let only = |status, message: String| RunningNodeChecks {
+        cluster: vec![(status, message)],
+        ..RunningNodeChecks::default()
+    };
     let Some(api) = api else {
         return only(CheckStatus::Note, "problems are listed once the node runs with its API on".into());
     };
@@ -33,26 +36,27 @@ pub(super) fn check(api: Option<&ApiClient>, is_checked_here: bool) -> NodeRepor
     if is_checked_here {
         problems.retain(|problem| !is_repeated(problem, &text(&status["node"])));
     }
-    let is_about_recordings = |it: &Problem| ProblemCode::parse(&it.code).is_some_and(ProblemCode::is_about_recordings);
+    let is_about_recordings =
+        |it: &ProblemEntry| ProblemCode::parse(&it.code).is_some_and(ProblemCode::is_about_recordings);
     let (of_recordings, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(is_about_recordings);
 
-    let mut report = NodeReport { cluster: diagnose(&others), recordings: diagnose(&of_recordings) };
+    let mut report = RunningNodeChecks { cluster: diagnose(&others), recordings: diagnose(&of_recordings) };
     report.cluster.extend(describe(&status, has_error(&others)));
     report.recordings.extend(recordings::describe(api, has_error(&of_recordings)));
     report
 }
 
 /// Whether the checks of this machine have found the problem too.
-fn is_repeated(problem: &Problem, node: &str) -> bool {
+fn is_repeated(problem: &ProblemEntry, node: &str) -> bool {
     let codes = [ProblemCode::DiskAlmostFull, ProblemCode::CertificateExpiring, ProblemCode::CertificateInvalid];
     problem.nodes == [node] && codes.iter().any(|code| code.name() == problem.code)
 }
 
-fn has_error(problems: &[Problem]) -> bool {
+fn has_error(problems: &[ProblemEntry]) -> bool {
     problems.iter().any(|problem| problem.severity == ProblemSeverity::Error)
 }
 
-fn diagnose(problems: &[Problem]) -> Vec<Diagnosis> {
+fn diagnose(problems: &[ProblemEntry]) -> Vec<Diagnosis> {
     let status = |severity| match severity {
         ProblemSeverity::Error => CheckStatus::Error,
         ProblemSeverity::Warning => CheckStatus::Warning,

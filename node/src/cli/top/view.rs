@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 use serde_json::{Value, json};
-use weft_admin::problems::Problem;
+use weft_admin::problems::ProblemEntry;
 use weft_base::text::sanitize;
 
 use crate::cli::client::ApiClientError;
@@ -17,7 +17,7 @@ use crate::cli::{paths, problems};
 pub(super) struct ClusterSample {
     pub(super) at: Instant,
     pub(super) status: Value,
-    pub(super) problems: Result<Vec<Problem>, ApiClientError>,
+    pub(super) problems: Result<Vec<ProblemEntry>, ApiClientError>,
     pub(super) paths: ItemList,
 }
 

@@ -17,7 +17,7 @@ use super::meter::MediaLoad;
 use super::report::{LinkSummary, PathSummary, SessionSummary};
 use crate::api::{StatusView, Timestamp};
 use crate::limits::CONSOLE_ROWS_MAX;
-use crate::problems::Problem;
+use crate::problems::ProblemEntry;
 
 /// A viewer's filters and paging. An empty string matches everything.
 #[derive(Default, Deserialize)]
@@ -59,7 +59,7 @@ pub(super) struct LiveFrame<'a> {
     events: Vec<&'a ClusterEvent>,
     event_count: usize,
     /// The list of problems, the most urgent first.
-    problems: &'a [Problem],
+    problems: &'a [ProblemEntry],
     /// The number of paths in the cluster whose source is failing.
     failing: usize,
     /// The number of paths whose publisher is not being recorded although it should be.

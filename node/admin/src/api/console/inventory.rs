@@ -11,7 +11,7 @@ use super::PathOwners;
 use super::meter::{HISTORY_POINTS, HISTORY_STEP, MediaLoad};
 use super::report::{LinkSummary, NodeReport, PathSummary, SessionSummary};
 use crate::api::StatusView;
-use crate::problems::Problem;
+use crate::problems::ProblemEntry;
 
 /// Loads by node label.
 pub(super) type NodeLoads = BTreeMap<String, MediaLoad>;
@@ -31,7 +31,7 @@ pub(super) struct Inventory {
     /// The problems with recordings.
     pub(super) recording_problems: Vec<RecordingProblem>,
     /// The list of problems.
-    pub(super) problems: Vec<Problem>,
+    pub(super) problems: Vec<ProblemEntry>,
     /// Whether sessions were requested.
     pub(super) has_sessions: bool,
     pub(super) omitted: usize,
