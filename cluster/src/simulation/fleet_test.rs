@@ -87,9 +87,8 @@ fn traffic_does_not_grow_with_other_sites() {
         set_scope(world, EDGE, &["site"]).await;
         sleep(MINUTE).await;
         world.net.take_traffic(EDGE);
-        sleep(MINUTE).await;
-        let (idle, begun) = (world.net.take_traffic(EDGE), Instant::now());
-        for round in 0..9 {
+        let begun = Instant::now();
+        for round in 0..10 {
             for number in 0..50 {
                 claim(world, OTHER, &format!("b/{round}-{number}")).await.unwrap();
             }
@@ -99,8 +98,9 @@ fn traffic_does_not_grow_with_other_sites() {
             world.wait_until("the other edge is back", |world| state_of(world, OTHER) == MemberState::Up).await;
             sleep(Duration::from_millis(300)).await;
         }
-        sleep(MINUTE - begun.elapsed()).await;
         let busy = world.net.take_traffic(EDGE);
+        sleep(begun.elapsed()).await;
+        let idle = world.net.take_traffic(EDGE);
         assert!(busy < idle + idle / 20, "{busy} bytes instead of {idle}");
     });
 }
