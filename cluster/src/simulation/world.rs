@@ -318,7 +318,9 @@ impl World {
         for n in 0..self.machines.len() {
             self.let_in(self.machines[n].id).await;
         }
-        self.wait_until("the cluster recovers", |world| world.is_healthy()).await;
+        // A disk that was hung still has to finish its write.
+        let can_write = |world: &Self| world.members().all(|it| it.consensus().raft_status().stalled.is_none());
+        self.wait_until("the cluster recovers", |world| world.is_healthy() && can_write(world)).await;
         let Some(member) = self.members().next() else { return };
         for path in paths() {
             // Clients keep taking paths from each other, but every claim must get a response.
