@@ -217,6 +217,8 @@ fn drain_moves_sources_without_gap() {
     let sources = Sources::start(6);
     let cluster = sources.cluster(Timers::Patient, "");
     cluster.wait_pulled(&sources.origin, &sources.playlists);
+    // A drain stops a source at once if it has not delivered anything yet.
+    (0..6).for_each(|number| cluster.wait_readable(&path(number)));
     let drained = cluster.owner_of(&path(0)).expect("the source has an owner");
     let other = (drained + 1) % 3;
     let drain = format!("/cluster/nodes/{}/drain", cluster.nodes[drained].name);

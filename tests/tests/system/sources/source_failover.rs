@@ -280,6 +280,7 @@ fn drain_moves_sources_without_gap() {
 /// Drains and undrains a node, and returns the longest time that two nodes pulled the same camera.
 fn drain_and_check(cluster: &Cluster, cameras: &Cameras, names: &[String]) -> Duration {
     cluster.wait_pulled(cameras, names);
+    names.iter().for_each(|name| cluster.wait_readable(name));
     let drained = cluster.wait_owned(&names[0]);
     let owned: Vec<&String> = names.iter().filter(|name| cluster.wait_owned(name) == drained).collect();
     let before: Vec<usize> = owned.iter().map(|name| cameras.accesses_of(name).len()).collect();
