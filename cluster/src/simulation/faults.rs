@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::net::NetConditions;
 use super::sites::EDGE;
-use super::world::World;
+use super::world::{RECOVERY_TIMEOUT, World};
 use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId};
 use crate::raft::RaftStatus;
 
@@ -268,9 +268,13 @@ async fn replace(world: &mut World, n: usize) {
     let old = world.machines[n].id;
     let others: Vec<_> = world.members().filter(|member| member.id() != old).collect();
     let Some(other) = others.first() else { return };
-    let removed = other.consensus().propose(Entry::Remove { node: old }, Duration::from_secs(1)).await;
-    if removed.is_err() {
-        return;
+    // A removal that times out may still commit, so the operator repeats it.
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
+    while let Err(error) = other.consensus().propose(Entry::Remove { node: old }, RECOVERY_TIMEOUT).await {
+        if Instant::now() >= deadline {
+            return world.checker.violation(format_args!("cannot remove {old}: {error}"));
+        }
+        sleep(Duration::from_millis(100)).await;
     }
     let is_out = |world: &World| {
         let mut leaders = world.members().map(|member| (member.id(), member.consensus().raft_status()));
