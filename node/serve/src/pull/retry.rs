@@ -15,12 +15,15 @@ use crate::retry::Backoff;
 const LOGIN_PAUSES: [u64; 3] = [10, 60, 180];
 const LOGIN_PAUSE_MAX: u64 = 300;
 
+/// The pause after the cluster has refused a source that works.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+
 /// Pulls a source until it is stopped. Retries start sooner than MediaMTX's fixed 5 s.
 pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullContext) -> SourceEnd) {
     let (path, kind) = (&pull.path, pull.config.kind.name);
     info!(%path, source = kind, "source started");
     let _listed = pull.record.activity.start();
-    let (mut backoff, mut login_pauses) = (Backoff::default(), LOGIN_PAUSES.iter());
+    let mut pauses = RetryPauses::default();
     loop {
         let begun = Instant::now();
         let end = tokio::select! {
@@ -37,15 +40,7 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
             info!(%path, source = kind, "source stopped: {end}");
             return;
         }
-        let pause = match end {
-            // A sender does not wait for the port to open again.
-            SourceEnd::Silent(_) => Duration::ZERO,
-            SourceEnd::Login(_) => Duration::from_secs(*login_pauses.next().unwrap_or(&LOGIN_PAUSE_MAX)),
-            _ => {
-                login_pauses = LOGIN_PAUSES.iter();
-                backoff.next(begun.elapsed())
-            }
-        };
+        let pause = pauses.after(&end, begun.elapsed());
         let reason = pull.record.fail(&end);
         if pull.record.logged.lock().should_log_failure(&reason, Instant::now()) {
             let next =
@@ -63,6 +58,36 @@ pub async fn run_with_retries(pull: PullContext, attempt: impl AsyncFn(&PullCont
                 return;
             }
             () = tokio::time::sleep(pause) => {}
+        }
+    }
+}
+
+/// Chooses the pause before each retry.
+#[derive(Default)]
+struct RetryPauses {
+    backoff: Backoff,
+    refused_logins: usize,
+}
+
+impl RetryPauses {
+    fn after(&mut self, end: &SourceEnd, ran_for: Duration) -> Duration {
+        match end {
+            // A sender does not wait for the port to open again.
+            SourceEnd::Silent(_) => Duration::ZERO,
+            SourceEnd::Login(_) => {
+                let seconds = LOGIN_PAUSES.get(self.refused_logins).unwrap_or(&LOGIN_PAUSE_MAX);
+                self.refused_logins += 1;
+                Duration::from_secs(*seconds)
+            }
+            // The node is rejoining, and is about to regain the path or to lose it.
+            SourceEnd::Refused(PublishError::NotServing) => {
+                *self = Self::default();
+                REFUSAL_PAUSE
+            }
+            _ => {
+                self.refused_logins = 0;
+                self.backoff.next(ran_for)
+            }
         }
     }
 }
@@ -100,4 +125,18 @@ const fn is_final(end: &SourceEnd) -> bool {
             | SourceEnd::Refused(PublishError::Draining | PublishError::NotConfigured)
             | SourceEnd::Fabric(weft_cluster::path::EndReason::Shutdown)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_servers_failures_back_off() {
+        let mut pauses = RetryPauses::default();
+        let mut third = |end: SourceEnd| [(); 3].map(|()| pauses.after(&end, Duration::ZERO))[2];
+        assert!(third(SourceEnd::Closed) > REFUSAL_PAUSE);
+        assert_eq!(third(SourceEnd::Refused(PublishError::NotServing)), REFUSAL_PAUSE);
+        assert_eq!(third(SourceEnd::Login(String::new())), Duration::from_secs(180));
+    }
 }
