@@ -54,6 +54,9 @@ const IMMEDIATE_OVERUSE_FACTOR: f64 = 4.0;
 const FALSE_ALARM_FACTOR: f64 = 1.5;
 const FALSE_ALARM_DECAY: f64 = 0.999;
 
+/// Packets that arrive this many times faster than they were sent were held up by a stall, not by a slow link.
+const STALL_COMPRESSION: i64 = 8;
+
 /// The base delay is the minimum over one to two windows of this length. Clocks drift by at most a millisecond in
 /// twenty seconds, and a sender that adapts its rate drains its queue within that time.
 const BASE_WINDOW_MICROS: i64 = 10_000_000;
@@ -92,6 +95,8 @@ pub(super) struct OveruseDetector {
 struct OveruseSignal {
     /// Send time of the packet that triggered the signal.
     sent: i64,
+    /// Its arrival time, on the receiver's clock.
+    arrival: i64,
     /// When the rate was reduced in response.
     acted_on: Option<i64>,
 }
@@ -139,6 +144,9 @@ impl OveruseDetector {
             self.raise(sent);
         }
         self.push_group(sent, arrival);
+        if self.follows_stall(sent, arrival) {
+            self.check_false_alarm(sent);
+        }
     }
 
     /// Returns the state detected since the last call. Overuse takes precedence over later samples.
@@ -212,6 +220,15 @@ impl OveruseDetector {
         rises && self.waits(first - least) && (third - least) as f64 > self.threshold
     }
 
+    /// Whether a packet has caught up with the one that signalled overuse. A busy receiver and a Wi-Fi scan deliver their
+    /// backlog at once, which a bottleneck cannot.
+    fn follows_stall(&self, sent: i64, arrival: i64) -> bool {
+        self.alarm.is_some_and(|alarm| {
+            let sent_over = sent - alarm.sent;
+            sent_over >= 2 * STEP_MICROS && (arrival - alarm.arrival) * STALL_COMPRESSION < sent_over
+        })
+    }
+
     /// Whether this much delay above the base delay indicates a queue.
     fn waits(&self, more: i64) -> bool {
         more as f64 > IDLE_MICROS.max(2.0 * self.jitter)
@@ -220,12 +237,15 @@ impl OveruseDetector {
     /// Signals overuse, triggered by a packet sent at `sent`.
     fn raise(&mut self, sent: i64) {
         self.usage = BandwidthUsage::Over;
-        self.alarm =
-            self.alarm.filter(|alarm| alarm.acted_on.is_none()).or(Some(OveruseSignal { sent, acted_on: None }));
+        self.alarm = self.alarm.filter(|alarm| alarm.acted_on.is_none()).or(Some(OveruseSignal {
+            sent,
+            arrival: self.last_arrival,
+            acted_on: None,
+        }));
     }
 
-    /// Handles a step that saw no queue. If it was sent after an overuse signal but before the rate was reduced, the
-    /// signal was a false alarm, because a real queue would have kept growing.
+    /// Handles a sign that there is no queue. If its packet was sent after an overuse signal but before the rate was
+    /// reduced, the signal was a false alarm, because a real queue would have kept growing.
     fn check_false_alarm(&mut self, sent: i64) {
         let Some(alarm) = self.alarm.filter(|alarm| sent > alarm.sent) else { return };
         self.alarm = None;

@@ -199,6 +199,19 @@ fn stream_within_capacity_is_not_throttled() {
 }
 
 #[test]
+fn stalled_receiver_is_no_bottleneck() {
+    for stall_millis in (60..600).step_by(7) {
+        let stream = SimulatedStream { rate: 500_000, key: 8, ..STREAM };
+        let mut simulation = Simulation::new(SimulatedLink { delay: 500, rate: 1000 * MBIT, ..WIDE }, stream);
+        watch(&mut simulation, 3_000 + stall_millis * 3);
+        // Packets stay in order, so all that are sent meanwhile arrive together.
+        simulation.last = simulation.now + stall_millis * 1000;
+        let (least, ..) = watch(&mut simulation, 3_000);
+        assert!(least >= stream.rate, "{least} after a stall of {stall_millis} ms");
+    }
+}
+
+#[test]
 fn finds_bottleneck_within_two_seconds() {
     for (stream, rate, delay, key) in [
         (2 * MBIT, MBIT, 20_000, 1),
