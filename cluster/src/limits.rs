@@ -240,3 +240,6 @@ pub const RELAY_HANDED_ON_MAX: usize = 4096;
 /// Largest packet size probed between nodes, for links whose MTU exceeds Ethernet's 1,500 bytes. Ten packets are
 /// batched into one send, which is limited to 64 KB.
 pub const RELAY_PACKET_BYTES_MAX: u16 = 6400;
+
+/// A disk is hung once a write has taken this long.
+pub const DISK_HUNG_AFTER: Duration = Duration::from_secs(4);

@@ -6,8 +6,8 @@ use tracing::{info, warn};
 use weft_proto::time::Now;
 
 use super::config::MemberTimings;
-use super::elections::ratio;
 use super::member::{Inner, Member, MemberTask};
+use super::rtt_scaler::ratio;
 use crate::mesh::Transport;
 use crate::raft::{RaftStatus, RaftTimings, stretch};
 

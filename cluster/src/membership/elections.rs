@@ -9,6 +9,7 @@ use std::time::Duration;
 use weft_proto::time::Now;
 
 use super::heartbeats::Heartbeats;
+use super::rtt_scaler::ratio;
 use crate::liveness::PeerHealth;
 use crate::ownership::{NodeId, State};
 use crate::raft::{DiskLatency, RaftStatus, RaftTimings};
@@ -122,11 +123,6 @@ impl Elections {
         // The followers' timers may run at full speed, and must still see heartbeats.
         wanted.min(ratio(self.timings.election_max, self.timings.heartbeat) * 4 / 5).max(1)
     }
-}
-
-/// How many times `step` is needed to cover `whole`; at least once.
-pub(super) fn ratio(whole: Duration, step: Duration) -> u32 {
-    u32::try_from(whole.as_micros().div_ceil(step.as_micros().max(1))).unwrap_or(u32::MAX).max(1)
 }
 
 #[cfg(test)]

@@ -137,7 +137,7 @@ impl Heartbeats {
 
     fn monitors(&self, node: NodeId, state: MemberState) -> bool {
         let has_voter = self.voters.contains(&self.id) || self.voters.contains(&node);
-        node != self.id && should_be_heard(state) && (has_voter || !self.is_edge_link(node))
+        node != self.id && state.is_running() && (has_voter || !self.is_edge_link(node))
     }
 
     fn timings_for(&self, node: NodeId) -> LivenessTimings {
@@ -383,10 +383,6 @@ impl Heartbeats {
     pub const fn interruptions(&self) -> u64 {
         self.window.interruptions()
     }
-}
-
-const fn should_be_heard(state: MemberState) -> bool {
-    matches!(state, MemberState::Up | MemberState::Draining)
 }
 
 fn micros(duration: Duration) -> u64 {

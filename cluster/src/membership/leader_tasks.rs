@@ -202,7 +202,7 @@ impl LeaderTasks {
     ) -> Vec<LeaderAction> {
         let mut actions = Vec::new();
         for (node, member) in state.members().iter() {
-            if !matches!(member.state, MemberState::Up | MemberState::Draining) {
+            if !member.state.is_running() {
                 continue;
             }
             match heartbeats.verdict(node, member.incarnation, &raft_status.voters, now) {

@@ -11,7 +11,7 @@ use weft_proto::wire::links::{LinkReport, ReportedLink};
 
 use super::member::{Member, MemberTask};
 use crate::mesh::Transport;
-use crate::ownership::{MemberState, NodeId, State};
+use crate::ownership::{NodeId, State};
 use crate::raft::RaftStatus;
 use crate::topology::LinkMap;
 
@@ -105,9 +105,7 @@ fn supports_sites(state: &State, node: NodeId) -> bool {
 /// Returns the replicated index of each node that may become a voter: a core node that every live voter can dial.
 /// Otherwise it could be elected, and be out of reach for other nodes that only dial out.
 pub(super) fn voter_candidates(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> BTreeMap<NodeId, u64> {
-    let is_live = |voter: NodeId| {
-        state.members().get(voter).is_some_and(|member| matches!(member.state, MemberState::Up | MemberState::Draining))
-    };
+    let is_live = |voter: NodeId| state.members().is_running(voter);
     // Voters of older releases do not probe.
     let judges = raft_status.voters.iter().copied().filter(|voter| is_live(*voter) && supports_sites(state, *voter));
     let can_dial =

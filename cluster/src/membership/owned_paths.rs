@@ -6,9 +6,7 @@ use std::sync::Arc;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::relay::PathProgress;
 
-use crate::ownership::{
-    ClaimId, LOCAL_EPOCH, MemberRecord, MemberState, NodeId, Owner, PathRecord, PublisherKind, SourceRule, State,
-};
+use crate::ownership::{ClaimId, LOCAL_EPOCH, NodeId, Owner, PathRecord, PublisherKind, SourceRule, State};
 
 /// Callbacks for the component that serves this node's paths. They must not block.
 pub trait OwnershipEvents: Send + Sync + 'static {
@@ -118,8 +116,7 @@ pub(super) struct ReconcileView<'a> {
 impl ReconcileView<'_> {
     fn is_up(&self) -> bool {
         let member = self.state.members().get(self.node);
-        let is_running = |member: &MemberRecord| matches!(member.state, MemberState::Up | MemberState::Draining);
-        member.is_some_and(|member| member.incarnation == self.incarnation && is_running(member))
+        member.is_some_and(|member| member.incarnation == self.incarnation && member.state.is_running())
     }
 }
 

@@ -11,7 +11,7 @@ use weft_proto::wire::relay::PathProgress;
 
 use super::member::Member;
 use crate::mesh::{CallError, Transport};
-use crate::ownership::{MemberState, NodeId};
+use crate::ownership::NodeId;
 
 /// The query timeout. The path's new publisher waits for it once.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(50);
@@ -36,7 +36,7 @@ impl<T: Transport> Member<T> {
             let others = others
                 .filter(|(node, _)| !state.is_edge(*node) && (!state.is_edge(self.id()) || voters.contains(node)));
             let is_asked = |(node, member): &(NodeId, &crate::ownership::MemberRecord)| {
-                let is_up = matches!(member.state, MemberState::Up | MemberState::Draining);
+                let is_up = member.state.is_running();
                 inner.heartbeats.lives(*node, member.incarnation, now) || is_up && !inner.heartbeats.has_heard(*node)
             };
             others.filter(is_asked).map(|(node, _)| node).partition(|node| inner.heartbeats.has_heard(*node))

@@ -71,9 +71,13 @@ impl RttScaler {
     }
 
     fn wanted(&self, round_trip: Duration) -> u32 {
-        let steps = round_trip.as_micros().div_ceil(self.step.as_micros().max(1));
-        u32::try_from(steps).unwrap_or(FACTOR_MAX).clamp(1, FACTOR_MAX)
+        ratio(round_trip, self.step).min(FACTOR_MAX)
     }
+}
+
+/// How many times `step` is needed to cover `whole`; at least once.
+pub(super) fn ratio(whole: Duration, step: Duration) -> u32 {
+    u32::try_from(whole.as_micros().div_ceil(step.as_micros().max(1))).unwrap_or(u32::MAX).max(1)
 }
 
 #[cfg(test)]

@@ -141,12 +141,12 @@ impl<T: Transport> Member<T> {
             edge: state.is_edge(id),
             reaches: map
                 .linked(id, state.members().iter().map(|(other, _)| other))
-                .filter(|other| is_running(&state, id) && is_running(&state, *other))
+                .filter(|other| state.members().is_running(id) && state.members().is_running(*other))
                 .collect(),
             is_dialable: map.is_dialable(id),
             via: map.via(self.id(), id),
-            is_lagging: map.is_lagging(id) && is_running(&state, id),
-            load: self.shared.loads.of(id).filter(|_| is_running(&state, id)),
+            is_lagging: map.is_lagging(id) && state.members().is_running(id),
+            load: self.shared.loads.of(id).filter(|_| state.members().is_running(id)),
         };
         MemberStatus {
             quorum,
@@ -177,16 +177,12 @@ impl<T: Transport> Member<T> {
     }
 }
 
-fn is_running(state: &State, node: NodeId) -> bool {
-    state.members().get(node).is_some_and(|member| matches!(member.state, MemberState::Up | MemberState::Draining))
-}
-
 /// The running nodes that carry media.
 fn media_nodes(state: &State) -> impl Iterator<Item = NodeId> + Clone {
     state
         .members()
         .iter()
-        .filter(|(node, member)| is_running(state, *node) && !member.facts.witness)
+        .filter(|(node, member)| state.members().is_running(*node) && !member.facts.witness)
         .map(|(node, _)| node)
 }
 

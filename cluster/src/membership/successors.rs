@@ -8,9 +8,7 @@ use crate::ownership::{Entry, MemberRecord, MemberState, NodeId, State};
 pub(super) fn replaced(state: &State) -> impl Iterator<Item = Entry> {
     let members = state.members();
     let is_successor = |(_, member): (NodeId, &MemberRecord), dead: &MemberRecord| {
-        matches!(member.state, MemberState::Up | MemberState::Draining)
-            && member.facts.name == dead.facts.name
-            && member.facts.address == dead.facts.address
+        member.state.is_running() && member.facts.name == dead.facts.name && member.facts.address == dead.facts.address
     };
     // Edges at different sites can have the same address, and a stolen one must not displace anybody.
     let cores = move || members.iter().filter(|(node, _)| !state.is_edge(*node));

@@ -9,7 +9,6 @@ use weft_proto::wire::entry::{
     EntryRefusal, EntryResponse, FleetChange, MemberInfo, NodeId, PresentedToken, TokenHash,
 };
 
-use super::members::MemberState;
 use super::scope::PathScope;
 use super::state::{State, done};
 use crate::limits::SHARED_TOKENS_MAX;
@@ -275,8 +274,7 @@ impl State {
         if self.members.was_removed(node) || self.members.get(node).is_some() && namesake != Some(node) {
             return Err(EntryRefusal::IdUsed);
         }
-        let is_running =
-            |node| self.members.get(node).is_some_and(|it| matches!(it.state, MemberState::Up | MemberState::Draining));
+        let is_running = |node| self.members.is_running(node);
         if namesake.is_some_and(|namesake| !self.is_edge(namesake) || is_running(namesake)) {
             return Err(EntryRefusal::NameUsed);
         }

@@ -37,6 +37,13 @@ pub struct Members {
     removed: BTreeSet<NodeId>,
 }
 
+impl MemberState {
+    /// Whether the member counts as running, draining or not.
+    pub const fn is_running(self) -> bool {
+        matches!(self, Self::Up | Self::Draining)
+    }
+}
+
 impl MemberRecord {
     /// Whether the member may acquire new paths.
     pub fn is_serving(&self) -> bool {
@@ -48,6 +55,11 @@ impl Members {
     /// Whether a node may acquire new paths.
     pub fn is_serving(&self, node: NodeId) -> bool {
         self.get(node).is_some_and(MemberRecord::is_serving)
+    }
+
+    /// Whether a node is a member that counts as running.
+    pub fn is_running(&self, node: NodeId) -> bool {
+        self.get(node).is_some_and(|member| member.state.is_running())
     }
 
     /// Looks up a member.

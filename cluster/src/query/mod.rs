@@ -99,7 +99,7 @@ impl<T: Transport> QueryClient<T> {
         let (state, topology) = (self.state.read(), self.transport.topology());
         let map = topology.read();
         let is_able = |(node, member): &(NodeId, &MemberRecord)| {
-            let is_running = matches!(member.state, MemberState::Up | MemberState::Draining);
+            let is_running = member.state.is_running();
             is_running && state.is_core(*node) && member.facts.level >= FLEET_LEVEL && connected.contains_key(node)
         };
         let mut cores: Vec<_> = state.members().iter().filter(is_able).collect();

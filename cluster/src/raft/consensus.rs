@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use openraft::error::{ClientWriteError, LinearizableReadError, RaftError};
 use openraft::impls::EmptyNode;
-use openraft::rt::WatchReceiver;
+use openraft::rt::WatchReceiver as _;
 use openraft::{ChangeMembers, Raft, ReadPolicy};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -28,7 +28,7 @@ use super::state_machine::{Observer, SharedState, StateMachine};
 use super::timings::{RaftTimings, settings};
 use super::types::TypeConfig;
 use super::{clock, watch};
-use crate::limits::LOG_BYTES_MAX;
+use crate::limits::{DISK_HUNG_AFTER, LOG_BYTES_MAX};
 use crate::mesh::Transport;
 use crate::metrics::METRICS;
 use crate::topology::Topology;
@@ -139,9 +139,6 @@ pub(super) const ATTEMPT_DOUBLINGS_MAX: u32 = 2;
 
 /// A commit waits for the write before its own, and an election before it needs several more.
 const WRITES_PER_COMMIT: u32 = 4;
-
-/// A disk is hung once a write has taken this long.
-const HUNG_AFTER: Duration = Duration::from_secs(4);
 
 impl<T: Transport> Consensus<T> {
     /// Starts from the `image` returned by [`Disk::load`].
@@ -271,7 +268,7 @@ impl<T: Transport> Consensus<T> {
     /// The time that commits and reads get on top of their deadlines, for the distance to the other core nodes and for
     /// this node's disk.
     pub fn allowance(&self) -> Duration {
-        let write = self.disk.latency().latest.min(HUNG_AFTER / 2);
+        let write = self.disk.latency().latest.min(DISK_HUNG_AFTER / 2);
         self.topology.read().commit_allowance(self.id) + write * WRITES_PER_COMMIT
     }
 
@@ -285,7 +282,8 @@ impl<T: Transport> Consensus<T> {
         if let Some(failure) = self.disk.failure() {
             return failure.waits.then_some(failure.cause);
         }
-        (self.disk.latency().waiting >= HUNG_AFTER).then(|| "a write to the data folder does not finish".to_owned())
+        (self.disk.latency().waiting >= DISK_HUNG_AFTER)
+            .then(|| "a write to the data folder does not finish".to_owned())
     }
 
     /// The current leader. Cheaper than [`Self::raft_status`], since every proposal needs it.

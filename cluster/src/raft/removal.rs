@@ -13,7 +13,7 @@ use tracing::info;
 
 use super::consensus::{Consensus, RaftStatus};
 use crate::mesh::Transport;
-use crate::ownership::{MemberState, NodeId, State};
+use crate::ownership::{NodeId, State};
 
 /// How long a node stays without a vote if its removal is not completed.
 const LEAVING_FOR: Duration = Duration::from_secs(10);
@@ -56,9 +56,7 @@ impl<T: Transport> Consensus<T> {
 }
 
 fn next_step(state: &State, status: &RaftStatus, node: NodeId) -> RemovalStep {
-    let is_running = |node: &NodeId| {
-        state.members().get(*node).is_some_and(|it| matches!(it.state, MemberState::Up | MemberState::Draining))
-    };
+    let is_running = |node: &NodeId| state.members().is_running(*node);
     // The cluster works without a node that is down, so it can also change the voters without it.
     if !status.leads || !status.voters.contains(&node) || !is_running(&node) {
         return RemovalStep::Remove;

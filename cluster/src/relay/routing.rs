@@ -71,7 +71,7 @@ impl Relays {
         let owner = state.paths().get(path).and_then(|record| record.owner_node());
         let map = self.0.topology.read();
         let serves = |(node, member): (NodeId, &MemberRecord)| {
-            let is_there = matches!(member.state, MemberState::Up | MemberState::Draining) && !member.facts.witness;
+            let is_there = member.state.is_running() && !member.facts.witness;
             let is_near = !state.is_edge(node) && (!state.is_edge(self.0.me) || map.is_linked(self.0.me, node));
             (is_there && (is_near || owner == Some(node)) && node != self.0.me && Some(node) != parent).then_some(node)
         };

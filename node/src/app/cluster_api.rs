@@ -429,9 +429,7 @@ pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a Node
 
 /// Whether a majority of the remaining voters works. The only voter hands its vote to another core node.
 fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
-    let works = |other: &&NodeStatus| {
-        matches!(other.state, MemberState::Up | MemberState::Draining) && !other.suspect && !other.is_lagging
-    };
+    let works = |other: &&NodeStatus| other.state.is_running() && !other.suspect && !other.is_lagging;
     let others = status.nodes.iter().filter(|other| other.id != node.id && !other.edge);
     let voters = others.clone().filter(|other| other.voter);
     match voters.clone().count() {

@@ -81,9 +81,7 @@ impl HookPeers for ClusterPeers {
     }
 
     fn is_first_node(&self) -> bool {
-        let state = self.0.state().read();
-        state.members().iter().filter(|(id, member)| member.is_serving() && !state.is_edge(*id)).map(|(id, _)| id).min()
-            == Some(self.0.id())
+        self.0.state().read().first_serving_core() == Some(self.0.id())
     }
 
     fn uplink(&self) -> Uplink {

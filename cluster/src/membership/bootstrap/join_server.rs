@@ -18,7 +18,7 @@ use crate::identity::IdentityError;
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{Incoming, IncomingJoin, MeshAlert, MeshOutput};
-use crate::ownership::{MemberState, OpenToken};
+use crate::ownership::OpenToken;
 
 /// The timeout for committing a join request. The joining node waits five seconds.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -194,8 +194,8 @@ fn is_edge(member: &Member<NodeTransport>, node: NodeId) -> bool {
 
 /// Whether an edge counts as running, but is no longer heard.
 fn is_leaving(member: &Member<NodeTransport>, node: NodeId) -> bool {
-    let state = member.consensus().state().read().members().get(node).map(|member| member.state);
-    is_edge(member, node) && matches!(state, Some(MemberState::Up | MemberState::Draining)) && !member.hears(node)
+    let is_running = member.consensus().state().read().members().is_running(node);
+    is_edge(member, node) && is_running && !member.hears(node)
 }
 
 /// Logs a mesh alert. A duplicate node id needs an operator to fix it.

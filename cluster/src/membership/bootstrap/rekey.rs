@@ -155,9 +155,7 @@ impl Member<NodeTransport> {
     /// Returns the members that are present, or an error if a core member is unreachable.
     fn all_members(&self) -> Result<Vec<NodeId>, RekeyError> {
         let members = self.consensus().state().read().members().clone();
-        let is_there = |node: NodeId, state: MemberState| {
-            matches!(state, MemberState::Up | MemberState::Draining) && (node == self.id() || self.hears(node))
-        };
+        let is_there = |node: NodeId, state: MemberState| state.is_running() && (node == self.id() || self.hears(node));
         let (present, away): (Vec<_>, Vec<_>) =
             members.iter().partition(|(node, member)| is_there(*node, member.state));
         match away.into_iter().find(|(node, _)| !self.consensus().state().read().is_edge(*node)) {

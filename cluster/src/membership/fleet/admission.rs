@@ -14,7 +14,7 @@ use weft_proto::wire::view::CentreStatus;
 
 use crate::membership::member::Member;
 use crate::mesh::Transport;
-use crate::ownership::{Entry, EntryResponse, FleetChange, MemberRecord, MemberState, NodeId};
+use crate::ownership::{Entry, EntryResponse, FleetChange, MemberRecord, NodeId};
 use crate::raft::RaftStatus;
 
 /// The timeout for each of the read, the question to the holder and the commits. The edge waits five seconds in all.
@@ -62,7 +62,7 @@ impl<T: Transport> Member<T> {
         if member.facts.name != request.facts.name {
             return refused(EdgeRefusal::Renamed(member.facts.name));
         }
-        let is_running = matches!(member.state, MemberState::Up | MemberState::Draining);
+        let is_running = member.state.is_running();
         if request.held != 0 && request.held == member.incarnation {
             self.record_line(node, request.is_metered).await?;
             // Without links, it only needs to learn where the voters are.

@@ -10,7 +10,7 @@ use prometheus::proto::{MetricFamily, MetricType};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use weft_cluster::membership::Cluster;
-use weft_cluster::ownership::{MemberState, NodeId};
+use weft_cluster::ownership::NodeId;
 use weft_serve::io::telemetry::panics;
 use weft_serve::server::PeerResponder;
 
@@ -84,12 +84,10 @@ pub(super) async fn gather(page: &mut MetricsPage, MetricSources { cluster, mete
 /// The running edges, if this is the first core node that is up.
 fn exported_edges(cluster: &Cluster) -> Vec<NodeId> {
     let state = cluster.state().read();
-    let first = state.members().iter().find(|(node, member)| member.is_serving() && !state.is_edge(*node));
-    let is_running = |edge: &NodeId| {
-        state.members().get(*edge).is_some_and(|member| matches!(member.state, MemberState::Up | MemberState::Draining))
-    };
-    let exports = first.is_some_and(|(node, _)| node == cluster.id());
-    state.edges().iter().copied().filter(|edge| exports && is_running(edge)).collect()
+    if state.first_serving_core() != Some(cluster.id()) {
+        return Vec::new();
+    }
+    state.edges().iter().copied().filter(|edge| state.members().is_running(*edge)).collect()
 }
 
 impl EdgeFigures {

@@ -256,9 +256,7 @@ impl Schedule {
 
 /// One node applies the retention in the storages for all. If two do for a moment, they delete the same objects.
 fn is_first_node(cluster: &Cluster) -> bool {
-    let state = cluster.state().read();
-    let first = state.members().iter().find(|(node, member)| member.is_serving() && !state.is_edge(*node));
-    first.is_some_and(|(node, _)| node == cluster.id())
+    cluster.state().read().first_serving_core() == Some(cluster.id())
 }
 
 /// Returns how far the clocks of the responding core nodes are ahead, and the number of all other core nodes.

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_base::sys::resources;
 use weft_base::text::{length, size};
+use weft_cluster::limits::DISK_HUNG_AFTER;
 use weft_cluster::{DiskCondition, Storage};
 use weft_config::Config;
 
@@ -18,9 +19,6 @@ use crate::app::certificates::{self, Validity};
 
 /// The Raft log can reach 60 MB, and after a failure it is rewritten next to the old one.
 pub(crate) const FREE_BYTES_MIN: u64 = 200_000_000;
-
-/// A write that has not finished after this long counts as hung.
-const HUNG_AFTER: Duration = Duration::from_secs(4);
 
 /// The pause between two probes of a disk that is or may be slow.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,7 +30,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(8);
 pub(super) fn disk(node: &str, condition: &DiskCondition) -> Option<ProblemFinding> {
     let (code, cause, remedy) = if let Some(failure) = &condition.failure {
         (ProblemCode::DiskFailed, failure.clone(), "free some space or repair the disk; the node recovers by itself")
-    } else if condition.waiting >= HUNG_AFTER {
+    } else if condition.waiting >= DISK_HUNG_AFTER {
         let cause = format!("a write to the data folder has not finished for {}", length(condition.waiting));
         (ProblemCode::DiskHung, cause, "check the disk and the kernel's log")
     } else {

@@ -174,7 +174,7 @@ impl<'a> Members<'a> {
 }
 
 pub(super) fn is_running(node: &NodeStatus) -> bool {
-    matches!(node.state, MemberState::Up | MemberState::Draining) && !node.suspect
+    node.state.is_running() && !node.suspect
 }
 
 /// The boxes that this node turns away, and this node if it is such a box.
