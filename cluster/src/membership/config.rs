@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::adaptive_timings::AdaptiveTimings;
-use super::owned_paths::OwnershipEvents;
+use super::health::adaptive_timings::AdaptiveTimings;
+use super::paths::owned::OwnershipEvents;
 use crate::clock::Clock;
 use crate::liveness::LivenessTimings;
 use crate::ownership::{MemberInfo, NodeId};

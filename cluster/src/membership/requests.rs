@@ -4,7 +4,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
-use super::edge_guard;
+use super::fleet::guard;
 use super::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::NodeId;
@@ -35,7 +35,7 @@ impl<T: Transport> Member<T> {
         let events = &self.shared.events;
         let (is_from_core, is_from_edge) = {
             let state = self.shared.consensus.state().read();
-            if let Some(refusal) = edge_guard::refusal(&state, from, &request, |path| events.source_rule(path)) {
+            if let Some(refusal) = guard::refusal(&state, from, &request, |path| events.source_rule(path)) {
                 return Ok(refusal);
             }
             (state.is_core(from), state.is_edge(from))

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use weft_proto::time::Now;
 use weft_proto::wire::load::LoadReport;
 
-use super::heartbeats::LinkClock;
+use super::health::heartbeats::LinkClock;
+use super::leader::voters::voters_wanted;
 use super::member::{Inner, Member};
-use super::voters::voters_wanted;
 use crate::liveness::PeerHealth;
 use crate::mesh::Transport;
 use crate::ownership::{MemberInfo, MemberState, NodeId, State};

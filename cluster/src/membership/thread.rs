@@ -22,12 +22,12 @@ use super::bootstrap::{
 };
 use super::config::MemberConfig;
 use super::fleet::SettingsProjector;
-use super::loads::LoadBoard;
+use super::health::loads::LoadBoard;
+use super::leader::voters::VoterPlanner;
 use super::member::{Member, MemberExit};
-use super::source_rules::SourceRules;
+use super::paths::source_rules::SourceRules;
 use super::status::MemberStatus;
 use super::transport::NodeTransport;
-use super::voters::VoterPlanner;
 use crate::identity::TlsIdentity;
 use crate::mesh::{AddressBook, EdgeLine, Incoming, IncomingQuery, Mesh, PeerStatus};
 use crate::ownership::{

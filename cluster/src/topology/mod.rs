@@ -1,6 +1,6 @@
 //! Reachability between nodes. Performs no I/O.
 //!
-//! Every node reports its working links (`membership/gossip.rs`), as in link-state routing. A link counts only if both
+//! Every node reports its working links (`membership/health/gossip.rs`), as in link-state routing. A link counts only if both
 //! ends report it, so neither a dead node's last report nor a lying edge can invent one. Calls, relays, deadlines and the
 //! choice of voters all read the resulting [`LinkMap`].
 

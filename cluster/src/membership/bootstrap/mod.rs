@@ -11,6 +11,7 @@
 
 mod files;
 mod formation;
+pub(super) mod invitations;
 mod join_server;
 mod maintenance;
 mod progress;

@@ -119,7 +119,7 @@ impl<T: Transport> Member<T> {
         Some(())
     }
 
-    pub(super) fn is_line_misrecorded(&self, node: NodeId, is_metered: bool) -> bool {
+    pub(crate) fn is_line_misrecorded(&self, node: NodeId, is_metered: bool) -> bool {
         let state = self.consensus().state().read();
         state.level() >= FLEET_LEVEL && state.is_metered(node) != is_metered
     }

@@ -20,7 +20,7 @@ use crate::ownership::{EdgeSettings, NodeId, PathScope, State, StateChanges, Vie
 use crate::raft::SharedState;
 
 /// How long a request is held. The mesh allows a minute.
-pub(super) const HOLD_MAX: Duration = Duration::from_secs(50);
+pub(crate) const HOLD_MAX: Duration = Duration::from_secs(50);
 
 /// How long it is held if this node has no quorum or is behind, after which the edge tries another.
 const HOLD_IN_DOUBT: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The bytes that come with the response, which has a short deadline, and in each further part.
 const FIRST_PART_BYTES: usize = 8 << 10;
-pub(super) const PART_BYTES: usize = 48 << 10;
+pub(crate) const PART_BYTES: usize = 48 << 10;
 
 /// An update is dropped if its edge asks for no part for this long.
 const OUTBOX_KEPT: Duration = Duration::from_secs(120);

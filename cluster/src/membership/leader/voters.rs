@@ -55,7 +55,7 @@ impl VoterPlanner<'_> {
     }
 
     /// Like [`Self::next_change`], if only some members follow the log.
-    pub(super) fn next_change_among(&self, follows_log: impl Fn(NodeId) -> bool, now: Now) -> Option<MembershipChange> {
+    pub(crate) fn next_change_among(&self, follows_log: impl Fn(NodeId) -> bool, now: Now) -> Option<MembershipChange> {
         if let Some(voters) = self.changing_to {
             return Some(MembershipChange::SetVoters(voters.clone()));
         }
@@ -130,7 +130,7 @@ impl VoterPlanner<'_> {
 }
 
 /// The target number of voters for a member count: odd, or 0 without members.
-pub(super) fn voters_wanted(members: usize) -> usize {
+pub(crate) fn voters_wanted(members: usize) -> usize {
     odd(members.min(VOTERS_MAX))
 }
 

@@ -24,7 +24,7 @@ const BACKOFF_DOUBLINGS_MAX: u64 = 2;
 
 /// One node's view of the current leadership.
 #[derive(Debug)]
-pub(super) struct Elections {
+pub(crate) struct Elections {
     me: NodeId,
     timings: RaftTimings,
     /// Whether silence is evidence. A timeout that the user has set already says how much silence is too much.
@@ -46,20 +46,20 @@ struct Leadership {
 
 /// What a voter does about a leader that is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Vacancy {
+pub(crate) struct Vacancy {
     /// The term of that leader.
-    pub(super) term: u64,
+    pub(crate) term: u64,
     /// Whether to ask for votes now, besides granting them.
-    pub(super) is_my_turn: bool,
+    pub(crate) is_my_turn: bool,
 }
 
 impl Elections {
-    pub(super) const fn new(me: NodeId, timings: RaftTimings, trusts_silence: bool) -> Self {
+    pub(crate) const fn new(me: NodeId, timings: RaftTimings, trusts_silence: bool) -> Self {
         Self { me, timings, trusts_silence, leadership: None, settled_term: None }
     }
 
     /// Returns the vacancy, if there is evidence of one. Voters take their turns at intervals of `turn`.
-    pub(super) fn vacancy(
+    pub(crate) fn vacancy(
         &mut self,
         state: &State,
         status: &RaftStatus,
@@ -109,7 +109,7 @@ impl Elections {
 
     /// The factor by which Raft's clock should be slowed at least. `is_unconfirmed` says that this leader hears a majority
     /// whose acknowledgements are late.
-    pub(super) fn slowness(&mut self, status: &RaftStatus, disk: DiskLatency, is_unconfirmed: bool) -> u32 {
+    pub(crate) fn slowness(&mut self, status: &RaftStatus, disk: DiskLatency, is_unconfirmed: bool) -> u32 {
         if status.leader.is_some() || self.settled_term.is_none() {
             self.settled_term = Some(status.term);
         }

@@ -10,10 +10,10 @@ use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::state_from_bytes;
 use weft_proto::wire::view::{CentreStatus, ViewCursor, ViewPartRequest, ViewRequest, ViewResponse};
 
-use super::feed::{HOLD_MAX, PART_BYTES};
 use super::saved_view::SavedView;
 use crate::limits::{LINK_BYTES_MIN, SNAPSHOT_BYTES_MAX};
-use crate::membership::lag::LagTracker;
+use crate::membership::fleet::feed::{HOLD_MAX, PART_BYTES};
+use crate::membership::health::lag::LagTracker;
 use crate::membership::member::{Member, MemberTask};
 use crate::mesh::Transport;
 use crate::ownership::{NodeId, State, ViewUpdate};

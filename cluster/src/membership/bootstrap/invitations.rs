@@ -5,9 +5,9 @@ use std::time::Duration;
 use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::token::Token;
 
-use super::fleet::FleetError;
-use super::thread::Cluster;
 use crate::identity::draw_token;
+use crate::membership::fleet::FleetError;
+use crate::membership::thread::Cluster;
 use crate::ownership::{Entry, FleetChange, PathScope};
 use crate::raft::ProposeError;
 
@@ -62,7 +62,7 @@ impl Cluster {
     }
 
     /// Whether the cluster has a protocol level. A single node stays at the lowest until it needs another.
-    pub(super) async fn reaches_level(&self, level: u32, within: Duration) -> Result<bool, ProposeError> {
+    pub(crate) async fn reaches_level(&self, level: u32, within: Duration) -> Result<bool, ProposeError> {
         if self.state.read().level() < level {
             self.propose(Entry::RaiseLevel { level }, within).await?;
             self.catch_up(within).await?;

@@ -9,7 +9,7 @@ use crate::ownership::{Entry, EntryRefusal, EntryResponse, NodeId, SourceRule, S
 
 /// Returns the response to a request that its sender may not make, because of its role or its scope.
 /// `rule` looks up the rule of a path that has a source.
-pub(super) fn refusal(
+pub(crate) fn refusal(
     state: &State,
     edge: NodeId,
     request: &ControlRequest,

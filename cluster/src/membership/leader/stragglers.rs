@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use super::lag::LagTracker;
+use crate::membership::health::lag::LagTracker;
 use crate::ownership::{Entry, NodeId, PublisherKind, State};
 use crate::raft::RaftStatus;
 

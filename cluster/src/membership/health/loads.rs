@@ -13,8 +13,8 @@ use weft_proto::wire::SCALE_LEVEL;
 use weft_proto::wire::control::Signal;
 use weft_proto::wire::load::{LoadReport, PathFilter, TranscodeReport};
 
-use super::member::Member;
-use super::thread::Cluster;
+use crate::membership::member::Member;
+use crate::membership::thread::Cluster;
 use crate::mesh::Transport;
 use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::{ViewerCandidate, is_busy, rank_for_viewer};
@@ -31,7 +31,7 @@ const INTERVALS_VALID: u32 = 5;
 
 /// The latest load reports. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LoadBoard(Arc<Mutex<LoadTable>>);
+pub(crate) struct LoadBoard(Arc<Mutex<LoadTable>>);
 
 #[derive(Debug, Default)]
 struct LoadTable {
@@ -78,25 +78,25 @@ pub enum RouteScope<'a> {
 
 impl LoadBoard {
     /// A node's report, unless it has expired.
-    pub(super) fn of(&self, node: NodeId) -> Option<Arc<LoadReport>> {
+    pub(crate) fn of(&self, node: NodeId) -> Option<Arc<LoadReport>> {
         self.0.lock().nodes.get(&node).filter(|stored| Instant::now() < stored.expires).map(|it| it.report.clone())
     }
 
     /// A node's capacity for transcoding; none if its report has expired.
-    pub(super) fn transcoding(&self, node: NodeId) -> TranscodeReport {
+    pub(crate) fn transcoding(&self, node: NodeId) -> TranscodeReport {
         let stored = self.0.lock().transcoders.get(&node).copied();
         stored.filter(|(_, expires)| Instant::now() < *expires).map(|(report, _)| report).unwrap_or_default()
     }
 
     /// Whether a node's first report on transcoding may be on its way, because the key or this node is new.
-    pub(super) fn awaits_transcoding(&self, node: NodeId) -> bool {
+    pub(crate) fn awaits_transcoding(&self, node: NodeId) -> bool {
         let table = self.0.lock();
         !table.transcoders.contains_key(&node)
             && table.transcoding_since.is_none_or(|at| at.elapsed() < 2 * LOAD_INTERVAL)
     }
 
     /// Whether a node reports that it is busy.
-    pub(super) fn is_busy(&self, node: NodeId) -> bool {
+    pub(crate) fn is_busy(&self, node: NodeId) -> bool {
         self.of(node).is_some_and(|report| is_busy(&report))
     }
 
@@ -146,7 +146,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Stores a member's capacity for transcoding.
-    pub(super) fn take_transcoding(&self, from: NodeId, report: TranscodeReport) {
+    pub(crate) fn take_transcoding(&self, from: NodeId, report: TranscodeReport) {
         let state = self.consensus().state().read();
         if state.members().get(from).is_some() {
             let expires = Instant::now() + LOAD_INTERVAL * divisor(&state, self.id(), from) * INTERVALS_VALID;
@@ -157,7 +157,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Stores a member's report.
-    pub(super) fn take_load(&self, from: NodeId, report: LoadReport) {
+    pub(crate) fn take_load(&self, from: NodeId, report: LoadReport) {
         let state = self.consensus().state().read();
         if state.members().get(from).is_some() {
             self.shared.loads.store(from, report, LOAD_INTERVAL * divisor(&state, self.id(), from));

@@ -7,8 +7,8 @@ use tracing::{info, warn};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::{Now, WallClock};
 
-use super::bootstrap::BootstrapProgress;
-use super::member::Member;
+use crate::membership::bootstrap::BootstrapProgress;
+use crate::membership::member::Member;
 use crate::mesh::{PeerAddress, Transport};
 use crate::ownership::{LOCAL_EPOCH, NodeId, PublisherKind, State};
 use crate::raft::RaftStatus;
@@ -23,7 +23,7 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Whether an edge is in contact with its cluster.
 #[derive(Debug, Default)]
-pub(super) struct Uplink {
+pub(crate) struct Uplink {
     down_since: Option<Now>,
     scanned: Option<Now>,
     is_offline: bool,
@@ -31,7 +31,7 @@ pub(super) struct Uplink {
 
 impl Uplink {
     /// Whether the edge has been cut off for a while.
-    pub(super) const fn is_offline(&self) -> bool {
+    pub(crate) const fn is_offline(&self) -> bool {
         self.is_offline
     }
 
@@ -54,7 +54,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Waits until an edge has a view or a log that has its own record. It must not serve with its file's settings.
-    pub(super) async fn knows_itself(&self, progress: &BootstrapProgress) {
+    pub(crate) async fn knows_itself(&self, progress: &BootstrapProgress) {
         let mut has_waited = false;
         while self.transport().edge_line().is_some() && !self.knows(self.id()) {
             let refusal = self.shared.inner.lock().standing.refusal().map(ToString::to_string);
@@ -71,13 +71,13 @@ impl<T: Transport> Member<T> {
 
     /// The time by which this node's certificate is judged. An edge goes by the leader's clock, because its own may be
     /// wrong for good.
-    pub(super) fn cluster_wall(&self, leader: Option<NodeId>) -> Option<WallClock> {
+    pub(crate) fn cluster_wall(&self, leader: Option<NodeId>) -> Option<WallClock> {
         let offset = if self.is_edge() { self.shared.inner.lock().heartbeats.link(leader?)?.offset_micros } else { 0 };
         Some(WallClock::from_unix_micros(self.wall_micros().saturating_add(offset)))
     }
 
     /// Follows the state of an edge's uplink. Called on every tick.
-    pub(super) fn review_uplink(&self, has_quorum: bool, now: Now) {
+    pub(crate) fn review_uplink(&self, has_quorum: bool, now: Now) {
         if !self.is_edge() {
             return;
         }
@@ -105,7 +105,7 @@ impl<T: Transport> Member<T> {
 
     /// Takes a path without a claim, if this edge is cut off and the path names it alone. It is claimed when the edge
     /// is up again.
-    pub(super) fn start_offline(&self, path: &PathName, kind: PublisherKind) -> bool {
+    pub(crate) fn start_offline(&self, path: &PathName, kind: PublisherKind) -> bool {
         if !self.shared.inner.lock().uplink.is_offline || self.is_serving(path) || self.is_copy() {
             return false;
         }
@@ -124,13 +124,13 @@ impl<T: Transport> Member<T> {
     }
 
     /// Takes a path for a publisher while this edge is cut off, unless it has it already. Returns its epoch.
-    pub(super) fn publish_offline(&self, path: &PathName) -> Option<Epoch> {
+    pub(crate) fn publish_offline(&self, path: &PathName) -> Option<Epoch> {
         self.start_offline(path, PublisherKind::Pushed);
         self.held(path).filter(|epoch| *epoch == LOCAL_EPOCH)
     }
 
     /// Warns if an edge's configuration has another name or zone than it joined with.
-    pub(super) fn warn_if_renamed(&self) {
+    pub(crate) fn warn_if_renamed(&self) {
         let state = self.consensus().state().read();
         let Some(joined) = state.members().get(self.id()).filter(|_| state.is_edge(self.id())) else { return };
         if (&joined.facts.name, &joined.facts.zone) != (&self.shared.facts.name, &self.shared.facts.zone) {
@@ -145,7 +145,7 @@ impl<T: Transport> Member<T> {
 
 /// Reduces an edge's peers to the voters. They may change while it is cut off: one that follows a view learns that when
 /// it checks in, and another tries all core nodes.
-pub(super) fn keep_edge_peers(
+pub(crate) fn keep_edge_peers(
     peers: &mut BTreeMap<NodeId, PeerAddress>,
     state: &State,
     raft_status: &RaftStatus,

@@ -9,7 +9,7 @@ use weft_proto::id::PathName;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 use weft_proto::wire::relay::PathProgress;
 
-use super::member::Member;
+use crate::membership::member::Member;
 use crate::mesh::{CallError, Transport};
 use crate::ownership::NodeId;
 
@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 impl<T: Transport> Member<T> {
     /// Queries all live nodes and those about to connect. Returns the furthest progress reported.
-    pub(super) async fn reached(&self, path: &PathName) -> Option<PathProgress> {
+    pub(crate) async fn reached(&self, path: &PathName) -> Option<PathProgress> {
         let (now, voters) = (self.now(), self.consensus().raft_status().voters);
         // Skip nodes that have gone silent or just lost their lifeline.
         let (heard, unheard): (Vec<NodeId>, Vec<NodeId>) = {

@@ -76,7 +76,7 @@ impl RttScaler {
 }
 
 /// How many times `step` is needed to cover `whole`; at least once.
-pub(super) fn ratio(whole: Duration, step: Duration) -> u32 {
+pub(crate) fn ratio(whole: Duration, step: Duration) -> u32 {
     u32::try_from(whole.as_micros().div_ceil(step.as_micros().max(1))).unwrap_or(u32::MAX).max(1)
 }
 

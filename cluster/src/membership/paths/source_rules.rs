@@ -5,33 +5,33 @@ use std::sync::Arc;
 
 use weft_proto::id::PathName;
 
-use super::loads::LoadBoard;
-use super::owned_paths::OwnershipEvents;
+use super::owned::OwnershipEvents;
+use crate::membership::health::loads::LoadBoard;
 use crate::ownership::{NodeId, SourceRule, State};
 use crate::placement::{PlacementCandidate, Source, TranscoderNode, place_transcoder, spread_evenly};
 
 /// Looks up source rules in this node's configuration. The default has no restrictions.
 #[derive(Clone, Default)]
-pub(super) struct SourceRules(Option<(Arc<dyn OwnershipEvents>, LoadBoard)>);
+pub(crate) struct SourceRules(Option<(Arc<dyn OwnershipEvents>, LoadBoard)>);
 
 impl SourceRules {
-    pub(super) const NONE: Self = Self(None);
+    pub(crate) const NONE: Self = Self(None);
 
-    pub(super) fn new(events: Arc<dyn OwnershipEvents>, loads: LoadBoard) -> Self {
+    pub(crate) fn new(events: Arc<dyn OwnershipEvents>, loads: LoadBoard) -> Self {
         Self(Some((events, loads)))
     }
 
-    pub(super) fn of(&self, path: &PathName) -> SourceRule {
+    pub(crate) fn of(&self, path: &PathName) -> SourceRule {
         self.0.as_ref().and_then(|(events, _)| events.source_rule(path)).unwrap_or_default()
     }
 
     /// The paths with always-on sources.
-    pub(super) fn always_on(&self) -> Arc<[PathName]> {
+    pub(crate) fn always_on(&self) -> Arc<[PathName]> {
         self.0.as_ref().map(|(events, _)| events.sources()).unwrap_or_default()
     }
 
     /// Picks one of the candidates for each path, or `None` if its rule permits none of them.
-    pub(super) fn choose(
+    pub(crate) fn choose(
         &self,
         state: &State,
         paths: &[&PathName],
@@ -52,7 +52,7 @@ impl SourceRules {
     }
 
     /// The candidates that the rule of a transcoded output permits.
-    pub(super) fn transcoders(
+    pub(crate) fn transcoders(
         &self,
         state: &State,
         path: &PathName,
@@ -66,7 +66,7 @@ impl SourceRules {
             .collect()
     }
 
-    pub(super) fn transcoder(&self, state: &State, node: NodeId) -> TranscoderNode {
+    pub(crate) fn transcoder(&self, state: &State, node: NodeId) -> TranscoderNode {
         let outputs = state.paths().owned_by(node).map(|(path, _)| path).filter(|path| path.is_transcoded());
         let report = self.0.as_ref().map(|(_, loads)| loads.transcoding(node)).unwrap_or_default();
         TranscoderNode { node, report, outputs: outputs.cloned().collect() }

@@ -29,7 +29,7 @@ const ROUND_TRIP_PAUSE_PER_NODE: Duration = Duration::from_millis(200);
 
 /// This node's side of the exchange of link reports.
 #[derive(Debug, Default)]
-pub(super) struct Gossip {
+pub(crate) struct Gossip {
     counter: u64,
     /// Changes of round trips are not reported before this time.
     round_trips_due: Option<Now>,
@@ -56,7 +56,7 @@ struct GossipPeer {
 
 impl Gossip {
     /// Sets the linked peers with their incarnations. One that restarts or returns is treated as new.
-    pub(super) fn set_peers(&mut self, linked: &BTreeMap<NodeId, u64>) {
+    pub(crate) fn set_peers(&mut self, linked: &BTreeMap<NodeId, u64>) {
         self.peers.retain(|node, peer| linked.get(node) == Some(&peer.incarnation));
         for (node, incarnation) in linked {
             self.peers
@@ -66,12 +66,12 @@ impl Gossip {
     }
 
     /// Sets the edges that follow a view.
-    pub(super) fn set_view_edges(&mut self, edges: BTreeSet<NodeId>) {
+    pub(crate) fn set_view_edges(&mut self, edges: BTreeSet<NodeId>) {
         self.view_edges = edges;
     }
 
     /// Stores this node's report in the map, if it differs enough from the last one.
-    pub(super) fn report(
+    pub(crate) fn report(
         &mut self,
         map: &mut LinkMap,
         (node, incarnation): (NodeId, u64),
@@ -100,7 +100,7 @@ impl Gossip {
     }
 
     /// Returns the reports to send to each peer.
-    pub(super) fn due(&mut self, map: &LinkMap, me: NodeId, now: Now) -> Vec<(NodeId, Vec<LinkReport>)> {
+    pub(crate) fn due(&mut self, map: &LinkMap, me: NodeId, now: Now) -> Vec<(NodeId, Vec<LinkReport>)> {
         let mut due = Vec::new();
         let cores = LazyCell::new(|| map.reports().filter(|report| !map.is_edge(report.node)).collect::<Vec<_>>());
         for (node, peer) in &mut self.peers {
@@ -132,7 +132,7 @@ impl Gossip {
     }
 
     /// Records whether a peer has acknowledged these reports.
-    pub(super) fn sent(
+    pub(crate) fn sent(
         &mut self,
         (node, incarnation): (NodeId, u64),
         reports: &[LinkReport],
@@ -151,13 +151,13 @@ impl Gossip {
     }
 
     /// Returns the peers that should be dialed now to see whether they accept connections.
-    pub(super) fn probes_due(&self, now: Now) -> BTreeSet<NodeId> {
+    pub(crate) fn probes_due(&self, now: Now) -> BTreeSet<NodeId> {
         let is_due = |peer: &GossipPeer| peer.is_dialable != Some(true) && peer.probe_at.is_none_or(|at| now >= at);
         self.peers.iter().filter(|(_, peer)| is_due(peer)).map(|(node, _)| *node).collect()
     }
 
     /// Records the result of a probe. Returns whether the peer has just been found not to be dialable.
-    pub(super) fn probed(&mut self, node: NodeId, is_dialable: bool, now: Now) -> bool {
+    pub(crate) fn probed(&mut self, node: NodeId, is_dialable: bool, now: Now) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         peer.probe_failures = if is_dialable { 0 } else { peer.probe_failures + 1 };
         peer.probe_at = Some(now.after((PROBE_DELAY * (1 << peer.probe_failures.min(8))).min(PROBE_DELAY_MAX)));

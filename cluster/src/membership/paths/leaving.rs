@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use weft_proto::id::PathName;
 
-use super::leader_tasks::candidates;
-use super::thread::Cluster;
+use crate::membership::leader::tasks::candidates;
+use crate::membership::thread::Cluster;
 use crate::ownership::{Entry, EntryResponse, NodeId, PublisherKind};
 
 use crate::raft::ProposeError;

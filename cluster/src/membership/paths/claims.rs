@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use weft_proto::id::{Epoch, PathName};
 
-use super::member::{Member, MemberTask, PROPOSE_TIMEOUT};
-use super::owned_paths::ReconcileView;
+use super::owned::ReconcileView;
+use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use crate::mesh::Transport;
 use crate::ownership::{ClaimError, ClaimId, Entry, EntryRefusal, EntryResponse, MemberState, PublisherKind};
 use crate::raft::ProposeError;
@@ -31,7 +31,7 @@ impl<T: Transport> Member<T> {
         self.shared.inner.lock().owned_paths.granted_epoch(path, &state)
     }
 
-    pub(super) async fn claim_once(
+    pub(crate) async fn claim_once(
         &self,
         path: &PathName,
         kind: PublisherKind,

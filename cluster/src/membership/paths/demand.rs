@@ -6,9 +6,9 @@ use tokio::time::{Instant, sleep, timeout};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
-use super::leader_tasks::candidates;
-use super::loads::LOAD_INTERVAL;
-use super::member::Member;
+use crate::membership::health::loads::LOAD_INTERVAL;
+use crate::membership::leader::tasks::candidates;
+use crate::membership::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::{ClaimError, LOCAL_EPOCH, NodeId, PublisherKind};
 

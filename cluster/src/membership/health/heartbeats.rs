@@ -98,7 +98,7 @@ impl Heartbeats {
     }
 
     /// Sets the edges with metered lines.
-    pub(super) fn set_metered(&mut self, metered: BTreeSet<NodeId>) {
+    pub(crate) fn set_metered(&mut self, metered: BTreeSet<NodeId>) {
         self.metered = metered;
         self.set_roles(&self.edges.clone(), &self.voters.clone());
     }
@@ -286,17 +286,17 @@ impl Heartbeats {
     }
 
     /// Whether a process announced its end, or its kernel has closed its lifeline.
-    pub(super) fn has_ended(&self, node: NodeId, incarnation: u64) -> bool {
+    pub(crate) fn has_ended(&self, node: NodeId, incarnation: u64) -> bool {
         self.has_stopped(node, incarnation) || self.window.is_cut(node, incarnation)
     }
 
     /// This node's own verdict on a process.
-    pub(super) fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
+    pub(crate) fn health(&self, node: NodeId, incarnation: u64, now: Now) -> PeerHealth {
         self.window.health(node, incarnation, now)
     }
 
     /// The highest incarnation of a node that is known here.
-    pub(super) fn incarnation_of(&self, node: NodeId) -> Option<u64> {
+    pub(crate) fn incarnation_of(&self, node: NodeId) -> Option<u64> {
         self.window.incarnation(node)
     }
 

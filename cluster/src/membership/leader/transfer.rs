@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use weft_proto::wire::entry::NodeId;
 
-use super::member::Member;
+use crate::membership::member::Member;
 use crate::mesh::Transport;
 use crate::ownership::MemberState;
 

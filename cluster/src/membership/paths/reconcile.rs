@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracing::{debug, info};
 use weft_proto::id::Epoch;
 
-use super::apply_notifier::AppliedChanges;
-use super::edge::keep_edge_peers;
-use super::member::{Member, MemberTask, PROPOSE_TIMEOUT};
-use super::owned_paths::{ReconcileAction, ReconcileView};
+use super::owned::{ReconcileAction, ReconcileView};
+use crate::membership::apply_notifier::AppliedChanges;
+use crate::membership::edge::uplink::keep_edge_peers;
+use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use crate::mesh::{PeerAddress, Transport};
 use crate::ownership::{ClaimError, Entry, NodeId, State};
 
 impl<T: Transport> Member<T> {
     /// Reconciles the changes applied since the last call. With `again`, also rechecks earlier mismatches.
-    pub(super) fn review(&self, again: bool) {
+    pub(crate) fn review(&self, again: bool) {
         self.check_up();
         self.shared.feed.refresh(None, self.consensus().state().applied());
         let AppliedChanges { paths, members, itself } = self.shared.wake.take();
@@ -52,7 +52,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Updates the peers and their roles.
-    pub(super) fn review_members(&self) {
+    pub(crate) fn review_members(&self) {
         let raft_status = self.shared.consensus.raft_status();
         let (is_admitted, follows_view) = (self.is_admitted(), self.consensus().follows_view());
         let state = self.shared.consensus.state().read();

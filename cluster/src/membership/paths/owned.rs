@@ -61,7 +61,7 @@ pub trait OwnershipEvents: Send + Sync + 'static {
 
 /// The paths that this node serves.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OwnedPaths {
+pub(crate) struct OwnedPaths {
     served: BTreeMap<PathName, OwnedPath>,
     /// Paths this node is a standby for, with the claim that is granted on promotion.
     waiting: BTreeMap<PathName, ClaimId>,
@@ -75,7 +75,7 @@ pub(super) struct OwnedPaths {
     /// Paths that needed an action in the last reconciliation. Actions can fail, so these are checked again.
     unsettled: BTreeSet<PathName>,
     /// An edge keeps serving a path until it knows that another node has it.
-    pub(super) is_edge: bool,
+    pub(crate) is_edge: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,7 +92,7 @@ struct OwnedPath {
 
 /// A difference between the local and the replicated state that needs an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ReconcileAction {
+pub(crate) enum ReconcileAction {
     /// The node owns the path it serves, but under another of its claims, such as one that was proposed twice.
     Renewed(PathName, Epoch, Owner),
     /// The node no longer owns the path.
@@ -107,10 +107,10 @@ pub(super) enum ReconcileAction {
 
 /// The replicated state and the process to reconcile it for.
 #[derive(Clone, Copy)]
-pub(super) struct ReconcileView<'a> {
-    pub(super) node: NodeId,
-    pub(super) incarnation: u64,
-    pub(super) state: &'a State,
+pub(crate) struct ReconcileView<'a> {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: u64,
+    pub(crate) state: &'a State,
 }
 
 impl ReconcileView<'_> {
@@ -122,7 +122,7 @@ impl ReconcileView<'_> {
 
 impl OwnedPaths {
     /// Creates a claim on a path, replacing any earlier one.
-    pub(super) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
+    pub(crate) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
         let served = self.served.get(path).filter(|served| self.is_edge && served.outlasts_outage());
@@ -133,13 +133,13 @@ impl OwnedPaths {
     }
 
     /// Starts serving a path without a claim. It is claimed like the paths of an earlier incarnation.
-    pub(super) fn start_local(&mut self, path: &PathName, node: NodeId, kind: PublisherKind) {
+    pub(crate) fn start_local(&mut self, path: &PathName, node: NodeId, kind: PublisherKind) {
         let claim = ClaimId { node, incarnation: 0, number: 0 };
         self.take(path, Owner { claim, kind }, LOCAL_EPOCH);
     }
 
     /// Creates a standby claim on a path.
-    pub(super) fn wait(&mut self, path: &PathName, node: NodeId, incarnation: u64) -> ClaimId {
+    pub(crate) fn wait(&mut self, path: &PathName, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
         self.waiting.insert(path.clone(), claim);
@@ -148,19 +148,19 @@ impl OwnedPaths {
     }
 
     /// Removes the standby claim on a path and returns it.
-    pub(super) fn stop_waiting(&mut self, path: &PathName) -> Option<ClaimId> {
+    pub(crate) fn stop_waiting(&mut self, path: &PathName) -> Option<ClaimId> {
         self.changed.insert(path.clone());
         self.waiting.remove(path)
     }
 
     /// Whether the path was assigned to this node, by the leader or by promotion of its standby, and has not been stopped.
-    pub(super) fn was_given(&self, path: &PathName, claim: ClaimId) -> bool {
+    pub(crate) fn was_given(&self, path: &PathName, claim: ClaimId) -> bool {
         (claim.number >= ClaimId::PLANNED || self.waiting.get(path) == Some(&claim))
             && self.stopped.get(path) != Some(&claim)
     }
 
     /// Records that a claim was granted. Returns false if the claim has been superseded.
-    pub(super) fn granted(&mut self, path: &PathName, claim: ClaimId, epoch: Epoch) -> bool {
+    pub(crate) fn granted(&mut self, path: &PathName, claim: ClaimId, epoch: Epoch) -> bool {
         // The log may be ahead of the response and may already show another owner.
         self.changed.insert(path.clone());
         let owned_path = self.served.get_mut(path).filter(|owned_path| owned_path.claim == claim);
@@ -168,7 +168,7 @@ impl OwnedPaths {
     }
 
     /// Starts serving a path that was assigned to this node.
-    pub(super) fn take(&mut self, path: &PathName, owner: Owner, epoch: Epoch) {
+    pub(crate) fn take(&mut self, path: &PathName, owner: Owner, epoch: Epoch) {
         self.waiting.remove(path);
         self.changed.insert(path.clone());
         let Owner { claim, kind } = owner;
@@ -177,7 +177,7 @@ impl OwnedPaths {
     }
 
     /// Drops a failed claim.
-    pub(super) fn abandon(&mut self, path: &PathName, claim: ClaimId) {
+    pub(crate) fn abandon(&mut self, path: &PathName, claim: ClaimId) {
         self.changed.insert(path.clone());
         let Some(owned_path) = self.served.get_mut(path).filter(|owned_path| owned_path.claim == claim) else { return };
         match owned_path.previous.take() {
@@ -187,7 +187,7 @@ impl OwnedPaths {
     }
 
     /// Stops serving a path. [`Self::reconcile_changed`] then triggers its release.
-    pub(super) fn let_go(&mut self, path: &PathName) {
+    pub(crate) fn let_go(&mut self, path: &PathName) {
         self.changed.insert(path.clone());
         if let Some(OwnedPath { claim, kind: PublisherKind::Pulled, .. }) = self.served.remove(path) {
             self.stopped.insert(path.clone(), claim);
@@ -195,29 +195,29 @@ impl OwnedPaths {
     }
 
     /// Stops serving all paths, and returns them.
-    pub(super) fn let_go_all(&mut self) -> Vec<PathName> {
+    pub(crate) fn let_go_all(&mut self) -> Vec<PathName> {
         std::mem::take(&mut self.served).into_keys().collect()
     }
 
     /// Marks paths whose replicated state has changed.
-    pub(super) fn note(&mut self, changed: impl IntoIterator<Item = PathName>) {
+    pub(crate) fn note(&mut self, changed: impl IntoIterator<Item = PathName>) {
         self.changed.extend(changed);
     }
 
     /// Marks all paths as changed, after a new incarnation or a snapshot.
-    pub(super) const fn note_all(&mut self) {
+    pub(crate) const fn note_all(&mut self) {
         self.all_changed = true;
     }
 
     /// The epoch at which the node serves a path, if the replicated state agrees.
-    pub(super) fn epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
+    pub(crate) fn epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
         let owned_path = self.served.get(path)?;
         let owner = state.paths().get(path)?.owner?;
         owned_path.epoch.filter(|_| owner.claim == owned_path.claim)
     }
 
     /// The epoch at which a path was granted to the node, even if the entry has not been applied here yet.
-    pub(super) fn granted_epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
+    pub(crate) fn granted_epoch(&self, path: &PathName, state: &State) -> Option<Epoch> {
         let owned_path = self.served.get(path)?;
         let epoch = owned_path.epoch.or(owned_path.previous.map(|(_, epoch)| epoch))?;
         let is_ours = match state.paths().get(path) {
@@ -230,12 +230,12 @@ impl OwnedPaths {
     }
 
     /// Whether the node serves the path, or is about to.
-    pub(super) fn serves(&self, path: &PathName) -> bool {
+    pub(crate) fn serves(&self, path: &PathName) -> bool {
         self.served.contains_key(path)
     }
 
     /// Reconciles the paths that changed since the last call. With `again`, also rechecks those that needed an action.
-    pub(super) fn reconcile_changed(&mut self, view: ReconcileView<'_>, again: bool) -> Vec<ReconcileAction> {
+    pub(crate) fn reconcile_changed(&mut self, view: ReconcileView<'_>, again: bool) -> Vec<ReconcileAction> {
         let changed = std::mem::take(&mut self.changed);
         let owning_claim = |path: &PathName| Some(view.state.paths().get(path)?.owner?.claim);
         self.stopped.retain(|path, claim| owning_claim(path) == Some(*claim));
@@ -261,7 +261,7 @@ impl OwnedPaths {
     }
 
     /// Reconciles all paths.
-    pub(super) fn reconcile_all(&self, view: ReconcileView<'_>) -> Vec<ReconcileAction> {
+    pub(crate) fn reconcile_all(&self, view: ReconcileView<'_>) -> Vec<ReconcileAction> {
         let owned = view.state.paths().owned_by(view.node).map(|(path, _)| path);
         let unserved = owned.filter(|path| !self.served.contains_key(*path));
         self.served.keys().chain(unserved).filter_map(|path| self.reconcile_path(path, view)).collect()

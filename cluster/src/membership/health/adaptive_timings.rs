@@ -5,9 +5,9 @@ use std::time::Duration;
 use tracing::{info, warn};
 use weft_proto::time::Now;
 
-use super::config::MemberTimings;
-use super::member::{Inner, Member, MemberTask};
 use super::rtt_scaler::ratio;
+use crate::membership::config::MemberTimings;
+use crate::membership::member::{Inner, Member, MemberTask};
 use crate::mesh::Transport;
 use crate::raft::{RaftStatus, RaftTimings, stretch};
 
@@ -22,14 +22,14 @@ pub struct AdaptiveTimings {
 
 impl MemberTimings {
     /// The steps in which the timings follow the round trip.
-    pub(super) fn round_trip_step(&self) -> Duration {
+    pub(crate) fn round_trip_step(&self) -> Duration {
         if self.follow.raft { RaftTimings::default().heartbeat } else { self.raft.heartbeat }
     }
 }
 
 impl<T: Transport> Member<T> {
     /// Sets the speed of Raft's clock. Called on every tick.
-    pub(super) fn pace_raft(&self, inner: &mut Inner, raft_status: &RaftStatus, hears_majority: bool) {
+    pub(in crate::membership) fn pace_raft(&self, inner: &mut Inner, raft_status: &RaftStatus, hears_majority: bool) {
         let MemberTimings { raft, follow, .. } = self.shared.timings;
         let for_distance = if follow.raft { ratio(inner.distance.max_round_trip(), raft.heartbeat) } else { 1 };
         // Followers with slow disks acknowledge late. That must not cost the leader its lease.
@@ -40,7 +40,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Ends the lease of a leader that is gone, and asks for votes when it is this node's turn.
-    pub(super) fn review_leader(&self, raft_status: &RaftStatus) {
+    pub(crate) fn review_leader(&self, raft_status: &RaftStatus) {
         let vacancy = {
             let state = self.consensus().state().read();
             let Inner { elections, heartbeats, distance, .. } = &mut *self.shared.inner.lock();
@@ -55,7 +55,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// Scales the timings to the round-trip time to the other voters. Called on every tick.
-    pub(super) fn follow(&self, inner: &mut Inner, raft_status: &RaftStatus, now: Now) {
+    pub(in crate::membership) fn follow(&self, inner: &mut Inner, raft_status: &RaftStatus, now: Now) {
         let longest = self.longest_round_trip(inner, raft_status);
         if inner.distance.update(longest, now).is_none() {
             return;

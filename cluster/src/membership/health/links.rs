@@ -9,7 +9,7 @@ use weft_proto::wire::SITES_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Signal};
 use weft_proto::wire::links::{LinkReport, ReportedLink};
 
-use super::member::{Member, MemberTask};
+use crate::membership::member::{Member, MemberTask};
 use crate::mesh::Transport;
 use crate::ownership::{NodeId, State};
 use crate::raft::RaftStatus;
@@ -20,7 +20,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<T: Transport> Member<T> {
     /// Updates this node's report, and starts the exchanges and probes that are due. Called on every tick.
-    pub(super) fn review_links(&self, raft_status: &RaftStatus, now: Now) {
+    pub(crate) fn review_links(&self, raft_status: &RaftStatus, now: Now) {
         let (addresses, estimates) = (self.transport().remote_addresses(), self.transport().round_trips());
         let allowance = self.consensus().allowance();
         let state = self.consensus().state().read();
@@ -72,7 +72,7 @@ impl<T: Transport> Member<T> {
 
     /// Stores the reports that a peer has sent. Refuses them all if one is about an unknown node, so that the peer sends
     /// them again once this node has caught up.
-    pub(super) fn take_reports(&self, from: NodeId, reports: Vec<LinkReport>) -> ControlResponse {
+    pub(crate) fn take_reports(&self, from: NodeId, reports: Vec<LinkReport>) -> ControlResponse {
         let state = self.consensus().state().read();
         let is_known = |node| state.members().get(node).is_some();
         let is_complete = is_known(from) && reports.iter().all(|report| is_known(report.node));
@@ -86,7 +86,7 @@ impl<T: Transport> Member<T> {
     }
 
     /// On the leader, tells a follower how far the log has got, if it has not acknowledged that much.
-    pub(super) fn announce_progress(&self, raft_status: &RaftStatus, to: NodeId) {
+    pub(crate) fn announce_progress(&self, raft_status: &RaftStatus, to: NodeId) {
         let replicated = raft_status.replicated.iter().find(|(node, _)| *node == to);
         if let (Some((_, replicated)), Some(applied)) = (replicated, raft_status.applied)
             && raft_status.leads
@@ -104,7 +104,7 @@ fn supports_sites(state: &State, node: NodeId) -> bool {
 
 /// Returns the replicated index of each node that may become a voter: a core node that every live voter can dial.
 /// Otherwise it could be elected, and be out of reach for other nodes that only dial out.
-pub(super) fn voter_candidates(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> BTreeMap<NodeId, u64> {
+pub(crate) fn voter_candidates(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> BTreeMap<NodeId, u64> {
     let is_live = |voter: NodeId| state.members().is_running(voter);
     // Voters of older releases do not probe.
     let judges = raft_status.voters.iter().copied().filter(|voter| is_live(*voter) && supports_sites(state, *voter));

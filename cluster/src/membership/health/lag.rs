@@ -9,7 +9,7 @@ const LAG_AFTER: Duration = Duration::from_secs(1);
 
 /// Compares this node's progress with the indexes that the leader announces.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LagTracker {
+pub(crate) struct LagTracker {
     /// The highest announced index.
     latest: u64,
     /// The index that this node is trying to reach, and since when.
@@ -20,17 +20,17 @@ pub(super) struct LagTracker {
 
 impl LagTracker {
     /// Records that the leader has applied the log up to this index.
-    pub(super) fn announced(&mut self, index: u64) {
+    pub(crate) fn announced(&mut self, index: u64) {
         self.latest = self.latest.max(index);
     }
 
     /// Whether an index above this one was announced.
-    pub(super) const fn is_beyond(&self, index: u64) -> bool {
+    pub(crate) const fn is_beyond(&self, index: u64) -> bool {
         self.latest > index
     }
 
     /// Records this node's progress. Called on every tick.
-    pub(super) fn update(&mut self, applied: u64, allowance: Duration, now: Now) {
+    pub(crate) fn update(&mut self, applied: u64, allowance: Duration, now: Now) {
         let is_late = self.target.is_some_and(|(_, since)| now.since(since) >= LAG_AFTER + allowance);
         if self.target.is_none_or(|(target, _)| applied >= target) {
             self.target = (applied < self.latest).then_some((self.latest, now));
@@ -41,7 +41,7 @@ impl LagTracker {
     }
 
     /// The number of entries that this node is missing, if it lags.
-    pub(super) fn behind(&self, applied: u64) -> Option<u64> {
+    pub(crate) fn behind(&self, applied: u64) -> Option<u64> {
         self.is_lagging.then(|| self.latest.saturating_sub(applied))
     }
 }

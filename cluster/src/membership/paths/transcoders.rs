@@ -2,14 +2,14 @@
 
 use weft_proto::id::PathName;
 
-use super::leader_tasks::candidates;
-use super::thread::Cluster;
+use crate::membership::leader::tasks::candidates;
+use crate::membership::thread::Cluster;
 use crate::ownership::{NoTranscoder, NodeId};
 use crate::placement::{better_transcoder, place_transcoder};
 
 impl Cluster {
     /// Checks that an output is running or has a node to run on.
-    pub(super) fn check_transcoder(&self, path: &PathName) -> Result<(), NoTranscoder> {
+    pub(crate) fn check_transcoder(&self, path: &PathName) -> Result<(), NoTranscoder> {
         let state = self.state.read();
         if state.paths().get(path).is_some_and(|record| record.owner.is_some()) {
             return Ok(());

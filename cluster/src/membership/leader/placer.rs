@@ -7,10 +7,10 @@ use std::time::Duration;
 use weft_proto::id::PathName;
 use weft_proto::time::Now;
 
-use super::leader_tasks::candidates;
-use super::loads::LoadBoard;
-use super::source_rules::SourceRules;
 use super::stragglers::Stragglers;
+use super::tasks::candidates;
+use crate::membership::health::loads::LoadBoard;
+use crate::membership::paths::source_rules::SourceRules;
 use crate::ownership::{MemberState, NodeId, State};
 use crate::placement::PlacementCandidate;
 use crate::raft::RaftStatus;

@@ -8,14 +8,14 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 use weft_proto::wire::levels;
 
-use super::heartbeats::Heartbeats;
-use super::links::voter_candidates;
-use super::loads::LoadBoard;
 use super::placer::SourcePlacer;
-use super::source_rules::SourceRules;
 use super::successors::replaced;
 use super::voters::{MembershipChange, VoterPlanner};
 use crate::liveness::PeerHealth;
+use crate::membership::health::heartbeats::Heartbeats;
+use crate::membership::health::links::voter_candidates;
+use crate::membership::health::loads::LoadBoard;
+use crate::membership::paths::source_rules::SourceRules;
 use crate::ownership::{ClaimId, Entry, MemberState, NodeId, PathMove, PublisherKind, State};
 use crate::placement::PlacementCandidate;
 use crate::raft::RaftStatus;
@@ -82,13 +82,13 @@ impl LeaderTasks {
     }
 
     /// Makes placement follow the paths' rules and the nodes' loads, and the choice of voters the link map.
-    pub(super) fn constrained_by(mut self, rules: SourceRules, topology: Topology, loads: LoadBoard) -> Self {
+    pub(crate) fn constrained_by(mut self, rules: SourceRules, topology: Topology, loads: LoadBoard) -> Self {
         (self.placer.rules, self.placer.loads, self.topology) = (rules, Some(loads), Some(topology));
         self
     }
 
     /// Notes which nodes must get no vote, and which no work. Called on every tick on every node.
-    pub(super) fn review_followers(
+    pub(crate) fn review_followers(
         &mut self,
         state: &State,
         raft_status: &RaftStatus,
@@ -340,7 +340,7 @@ fn promotions(
 }
 
 /// The nodes eligible for sources: all serving members except `dead`.
-pub(super) fn candidates(state: &State, dead: Option<NodeId>, loads: Option<&LoadBoard>) -> Vec<PlacementCandidate> {
+pub(crate) fn candidates(state: &State, dead: Option<NodeId>, loads: Option<&LoadBoard>) -> Vec<PlacementCandidate> {
     let serving = state.members().iter().filter(|(node, member)| Some(*node) != dead && member.is_serving());
     serving
         .map(|(node, member)| {
