@@ -10,35 +10,33 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::spawn_local;
 use tokio::time::MissedTickBehavior;
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 use weft_proto::id::PathName;
 use weft_proto::time::{Now, WallClock};
+use weft_proto::wire::check_in::CheckInResponse;
 use weft_proto::wire::control::{HealthReport, Signal};
-use weft_proto::wire::view::CentreStatus;
 
 use super::apply_notifier::ApplyNotifier;
 use super::config::{Incarnations, MemberConfig, MemberTimings};
-use super::edge::check_in::EdgeStanding;
-use super::edge::follower::ViewProgress;
-use super::edge::saved_view::SavedView;
-use super::edge::uplink::Uplink;
-use super::fleet::{RefusalBoard, SettingsProjector, ViewFeed};
+use super::edge::{EdgeRole, SavedView, can_resume_log};
+use super::fleet::{SettingsProjector, ViewFeed};
 use super::health::elections::Elections;
 use super::health::gossip::Gossip;
 use super::health::heartbeats::Heartbeats;
 use super::health::lag::LagTracker;
 use super::health::loads::LoadBoard;
 use super::health::rtt_scaler::RttScaler;
-use super::leader::tasks::{LeaderAction, LeaderTasks};
-use super::leader::voters::MembershipChange;
+use super::leader::tasks::LeaderTasks;
+use super::paths::offline::Outage;
 use super::paths::owned::{OwnedPaths, OwnershipEvents};
 use super::paths::source_rules::SourceRules;
 use super::peer_verdicts::PeerVerdicts;
+use super::role::{CoreRole, Role};
 use crate::clock::Clock;
 use crate::liveness::PeerHealth;
 use crate::mesh::{Incoming, PeerAddress, Transport};
 use crate::ownership::{Entry, MemberInfo, NodeId};
-use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError, replay_log};
+use crate::raft::{Consensus, ConsensusConfig, DiskImage, RaftStatus, StartError};
 use crate::topology::Topology;
 use crate::trace::failover;
 
@@ -68,7 +66,7 @@ pub(super) struct Shared<T> {
     pub(super) loads: LoadBoard,
     pub(super) inner: Mutex<Inner>,
     pub(super) wake: Arc<ApplyNotifier>,
-    pub(super) feed: ViewFeed,
+    pub(super) role: Role,
     /// Notified when a peer's process has ended.
     pub(super) contact_lost: Notify,
 }
@@ -77,7 +75,6 @@ pub(super) struct Inner {
     /// It is 0 until an edge has checked in.
     pub(super) incarnation: u64,
     pub(super) heartbeats: Heartbeats,
-    leader_tasks: LeaderTasks,
     pub(super) owned_paths: OwnedPaths,
     /// Running tasks, tracked so that none is started twice.
     pub(super) running: BTreeSet<MemberTask>,
@@ -87,13 +84,9 @@ pub(super) struct Inner {
     pub(super) peer_verdicts: PeerVerdicts,
     pub(super) removed_since: Option<Now>,
     pub(super) distance: RttScaler,
-    pub(super) elections: Elections,
     pub(super) gossip: Gossip,
     pub(super) lag: LagTracker,
-    pub(super) uplink: Uplink,
-    pub(super) standing: EdgeStanding,
-    pub(super) view: ViewProgress,
-    pub(super) refusals: RefusalBoard,
+    pub(super) outage: Outage,
     /// The voters when the peers were last updated.
     pub(super) voters: BTreeSet<NodeId>,
     /// The leader at the last tick.
@@ -173,8 +166,7 @@ impl<T: Transport> Member<T> {
         let is_edge = config.transport.edge_line().is_some();
         let saved = is_edge.then(|| SavedView::read(&config.disk.load_view()?, config.id)).flatten();
         let (has_log, empty) = (*image != DiskImage::default(), DiskImage::default());
-        // An edge's log is only a cache, like its view.
-        let is_unusable = is_edge && (saved.is_some() || replay_log(image).is_err());
+        let is_unusable = is_edge && (saved.is_some() || !can_resume_log(image));
         let image = if is_unusable { &empty } else { image };
         if is_edge {
             config.timings.liveness = config.timings.liveness.for_edge_tick();
@@ -197,28 +189,30 @@ impl<T: Transport> Member<T> {
         if config.timings.follow.liveness {
             heartbeats.adapt_to_links();
         }
+        let role = if is_edge {
+            Role::Edge(Arc::new(EdgeRole::new(config.incarnation)))
+        } else {
+            let tasks = LeaderTasks::new(config.timings.voter_replace_after);
+            Role::Core(Arc::new(CoreRole {
+                leader_tasks: Mutex::new(tasks.constrained_by(rules.clone(), topology.clone(), loads.clone())),
+                elections: Mutex::new(Elections::new(config.id, config.timings.raft, config.timings.follow.raft)),
+                refusals: Mutex::default(),
+                feed: ViewFeed::default(),
+            }))
+        };
         let inner = Inner {
             incarnation: if is_edge { 0 } else { config.incarnation },
             heartbeats,
-            leader_tasks: LeaderTasks::new(config.timings.voter_replace_after).constrained_by(
-                rules.clone(),
-                topology.clone(),
-                loads.clone(),
-            ),
-            owned_paths: OwnedPaths::default(),
+            owned_paths: if is_edge { OwnedPaths::of_edge() } else { OwnedPaths::default() },
             running: BTreeSet::new(),
             peers: BTreeMap::new(),
             remembered: BTreeMap::new(),
             peer_verdicts: PeerVerdicts::default(),
             removed_since: None,
             distance: RttScaler::new(config.timings.round_trip_step()),
-            elections: Elections::new(config.id, config.timings.raft, config.timings.follow.raft),
             gossip: Gossip::default(),
             lag: LagTracker::default(),
-            uplink: Uplink::default(),
-            standing: EdgeStanding::new(config.incarnation),
-            view: ViewProgress::default(),
-            refusals: RefusalBoard::default(),
+            outage: Outage::default(),
             voters: BTreeSet::new(),
             leader: None,
             interruptions: 0,
@@ -238,19 +232,21 @@ impl<T: Transport> Member<T> {
             loads,
             inner: Mutex::new(inner),
             wake,
-            feed: ViewFeed::default(),
+            role,
             contact_lost: Notify::new(),
         };
         let member = Self { shared: Arc::new(shared) };
-        if let Some(saved) = saved {
-            member.resume_view(saved, has_log).await;
+        if let Some((saved, edge)) = saved.zip(member.as_edge()) {
+            edge.resume_view(saved, has_log).await;
         }
         Ok(member)
     }
 
     /// Sets what derives the edges' settings, before the member runs. Without one, edges get no settings.
     pub fn project_with(&self, projector: Arc<dyn SettingsProjector>) {
-        self.shared.feed.projector.get_or_init(|| projector);
+        if let Role::Core(core) = &self.shared.role {
+            core.feed.projector.get_or_init(|| projector);
+        }
     }
 
     /// The underlying Raft instance.
@@ -290,28 +286,6 @@ impl<T: Transport> Member<T> {
         Entry::Join { node: self.shared.id, facts: self.shared.facts.clone(), token: None }
     }
 
-    /// Records the peer addresses from when the cluster formed or this node joined. They are used to reach voters that
-    /// are not members yet.
-    pub fn remember(&self, addresses: &[(NodeId, String)]) {
-        let others = addresses.iter().filter(|(node, _)| *node != self.shared.id);
-        let peer =
-            |(node, address): &(NodeId, String)| (*node, PeerAddress { address: address.clone(), incarnation: 0 });
-        let known: BTreeMap<NodeId, PeerAddress> = others.map(peer).collect();
-        let mut inner = self.shared.inner.lock();
-        // An edge has not dialed them.
-        if self.transport().edge_line().is_none() {
-            inner.peers.clone_from(&known);
-        }
-        inner.remembered = known;
-    }
-
-    /// Replaces the addresses that an edge tries, with those of the current core members.
-    pub(super) fn relearn(&self, addresses: &[(NodeId, String)]) {
-        self.remember(addresses);
-        self.shared.inner.lock().standing.retry();
-        self.review_members();
-    }
-
     /// Runs the member until it has to exit, and returns the reason.
     pub async fn run(&self, mut incoming: mpsc::Receiver<Incoming>) -> MemberExit {
         let mut tick = tokio::time::interval(self.shared.timings.liveness.tick);
@@ -339,6 +313,13 @@ impl<T: Transport> Member<T> {
         self.shared.clock.wall()
     }
 
+    /// The time by which this node's certificate is judged. An edge goes by the leader's clock, because its own may be
+    /// wrong for good.
+    pub(crate) fn cluster_wall(&self, leader: Option<NodeId>) -> Option<WallClock> {
+        let offset = if self.is_edge() { self.shared.inner.lock().heartbeats.link(leader?)?.offset_micros } else { 0 };
+        Some(WallClock::from_unix_micros(self.wall_micros().saturating_add(offset)))
+    }
+
     /// Whether a node is a member, as far as this one knows.
     pub fn knows(&self, node: NodeId) -> bool {
         self.shared.consensus.state().read().members().get(node).is_some()
@@ -354,27 +335,6 @@ impl<T: Transport> Member<T> {
     pub fn awaits(&self, node: NodeId) -> bool {
         let is_gone = self.shared.consensus.state().read().members().was_removed(node);
         !is_gone && self.shared.consensus.raft_status().voters.contains(&node)
-    }
-
-    /// The addresses of the core members and of initial voters that have yet to join.
-    pub fn addresses(&self) -> Vec<(NodeId, String)> {
-        let mut addresses = BTreeMap::from([(self.shared.id, self.shared.facts.address.clone())]);
-        let remembered = self.shared.inner.lock().remembered.clone();
-        let awaited = remembered.into_iter().filter(|(node, _)| self.awaits(*node));
-        addresses.extend(awaited.map(|(node, peer)| (node, peer.address)));
-        let state = self.shared.consensus.state().read();
-        addresses.extend(state.members().iter().map(|(node, member)| (node, member.facts.address.clone())));
-        addresses.retain(|node, _| !state.is_edge(*node));
-        addresses.into_iter().collect()
-    }
-
-    /// Every address of a core node that an edge knows, the latest first.
-    pub(super) fn core_addresses(&self) -> Vec<(NodeId, String)> {
-        let remembered = self.shared.inner.lock().remembered.clone();
-        let mut addresses: Vec<_> = remembered.into_iter().map(|(node, peer)| (node, peer.address)).collect();
-        let others = self.addresses().into_iter().filter(|known| known.0 != self.id() && !addresses.contains(known));
-        addresses.extend(others.collect::<Vec<_>>());
-        addresses
     }
 
     pub(crate) fn now(&self) -> Now {
@@ -407,34 +367,21 @@ impl<T: Transport> Member<T> {
         if self.shared.inner.lock().voters != raft_status.voters {
             self.review_members();
         }
-        let leaving = self.shared.consensus.leaving_voters();
-        let allowance = self.shared.consensus.allowance();
         let state = self.shared.consensus.state().read();
         let mut inner = self.shared.inner.lock();
         let incarnation = inner.incarnation;
         let heartbeats = inner.heartbeats.tick(state.members(), incarnation, now, wall_micros);
-        let Inner { leader_tasks, heartbeats: seen, .. } = &mut *inner;
-        leader_tasks.review_followers(&state, &raft_status, leaving, allowance, now);
-        let mut actions = leader_tasks.actions(&state, &raft_status, seen, now, wall_micros);
-        actions.extend(leader_tasks.place_sources(
-            &state,
-            &raft_status,
-            &self.shared.events.sources(),
-            now,
-            wall_micros,
-        ));
         // A node that the others cannot hear is not part of the quorum, even if it hears them.
-        let is_heard = seen.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Alive;
+        let is_heard =
+            inner.heartbeats.verdict(self.shared.id, incarnation, &raft_status.voters, now) == PeerHealth::Alive;
         let is_part = is_heard && self.reaches_quorum(&raft_status, &state, &inner, now);
         let is_isolated = !is_heard || !self.hears_majority(&raft_status, &state, &inner, now);
-        let has_edges = !state.edges().is_empty();
         let unseen = inner.heartbeats.unseen(state.members(), now);
         inner.note(&raft_status);
         self.follow(&mut inner, &raft_status, now);
-        self.pace_raft(&mut inner, &raft_status, !is_isolated);
+        self.pace_raft(&inner, &raft_status, !is_isolated);
         drop(inner);
         drop(state);
-        self.review_leader(&raft_status);
         self.shared.events.quorum(is_part);
         self.shared.events.isolated(is_isolated);
         self.shared.events.unseen(unseen);
@@ -446,88 +393,14 @@ impl<T: Transport> Member<T> {
             self.shared.transport.signal(node, Signal::Heartbeat(beat));
         }
         self.review_links(&raft_status, now);
-        self.review_uplink(is_part, now);
-        if self.transport().edge_line().is_some() {
-            self.review_view(now);
-        } else if has_edges {
-            let RaftStatus { leader, term, voters, .. } = raft_status.clone();
-            let centre = CentreStatus { leader: leader.filter(|_| is_part), term, voters };
-            self.shared.feed.refresh(Some(centre), self.consensus().state().applied());
-            self.shared.feed.prune();
-        }
-        for action in actions {
-            self.perform(action);
-        }
-        if raft_status.leads && raft_status.stalled.is_some() {
-            // A leader with a stalled disk could still commit through its followers, but it refuses proposals.
-            self.once(MemberTask::Resign, |member| async move {
-                // A failed transfer is retried on the next tick.
-                let _ = member.resign().await;
-            });
+        match &self.shared.role {
+            Role::Core(role) => self.with_role(role).tick(&raft_status, is_part, now),
+            Role::Edge(role) => self.with_role(role).tick(is_part, now),
         }
         if self.shared.consensus.is_log_oversized() && raft_status.stalled.is_none() {
             self.once(MemberTask::Compact, |member| async move { member.shared.consensus.compact().await });
         }
         self.review(true);
-    }
-
-    /// Assigns unowned sources now instead of on the next tick.
-    pub(super) fn place_sources(&self) {
-        let (now, wall_micros) = (self.now(), self.wall_micros());
-        let (raft_status, sources) = (self.shared.consensus.raft_status(), self.shared.events.sources());
-        let actions = {
-            let state = self.shared.consensus.state().read();
-            self.shared.inner.lock().leader_tasks.place_sources(&state, &raft_status, &sources, now, wall_micros)
-        };
-        actions.into_iter().for_each(|action| self.perform(action));
-    }
-
-    fn perform(&self, action: LeaderAction) {
-        let task = match &action {
-            LeaderAction::Change(_) => MemberTask::Change,
-            LeaderAction::Propose(Entry::NodeDown { node, .. } | Entry::Remove { node }) => MemberTask::Down(*node),
-            LeaderAction::Propose(
-                Entry::Promote { path, .. }
-                | Entry::Forget { path, .. }
-                | Entry::Claim { path, .. }
-                | Entry::Release { path, .. }
-                | Entry::RemoveStandby { path, .. },
-            ) => MemberTask::Path(path.clone()),
-            LeaderAction::Propose(_) => MemberTask::Level,
-        };
-        self.once(task, |member| async move {
-            let consensus = &member.shared.consensus;
-            match action {
-                LeaderAction::Propose(entry) => {
-                    if let Entry::NodeDown { node, incarnation, .. } = &entry {
-                        member.log_down(*node, *incarnation);
-                    }
-                    if let Entry::Remove { node } = &entry {
-                        info!(%node, "removing a dead node: a running node has its name and address");
-                    }
-                    // A failure is retried on the next tick.
-                    let _ = consensus.propose(entry, PROPOSE_TIMEOUT).await;
-                }
-                LeaderAction::Change(MembershipChange::AddLearner(node)) => _ = consensus.add_learner(node).await,
-                LeaderAction::Change(MembershipChange::RemoveLearner(node)) => _ = consensus.remove_learner(node).await,
-                LeaderAction::Change(MembershipChange::SetVoters(voters)) => {
-                    info!(voters = ?voters.iter().map(ToString::to_string).collect::<Vec<_>>(), "changing Raft voters");
-                    consensus.change_voters(voters).await;
-                }
-            }
-        });
-    }
-
-    fn log_down(&self, id: NodeId, incarnation: u64) {
-        let state = self.shared.consensus.state().read();
-        let name = state.members().with_names(&id.to_string());
-        if self.shared.inner.lock().heartbeats.has_stopped(id, incarnation) {
-            info!(%id, incarnation, "node {name} is down: it was stopped");
-        } else if state.is_edge(id) {
-            info!(%id, incarnation, "node {name} is down: the edge is cut off or has stopped");
-        } else {
-            warn!(%id, incarnation, "node {name} is down: a majority of the voters lost contact with it");
-        }
     }
 
     fn on_lifeline_lost(&self, node: NodeId, incarnation: u64) {
@@ -539,7 +412,9 @@ impl<T: Transport> Member<T> {
         drop((inner, state));
         self.shared.events.unseen(unseen);
         self.shared.contact_lost.notify_waiters();
-        self.review_leader(&self.shared.consensus.raft_status());
+        if let Some(core) = self.as_core() {
+            core.review_leader(&self.shared.consensus.raft_status());
+        }
     }
 
     fn take(&self, event: Incoming) {
@@ -547,8 +422,8 @@ impl<T: Transport> Member<T> {
             Incoming::Signal { from, signal: Signal::Heartbeat(beat) } => {
                 let (now, wall_micros) = (self.now(), self.wall_micros());
                 self.shared.inner.lock().heartbeats.on_heartbeat(from, &beat, now, wall_micros);
-                if self.transport().edge_line().is_some() {
-                    self.review_view(now);
+                if let Some(edge) = self.as_edge() {
+                    edge.review_view(now);
                 }
                 failover::heard((from, beat.incarnation));
                 failover::reported(&beat.reports);
@@ -571,9 +446,9 @@ impl<T: Transport> Member<T> {
             }
             Incoming::Call { from, request, reply } => self.answer(from, request, reply),
             Incoming::CheckIn { from, address, request, reply } => {
-                let member = self.clone();
+                let Some(core) = self.as_core() else { return drop(reply.send(CheckInResponse::NotNow)) };
                 // The edge may be gone.
-                spawn_local(async move { reply.send(member.admit_edge(from, address, request).await) });
+                spawn_local(async move { reply.send(core.admit_edge(from, address, request).await) });
             }
         }
     }

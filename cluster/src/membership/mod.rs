@@ -1,6 +1,7 @@
 //! Cluster membership: members, liveness, voters and path ownership.
 //!
-//! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components.
+//! [`Member`] exchanges messages, runs the tick and executes the actions of the I/O-free components. Its `role` has
+//! the state of a core node or of an edge.
 //!
 //! | Folder | Job |
 //! |---|---|
@@ -21,7 +22,9 @@ mod member;
 mod paths;
 mod peer_check;
 mod peer_verdicts;
+mod peers;
 mod requests;
+mod role;
 mod status;
 mod thread;
 mod transport;

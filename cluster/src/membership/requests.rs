@@ -18,13 +18,13 @@ impl<T: Transport> Member<T> {
         };
         let member = self.clone();
         spawn_local(async move {
-            let response = match request {
-                ControlRequest::View(request) => tokio::select! {
+            let response = match (request, member.as_core()) {
+                (ControlRequest::View(request), Some(core)) => tokio::select! {
                     biased;
                     () = reply.closed() => return,
-                    view = member.serve_view(from, request) => view.map_or(ControlResponse::Unable(()), ControlResponse::View),
+                    view = core.serve_view(from, request) => view.map_or(ControlResponse::Unable(()), ControlResponse::View),
                 },
-                request => member.consensus().answer(from, request).await,
+                (request, _) => member.consensus().answer(from, request).await,
             };
             let _ = reply.send(response);
         });
@@ -59,11 +59,15 @@ impl<T: Transport> Member<T> {
             ControlRequest::Demand(path) => accepted(self.knows(from) && events.demanded(&path)),
             ControlRequest::Holder(()) => ControlResponse::Holder(self.incarnation()),
             ControlRequest::BoxRefused(refused) if is_from_core => {
-                self.shared.inner.lock().refusals.record(*refused, self.now());
+                if let Some(core) = self.as_core() {
+                    core.role.refusals.lock().record(*refused, self.now());
+                }
                 accepted(true)
             }
             ControlRequest::View(_) | ControlRequest::ViewPart(_) if !is_from_edge || self.is_edge() => accepted(false),
-            ControlRequest::ViewPart(request) => self.shared.feed.part(from, request),
+            ControlRequest::ViewPart(request) => {
+                self.as_core().map_or(accepted(false), |core| core.role.feed.part(from, request))
+            }
             request @ ControlRequest::View(_) => return Err(request.into()),
             request => return self.refuses(from, &request).ok_or_else(|| Box::new(request)),
         })

@@ -218,7 +218,11 @@ impl Cluster {
     /// Signals that the set of sources changed. If this node is the leader, it assigns them immediately.
     pub fn sources_changed(&self) {
         // Nothing to do if the thread has stopped.
-        let _ = self.jobs.send(Box::new(|member| member.place_sources()));
+        let _ = self.jobs.send(Box::new(|member| {
+            if let Some(core) = member.as_core() {
+                core.place_sources();
+            }
+        }));
     }
 
     /// Announces shutdown to the other nodes so that they need not wait for failure detection.
@@ -284,10 +288,13 @@ async fn run(
             why = member.run(incoming) => why,
         }
     });
-    let exit = tokio::select! {
-        biased;
-        () = member.knows_itself(&progress) => None,
-        why = &mut life => Some(why),
+    let exit = match member.as_edge() {
+        Some(edge) => tokio::select! {
+            biased;
+            () = edge.knows_itself(&progress) => None,
+            why = &mut life => Some(why),
+        },
+        None => None,
     };
     if started.send(exit.map_or(Ok(cluster), |why| Err(BootstrapError::Ended(why)))).is_err() || exit.is_some() {
         return;

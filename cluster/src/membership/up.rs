@@ -62,9 +62,9 @@ impl<T: Transport> Member<T> {
 
     /// Checks whether the node must announce itself or exit.
     pub(super) fn check_up(&self) {
-        if self.transport().edge_line().is_some() {
-            self.review_check_in();
-            if self.consensus().follows_view() || !self.is_admitted() {
+        if let Some(edge) = self.as_edge() {
+            edge.review_check_in();
+            if !edge.announces_itself() {
                 return;
             }
         }
@@ -145,7 +145,9 @@ impl<T: Transport> Member<T> {
                 Ok((_, EntryResponse::Refused(EntryRefusal::NotFromEdge))) => return,
                 Ok((_, EntryResponse::Refused(EntryRefusal::TooOld))) => return self.end(MemberExit::TooOld),
                 Ok((_, EntryResponse::Done)) => {
-                    self.warn_if_renamed();
+                    if let Some(edge) = self.as_edge() {
+                        edge.warn_if_renamed();
+                    }
                     return info!(incarnation, "the node is up");
                 }
                 Ok((_, answer)) => return info!(incarnation, %answer, "the node is up"),

@@ -57,8 +57,8 @@ impl IdentityFiles {
                 _ = check.tick() => {}
             }
             let mut checked = self.check(&mesh, &member).await;
-            if let Some(rejoin) = &mut rejoin {
-                checked = checked.and(rejoin.check(&mut self, &mesh, &member).await);
+            if let Some((rejoin, edge)) = rejoin.as_mut().zip(member.as_edge()) {
+                checked = checked.and(rejoin.check(&mut self, &mesh, &edge).await);
             }
             let error = checked.err().map(|error| error.to_string());
             if let Some(error) = &error
@@ -80,8 +80,10 @@ impl IdentityFiles {
             self.take_authority(Authority::from_key_pem(pem.as_bytes())?).await?;
             info!("this node is a voter and can accept join requests");
         }
-        if member.consensus().follows_view() && member.is_up() {
-            self.keep_addresses(member.core_addresses()).await?;
+        if let Some(edge) = member.as_edge()
+            && edge.is_up()
+        {
+            self.keep_addresses(edge.core_addresses()).await?;
         }
         // The certificate of an edge that joined an older release would let a thief pose as a core node.
         let is_too_wide = member.consensus().follows_view()

@@ -13,7 +13,8 @@ use weft_proto::wire::token::Token;
 
 use super::files::{self, IdentityFiles};
 use super::{BootstrapError, BootstrapOptions, redeem};
-use crate::membership::member::{Member, MemberExit};
+use crate::membership::member::MemberExit;
+use crate::membership::role::EdgeMember;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{JoinError, JoinedCluster, Mesh, Transport as _, join, renew_as};
 use crate::ownership::MemberInfo;
@@ -69,18 +70,16 @@ impl EdgeRejoin {
         &mut self,
         files: &mut IdentityFiles,
         mesh: &Mesh,
-        member: &Member<NodeTransport>,
+        member: &EdgeMember<NodeTransport>,
     ) -> Result<(), BootstrapError> {
         let is_connected = || !mesh.round_trips().is_empty();
-        let is_stuck = member.shared.inner.lock().uplink.is_offline()
-            || !member.knows(member.id())
-            || files.leaf.is_over(member.wall());
+        let is_stuck = member.is_offline() || !member.knows(member.id()) || files.leaf.is_over(member.wall());
         if is_connected() {
             self.pause = ATTEMPT_INTERVAL;
             self.stored = None;
         }
         // A box that is refused has a valid certificate, so only a token can help it.
-        let is_hopeless = member.shared.inner.lock().standing.refusal().is_some() && self.token.is_none();
+        let is_hopeless = member.refusal().is_some() && self.token.is_none();
         if is_connected() || !is_stuck || is_hopeless || Instant::now() < self.next {
             return Ok(());
         }
@@ -126,9 +125,9 @@ impl EdgeRejoin {
     async fn attempt(
         &mut self,
         files: &IdentityFiles,
-        member: &Member<NodeTransport>,
+        member: &EdgeMember<NodeTransport>,
     ) -> Result<JoinedCluster, JoinError> {
-        let is_refused = member.shared.inner.lock().standing.refusal().is_some();
+        let is_refused = member.refusal().is_some();
         let mut addresses: Vec<String> = member.core_addresses().into_iter().map(|(_, address)| address).collect();
         addresses.extend(self.seeds.iter().cloned());
         addresses.retain(|address| !is_refused && *address != member.shared.facts.address);

@@ -9,7 +9,8 @@ use weft_proto::time::Now;
 use weft_proto::wire::check_in::{CheckIn, CheckInResponse, EdgeGrant, EdgeRefusal};
 
 use super::pacing::{CheckInPacing, CheckInReason};
-use crate::membership::member::{Member, MemberTask};
+use crate::membership::member::MemberTask;
+use crate::membership::role::EdgeMember;
 use crate::mesh::{Backoff, ConnectionRefusal, EdgeLine, Transport};
 use crate::metrics::FalseAlarm;
 
@@ -24,7 +25,7 @@ const CONNECT_TIME: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(in crate::membership) struct EdgeStanding {
     /// The number of this start in the data folder.
-    own_count: u64,
+    pub(super) own_count: u64,
     refusal: Option<EdgeRefusal>,
     /// When the holder was last known to run, if this box is a copy.
     holder_seen: Option<Now>,
@@ -40,32 +41,30 @@ impl EdgeStanding {
         Self { own_count, ..Self::default() }
     }
 
-    /// Why the cluster has turned this box away, if it has.
-    pub(in crate::membership) const fn refusal(&self) -> Option<&EdgeRefusal> {
-        self.refusal.as_ref()
-    }
-
     /// Makes the next attempt due, because the cause of the failures may be gone.
     pub(in crate::membership) fn retry(&mut self) {
         self.pacing = CheckInPacing::default();
     }
 }
 
-impl<T: Transport> Member<T> {
-    /// Whether this node may connect to others. Only an edge may not.
-    pub(in crate::membership) fn is_admitted(&self) -> bool {
-        let inner = self.shared.inner.lock();
-        inner.incarnation != 0 && inner.standing.refusal.is_none()
+impl<T: Transport> EdgeMember<T> {
+    /// Why the cluster has turned this box away, if it has.
+    pub(crate) fn refusal(&self) -> Option<EdgeRefusal> {
+        self.role.standing.lock().refusal.clone()
+    }
+
+    /// Whether this edge may connect to others.
+    pub(super) fn is_admitted(&self) -> bool {
+        self.incarnation() != 0 && self.role.standing.lock().refusal.is_none()
     }
 
     /// Whether this edge is a copy of another, which must not pull or record under its name.
     pub(in crate::membership) fn is_copy(&self) -> bool {
         let state = self.consensus().state().read();
         let is_renamed = state.members().get(self.id()).is_some_and(|me| me.facts.name != self.shared.facts.name);
-        let inner = self.shared.inner.lock();
-        let is_refused = matches!(inner.standing.refusal, Some(EdgeRefusal::InUse | EdgeRefusal::Reserved));
+        let is_refused = matches!(self.refusal(), Some(EdgeRefusal::InUse | EdgeRefusal::Reserved));
         // A process that has held the identity is the original, even if a copy has displaced it.
-        inner.incarnation == 0 && (is_renamed || is_refused)
+        self.incarnation() == 0 && (is_renamed || is_refused)
     }
 
     fn is_metered(&self) -> bool {
@@ -75,11 +74,9 @@ impl<T: Transport> Member<T> {
     /// Starts a round of attempts if one is due.
     pub(in crate::membership) fn review_check_in(&self) {
         let is_linked = self.is_linked_with_majority();
-        let (is_offline, is_current) = {
-            let inner = self.shared.inner.lock();
-            let is_connecting = inner.standing.admitted.is_some_and(|at| self.now().since(at) < CONNECT_TIME);
-            (inner.uplink.is_offline() && !is_connecting, inner.view.is_current())
-        };
+        let is_connecting = self.role.standing.lock().admitted.is_some_and(|at| self.now().since(at) < CONNECT_TIME);
+        let is_offline = self.is_offline() && !is_connecting;
+        let is_current = self.role.view.lock().is_current();
         let is_outdated = || !self.is_up() || self.is_line_misrecorded(self.id(), self.is_metered());
         let reason = match () {
             () if !self.is_admitted() => Some(CheckInReason::Outside),
@@ -88,10 +85,10 @@ impl<T: Transport> Member<T> {
             () if is_offline && !(is_linked && is_current) => Some(CheckInReason::CutOff),
             () => None,
         };
-        if self.shared.inner.lock().standing.pacing.is_due(reason, self.now()) {
+        if self.role.standing.lock().pacing.is_due(reason, self.now()) {
             self.once(MemberTask::CheckIn, |member| async move {
                 let is_refused = member.check_in().await;
-                member.shared.inner.lock().standing.pacing.tried(is_refused, member.now());
+                member.role.standing.lock().pacing.tried(is_refused, member.now());
             });
         }
     }
@@ -99,12 +96,12 @@ impl<T: Transport> Member<T> {
     /// Tries the addresses until one decides. Returns whether the edge was refused.
     async fn check_in(&self) -> bool {
         let (mut failure, mut is_undecided) = (None::<ConnectionRefusal>, false);
-        let patience = self.shared.inner.lock().standing.backoff.take_patience();
+        let patience = self.role.standing.lock().backoff.take_patience();
         for address in self.check_in_addresses() {
-            let (request, index) = (self.check_in_request(), self.shared.inner.lock().view.cursor().index);
+            let (request, index) = (self.check_in_request(), self.role.view.lock().cursor().index);
             match self.transport().check_in(&address, request, patience).await {
                 Ok(CheckInResponse::Granted(grant)) => self.take_grant(grant, index).await,
-                Ok(CheckInResponse::UseLog) if !self.consensus().follows_view() => self.follow_log(),
+                Ok(CheckInResponse::UseLog) if self.is_learner() => self.follow_log(),
                 Ok(CheckInResponse::Refused(refusal)) => self.take_refusal(refusal),
                 Ok(CheckInResponse::UseLog | CheckInResponse::NotNow) => {
                     is_undecided = true;
@@ -116,7 +113,7 @@ impl<T: Transport> Member<T> {
                     continue;
                 }
             }
-            let standing = &mut self.shared.inner.lock().standing;
+            let mut standing = self.role.standing.lock();
             standing.preferred = Some(address);
             return standing.refusal.is_some();
         }
@@ -129,7 +126,7 @@ impl<T: Transport> Member<T> {
         let connected = self.transport().remote_addresses().into_values().map(|address| address.to_string());
         let mut cores = self.core_addresses();
         cores.sort_by_key(|(node, _)| !voters.contains(node));
-        let preferred = self.shared.inner.lock().standing.preferred.clone();
+        let preferred = self.role.standing.lock().preferred.clone();
         let known = cores.into_iter().map(|(_, address)| address).chain(self.transport().seeds());
         let mut seen = BTreeSet::new();
         connected.chain(preferred).chain(known).filter(|address| seen.insert(address.clone())).collect()
@@ -138,14 +135,15 @@ impl<T: Transport> Member<T> {
     fn check_in_request(&self) -> CheckIn {
         let (is_linked, now) = (self.is_linked_with_majority(), self.now());
         let recorded = self.consensus().state().read().members().get(self.id()).map_or(0, |me| me.incarnation);
-        let inner = self.shared.inner.lock();
+        let held = self.incarnation();
+        let standing = self.role.standing.lock();
         CheckIn {
             facts: self.shared.facts.clone(),
-            held: inner.incarnation,
-            floor: inner.standing.own_count.max(recorded.max(inner.incarnation).saturating_add(1)),
+            held,
+            floor: standing.own_count.max(recorded.max(held).saturating_add(1)),
             is_linked,
-            has_view: self.consensus().follows_view(),
-            is_copy: inner.standing.holder_seen.is_some_and(|seen| now.since(seen) < COPY_PATIENCE),
+            has_view: !self.is_learner(),
+            is_copy: standing.holder_seen.is_some_and(|seen| now.since(seen) < COPY_PATIENCE),
             is_metered: self.is_metered(),
         }
     }
@@ -154,7 +152,7 @@ impl<T: Transport> Member<T> {
         let EdgeGrant { incarnation, base, index, cores, centre, .. } = grant;
         self.leave_raft().await;
         self.consensus().set_centre(centre);
-        if !self.shared.inner.lock().view.checked_in(base, index, index_before) {
+        if !self.role.view.lock().checked_in(base, index, index_before) {
             // Reads must wait for the new view.
             self.consensus().state().update_view(0, |_| ());
         }
@@ -170,21 +168,14 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Takes part as a Raft learner, until all core nodes support views.
-    fn follow_log(&self) {
-        let incarnation = {
-            let inner = self.shared.inner.lock();
-            inner.incarnation.max(inner.standing.own_count)
-        };
-        self.admit(incarnation);
-    }
-
     /// Starts connecting with this incarnation, and returns the previous one.
-    fn admit(&self, incarnation: u64) -> u64 {
+    pub(super) fn admit(&self, incarnation: u64) -> u64 {
         let before = {
             let mut inner = self.shared.inner.lock();
-            (inner.standing.refusal, inner.standing.holder_seen) = (None, None);
-            inner.standing.admitted = Some(self.now());
+            let mut standing = self.role.standing.lock();
+            standing.refusal = None;
+            standing.holder_seen = None;
+            standing.admitted = Some(self.now());
             inner.owned_paths.note_all();
             std::mem::replace(&mut inner.incarnation, incarnation)
         };
@@ -198,14 +189,14 @@ impl<T: Transport> Member<T> {
             return self.was_removed();
         }
         {
-            let mut inner = self.shared.inner.lock();
-            if refusal == EdgeRefusal::InUse && inner.incarnation == 0 {
-                inner.standing.holder_seen = Some(self.now());
+            let mut standing = self.role.standing.lock();
+            if refusal == EdgeRefusal::InUse && self.incarnation() == 0 {
+                standing.holder_seen = Some(self.now());
             }
-            if inner.standing.refusal.as_ref() != Some(&refusal) {
+            if standing.refusal.as_ref() != Some(&refusal) {
                 warn!("this edge is not let into its cluster: {refusal}");
             }
-            inner.standing.refusal = Some(refusal);
+            standing.refusal = Some(refusal);
         }
         self.review_members();
         if self.is_copy() {

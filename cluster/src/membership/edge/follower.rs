@@ -14,20 +14,18 @@ use super::saved_view::SavedView;
 use crate::limits::{LINK_BYTES_MIN, SNAPSHOT_BYTES_MAX};
 use crate::membership::fleet::feed::{HOLD_MAX, PART_BYTES};
 use crate::membership::health::lag::LagTracker;
-use crate::membership::member::{Member, MemberTask};
+use crate::membership::member::MemberTask;
+use crate::membership::role::EdgeMember;
 use crate::mesh::Transport;
 use crate::ownership::{NodeId, State, ViewUpdate};
 
 /// The time that a held request gets for its response to arrive.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
 const PART_TIMEOUT: Duration = Duration::from_secs(PART_BYTES as u64 / LINK_BYTES_MIN + 10);
 
 /// The pause before another voter is asked, and between checks that the current one is still heard.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
-
-/// How often an edge that follows the log asks whether it can have a view instead.
-const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How soon changes are stored that matter for a start without an uplink, and how soon the others. Settings are stored
 /// at once. Each write wears the edge's card.
@@ -49,7 +47,6 @@ pub(in crate::membership) struct ViewProgress {
     turn: usize,
     /// The last response named no leader.
     is_in_doubt: bool,
-    probe_at: Option<Now>,
     store_at: Option<Now>,
     has_store_failed: bool,
 }
@@ -80,61 +77,34 @@ impl ViewProgress {
     }
 }
 
-impl<T: Transport> Member<T> {
+impl<T: Transport> EdgeMember<T> {
     /// Starts from a stored view. `has_log` means that the log was not erased when the view was stored.
     pub(in crate::membership) async fn resume_view(&self, saved: SavedView, has_log: bool) {
         let SavedView { cursor, centre, state, .. } = saved;
         self.consensus().set_centre(CentreStatus { leader: None, ..centre });
         self.leave_raft().await;
         let store_at = has_log.then(|| self.now());
-        self.shared.inner.lock().view = ViewProgress { cursor, is_view: true, store_at, ..ViewProgress::default() };
+        *self.role.view.lock() = ViewProgress { cursor, is_view: true, store_at, ..ViewProgress::default() };
         self.consensus().state().update_view(cursor.index, |view| {
             *view = state;
             self.shared.wake.viewed(view, None);
         });
     }
 
-    pub(super) async fn leave_raft(&self) {
-        self.consensus().leave_raft().await;
-        self.shared.topology.write().set_partial(self.id());
-    }
-
     /// Starts the tasks that follow and store the view. Called on every tick of an edge.
     pub(in crate::membership) fn review_view(&self, now: Now) {
-        let (probe_at, store_at) = {
-            let view = &self.shared.inner.lock().view;
-            (view.probe_at, view.store_at)
-        };
-        if self.consensus().follows_view() {
-            self.once(MemberTask::View, |member| async move { member.follow_view().await });
-        } else if probe_at.is_none_or(|at| now >= at) {
-            self.once(MemberTask::View, |member| async move { member.probe_for_view().await });
+        if self.is_learner() {
+            return self.review_learner(now);
         }
+        self.once(MemberTask::View, |member| async move { member.follow_view().await });
+        let store_at = self.role.view.lock().store_at;
         if store_at.is_some_and(|at| now >= at) {
             self.once(MemberTask::StoreView, |member| async move { member.store_view().await });
         }
     }
 
-    async fn probe_for_view(&self) {
-        self.shared.inner.lock().view.probe_at = Some(self.now().after(PROBE_INTERVAL));
-        let Some(core) = self.next_voter() else { return };
-        let request =
-            ViewRequest { cursor: ViewCursor::default(), wanted: 0, centre: CentreStatus::default(), has_view: false };
-        let Ok(ControlResponse::View(response)) =
-            self.transport().call(core, ControlRequest::View(request), RESPONSE_TIMEOUT).await
-        else {
-            return self.turn_to_next();
-        };
-        self.leave_raft().await;
-        // The view must not be older than the log was.
-        let ViewCursor { base, index, .. } = response.cursor;
-        let index = index.max(self.consensus().state().applied().unwrap_or(0));
-        self.shared.inner.lock().view.checked_in(base, index, 0);
-        self.follow_view().await;
-    }
-
     /// Runs for as long as a voter is heard.
-    async fn follow_view(&self) {
+    pub(super) async fn follow_view(&self) {
         while let Some(core) = self.next_voter() {
             let is_done = tokio::select! {
                 biased;
@@ -157,14 +127,14 @@ impl<T: Transport> Member<T> {
     }
 
     /// The edges spread over the voters by their ids.
-    fn next_voter(&self) -> Option<NodeId> {
+    pub(super) fn next_voter(&self) -> Option<NodeId> {
         let heard = self.heard_voters();
-        let turn = self.shared.inner.lock().view.turn.wrapping_add(self.id().0 as usize);
+        let turn = self.role.view.lock().turn.wrapping_add(self.id().0 as usize);
         heard.get(turn.checked_rem(heard.len())?).copied()
     }
 
-    fn turn_to_next(&self) {
-        self.shared.inner.lock().view.turn += 1;
+    pub(super) fn turn_to_next(&self) {
+        self.role.view.lock().turn += 1;
     }
 
     async fn loses_contact(&self, core: NodeId) {
@@ -177,7 +147,7 @@ impl<T: Transport> Member<T> {
     async fn follow_once(&self, core: NodeId) -> Option<()> {
         let state = self.consensus().state();
         let (cursor, wanted) = {
-            let view = &self.shared.inner.lock().view;
+            let view = self.role.view.lock();
             (view.cursor, view.wanted.max(state.awaited()))
         };
         let request = ViewRequest { cursor, wanted, centre: self.consensus().centre()?, has_view: true };
@@ -191,7 +161,7 @@ impl<T: Transport> Member<T> {
         let (centre, next) = (response.centre.clone(), response.cursor);
         let update = if response.total == 0 { None } else { Some(self.fetch_update(core, response).await?) };
         // A check-in may have found the view to be of another log in the meantime.
-        if self.shared.inner.lock().view.cursor == cursor {
+        if self.role.view.lock().cursor == cursor {
             self.apply_update(next, update);
             self.take_centre(centre.clone());
         }
@@ -215,7 +185,7 @@ impl<T: Transport> Member<T> {
     /// One voter without a leader may just be cut off, so that counts only when the next says the same.
     fn take_centre(&self, centre: CentreStatus) {
         let is_leaderless = centre.leader.is_none();
-        let was_in_doubt = std::mem::replace(&mut self.shared.inner.lock().view.is_in_doubt, is_leaderless);
+        let was_in_doubt = std::mem::replace(&mut self.role.view.lock().is_in_doubt, is_leaderless);
         if !centre.voters.is_empty() && (!is_leaderless || was_in_doubt) {
             self.consensus().set_centre(centre);
         }
@@ -231,16 +201,17 @@ impl<T: Transport> Member<T> {
             self.shared.wake.viewed(state, members.as_deref());
         });
         let mut inner = self.shared.inner.lock();
-        if cursor.base != inner.view.cursor.base || inner.lag.is_beyond(cursor.index) {
+        let mut view = self.role.view.lock();
+        if cursor.base != view.cursor.base || inner.lag.is_beyond(cursor.index) {
             inner.lag = LagTracker::default();
         }
-        inner.view.cursor = cursor;
+        view.cursor = cursor;
         if let Some(delay) = delay {
-            if !std::mem::replace(&mut inner.view.is_view, true) {
+            if !std::mem::replace(&mut view.is_view, true) {
                 info!("this edge follows a view of the cluster");
             }
-            inner.view.store_within(delay, self.now());
-            drop(inner);
+            view.store_within(delay, self.now());
+            drop((inner, view));
             self.review_view(self.now());
         }
     }
@@ -256,7 +227,7 @@ impl<T: Transport> Member<T> {
 
     async fn store_view(&self) {
         let (node, cursor) = {
-            let view = &mut self.shared.inner.lock().view;
+            let mut view = self.role.view.lock();
             view.store_at = None;
             (self.id(), view.cursor)
         };
@@ -265,13 +236,13 @@ impl<T: Transport> Member<T> {
         let (pause, (done, stored)) = (Duration::from_secs_f64(bytes.len() as f64 / STORE_RATE), oneshot::channel());
         self.consensus().disk().store_view(bytes, Box::new(|result| drop(done.send(result))));
         let error = stored.await.ok().and_then(Result::err);
-        let had_failed = std::mem::replace(&mut self.shared.inner.lock().view.has_store_failed, error.is_some());
+        let had_failed = std::mem::replace(&mut self.role.view.lock().has_store_failed, error.is_some());
         if let Some(error) = error {
             match had_failed {
                 true => debug!(%error, "cannot store the view"),
                 false => warn!(%error, "cannot store the view: a start without an uplink would use older settings"),
             }
-            self.shared.inner.lock().view.store_within(STORE_SOON, self.now());
+            self.role.view.lock().store_within(STORE_SOON, self.now());
         }
         sleep(pause).await;
     }

@@ -46,6 +46,6 @@ impl Cluster {
 
     /// Returns why the cluster turns this edge away, if it does.
     pub async fn own_refusal(&self) -> Option<EdgeRefusal> {
-        self.ask(|member| async move { member.shared.inner.lock().standing.refusal().cloned() }).await.flatten()
+        self.ask(|member| async move { member.as_edge()?.refusal() }).await.flatten()
     }
 }

@@ -13,6 +13,7 @@ use weft_proto::wire::hello::ClusterId;
 use weft_proto::wire::view::CentreStatus;
 
 use crate::membership::member::Member;
+use crate::membership::role::CoreMember;
 use crate::mesh::Transport;
 use crate::ownership::{Entry, EntryResponse, FleetChange, MemberRecord, NodeId};
 use crate::raft::RaftStatus;
@@ -26,7 +27,7 @@ const LAST_CALL_TIMEOUT: Duration = Duration::from_millis(100);
 /// An edge must not be able to use up its incarnations.
 const FLOOR_MAX: u64 = 1 << 40;
 
-impl<T: Transport> Member<T> {
+impl<T: Transport> CoreMember<T> {
     /// Responds to a check-in.
     pub(in crate::membership) async fn admit_edge(
         &self,
@@ -43,7 +44,7 @@ impl<T: Transport> Member<T> {
 
     /// Returns `None` if it cannot be decided now.
     async fn decide(&self, node: NodeId, request: &CheckIn) -> Option<CheckInResponse> {
-        if self.transport().edge_line().is_some() || request.facts.level < FLEET_LEVEL {
+        if request.facts.level < FLEET_LEVEL {
             return None;
         }
         self.consensus().catch_up(STEP_TIMEOUT).await.ok()?;
@@ -119,16 +120,18 @@ impl<T: Transport> Member<T> {
         Some(())
     }
 
-    pub(crate) fn is_line_misrecorded(&self, node: NodeId, is_metered: bool) -> bool {
-        let state = self.consensus().state().read();
-        state.level() >= FLEET_LEVEL && state.is_metered(node) != is_metered
-    }
-
     fn grant(&self, incarnation: u64) -> CheckInResponse {
         let (state, cores) = (self.consensus().state(), self.addresses());
         let (index, base) = (state.applied().unwrap_or(0), state.read().base());
         let RaftStatus { leader, term, voters, .. } = self.consensus().raft_status();
         let centre = CentreStatus { leader, term, voters };
         CheckInResponse::Granted(EdgeGrant { incarnation, cluster: ClusterId::NONE, base, index, cores, centre })
+    }
+}
+
+impl<T: Transport> Member<T> {
+    pub(crate) fn is_line_misrecorded(&self, node: NodeId, is_metered: bool) -> bool {
+        let state = self.consensus().state().read();
+        state.level() >= FLEET_LEVEL && state.is_metered(node) != is_metered
     }
 }

@@ -14,10 +14,10 @@ use weft_proto::wire::to_bytes;
 use weft_proto::wire::view::{CentreStatus, ViewCursor, ViewPartRequest, ViewRequest, ViewResponse};
 
 use crate::limits::VIEW_OUTBOX_BYTES_MAX;
-use crate::membership::member::Member;
+use crate::membership::role::CoreMember;
 use crate::mesh::Transport;
 use crate::ownership::{EdgeSettings, NodeId, PathScope, State, StateChanges, ViewUpdate};
-use crate::raft::SharedState;
+use crate::raft::{RaftStatus, SharedState};
 
 /// How long a request is held. The mesh allows a minute.
 pub(crate) const HOLD_MAX: Duration = Duration::from_secs(50);
@@ -97,7 +97,7 @@ impl ViewFeed {
     }
 
     /// Forgets the edges that have turned to another node.
-    pub(in crate::membership) fn prune(&self) {
+    fn prune(&self) {
         self.edges.lock().retain(|_, edge| edge.requested.is_some_and(|at| at.elapsed() < OUTBOX_KEPT));
     }
 
@@ -143,10 +143,21 @@ impl ViewFeed {
     }
 }
 
-impl<T: Transport> Member<T> {
+impl<T: Transport> CoreMember<T> {
+    /// Tells the waiting requests about the Raft roles. Called on every tick.
+    pub(crate) fn review_feed(&self, raft_status: &RaftStatus, has_quorum: bool) {
+        if self.consensus().state().read().edges().is_empty() {
+            return;
+        }
+        let leader = if has_quorum { raft_status.leader } else { None };
+        let centre = CentreStatus { leader, term: raft_status.term, voters: raft_status.voters.clone() };
+        self.role.feed.refresh(Some(centre), self.consensus().state().applied());
+        self.role.feed.prune();
+    }
+
     /// Responds to an edge's request for the changes to its view.
     pub(in crate::membership) async fn serve_view(&self, edge: NodeId, request: ViewRequest) -> Option<ViewResponse> {
-        let feed = &self.shared.feed;
+        let feed = &self.role.feed;
         let (number, begun) = (feed.begin(edge, request.cursor), Instant::now());
         let (mut cursor, mut settings) = (request.cursor, None);
         loop {
@@ -210,7 +221,7 @@ impl<T: Transport> Member<T> {
                 }
             };
             let Some((next, update, inputs)) = looked else {
-                turn = Some(self.shared.feed.builder.lock().await);
+                turn = Some(self.role.feed.builder.lock().await);
                 continue;
             };
             if turn.is_some() {
@@ -227,7 +238,7 @@ impl<T: Transport> Member<T> {
     }
 
     async fn settings_for(&self, edge: NodeId, inputs: SettingsInputs) -> Option<Arc<EdgeSettings>> {
-        let feed = &self.shared.feed;
+        let feed = &self.role.feed;
         let known = |fed: &mut FedEdge| {
             Some(fed.projected.as_ref().filter(|(known, _)| known.as_ref() == Some(&inputs))?.1.clone())
         };

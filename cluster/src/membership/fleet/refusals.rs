@@ -11,6 +11,7 @@ use weft_proto::wire::control::ControlRequest;
 
 use crate::limits::MEMBERS_MAX;
 use crate::membership::member::Member;
+use crate::membership::role::CoreMember;
 use crate::mesh::Transport;
 use crate::ownership::{MemberState, NodeId};
 
@@ -41,9 +42,9 @@ impl RefusalBoard {
     }
 }
 
-impl<T: Transport> Member<T> {
+impl<T: Transport> CoreMember<T> {
     pub(super) fn announce_refusal(&self, refused: &RefusedBox) {
-        if self.shared.inner.lock().refusals.record(refused.clone(), self.now()) {
+        if self.role.refusals.lock().record(refused.clone(), self.now()) {
             let RefusedBox { node, facts, address, refusal } = refused;
             warn!(%node, name = ?facts.name, %address, "an edge is not let in: {refusal}");
         }
@@ -58,18 +59,23 @@ impl<T: Transport> Member<T> {
             tokio::task::spawn_local(async move { transport.call(node, request, ANNOUNCE_TIMEOUT).await });
         }
     }
+}
 
+impl<T: Transport> Member<T> {
     /// Returns the boxes that were refused recently and have not been let in since, each with the address at which the
     /// holder of its identity is heard.
     pub fn refused_boxes(&self) -> Vec<(RefusedBox, Option<SocketAddr>)> {
-        let (now, state) = (self.now(), self.consensus().state().read());
-        let (inner, map) = (self.shared.inner.lock(), self.shared.topology.read());
+        let Some(core) = self.as_core() else { return Vec::new() };
+        let now = self.now();
+        let state = self.consensus().state().read();
+        let refusals = core.role.refusals.lock();
+        let map = self.shared.topology.read();
         let is_in = |refused: &RefusedBox| {
             let is_approved = refused.refusal == EdgeRefusal::Unapproved && state.is_edge(refused.node);
             is_approved
                 || state.named(&refused.facts.name).and_then(|node| map.address_of(node)) == Some(refused.address)
         };
-        let recent = inner.refusals.0.values().filter(|(refused, at)| now.since(*at) < REFUSAL_KEPT && !is_in(refused));
+        let recent = refusals.0.values().filter(|(refused, at)| now.since(*at) < REFUSAL_KEPT && !is_in(refused));
         recent.map(|(refused, _)| (refused.clone(), map.address_of(refused.node))).collect()
     }
 }

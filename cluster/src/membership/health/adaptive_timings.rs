@@ -1,4 +1,4 @@
-//! Adapts the timings to the measured round-trip times and to the disk, and starts an election when the leader is gone.
+//! Adapts the timings to the measured round-trip times and to the disk.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use weft_proto::time::Now;
 
 use super::rtt_scaler::ratio;
 use crate::membership::config::MemberTimings;
-use crate::membership::member::{Inner, Member, MemberTask};
+use crate::membership::member::{Inner, Member};
+use crate::membership::role::Role;
 use crate::mesh::Transport;
 use crate::raft::{RaftStatus, RaftTimings, stretch};
 
@@ -29,29 +30,17 @@ impl MemberTimings {
 
 impl<T: Transport> Member<T> {
     /// Sets the speed of Raft's clock. Called on every tick.
-    pub(in crate::membership) fn pace_raft(&self, inner: &mut Inner, raft_status: &RaftStatus, hears_majority: bool) {
+    pub(in crate::membership) fn pace_raft(&self, inner: &Inner, raft_status: &RaftStatus, hears_majority: bool) {
         let MemberTimings { raft, follow, .. } = self.shared.timings;
         let for_distance = if follow.raft { ratio(inner.distance.max_round_trip(), raft.heartbeat) } else { 1 };
         // Followers with slow disks acknowledge late. That must not cost the leader its lease.
         let is_late = raft_status.confirmed.is_some_and(|age| age > stretch(raft.election_max / 2));
         let disk = self.consensus().disk().latency();
-        let patience = inner.elections.slowness(raft_status, disk, is_late && hears_majority);
-        self.consensus().slow_down(for_distance.max(patience));
-    }
-
-    /// Ends the lease of a leader that is gone, and asks for votes when it is this node's turn.
-    pub(crate) fn review_leader(&self, raft_status: &RaftStatus) {
-        let vacancy = {
-            let state = self.consensus().state().read();
-            let Inner { elections, heartbeats, distance, .. } = &mut *self.shared.inner.lock();
-            elections.vacancy(&state, raft_status, heartbeats, distance.max_round_trip(), self.now())
+        let patience = match &self.shared.role {
+            Role::Core(core) => core.elections.lock().slowness(raft_status, disk, is_late && hears_majority),
+            Role::Edge(_) => 1,
         };
-        if let Some(vacancy) = vacancy
-            && self.consensus().end_lease(vacancy.term)
-            && vacancy.is_my_turn
-        {
-            self.once(MemberTask::Canvass, |member| async move { member.consensus().canvass().await });
-        }
+        self.consensus().slow_down(for_distance.max(patience));
     }
 
     /// Scales the timings to the round-trip time to the other voters. Called on every tick.

@@ -75,7 +75,7 @@ pub(crate) struct OwnedPaths {
     /// Paths that needed an action in the last reconciliation. Actions can fail, so these are checked again.
     unsettled: BTreeSet<PathName>,
     /// An edge keeps serving a path until it knows that another node has it.
-    pub(crate) is_edge: bool,
+    keeps_sources: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,11 +121,15 @@ impl ReconcileView<'_> {
 }
 
 impl OwnedPaths {
+    pub(crate) fn of_edge() -> Self {
+        Self { keeps_sources: true, ..Self::default() }
+    }
+
     /// Creates a claim on a path, replacing any earlier one.
     pub(crate) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
-        let served = self.served.get(path).filter(|served| self.is_edge && served.outlasts_outage());
+        let served = self.served.get(path).filter(|served| self.keeps_sources && served.outlasts_outage());
         let previous = served.and_then(|served| served.epoch.map(|epoch| (served.claim, epoch)).or(served.previous));
         self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: None, awaited: Vec::new(), previous });
         self.changed.insert(path.clone());
@@ -222,7 +226,7 @@ impl OwnedPaths {
         let epoch = owned_path.epoch.or(owned_path.previous.map(|(_, epoch)| epoch))?;
         let is_ours = match state.paths().get(path) {
             // Whether it is lost is decided when the edge is up again.
-            _ if self.is_edge && owned_path.outlasts_outage() => true,
+            _ if self.keeps_sources && owned_path.outlasts_outage() => true,
             Some(known) if known.epoch >= epoch => known.owner.is_some_and(|owner| owner.claim == owned_path.claim),
             _ => true,
         };

@@ -1,22 +1,21 @@
 //! Reconciles this node's behavior with the replicated state.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use tracing::{debug, info};
 use weft_proto::id::Epoch;
 
 use super::owned::{ReconcileAction, ReconcileView};
 use crate::membership::apply_notifier::AppliedChanges;
-use crate::membership::edge::uplink::keep_edge_peers;
 use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
-use crate::mesh::{PeerAddress, Transport};
-use crate::ownership::{ClaimError, Entry, NodeId, State};
+use crate::mesh::Transport;
+use crate::ownership::{ClaimError, Entry};
 
 impl<T: Transport> Member<T> {
     /// Reconciles the changes applied since the last call. With `again`, also rechecks earlier mismatches.
     pub(crate) fn review(&self, again: bool) {
         self.check_up();
-        self.shared.feed.refresh(None, self.consensus().state().applied());
+        if let Some(core) = self.as_core() {
+            core.role.feed.refresh(None, self.consensus().state().applied());
+        }
         let AppliedChanges { paths, members, itself } = self.shared.wake.take();
         if members {
             self.review_members();
@@ -49,72 +48,6 @@ impl<T: Transport> Member<T> {
                 let _ = member.shared.consensus.propose(Entry::RemoveStandby { id, path }, PROPOSE_TIMEOUT).await;
             });
         }
-    }
-
-    /// Updates the peers and their roles.
-    pub(crate) fn review_members(&self) {
-        let raft_status = self.shared.consensus.raft_status();
-        let (is_admitted, follows_view) = (self.is_admitted(), self.consensus().follows_view());
-        let state = self.shared.consensus.state().read();
-        let view_edges: BTreeSet<NodeId> =
-            state.edges().iter().copied().filter(|edge| state.follows_view(*edge)).collect();
-        {
-            let mut inner = self.shared.inner.lock();
-            inner.heartbeats.set_roles(state.edges(), &raft_status.voters);
-            inner
-                .heartbeats
-                .set_metered(state.edges().iter().copied().filter(|edge| state.is_metered(*edge)).collect());
-            inner.gossip.set_view_edges(view_edges.clone());
-            inner.owned_paths.is_edge = state.is_edge(self.shared.id);
-            inner.voters.clone_from(&raft_status.voters);
-        }
-        self.shared
-            .topology
-            .write()
-            .set_members(state.edges(), |node| node == self.id() || state.members().get(node).is_some());
-        self.shared.transport.set_edges(state.edges().clone());
-        self.shared.transport.set_view_edges(view_edges);
-        // Keep the addresses from the join response until the log has caught up.
-        if state.members().get(self.shared.id).is_none() && self.transport().edge_line().is_none() {
-            return;
-        }
-        let mut peers = peers(self.shared.id, &state);
-        let removed = state.members().removed().clone();
-        if follows_view {
-            let mut inner = self.shared.inner.lock();
-            match inner.view.is_current() {
-                true => inner.remembered = peers.clone().into_iter().filter(|(node, _)| state.is_core(*node)).collect(),
-                // The check-in knows better, above all after a recovery.
-                false => peers.clear(),
-            }
-        }
-        // Keep the initial peers until their removal is committed. This node may not have applied their joins yet, and
-        // may need one of them to get those entries.
-        let remembered = self.shared.inner.lock().remembered.clone();
-        let awaited = remembered.into_iter().filter(|(node, _)| !removed.contains(node));
-        for (node, peer) in awaited {
-            peers.entry(node).or_insert(peer);
-        }
-        if !is_admitted {
-            peers.clear();
-        } else if state.is_edge(self.shared.id) || follows_view {
-            keep_edge_peers(&mut peers, &state, &raft_status, &self.shared.inner.lock().uplink, follows_view);
-        }
-        drop(state);
-        if peers != self.shared.inner.lock().peers {
-            // Set this first: dropped peers reconnect immediately and must be told that they were removed.
-            self.shared.transport.set_removed(removed);
-            self.set_peers(peers);
-        }
-    }
-
-    fn set_peers(&self, peers: BTreeMap<NodeId, PeerAddress>) {
-        let mut inner = self.shared.inner.lock();
-        let gone: Vec<NodeId> = inner.peers.keys().filter(|node| !peers.contains_key(node)).copied().collect();
-        gone.into_iter().for_each(|node| inner.heartbeats.forget(node));
-        inner.peers.clone_from(&peers);
-        drop(inner);
-        self.shared.transport.set_peers(peers);
     }
 
     fn act(&self, action: ReconcileAction) {
@@ -169,12 +102,4 @@ impl<T: Transport> Member<T> {
             }
         }
     }
-}
-
-fn peers(id: NodeId, state: &State) -> BTreeMap<NodeId, PeerAddress> {
-    let others = state.members().iter().filter(|(node, _)| *node != id);
-    let peer = |(node, member): (NodeId, &crate::ownership::MemberRecord)| {
-        (node, PeerAddress { address: member.facts.address.clone(), incarnation: member.incarnation })
-    };
-    others.map(peer).collect()
 }

@@ -1,0 +1,83 @@
+//! Serves this node's own paths while it has no quorum, under an epoch that loses to any committed one.
+
+use std::time::Duration;
+
+use tracing::info;
+use weft_proto::id::{Epoch, PathName};
+use weft_proto::time::Now;
+
+use crate::membership::member::Member;
+use crate::mesh::Transport;
+use crate::ownership::{LOCAL_EPOCH, PublisherKind};
+
+/// How long a node waits for its cluster before it starts sources from its last known configuration.
+const OFFLINE_AFTER: Duration = Duration::from_secs(3);
+
+/// How often it then looks for sources to start.
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Tracks how long a node has been without its cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Outage {
+    down_since: Option<Now>,
+    scanned: Option<Now>,
+    is_offline: bool,
+}
+
+impl Outage {
+    /// Records the current state. Returns whether to look for sources to start.
+    fn update(&mut self, is_up: bool, now: Now) -> bool {
+        self.down_since = if is_up { None } else { self.down_since.or(Some(now)) };
+        self.is_offline = self.down_since.is_some_and(|since| now.since(since) >= OFFLINE_AFTER);
+        let is_due = self.is_offline && self.scanned.is_none_or(|at| now.since(at) >= SCAN_INTERVAL);
+        if is_due {
+            self.scanned = Some(now);
+        }
+        is_due
+    }
+}
+
+impl<T: Transport> Member<T> {
+    /// Whether this node has been without its cluster for a while.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.shared.inner.lock().outage.is_offline
+    }
+
+    /// Starts this node's own sources during an outage. Called on every tick.
+    pub(crate) fn review_outage(&self, is_connected: bool, now: Now) {
+        if !self.shared.inner.lock().outage.update(is_connected, now) {
+            return;
+        }
+        for path in self.shared.events.sources().iter() {
+            if self.start_offline(path, PublisherKind::Pulled) && !self.shared.events.assigned(path, LOCAL_EPOCH) {
+                self.let_go(path);
+            }
+        }
+    }
+
+    /// Takes a path without a claim, if this edge is cut off and the path names it alone. It is claimed when the edge
+    /// is up again.
+    pub(crate) fn start_offline(&self, path: &PathName, kind: PublisherKind) -> bool {
+        if !self.is_offline() || self.is_serving(path) || self.as_edge().is_some_and(|edge| edge.is_copy()) {
+            return false;
+        }
+        let rule = self.shared.rules.of(path);
+        let state = self.consensus().state().read();
+        // A client may publish the path to any node.
+        let owner = state.paths().get(path).and_then(|record| record.owner_node());
+        let is_elsewhere = kind == PublisherKind::Pushed && owner.is_some_and(|owner| owner != self.id());
+        if is_elsewhere || !rule.permits_offline(&state, self.id()) || !state.may_use(self.id(), path) {
+            return false;
+        }
+        let what = if kind == PublisherKind::Pulled { "starting the source" } else { "accepting the publisher" };
+        info!(%path, "{what} without the cluster: it is local until this edge rejoins");
+        self.shared.inner.lock().owned_paths.start_local(path, self.id(), kind);
+        true
+    }
+
+    /// Takes a path for a publisher while this edge is cut off, unless it has it already. Returns its epoch.
+    pub(crate) fn publish_offline(&self, path: &PathName) -> Option<Epoch> {
+        self.start_offline(path, PublisherKind::Pushed);
+        self.held(path).filter(|epoch| *epoch == LOCAL_EPOCH)
+    }
+}
