@@ -22,6 +22,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Retries take at most a tenth of the time, so that a 60 MB log is not rewritten continuously on a full disk.
 const RETRY_BACKOFF: u32 = 10;
 
+/// An idle log stores its commit index after this long. A node that restarts without a quorum applies only that much.
+const FLUSH_AFTER: Duration = Duration::from_secs(2);
+
 /// The log, in the file and in memory.
 pub(super) struct DurableLog {
     path: PathBuf,
@@ -130,8 +133,21 @@ impl DurableLog {
         self.retry_at.map(|at| at.saturating_duration_since(Instant::now()))
     }
 
+    /// How long the log may be idle before [`Self::on_idle`] is due.
+    pub(super) fn idle_timeout(&self) -> Option<Duration> {
+        self.retry_in().or_else(|| self.file.has_deferred().then_some(FLUSH_AFTER))
+    }
+
+    pub(super) fn on_idle(&mut self) {
+        if self.retry_at.is_some() {
+            self.recover();
+        } else if let Err(error) = self.file.flush(&self.health) {
+            self.fail(&error);
+        }
+    }
+
     /// Tries to rewrite the whole log.
-    pub(super) fn recover(&mut self) {
+    fn recover(&mut self) {
         let begun = Instant::now();
         match self.rewrite() {
             Ok(file) => {

@@ -61,3 +61,13 @@ fn standalone_node_acknowledges_at_once() {
     drop(durable_log);
     assert_eq!(indexes(&self::durable_log(place.path()).load().unwrap()), [1]);
 }
+
+#[test]
+fn idle_log_stores_its_commit_index() {
+    let place = tempfile::tempdir().unwrap();
+    let mut log = durable_log(place.path());
+    log.commit(vec![Write::Committed(vec![7])], Vec::new());
+    assert_eq!((log.file.load().unwrap().committed, log.idle_timeout()), (None, Some(FLUSH_AFTER)));
+    log.on_idle();
+    assert_eq!((log.file.load().unwrap().committed, log.idle_timeout()), (Some(vec![7]), None));
+}

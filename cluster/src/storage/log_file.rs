@@ -86,6 +86,17 @@ impl LogFile {
         if is_awaited { health.write(|| commit(Durability::Immediate)) } else { commit(Durability::None) }
     }
 
+    /// Whether a commit index waits for the next durable write.
+    pub(super) const fn has_deferred(&self) -> bool {
+        self.deferred.is_some()
+    }
+
+    /// Writes that commit index now.
+    pub(super) fn flush(&mut self, health: &DiskHealth) -> io::Result<()> {
+        let Some(committed) = self.deferred.take() else { return Ok(()) };
+        health.write(|| self.commit(vec![committed], Durability::Immediate).map_err(io::Error::other))
+    }
+
     /// Durably writes a whole log into an empty file.
     pub(super) fn fill(&self, image: &DiskImage) -> io::Result<()> {
         self.put(image).map_err(io::Error::other)

@@ -209,16 +209,15 @@ fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Re
             reserve.refill();
             refill_at = Instant::now() + REFILL_INTERVAL;
         }
-        let job = match next.take().map_or_else(|| queue.recv_timeout(log.retry_in().unwrap_or(REFILL_INTERVAL)), Ok) {
-            Ok(job) => job,
-            Err(mpsc::RecvTimeoutError::Disconnected) => return,
-            Err(mpsc::RecvTimeoutError::Timeout) => {
-                if log.retry_in().is_some() {
-                    log.recover();
+        let job =
+            match next.take().map_or_else(|| queue.recv_timeout(log.idle_timeout().unwrap_or(REFILL_INTERVAL)), Ok) {
+                Ok(job) => job,
+                Err(mpsc::RecvTimeoutError::Disconnected) => return,
+                Err(mpsc::RecvTimeoutError::Timeout) => {
+                    log.on_idle();
+                    continue;
                 }
-                continue;
-            }
-        };
+            };
         match job {
             Job::Replace { file, bytes, done } => {
                 // The caller may have stopped waiting. The write has happened regardless.
