@@ -36,10 +36,13 @@ impl SourceRule {
         self.permits(state, node) && state.may_use(node, path)
     }
 
+    pub(crate) fn names_one_node(&self) -> bool {
+        self.nodes.first().is_some_and(|first| self.nodes.iter().all(|name| name == first))
+    }
+
     /// Whether an edge may start the source without a quorum. That is safe if no other node could be pulling it.
     pub fn permits_offline(&self, state: &State, node: NodeId) -> bool {
-        let is_named_alone = self.nodes.first().is_some_and(|first| self.nodes.iter().all(|name| name == first));
-        state.is_edge(node) && is_named_alone && !self.is_exclusive && self.permits(state, node)
+        state.is_edge(node) && self.names_one_node() && !self.is_exclusive && self.permits(state, node)
     }
 
     /// The nodes that are up and may pull the source.

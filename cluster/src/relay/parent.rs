@@ -162,7 +162,7 @@ async fn accept(
     if stream.epoch() < *epoch {
         return Err(RelayRefusal::NoStream);
     }
-    // Media that an edge published while offline is not relayed. The child retries, and starts with the next group.
+    // Media that a node published while offline is not relayed. The child retries, and starts with the next group.
     let start = stream.find(request.from);
     if stream.look(start, |entry| entry.position.epoch == LOCAL_EPOCH).is_some_and(|end| end > start) {
         stream.want_keyframe();

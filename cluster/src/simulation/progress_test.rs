@@ -11,7 +11,7 @@ use super::checker::sources;
 use super::faults::{hand_over, leader};
 use super::progress::{DEFAULT_TIMINGS, check_seeds};
 use super::world::{Options, World};
-use crate::ownership::{Entry, NodeId};
+use crate::ownership::{Entry, LOCAL_EPOCH, NodeId};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -123,5 +123,35 @@ fn pauses_from_load_cause_no_election() {
         if terms(world) != before {
             world.checker.violation(format_args!("the terms went from {before:?} to {:?}", terms(world)));
         }
+    });
+}
+
+#[test]
+fn lone_survivor_of_a_power_cut_pulls_its_sources() {
+    check_seeds(12, IDLE, async |world| {
+        world.form().await;
+        world.expect_sources(&running(world), 5 * SECOND).await;
+        sleep(SECOND).await;
+        let pulled_by = |world: &World, node| {
+            let mut pulled = sources();
+            pulled.retain(|path| world.member(node).is_some_and(|member| member.held(path).is_some()));
+            pulled
+        };
+        let survivor = world.rng.random_range(0..world.machines.len());
+        let node = world.machines[survivor].id;
+        let before = pulled_by(world, node);
+        (0..world.machines.len()).for_each(|n| world.kill(n, false));
+        world.start(survivor);
+        sleep(5 * SECOND).await;
+        assert_eq!(pulled_by(world, node), before);
+
+        (0..world.machines.len()).filter(|n| *n != survivor).for_each(|n| world.start(n));
+        let is_committed = |world: &World| {
+            sources().iter().all(|path| {
+                let epochs: Vec<_> = world.members().filter_map(|member| member.held(path)).collect();
+                matches!(epochs[..], [epoch] if epoch != LOCAL_EPOCH)
+            })
+        };
+        world.wait_until("each source has one committed owner", is_committed).await;
     });
 }

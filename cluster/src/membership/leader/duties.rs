@@ -14,6 +14,7 @@ use crate::raft::RaftStatus;
 impl<T: Transport> CoreMember<T> {
     pub(crate) fn tick(&self, raft_status: &RaftStatus, has_quorum: bool, now: Now) {
         self.review_leader(raft_status);
+        self.review_outage(has_quorum, now);
         self.review_feed(raft_status, has_quorum);
         for action in self.due_actions(raft_status, now) {
             self.perform(action);

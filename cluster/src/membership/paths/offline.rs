@@ -7,8 +7,9 @@ use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::Now;
 
 use crate::membership::member::Member;
+use crate::membership::role::Role;
 use crate::mesh::Transport;
-use crate::ownership::{LOCAL_EPOCH, PublisherKind};
+use crate::ownership::{LOCAL_EPOCH, NodeId, Owner, PublisherKind, SourceRule, State};
 
 /// How long a node waits for its cluster before it starts sources from its last known configuration.
 const OFFLINE_AFTER: Duration = Duration::from_secs(3);
@@ -18,13 +19,13 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks how long a node has been without its cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Outage {
+pub(crate) struct OutageTimer {
     down_since: Option<Now>,
     scanned: Option<Now>,
     is_offline: bool,
 }
 
-impl Outage {
+impl OutageTimer {
     /// Records the current state. Returns whether to look for sources to start.
     fn update(&mut self, is_up: bool, now: Now) -> bool {
         self.down_since = if is_up { None } else { self.down_since.or(Some(now)) };
@@ -55,22 +56,31 @@ impl<T: Transport> Member<T> {
         }
     }
 
-    /// Takes a path without a claim, if this edge is cut off and the path names it alone. It is claimed when the edge
-    /// is up again.
+    /// Takes a path without a claim, if this node is offline and the path is its own. It is claimed when the node is
+    /// up again.
     pub(crate) fn start_offline(&self, path: &PathName, kind: PublisherKind) -> bool {
         if !self.is_offline() || self.is_serving(path) || self.as_edge().is_some_and(|edge| edge.is_copy()) {
             return false;
         }
         let rule = self.shared.rules.of(path);
+        let incarnation = self.incarnation();
         let state = self.consensus().state().read();
-        // A client may publish the path to any node.
-        let owner = state.paths().get(path).and_then(|record| record.owner_node());
-        let is_elsewhere = kind == PublisherKind::Pushed && owner.is_some_and(|owner| owner != self.id());
-        if is_elsewhere || !rule.permits_offline(&state, self.id()) || !state.may_use(self.id(), path) {
+        let owner = state.paths().get(path).and_then(|record| record.owner);
+        let is_own = match self.shared.role {
+            Role::Core(_) => {
+                kind == PublisherKind::Pulled && is_source_of_core(&state, &rule, owner, self.id(), incarnation)
+            }
+            Role::Edge(_) => {
+                // A client may publish the path to any node.
+                let is_elsewhere = kind == PublisherKind::Pushed && owner.is_some_and(|it| it.claim.node != self.id());
+                !is_elsewhere && rule.permits_offline(&state, self.id()) && state.may_use(self.id(), path)
+            }
+        };
+        if !is_own {
             return false;
         }
         let what = if kind == PublisherKind::Pulled { "starting the source" } else { "accepting the publisher" };
-        info!(%path, "{what} without the cluster: it is local until this edge rejoins");
+        info!(%path, "{what} without the cluster: it is local until this node is part of a quorum");
         self.shared.inner.lock().owned_paths.start_local(path, self.id(), kind);
         true
     }
@@ -79,5 +89,18 @@ impl<T: Transport> Member<T> {
     pub(crate) fn publish_offline(&self, path: &PathName) -> Option<Epoch> {
         self.start_offline(path, PublisherKind::Pushed);
         self.held(path).filter(|epoch| *epoch == LOCAL_EPOCH)
+    }
+}
+
+/// Whether a source names this core node alone, or an earlier process of the node pulled it. A majority elsewhere may
+/// have reassigned the latter, so it must tolerate a second connection.
+fn is_source_of_core(state: &State, rule: &SourceRule, owner: Option<Owner>, me: NodeId, incarnation: u64) -> bool {
+    let is_witness = state.members().get(me).is_some_and(|member| member.facts.witness);
+    if is_witness || rule.is_exclusive || rule.is_hosted || !rule.permits(state, me) {
+        return false;
+    }
+    match owner {
+        Some(Owner { claim, .. }) => claim.node == me && claim.incarnation != incarnation,
+        None => rule.names_one_node(),
     }
 }

@@ -86,7 +86,7 @@ struct OwnedPath {
     epoch: Option<Epoch>,
     /// The claims of the path's standbys at the last reconciliation.
     awaited: Vec<ClaimId>,
-    /// On an edge, the grant that a pending claim replaces. It applies again if the claim fails.
+    /// The grant that a pending claim replaces, if it outlasts an outage. It applies again if the claim fails.
     previous: Option<(ClaimId, Epoch)>,
 }
 
@@ -129,7 +129,7 @@ impl OwnedPaths {
     pub(crate) fn begin(&mut self, path: &PathName, kind: PublisherKind, node: NodeId, incarnation: u64) -> ClaimId {
         self.next_number += 1;
         let claim = ClaimId { node, incarnation, number: self.next_number };
-        let served = self.served.get(path).filter(|served| self.keeps_sources && served.outlasts_outage());
+        let served = self.served.get(path).filter(|served| served.outlasts_outage(self.keeps_sources));
         let previous = served.and_then(|served| served.epoch.map(|epoch| (served.claim, epoch)).or(served.previous));
         self.served.insert(path.clone(), OwnedPath { claim, kind, epoch: None, awaited: Vec::new(), previous });
         self.changed.insert(path.clone());
@@ -225,8 +225,8 @@ impl OwnedPaths {
         let owned_path = self.served.get(path)?;
         let epoch = owned_path.epoch.or(owned_path.previous.map(|(_, epoch)| epoch))?;
         let is_ours = match state.paths().get(path) {
-            // Whether it is lost is decided when the edge is up again.
-            _ if self.keeps_sources && owned_path.outlasts_outage() => true,
+            // Whether it is lost is decided when the node is up again.
+            _ if owned_path.outlasts_outage(self.keeps_sources) => true,
             Some(known) if known.epoch >= epoch => known.owner.is_some_and(|owner| owner.claim == owned_path.claim),
             _ => true,
         };
@@ -284,9 +284,10 @@ impl OwnedPaths {
 }
 
 impl OwnedPath {
-    /// Whether an edge keeps serving it while its claims fail: a source, or a publisher that it took while cut off.
-    fn outlasts_outage(&self) -> bool {
-        self.kind == PublisherKind::Pulled || self.epoch.or(self.previous.map(|(_, epoch)| epoch)) == Some(LOCAL_EPOCH)
+    /// Whether the node keeps serving it while its claims fail: a path that it took while offline, or an edge's source.
+    fn outlasts_outage(&self, keeps_sources: bool) -> bool {
+        let is_local = self.epoch.or(self.previous.map(|(_, epoch)| epoch)) == Some(LOCAL_EPOCH);
+        is_local || keeps_sources && self.kind == PublisherKind::Pulled
     }
 
     /// Records the path's standbys while this node owns it.
@@ -320,12 +321,12 @@ fn is_missing(
 ) -> Option<ReconcileAction> {
     let held = owned_path.epoch?;
     let is_of_older = owned_path.claim.incarnation != view.incarnation;
-    if view.state.is_edge(view.node) {
+    if view.state.is_edge(view.node) || held == LOCAL_EPOCH {
         if !view.state.may_use(view.node, path) {
             return Some(ReconcileAction::Lost(path.clone(), held, None));
         }
         let is_unowned = ownership.map_or(is_of_older, |record| record.owner.is_none() && record.epoch >= held);
-        // Until the edge is up, the state may be old, and its paths continue.
+        // Until the node is up, the state may be old, and its paths continue.
         if (is_unowned || held == LOCAL_EPOCH) && !view.is_up() {
             return None;
         }

@@ -7,7 +7,7 @@ use super::owned::{ReconcileAction, ReconcileView};
 use crate::membership::apply_notifier::AppliedChanges;
 use crate::membership::member::{Member, MemberTask, PROPOSE_TIMEOUT};
 use crate::mesh::Transport;
-use crate::ownership::{ClaimError, Entry};
+use crate::ownership::{ClaimError, Entry, LOCAL_EPOCH};
 
 impl<T: Transport> Member<T> {
     /// Reconciles the changes applied since the last call. With `again`, also rechecks earlier mismatches.
@@ -75,8 +75,10 @@ impl<T: Transport> Member<T> {
                         member.shared.inner.lock().owned_paths.let_go(&path);
                         member.shared.events.lost(&path, Epoch::default(), Some(node));
                     }
-                    // An edge keeps its source running, and tries again on the next tick.
-                    Err(error) if member.is_serving(&path) && member.is_edge() => {
+                    // The source keeps running, and the next tick tries again.
+                    Err(error)
+                        if member.is_serving(&path) && member.is_edge() || member.held(&path) == Some(LOCAL_EPOCH) =>
+                    {
                         debug!(%path, %error, "cannot reclaim path yet");
                     }
                     Err(error) => {
