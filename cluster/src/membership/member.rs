@@ -27,7 +27,7 @@ use super::health::lag::LagTracker;
 use super::health::loads::LoadBoard;
 use super::health::rtt_scaler::RttScaler;
 use super::leader::tasks::LeaderTasks;
-use super::paths::offline::Outage;
+use super::paths::offline::OutageTimer;
 use super::paths::owned::{OwnedPaths, OwnershipEvents};
 use super::paths::source_rules::SourceRules;
 use super::peer_verdicts::PeerVerdicts;
@@ -86,7 +86,7 @@ pub(super) struct Inner {
     pub(super) distance: RttScaler,
     pub(super) gossip: Gossip,
     pub(super) lag: LagTracker,
-    pub(super) outage: Outage,
+    pub(super) outage: OutageTimer,
     /// The voters when the peers were last updated.
     pub(super) voters: BTreeSet<NodeId>,
     /// The leader at the last tick.
@@ -212,7 +212,7 @@ impl<T: Transport> Member<T> {
             distance: RttScaler::new(config.timings.round_trip_step()),
             gossip: Gossip::default(),
             lag: LagTracker::default(),
-            outage: Outage::default(),
+            outage: OutageTimer::default(),
             voters: BTreeSet::new(),
             leader: None,
             interruptions: 0,
@@ -390,6 +390,9 @@ impl<T: Transport> Member<T> {
         }
         for (node, beat) in heartbeats {
             self.announce_progress(&raft_status, node);
+            if raft_status.stalled.is_some() {
+                self.shared.transport.signal(node, Signal::Stalled(()));
+            }
             self.shared.transport.signal(node, Signal::Heartbeat(beat));
         }
         self.review_links(&raft_status, now);
@@ -438,6 +441,7 @@ impl<T: Transport> Member<T> {
                     self.shared.inner.lock().lag.announced(index);
                 }
             }
+            Incoming::Signal { from, signal: Signal::Stalled(()) } => self.shared.loads.note_stalled(from),
             Incoming::Signal { from, signal: Signal::Load(report) } => self.take_load(from, report),
             Incoming::Signal { from, signal: Signal::Transcoding(report) } => self.take_transcoding(from, report),
             Incoming::Cut { node, incarnation } => {

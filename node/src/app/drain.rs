@@ -205,7 +205,7 @@ impl DrainContext {
                 info!(sources = moves.len(), "moving sources to other nodes");
                 _span = Some(trace.span("move sources").set_number("weft.count", moves.len() as u64));
             }
-            queue.refill(moves, |node| self.cluster.state().read().members().is_serving(node), now);
+            queue.refill(moves, |node| self.cluster.can_take_work(&self.cluster.state().read(), node), now);
         }
         let wave = queue.next_wave(|path| self.cluster.standing(path).owner == OwnedBy::This, now);
         let questions = wave.iter().map(|(path, to)| (*to, take_source(path))).collect();

@@ -120,6 +120,8 @@ messages! {
         4 => Load(LoadReport),
         /// The sender's capacity for transcoding.
         5 => Transcoding(TranscodeReport),
+        /// The sender cannot write its log, and so cannot learn of new work.
+        6 => Stalled(()),
     }
 }
 

@@ -275,6 +275,7 @@ fn signals() -> Vec<Signal> {
         Signal::Goodbye(Goodbye { incarnation: 4 }),
         Signal::Behind(900),
         Signal::Load(load),
+        Signal::Stalled(()),
     ]
 }
 

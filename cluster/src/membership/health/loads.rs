@@ -29,6 +29,9 @@ const METERED_DIVISOR: u32 = 120;
 /// A report expires after this many of its intervals.
 const INTERVALS_VALID: u32 = 5;
 
+/// How long the report of a stalled log holds. It outlasts the interval between heartbeats to an edge.
+const STALL_VALID: Duration = Duration::from_millis(1200);
+
 /// The latest load reports. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadBoard(Arc<Mutex<LoadTable>>);
@@ -40,6 +43,8 @@ struct LoadTable {
     transcoders: BTreeMap<NodeId, (TranscodeReport, Instant)>,
     /// When the first of those came.
     transcoding_since: Option<Instant>,
+    /// The nodes that cannot write their logs, and when each such report expires.
+    stalled: BTreeMap<NodeId, Instant>,
     /// The number of reports that this node has made.
     made: u32,
 }
@@ -100,6 +105,16 @@ impl LoadBoard {
         self.of(node).is_some_and(|report| is_busy(&report))
     }
 
+    /// Whether a node reports that it cannot write its log.
+    pub(crate) fn is_stalled(&self, node: NodeId) -> bool {
+        self.0.lock().stalled.get(&node).is_some_and(|expires| Instant::now() < *expires)
+    }
+
+    /// Records such a report. A node repeats it with each heartbeat.
+    pub(crate) fn note_stalled(&self, node: NodeId) {
+        self.0.lock().stalled.insert(node, Instant::now() + STALL_VALID);
+    }
+
     fn store(&self, node: NodeId, report: LoadReport, interval: Duration) {
         let expires = Instant::now() + interval * INTERVALS_VALID;
         self.0.lock().nodes.insert(node, StoredLoad { report: Arc::new(report), expires, pending: 0 });
@@ -110,6 +125,7 @@ impl LoadBoard {
         let (mut table, now) = (self.0.lock(), Instant::now());
         table.nodes.retain(|_, stored| now < stored.expires);
         table.transcoders.retain(|_, (_, expires)| now < *expires);
+        table.stalled.retain(|_, expires| now < *expires);
         table.made = table.made.wrapping_add(1);
         table.made.wrapping_sub(1)
     }
@@ -189,6 +205,11 @@ impl Cluster {
     /// A node's current load. `None` if it is silent, has no link with this node, or runs an older release.
     pub fn load_of(&self, node: NodeId) -> Option<Arc<LoadReport>> {
         self.loads.of(node)
+    }
+
+    /// Whether a node is up, and able to learn of the work that it is given.
+    pub fn can_take_work(&self, state: &State, node: NodeId) -> bool {
+        state.members().is_serving(node) && !self.loads.is_stalled(node)
     }
 
     /// The Raft leader, as far as this node knows.

@@ -35,8 +35,15 @@ impl Stragglers {
         Self { progress: BTreeMap::new(), nodes: BTreeSet::new(), settled: 0, sample: None }
     }
 
-    /// Called on every tick of every node.
-    pub(super) fn update(&mut self, state: &State, status: &RaftStatus, allowance: Duration, now: Now) {
+    /// Called on every tick of every core node. `is_stalled` tells whether a node itself reports that it cannot write.
+    pub(super) fn update(
+        &mut self,
+        state: &State,
+        status: &RaftStatus,
+        is_stalled: impl Fn(NodeId) -> bool,
+        allowance: Duration,
+        now: Now,
+    ) {
         let applied = status.applied.unwrap_or(0);
         self.nodes.clear();
         if self.sample.is_none() || !status.leads && self.sample.is_some_and(|(_, at)| now.since(at) >= SAMPLE_INTERVAL)
@@ -54,7 +61,7 @@ impl Stragglers {
             let progress = self.progress.entry(*node).or_default();
             progress.announced(applied);
             progress.update(replicated, allowance + MARGIN, now);
-            if progress.behind(replicated).is_some() {
+            if is_stalled(*node) || progress.behind(replicated).is_some() {
                 self.nodes.insert(*node);
             }
         }

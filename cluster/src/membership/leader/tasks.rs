@@ -97,7 +97,8 @@ impl LeaderTasks {
         now: Now,
     ) {
         self.leaving = leaving;
-        self.placer.stragglers.update(state, raft_status, allowance, now);
+        let is_stalled = |node| self.placer.loads.as_ref().is_some_and(|loads| loads.is_stalled(node));
+        self.placer.stragglers.update(state, raft_status, is_stalled, allowance, now);
     }
 
     /// Returns the actions that are due. Called on every tick on every node; followers get none.
@@ -339,10 +340,11 @@ fn promotions(
     })
 }
 
-/// The nodes eligible for sources: all serving members except `dead`.
+/// The nodes eligible for sources: all serving members except `dead` and those whose log has stalled.
 pub(crate) fn candidates(state: &State, dead: Option<NodeId>, loads: Option<&LoadBoard>) -> Vec<PlacementCandidate> {
     let serving = state.members().iter().filter(|(node, member)| Some(*node) != dead && member.is_serving());
     serving
+        .filter(|(node, _)| !loads.is_some_and(|loads| loads.is_stalled(*node)))
         .map(|(node, member)| {
             // Finer steps would make placement disagree with rebalancing, which counts paths.
             let load = if loads.is_some_and(|loads| loads.is_busy(node)) { 1.0 } else { 0.0 };

@@ -39,6 +39,6 @@ impl<T: Transport> Member<T> {
         let others = raft_status.voters.iter().copied().filter(|node| *node != self.id() && is_up(*node));
         let has =
             |node: &NodeId| raft_status.replicated.iter().find(|(known, _)| known == node).and_then(|(_, at)| *at);
-        others.max_by_key(has)
+        others.filter(|node| !self.shared.loads.is_stalled(*node)).max_by_key(has)
     }
 }

@@ -163,7 +163,7 @@ impl<T: Transport> Member<T> {
             // Without a link of its own, this node relies on one that hears the standby's node.
             let is_heard = inner.heartbeats.lives(claim.node, claim.incarnation, now)
                 || self.shared.topology.read().via(self.shared.id, claim.node).is_some();
-            state.members().is_serving(claim.node) && is_heard
+            state.members().is_serving(claim.node) && is_heard && !self.shared.loads.is_stalled(claim.node)
         };
         let next = ownership.standbys.iter().map(|standby| standby.claim).find(is_healthy)?;
         Some((ownership.epoch, next))

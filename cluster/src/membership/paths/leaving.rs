@@ -35,7 +35,7 @@ impl Cluster {
             let owned = state.paths().owned_by(self.id);
             let waits = owned.filter_map(|(path, ownership)| {
                 let standby =
-                    ownership.standbys.iter().find(|standby| state.members().is_serving(standby.claim.node))?;
+                    ownership.standbys.iter().find(|standby| self.can_take_work(&state, standby.claim.node))?;
                 Some(Entry::Promote { path: path.clone(), epoch: ownership.epoch, id: standby.claim })
             });
             waits.collect()

@@ -170,6 +170,7 @@ impl SourceMoves {
 
     fn targets(&self, path: &PathName) -> Vec<u64> {
         let (rule, state) = (self.cluster.source_rule(path), self.cluster.state().read());
-        rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id()).map(|node| node.0).collect()
+        let others = rule.candidates_for(&state, path).filter(|node| *node != self.cluster.id());
+        others.filter(|node| self.cluster.can_take_work(&state, *node)).map(|node| node.0).collect()
     }
 }

@@ -18,4 +18,5 @@ mod recovery_times;
 mod rejoin;
 mod relays;
 mod shrinking;
+mod stalled_nodes;
 mod stolen_edge;
