@@ -139,7 +139,8 @@ impl Cluster {
                 node.status().is_some_and(|status| {
                     let up = |name: &String| state_of(&status, name) == Some("up");
                     let has_leader = status["quorum"] == true && status["leader"].is_string();
-                    has_leader && voters(&status) >= voters_of(running.len()) && running.iter().all(up)
+                    let is_configured = status["configuration"]["revision"] != 0;
+                    has_leader && is_configured && voters(&status) >= voters_of(running.len()) && running.iter().all(up)
                 })
             })
         });

@@ -134,6 +134,11 @@ impl Cluster {
         self.state.read().is_edge(self.id)
     }
 
+    /// Whether this node started its cluster by itself, so that all others have joined an existing one.
+    pub async fn is_sole_founder(&self) -> bool {
+        self.ask(|member| async move { member.shared.inner.lock().remembered.is_empty() }).await == Some(true)
+    }
+
     /// Returns the paths that this node may use.
     pub fn scope(&self) -> PathScope {
         let state = self.state.read();

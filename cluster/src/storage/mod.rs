@@ -99,6 +99,11 @@ impl Storage {
         &self.folder
     }
 
+    /// Whether the folder holds any Raft state. Blocks.
+    pub fn has_log(&self) -> io::Result<bool> {
+        Ok(self.load()? != DiskImage::default())
+    }
+
     /// Whether a log has ever been written in this folder.
     pub(crate) fn has_had_log(&self) -> bool {
         self.folder.join(LOG_MARKER).exists()

@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
+use super::auth::Action;
 use super::document::Document;
 use super::edit;
 use super::error::{ConfigErrors, Origin, Problem};
+use super::formation::restricted_actions;
 use super::json::Secrets;
 use super::keys::{self, Key, Kind};
 use super::layers::Layers;
@@ -29,6 +31,8 @@ pub struct LocalConfig {
     pub shared: SharedConfig,
     /// The configuration file, if there is one.
     pub file: Option<PathBuf>,
+    /// The actions that are open by default, and that these settings restrict.
+    pub restricted: Vec<Action>,
 }
 
 /// The configuration in effect on a node. Copying it costs the same for any number of paths.
@@ -48,13 +52,16 @@ pub struct EffectiveConfig {
     settings: FlatSettings,
     /// Warnings for the user. After [`Self::followed_by`], they cover only the paths that changed.
     pub warnings: Vec<Problem>,
+    /// The actions that [`Self::uphold_restrictions`] has taken from anonymous clients.
+    pub withheld: Vec<Action>,
 }
 
 impl LocalConfig {
     /// Creates it from a loaded configuration.
     pub fn of(loaded: &LoadedConfig) -> Self {
         let layers = Layers { paths: Default::default(), warnings: Vec::new(), ..loaded.layers.clone() };
-        Self { shared: SharedConfig::of(&loaded.layers), file: loaded.file.clone(), layers }
+        let restricted = restricted_actions(&loaded.config.auth);
+        Self { shared: SharedConfig::of(&loaded.layers), file: loaded.file.clone(), layers, restricted }
     }
 
     /// Whether there is a file with at least one key.
@@ -123,7 +130,7 @@ impl EffectiveConfig {
             Problem::new(&problem.origin, format!("{}; this node ignores the setting", problem.message))
         });
         let warnings = problems.chain(warnings).collect();
-        Self { local, revision, document, shared, config, settings, warnings }
+        Self { local, revision, document, shared, config, settings, warnings, withheld: Vec::new() }
     }
 
     /// The keys whose values differ from `before`. This compares all paths.

@@ -31,6 +31,7 @@ mod env_lists;
 mod env_tests;
 mod error;
 pub mod filler;
+pub mod formation;
 pub mod forward;
 mod forward_url;
 mod hook_names;

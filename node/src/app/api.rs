@@ -258,6 +258,9 @@ impl ApiSource for NodeApi {
                     if is_new && status.is_settling(self.cluster.id()) {
                         return Readiness::NotReady("waiting to become a voter or to replace a dead node".into());
                     }
+                    if is_new && self.cluster.identity().is_some() && self.cluster.state().read().revision() == 0 {
+                        return Readiness::NotReady("the cluster is choosing its first configuration".into());
+                    }
                     self.settled.store(true, Ordering::Relaxed);
                     let members = Members { status: &status, me: self.cluster.id(), name: self.fabric.node() };
                     let warnings = links::unreadable(&members);

@@ -30,19 +30,45 @@ pub(super) fn name(config: &Config) -> String {
     config.cluster.node.clone().unwrap_or_else(machine::host_name)
 }
 
+/// Collects what the node needs to enter its cluster.
+pub(super) fn bootstrap_options(
+    config: &Config,
+    state: NodeState,
+    storage: Option<Storage>,
+    faults: Option<Faults>,
+) -> Result<BootstrapOptions, StartError> {
+    let mode = mode(config)?;
+    let mut seeds = config.cluster.peers.clone();
+    if let BootstrapMode::Token(token) = &mode {
+        seeds.extend(token.addresses.iter().cloned());
+    }
+    seeds.sort();
+    seeds.dedup();
+    Ok(BootstrapOptions {
+        mode,
+        seeds,
+        bind: bind(config)?,
+        folder: config.data_dir.clone(),
+        storage,
+        state,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        faults,
+        progress: BootstrapProgress::default(),
+    })
+}
+
 /// Starts the cluster thread and waits until the node is a member.
 pub(super) async fn start(
     config: &Config,
-    ((state, storage), progress): ((NodeState, Option<Storage>), BootstrapProgress),
+    bootstrap: BootstrapOptions,
     clock: Clock,
     events: Arc<dyn OwnershipEvents>,
     observer: Arc<dyn Observer>,
-    faults: Option<Faults>,
 ) -> Result<(Cluster, oneshot::Receiver<MemberExit>), StartError> {
-    let mode = mode(config)?;
-    check_role(config, &mode, &state).map_err(|error| StartError::Cluster(error.into()))?;
+    let BootstrapOptions { mode, state, storage, .. } = &bootstrap;
+    check_role(config, mode, state).map_err(|error| StartError::Cluster(error.into()))?;
     let alone = matches!(mode, BootstrapMode::Alone) && state.cluster.is_none();
-    let disk: Arc<dyn Disk> = match &storage {
+    let disk: Arc<dyn Disk> = match storage {
         Some(storage) => Arc::new(storage.clone()),
         None => Arc::new(MemoryDisk),
     };
@@ -57,23 +83,6 @@ pub(super) async fn start(
         clock,
         events,
         observer: Some(observer),
-    };
-    let mut seeds = config.cluster.peers.clone();
-    if let BootstrapMode::Token(token) = &mode {
-        seeds.extend(token.addresses.iter().cloned());
-    }
-    seeds.sort();
-    seeds.dedup();
-    let bootstrap = BootstrapOptions {
-        mode,
-        seeds,
-        bind: bind(config)?,
-        folder: config.data_dir.clone(),
-        storage,
-        state,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        faults,
-        progress,
     };
     let (exit_tx, ended) = oneshot::channel();
     let mut edges = EdgeOptions::default();

@@ -33,6 +33,7 @@ mod startup_log;
 mod watch;
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -64,7 +65,7 @@ pub(crate) use self::preflight::{doubtful, missing};
 pub(crate) use self::problems::machine::FREE_BYTES_MIN;
 pub use self::startup_log::greet;
 
-use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest};
+use self::configuration::{ConfigManager, DeferredOwnershipEvents, LocalEditRequest, NewcomerGuard};
 use crate::limits::{HANDOVER_TIMEOUT, SHUTDOWN_TIMEOUT};
 
 /// Runs a node until a termination signal arrives. The configuration is reloaded from `source` when it changes.
@@ -97,6 +98,10 @@ enum StartError {
 }
 
 impl StartError {
+    fn data(folder: &Path, error: io::Error) -> Self {
+        Self::Data { folder: folder.display().to_string(), error }
+    }
+
     const fn exit(&self) -> Exit {
         match self {
             Self::Server(ServerError::Bind(BindError::Taken { .. })) => Exit::PortTaken,
@@ -117,6 +122,7 @@ struct Node {
     /// Changes to node-local keys from the API.
     edit_requests: mpsc::Receiver<LocalEditRequest>,
     host: Arc<DeferredOwnershipEvents>,
+    newcomer: NewcomerGuard,
     source: LoadSource,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,

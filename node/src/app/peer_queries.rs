@@ -23,7 +23,7 @@ use weft_serve::server::PeerResponder;
 
 use super::cameras::DiscoveryRequest;
 use super::cluster_api::label;
-use super::configuration::TrialRequest;
+use super::configuration::{FormationQuery, TrialRequest};
 use super::control::ApiBackends;
 use super::hooks::ReaderQueryRequest;
 use super::moves::{MoveQuery, RebalanceRequest};
@@ -48,6 +48,7 @@ enum PeerQuery {
     Camera(CameraQuery),
     Discovery(DiscoveryRequest),
     Trial(TrialRequest),
+    Formation(FormationQuery),
 }
 
 impl PeerQuery {
@@ -67,7 +68,7 @@ impl PeerQuery {
             | Self::Camera(CameraQuery { camera_of: path, .. })
             | Self::Snapshot(SnapshotQuery::Snapshot { path, .. }) => edge.scope.contains(path),
             Self::Offer(OfferRequest::ListenForSources { paths }) => paths.iter().all(|path| edge.scope.contains(path)),
-            Self::Discovery(_) | Self::Trial(_) => false,
+            Self::Discovery(_) | Self::Trial(_) | Self::Formation(_) => false,
             Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => false,
         };
         match self {
@@ -140,6 +141,7 @@ pub(super) fn answer(
     let (source, auth, balance) = (backends.node.clone(), backends.auth.clone(), backends.balance.clone());
     let (snapshots, fabric) = (backends.node.services.snapshots.clone(), backends.node.fabric.clone());
     let (cameras, finder) = (backends.node.services.cameras.clone(), backends.finder.clone());
+    let configuration = backends.config.clone();
     let (mut queries, cluster) = (cluster.queries(), cluster.clone());
     actix_rt::spawn(async move {
         while let Some(inquiry) = queries.recv().await {
@@ -192,6 +194,10 @@ pub(super) fn answer(
                 }
                 Some(PeerQuery::Trial(request)) => {
                     reply_later(request.answer(), inquiry);
+                    continue;
+                }
+                Some(PeerQuery::Formation(FormationQuery::DescribeFile)) => {
+                    reply_later(configuration.clone().answer_formation(), inquiry);
                     continue;
                 }
                 Some(PeerQuery::Api(request)) => api::answer(&*source, &scope, request).await,

@@ -150,7 +150,8 @@ impl Node {
     }
 
     /// Passes the new configuration to the authenticator, fabric, hooks, recorders, forwards and sources.
-    pub(super) fn activate(&mut self, effective: EffectiveConfig) {
+    pub(super) fn activate(&mut self, mut effective: EffectiveConfig) {
+        self.newcomer.apply(&mut effective);
         self.auth.reconfigure(&effective.config.auth);
         access::report_change(&self.effective.config, &effective.config);
         if self.effective.config.compatibility != effective.config.compatibility {

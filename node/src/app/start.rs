@@ -16,7 +16,7 @@ use weft_cluster::mesh::faults::Faults;
 use weft_cluster::ownership::{NodeId, OwnershipClient as _};
 use weft_cluster::{Clock, Fabric, FabricConfig, NodeState, Storage};
 use weft_config::policy::ConfigPolicy;
-use weft_config::{Config, LoadSource, LoadedConfig, Mode};
+use weft_config::{Config, LoadSource, LoadedConfig, LocalConfig, Mode};
 use weft_media::convert::Conversions;
 use weft_media::rendition::Renditions;
 use weft_media::transcode::Transcoders;
@@ -36,7 +36,7 @@ use weft_serve::session::token::TokenSigner;
 use weft_serve::session::{Services, token_key};
 use weft_serve::uplink::Uplink;
 
-use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents};
+use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents, NewcomerGuard};
 use super::servers::PROTOCOLS;
 use super::{
     Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, moves, offers,
@@ -61,20 +61,25 @@ impl Node {
         let playback_sockets = PlaybackServer::bind(config, &acme.unbound())?;
 
         let clock = Clock::start();
-        let storage = node_state(config, clock).await?;
-        log_start(config, &storage.0);
-        let data_folder = storage.1.clone();
+        let (state, data_folder) = node_state(config, clock).await?;
+        log_start(config, &state);
         let disk = data_folder.as_ref().map(Storage::faults).unwrap_or_default();
         let [(revision, in_force), (agreed_tx, agreed)] = [watch::channel(0), watch::channel(0)];
         let host = Arc::new(DeferredOwnershipEvents::new(agreed.clone(), in_force));
         let history = Arc::new(OwnershipHistory::new(clock));
         let observer = Arc::new(CommitObserver { history: history.clone(), revision: agreed_tx.clone() });
-        let (chaos, progress) = (config.chaos.then(|| Faults::new(clock)), BootstrapProgress::default());
-        let joining = cluster::start(config, (storage, progress.clone()), clock, host.clone(), observer, chaos.clone());
+        let chaos = config.chaos.then(|| Faults::new(clock));
+        let local = LocalConfig::of(&loaded);
+        let bootstrap = cluster::bootstrap_options(config, state, data_folder.clone(), chaos.clone())?;
+        let newcomer = NewcomerGuard::start(&bootstrap, &local).await;
+        let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
+        let progress = bootstrap.progress.clone();
+        let joining = cluster::start(config, bootstrap, clock, host.clone(), observer);
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 
         let mut effective = configuration::begin(&loaded, &cluster, &agreed_tx);
+        newcomer.apply(&mut effective);
         let config = &effective.config;
         levels.set(config.log.level);
         sockets.iter().chain([&api_sockets, &metrics_sockets, &playback_sockets]).for_each(Sockets::announce);
@@ -86,6 +91,7 @@ impl Node {
         let relays = cluster::open_relays(config, &cluster, &fabric, &pool, clock, chaos.clone())?;
         if cluster.catch_up(CATCH_UP_TIMEOUT).await.is_ok() && *agreed.borrow() > effective.revision {
             effective = configuration::begin(&loaded, &cluster, &agreed_tx);
+            newcomer.apply(&mut effective);
             policy.set(effective.config.clone());
             auth.reconfigure(&effective.config.auth);
         }
@@ -204,6 +210,7 @@ impl Node {
             agreed,
             edit_requests,
             host,
+            newcomer,
             source,
             delayed_reload: None,
             reload_failure,
@@ -319,7 +326,7 @@ async fn node_state(config: &Config, clock: Clock) -> Result<(NodeState, Option<
                 NodeState { id: new_id, incarnation: 1, epoch_base: wall_micros, cluster: None, founder: false };
             Ok((state, None))
         }
-        Err(error) => Err(StartError::Data { folder: folder.display().to_string(), error }),
+        Err(error) => Err(StartError::data(folder, error)),
     }
 }
 

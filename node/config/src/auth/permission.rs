@@ -119,6 +119,10 @@ impl AccessRule {
         self.permissions.iter().any(|one| one.action == action && one.paths.is_everything())
     }
 
+    pub(crate) fn revoke(&mut self, action: Action) {
+        self.permissions.retain(|permission| permission.action != action);
+    }
+
     /// Whether the rule allows the action on at least one path.
     pub fn mentions(&self, action: Action) -> bool {
         self.permissions.iter().any(|permission| permission.action == action)

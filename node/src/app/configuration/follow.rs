@@ -45,7 +45,9 @@ impl Node {
     /// Combines the current revision with a newly loaded file.
     pub(in crate::app) fn over(&self, loaded: &LoadedConfig) -> EffectiveConfig {
         let EffectiveConfig { revision, document, .. } = &self.effective;
-        EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), *revision, document.clone())
+        let mut effective = EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), *revision, document.clone());
+        self.newcomer.restrict(&mut effective);
+        effective
     }
 
     /// Applies the latest revision, unless it is already in effect.

@@ -1,57 +1,151 @@
-//! Creates a cluster's first revision by importing one node's file.
+//! Creates a cluster's first revision from the files of its nodes.
+//!
+//! Each node asks the others for a summary of their files, and all rank them alike. The node whose settings win imports
+//! them, together with the winning access keys. A node that was a cluster before the others came imports its own.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tracing::{debug, info};
-use weft_admin::api::{ConfigSource, WriteRequest};
+use serde::{Deserialize, Serialize};
+use tracing::{debug, info, warn};
+use weft_admin::api::{ConfigError, ConfigSource, WriteRequest};
 use weft_cluster::membership::MemberStatus;
-use weft_cluster::ownership::{MemberState, NodeId};
-use weft_config::Edit;
+use weft_cluster::ownership::NodeId;
+use weft_config::formation::FileSummary;
+use weft_config::{Edit, EffectiveConfig, Mode};
 
 use super::ConfigManager;
 
-/// How often to check which node should import, until one has.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The end of the description of a cluster's first revision.
+pub(super) const AT_FORMATION: &str = " at formation";
 
-/// Imports the shared keys of this node's file if the cluster has no configuration yet and this node is the
-/// importer. Returns once the cluster has a configuration.
-pub(in crate::app) async fn import(configuration: Arc<ConfigManager>) {
-    if !configuration.is_whole() || configuration.cluster.is_edge() {
+/// How often to check which node should import, until one has.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a cluster with a quorum waits for a node that has died during the formation, or runs an older release.
+const ABSENCE_MAX: Duration = Duration::from_secs(15);
+
+/// A query whose answer is a [`FormationOffer`].
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::app) enum FormationQuery {
+    DescribeFile,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct FormationOffer {
+    is_sole_founder: bool,
+    /// `None` on a witness, whose file has no media settings.
+    file: Option<FileSummary>,
+}
+
+type FormationOffers = BTreeMap<NodeId, FormationOffer>;
+
+/// Takes part in choosing the cluster's first configuration, and returns once there is one.
+pub(in crate::app) async fn import(manager: Arc<ConfigManager>) {
+    if !manager.is_whole() || manager.cluster.is_edge() {
         return;
     }
-    loop {
-        let in_force = configuration.in_force();
-        if in_force.document.whole.is_some() {
-            return;
-        }
-        let status = configuration.cluster.status().await;
-        let me = configuration.cluster.id();
-        if status.is_some_and(|status| status.quorum && importer(&status) == Some(me)) {
-            let file = in_force.local.file.as_ref();
-            let name = file.map_or_else(|| "the defaults".to_owned(), |file| file.display().to_string());
-            let write_request =
-                WriteRequest { expected: Some(in_force.revision), is_privileged: true, ..WriteRequest::default() };
-            let edit = Edit::Import(format!("{name} at formation"), in_force.shared.clone());
-            match configuration.write(edit, write_request).await {
-                Ok(written) => info!(revision = written.revision, "cluster configuration imported from {name}"),
-                Err(error) => debug!(%error, "the configuration could not be imported"),
-            }
+    let mut quorum_since = None;
+    while manager.in_force().document.whole.is_none() {
+        if let Some(status) = manager.cluster.status().await
+            && status.quorum
+        {
+            let is_overdue = quorum_since.get_or_insert_with(Instant::now).elapsed() >= ABSENCE_MAX;
+            manager.import_if_chosen(&status, is_overdue).await;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Picks the leader. If that is a witness, whose file has no media settings, picks the non-witness with the lowest id.
-fn importer(status: &MemberStatus) -> Option<NodeId> {
-    let can = |node: &&weft_cluster::membership::NodeStatus| {
-        node.state == MemberState::Up && !node.facts.witness && !node.edge
-    };
-    let mut able = status.nodes.iter().filter(can);
-    let leader = status.raft_status.leader?;
-    if able.clone().any(|node| node.id == leader) {
-        return Some(leader);
+impl ConfigManager {
+    pub(in crate::app) async fn answer_formation(self: Arc<Self>) -> Option<Vec<u8>> {
+        serde_json::to_vec(&self.offer(&self.in_force()).await).ok()
     }
-    let is_witness = status.nodes.iter().any(|node| node.id == leader && node.facts.witness);
-    able.by_ref().map(|node| node.id).min().filter(|_| is_witness)
+
+    async fn offer(&self, config: &EffectiveConfig) -> FormationOffer {
+        let file = (config.config.mode != Mode::Witness).then(|| FileSummary::of(&self.node, config));
+        FormationOffer { is_sole_founder: self.cluster.is_sole_founder().await, file }
+    }
+
+    async fn import_if_chosen(&self, status: &MemberStatus, is_overdue: bool) {
+        let config = self.in_force();
+        let own = self.offer(&config).await;
+        if own.file.is_none() || config.document.whole.is_some() {
+            return;
+        }
+        if own.is_sole_founder {
+            return self.import_first(&config, None).await;
+        }
+
+        let me = self.cluster.id();
+        let mut nodes = status.raft_status.voters.clone();
+        nodes.extend(status.nodes.iter().filter(|node| !node.edge).map(|node| node.id));
+        nodes.remove(&me);
+        let expected = config.config.cluster.bootstrap.as_ref().map_or(0, |it| it.expect).max(nodes.len() + 1);
+        let mut offers = self.ask_for_offers(nodes).await;
+        offers.insert(me, own);
+        if (offers.len() >= expected || is_overdue)
+            && let Some(access) = access_for(me, &offers)
+        {
+            self.import_first(&config, Some(access)).await;
+        }
+    }
+
+    async fn ask_for_offers(&self, nodes: BTreeSet<NodeId>) -> FormationOffers {
+        let question = serde_json::to_vec(&FormationQuery::DescribeFile).unwrap_or_default();
+        let questions = nodes.into_iter().map(|node| (node, question.clone())).collect();
+        let responses = self.cluster.query_client().query_each(questions, QUERY_TIMEOUT).await;
+        responses
+            .parts
+            .iter()
+            .filter_map(|part| Some((part.node, serde_json::from_slice(&part.answer).ok()?)))
+            .collect()
+    }
+
+    /// Imports this node's settings, with the keys of `access` if they fit.
+    async fn import_first(&self, config: &EffectiveConfig, access: Option<&FileSummary>) {
+        let file = config.local.file.as_ref();
+        let name = file.map_or_else(|| "the defaults".to_owned(), |file| file.display().to_string());
+        let write = |name: &str, settings| {
+            let request =
+                WriteRequest { expected: Some(config.revision), is_privileged: true, ..WriteRequest::default() };
+            self.write(Edit::Import(format!("{name}{AT_FORMATION}"), settings), request)
+        };
+        let mut settings = config.shared.clone();
+        let mut origin = name.clone();
+        if let Some(access) = access {
+            access.apply_access(&mut settings);
+            if settings.global != config.shared.global {
+                origin += &format!(" with the access keys of node {}", access.node);
+            }
+        }
+        let mut written = write(&origin, settings).await;
+        if let Err(ConfigError::Edit(error)) = &written
+            && origin != name
+        {
+            warn!("cannot use {origin}: {error}");
+            origin = name;
+            written = write(&origin, config.shared.clone()).await;
+        }
+        match written {
+            Ok(written) => info!(revision = written.revision, "cluster configuration imported from {origin}"),
+            Err(error) => debug!(%error, "the configuration could not be imported"),
+        }
+    }
+}
+
+/// If the settings of node `me` win, returns the file whose access keys go with them.
+fn access_for(me: NodeId, offers: &FormationOffers) -> Option<&FileSummary> {
+    if offers.values().any(|offer| offer.is_sole_founder && offer.file.is_some()) {
+        return None;
+    }
+    let files = offers.iter().filter_map(|(node, offer)| Some((*node, offer.file.as_ref()?)));
+    let (importer, _) = files.clone().min_by_key(|&(_, file)| file.settings_rank())?;
+    let (_, access) = files.min_by_key(|&(_, file)| file.access_rank())?;
+    (importer == me).then_some(access)
 }

@@ -8,6 +8,7 @@ mod deferred;
 mod follow;
 mod forming;
 mod guesses;
+mod newcomer;
 mod own;
 mod plan;
 mod projector;
@@ -48,7 +49,8 @@ use super::sites;
 
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
-pub(super) use forming::import;
+pub(super) use forming::{FormationQuery, import};
+pub(super) use newcomer::NewcomerGuard;
 pub(super) use own::read;
 pub(super) use projector::EdgeProjector;
 

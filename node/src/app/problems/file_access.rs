@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 use weft_config::KeyValues;
+use weft_config::formation::is_access_key;
 use weft_config::users::id_of;
 
 const USERS: &str = "authInternalUsers";
@@ -43,11 +44,6 @@ impl AppliedAccess {
 
 /// Precedes a user's name.
 const USER: &str = "the user ";
-
-/// Whether a top-level key decides who has access.
-pub(super) fn is_access_key(key: &str) -> bool {
-    key.starts_with("auth") && key != "authLinks"
-}
 
 /// The fingerprints of all users and access keys, by their names in a message.
 fn fingerprints(keys: &KeyValues, cluster: Option<&str>) -> BTreeMap<String, Uuid> {

@@ -7,8 +7,9 @@ use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Storage;
 use weft_cluster::membership::Cluster;
 use weft_config::EffectiveConfig;
+use weft_config::formation::is_access_key;
 
-use super::file_access::{AppliedAccess, is_access_key};
+use super::file_access::AppliedAccess;
 
 /// The most keys or users that a cause names.
 const NAMED_MAX: usize = 5;
@@ -65,7 +66,7 @@ impl SettingsCheck {
             // Without the record, the next start compares the file with the settings alone.
             drop(storage.replace(APPLIED_FILE, serde_json::to_vec(&self.applied).unwrap_or_default()));
         }
-        if pending.is_empty() {
+        if pending.is_empty() && config.withheld.is_empty() {
             return None;
         }
         let winner = if config.document.whole.is_some() {
@@ -73,7 +74,11 @@ impl SettingsCheck {
         } else {
             "a change made through the API"
         };
-        let cause = format!("{winner} overrides the file for {}", some_of(&pending));
+        let overridden = if pending.is_empty() { "its access rules".to_owned() } else { some_of(&pending) };
+        let mut cause = format!("{winner} overrides the file for {overridden}");
+        if !config.withheld.is_empty() {
+            cause += "; the cluster admits anonymous clients, and this node refuses them";
+        }
         let remedy = "make the same change in the console, or see what `weft config import FILE --dry-run` would do; an \
                       import also removes what the file lacks";
         Some(ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))

@@ -5,6 +5,7 @@ mod disk_and_node_loss;
 mod edge_boxes;
 mod edge_logins;
 pub(crate) mod edges;
+mod first_configuration;
 mod fleet;
 mod formation;
 mod high_latency;
