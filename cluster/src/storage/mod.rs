@@ -5,6 +5,7 @@ mod faults;
 mod health;
 mod log_file;
 mod reserve;
+mod set_aside;
 
 use std::fs;
 use std::io;
@@ -21,6 +22,7 @@ use weft_proto::wire::hello::ClusterId;
 
 use self::durable_log::DurableLog;
 use self::health::DiskHealth;
+use self::log_file::LogFile;
 use crate::raft::{Disk, DiskFailure, DiskImage, DiskLatency, Write, WriteCallback};
 use crate::sys;
 
@@ -58,6 +60,10 @@ enum Job {
     Load(mpsc::SyncSender<io::Result<DiskImage>>),
     /// Write to the log.
     Write(Write, WriteCallback),
+    /// Copy the log to a new file.
+    CopyLog(PathBuf, oneshot::Sender<io::Result<()>>),
+    /// Erase the log, as if it had never been written.
+    EraseLog(oneshot::Sender<io::Result<()>>),
     /// Replace an edge's view, and erase the log.
     View(Vec<u8>, WriteCallback),
 }
@@ -232,6 +238,13 @@ fn run(folder: &Path, mut log: DurableLog, health: &DiskHealth, queue: &mpsc::Re
                 let stored = health.write(|| reserve.retry(|| write_durably(folder, VIEW_FILE.as_ref(), &bytes)));
                 done(stored.and_then(|()| log.erase()));
             }
+            Job::CopyLog(file, done) => {
+                let _ = done.send(log.load().and_then(|image| LogFile::open(&file)?.fill(&image)));
+            }
+            Job::EraseLog(done) => {
+                is_marked = false;
+                let _ = done.send(remove_if_present(&folder.join(LOG_MARKER)).and_then(|()| log.erase()));
+            }
             Job::Load(reply) => {
                 let _ = reply.send(log.load());
             }
@@ -312,6 +325,13 @@ fn parse(text: &str) -> Option<NodeState> {
         cluster,
         founder: value("founder") == Some("true"),
     })
+}
+
+fn remove_if_present(file: &Path) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
 }
 
 fn write_durably(folder: &Path, file: &Path, bytes: &[u8]) -> io::Result<()> {

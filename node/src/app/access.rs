@@ -43,7 +43,7 @@ pub(super) async fn offer_setup(config: &Config, api: &Sockets, setup: &SetupLin
 }
 
 /// Summarizes the access rules in one line.
-pub(super) fn summary(config: &Config) -> String {
+pub(crate) fn summary(config: &Config) -> String {
     let auth = &config.auth;
     let (others, has_api_users) = match &auth.method {
         AuthMethod::Internal(users) => ("configured users", users.iter().any(|user| user.rule.mentions(Action::Api))),

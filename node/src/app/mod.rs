@@ -58,7 +58,9 @@ use weft_serve::io::worker::WorkerPool;
 use weft_serve::io::worker::bind::BindError;
 use weft_serve::server::{RunningServer, ServerError};
 
+pub(crate) use self::access::summary as access_summary;
 pub(crate) use self::cluster::secret;
+pub(crate) use self::configuration::stored_config;
 pub(crate) use self::control::API_ADDRESS_FILE;
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};

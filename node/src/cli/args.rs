@@ -216,6 +216,15 @@ pub(super) enum ClusterCommand {
         /// The file
         file: PathBuf,
     },
+    /// Set the cluster of this machine's stopped node aside, so that it can join another; recordings stay
+    Leave {
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
+        /// Leave even if the other members may lose their quorum for good
+        #[arg(long)]
+        force: bool,
+    },
     /// Make this machine's node the only member, when a majority of the voters is permanently lost
     Recover {
         /// Confirm that changes stored only on the lost nodes are discarded

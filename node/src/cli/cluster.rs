@@ -1,22 +1,18 @@
 //! `weft cluster`: tables for people, JSON for programs.
 
-use std::fs;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 
 use axum::http::Method;
 use serde_json::{Value, json};
 use weft_base::exit::Exit;
-use weft_cluster::membership::{is_edge_folder, levels};
-use weft_cluster::ownership::{MemberInfo, NodeId};
-use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
-use weft_cluster::{NodeState, Storage};
-use weft_config::{Config, LoadSource};
+use weft_config::LoadSource;
 
 use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
+use super::data_folder::{leave, offline, recover, restore};
 use super::table::{age, some, table, text};
-use super::{balance, complain, drain, fleet, problems, reach, refuse, say};
+use super::{balance, complain, drain, fleet, problems, reach, say};
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -71,8 +67,9 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             backup_to_stdout(&api(client)).map_or_else(|error| finish(Err(error)), |()| Exit::Ok)
         }
         ClusterCommand::Backup { file, ask: client } => finish(backup(&api(client), &file)),
-        ClusterCommand::Restore { file } => offline(source, |config| restore(config, &file)),
-        ClusterCommand::Recover { .. } => offline(source, recover),
+        ClusterCommand::Restore { file } => offline(source, |loaded| restore(&loaded.config, &file)),
+        ClusterCommand::Recover { .. } => offline(source, |loaded| recover(&loaded.config)),
+        ClusterCommand::Leave { yes, force } => offline(source, |loaded| leave(loaded, yes, force)),
     }
 }
 
@@ -194,84 +191,4 @@ fn backup(client: &ApiClient, file: &Path) -> Result<String, String> {
     let mut out = out.map_err(cannot)?;
     out.write_all(&bytes).and_then(|()| out.sync_all()).map_err(cannot)?;
     Ok(format!("{} bytes written to {}", bytes.len(), file.display()))
-}
-
-/// Runs a command directly on the data folder. The node must be stopped.
-fn offline(source: &LoadSource, work: impl FnOnce(&Config) -> Result<String, String>) -> Exit {
-    match Config::load(source) {
-        Ok(loaded) => finish(work(&loaded.config)),
-        Err(errors) => refuse(&errors),
-    }
-}
-
-fn open(config: &Config) -> Result<Storage, String> {
-    let folder = config.data_dir.display();
-    Storage::start(&config.data_dir).map_err(|error| format!("data folder {folder}: {error}; stop the node first"))
-}
-
-/// Returns the current time in microseconds, as the base for new epochs.
-fn base() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_micros()).unwrap_or(u64::MAX)
-}
-
-fn restore(config: &Config, file: &Path) -> Result<String, String> {
-    let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let state = read_backup(&bytes).map_err(|error| format!("{}: {error}", file.display()))?;
-    let storage = open(config)?;
-    if storage.recall().is_ok() {
-        return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
-    }
-    let node = NodeId(uuid::Uuid::new_v4().as_u64_pair().1);
-    begin(&storage, &state, node, (0, 0), None)?;
-    let edges = if state.edges().is_empty() { "" } else { ". Let each edge in with `weft cluster approve`" };
-    Ok(format!("restored: start this node, and invite others with `weft cluster token`{edges}"))
-}
-
-fn recover(config: &Config) -> Result<String, String> {
-    if is_edge_folder(&config.data_dir) {
-        return Err("this is the data folder of an edge: recover from a core node, or restore a backup".to_owned());
-    }
-    let storage = open(config)?;
-    let known = storage.recall().map_err(|error| format!("{}: {error}", config.data_dir.display()))?;
-    let image = storage.load().map_err(|error| error.to_string())?;
-    let (state, term, last) = replay_log(&image).map_err(|error| error.to_string())?;
-    let others = state.members().iter().filter(|(node, _)| *node != known.id && !state.is_edge(*node)).count();
-    let edges = if state.edges().is_empty() { "" } else { ". The edges stay members, and return by themselves" };
-    let (node, was_clustered) = (known.id, known.cluster.is_some());
-    if was_clustered {
-        // Do this first, so that a failure leaves the data unchanged.
-        authorize(config, storage.clone(), node)?;
-    }
-    begin(&storage, &state, node, (term, last), Some(known))?;
-    Ok(format!(
-        "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
-         data: wipe it, then invite them with `weft cluster token`{edges}"
-    ))
-}
-
-/// Ensures that the node has a CA key. Non-voters have none, and could not admit new members without it.
-fn authorize(config: &Config, storage: Storage, node: NodeId) -> Result<(), String> {
-    let secret = config.cluster.bootstrap.as_ref().map(crate::app::secret).transpose()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(|error| error.to_string())?;
-    let now = weft_cluster::Clock::start().wall();
-    let done = runtime.block_on(weft_cluster::membership::authorize(storage, node, secret.as_deref(), now));
-    done.map(drop).map_err(|error| error.to_string())
-}
-
-fn begin(
-    storage: &Storage,
-    state: &weft_cluster::ownership::State,
-    node: NodeId,
-    at: (u64, u64),
-    known: Option<NodeState>,
-) -> Result<(), String> {
-    let failed = |error: io::Error| error.to_string();
-    let facts = MemberInfo { level: levels().1, ..MemberInfo::default() };
-    begin_alone(storage, state, (node, &facts), at, base()).map_err(failed)?;
-    let fresh = NodeState { id: node, incarnation: 0, epoch_base: base(), cluster: None, founder: false };
-    // Use a new cluster id, so that nodes that return with old data are refused.
-    let cluster = known.as_ref().and_then(|known| known.cluster).map(|_| weft_cluster::draw_cluster_id());
-    let next = NodeState { cluster, founder: false, ..known.unwrap_or(fresh) };
-    storage.remember_now(&next).map_err(failed)
 }

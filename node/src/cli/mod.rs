@@ -9,6 +9,7 @@ mod cluster;
 mod config;
 mod configuration;
 mod credentials;
+mod data_folder;
 mod doctor;
 mod drain;
 mod filter;

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use weft_proto::time::WallClock;
@@ -12,7 +12,7 @@ use weft_proto::wire::entry::NodeId;
 use super::BootstrapError;
 use crate::identity::{Authority, AuthoritySeed, CaCertificate, Leaf, LeafKey, TlsIdentity};
 use crate::mesh::JoinedCluster;
-use crate::storage::{EDGE_FILE, Storage};
+use crate::storage::{EDGE_FILE, NodeState, Storage};
 
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca.key";
@@ -208,6 +208,16 @@ fn also(folder: &Path) -> Result<Vec<CaCertificate>, BootstrapError> {
 /// Whether a data folder belongs to a node that joined as an edge.
 pub fn is_edge_folder(folder: &Path) -> bool {
     folder.join(EDGE_FILE).exists()
+}
+
+/// Sets the log and the keys of a data folder aside, so that it belongs to no cluster, and stores `state`. Returns the
+/// subfolder that has them now. The node must not be a member yet in this process.
+pub async fn set_cluster_aside(storage: &Storage, state: &mut NodeState) -> io::Result<PathBuf> {
+    state.cluster = None;
+    state.founder = false;
+    storage
+        .set_aside(&[AUTHORITY, AUTHORITY_KEY, EXTRA_AUTHORITIES, CERTIFICATE, KEY, PAIR, MEMBERS, JOIN_KEY], state)
+        .await
 }
 
 /// Marks the data folder as that of an edge, with the mark of the last token that it has tried, or unmarks it.

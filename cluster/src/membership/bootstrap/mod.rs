@@ -37,7 +37,7 @@ use weft_proto::wire::token::Token;
 
 pub(super) use self::files::IdentityFiles;
 use self::files::SharedAuthority;
-pub use self::files::is_edge_folder;
+pub use self::files::{is_edge_folder, set_cluster_aside};
 use self::formation::FormationAuth;
 pub use self::progress::BootstrapProgress;
 use self::rejoin::EdgeRejoin;
@@ -125,7 +125,10 @@ pub enum BootstrapError {
     #[error("{0}")]
     Start(#[from] StartError),
     /// The node already has data, and clusters never merge.
-    #[error("this node already has data and cannot join another cluster: give it a new data folder")]
+    #[error(
+        "this node already has data and cannot join another cluster by itself: it has footage, settings from the API, \
+         or other members. Let the others join this node, or run `weft cluster leave` here first"
+    )]
     HasData,
     /// A core node has forgotten its votes and entries. It could undo a decision, or found its cluster a second time.
     #[error("the Raft log in the data folder is missing or empty: {LOST_LOG_ADVICE}")]

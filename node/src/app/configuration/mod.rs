@@ -53,6 +53,7 @@ pub(super) use forming::{FormationQuery, import};
 pub(super) use newcomer::NewcomerGuard;
 pub(super) use own::read;
 pub(super) use projector::EdgeProjector;
+pub(crate) use stored::stored_config;
 
 /// The API's access to the configuration.
 pub(super) struct ConfigManager {

@@ -2,9 +2,11 @@
 //!
 //! A revision is copied under the state's lock and parsed afterwards, so that parsing never blocks the state machine.
 
+use std::sync::Arc;
+
 use weft_cluster::limits::REVISIONS_KEPT;
 use weft_cluster::ownership::{ItemChange, State};
-use weft_config::{Document, EffectiveConfig, RevisionNote};
+use weft_config::{Document, EffectiveConfig, LoadedConfig, LocalConfig, RevisionNote};
 
 /// A revision that has not been parsed yet.
 pub(super) struct StoredRevision {
@@ -86,4 +88,13 @@ pub(super) fn history(state: &State) -> impl FnOnce() -> Vec<(u64, Option<Revisi
         let documents = documents.iter().map(|(number, text)| (*number, describe(text)));
         documents.chain(notes.iter().rev().map(|(number, text)| (*number, RevisionNote::parse(text)))).collect()
     }
+}
+
+/// The configuration that a node with this state and this file would have; `None` if it is unreadable.
+pub(crate) fn stored_config(state: &State, loaded: &LoadedConfig) -> Option<EffectiveConfig> {
+    let document = match state.revision() {
+        0 => Document::default(),
+        newest => StoredRevision::at(state, newest)?.document()?,
+    };
+    Some(EffectiveConfig::of(Arc::new(LocalConfig::of(loaded)), state.revision(), document))
 }

@@ -1,0 +1,171 @@
+//! `weft cluster restore`, `recover` and `leave`, which work on the data folder of a stopped node.
+
+use std::path::Path;
+use std::{fs, io};
+
+use weft_base::exit::Exit;
+use weft_base::text::count;
+use weft_cluster::membership::{is_edge_folder, levels, set_cluster_aside};
+use weft_cluster::ownership::{MemberInfo, NodeId, State};
+use weft_cluster::raft::{Disk, begin_alone, read_backup, replay_log};
+use weft_cluster::{NodeState, Storage};
+use weft_config::{Config, LoadSource, LoadedConfig};
+
+use super::cluster::finish;
+use super::{complain, prompt, refuse};
+use crate::app::stored_config;
+
+/// Runs a command directly on the data folder. The node must be stopped.
+pub(super) fn offline(source: &LoadSource, work: impl FnOnce(&LoadedConfig) -> Result<String, String>) -> Exit {
+    match Config::load(source) {
+        Ok(loaded) => finish(work(&loaded)),
+        Err(errors) => refuse(&errors),
+    }
+}
+
+fn open(config: &Config) -> Result<Storage, String> {
+    let folder = config.data_dir.display();
+    Storage::start(&config.data_dir).map_err(|error| format!("data folder {folder}: {error}; stop the node first"))
+}
+
+/// Returns the current time in microseconds, as the base for new epochs.
+fn base() -> u64 {
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_micros()).unwrap_or(u64::MAX)
+}
+
+pub(super) fn restore(config: &Config, file: &Path) -> Result<String, String> {
+    let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    let state = read_backup(&bytes).map_err(|error| format!("{}: {error}", file.display()))?;
+    let storage = open(config)?;
+    if storage.recall().is_ok() {
+        return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
+    }
+    let node = draw_id();
+    begin(&storage, &state, node, (0, 0), None)?;
+    let edges = if state.edges().is_empty() { "" } else { ". Let each edge in with `weft cluster approve`" };
+    Ok(format!("restored: start this node, and invite others with `weft cluster token`{edges}"))
+}
+
+pub(super) fn recover(config: &Config) -> Result<String, String> {
+    if is_edge_folder(&config.data_dir) {
+        return Err("this is the data folder of an edge: recover from a core node, or restore a backup".to_owned());
+    }
+    let storage = open(config)?;
+    let known = storage.recall().map_err(|error| format!("{}: {error}", config.data_dir.display()))?;
+    let image = storage.load().map_err(|error| error.to_string())?;
+    let (state, term, last) = replay_log(&image).map_err(|error| error.to_string())?;
+    let others = state.members().iter().filter(|(node, _)| *node != known.id && !state.is_edge(*node)).count();
+    let edges = if state.edges().is_empty() { "" } else { ". The edges stay members, and return by themselves" };
+    let (node, was_clustered) = (known.id, known.cluster.is_some());
+    if was_clustered {
+        // Do this first, so that a failure leaves the data unchanged.
+        authorize(config, storage.clone(), node)?;
+    }
+    begin(&storage, &state, node, (term, last), Some(known))?;
+    Ok(format!(
+        "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
+         data: wipe it, then invite them with `weft cluster token`{edges}"
+    ))
+}
+
+/// Ensures that the node has a CA key. Non-voters have none, and could not admit new members without it.
+fn authorize(config: &Config, storage: Storage, node: NodeId) -> Result<(), String> {
+    let secret = config.cluster.bootstrap.as_ref().map(crate::app::secret).transpose()?;
+    let now = weft_cluster::Clock::start().wall();
+    let done = block_on(weft_cluster::membership::authorize(storage, node, secret.as_deref(), now))?;
+    done.map(drop).map_err(|error| error.to_string())
+}
+
+fn begin(
+    storage: &Storage,
+    state: &State,
+    node: NodeId,
+    at: (u64, u64),
+    known: Option<NodeState>,
+) -> Result<(), String> {
+    let failed = |error: io::Error| error.to_string();
+    let facts = MemberInfo { level: levels().1, ..MemberInfo::default() };
+    begin_alone(storage, state, (node, &facts), at, base()).map_err(failed)?;
+    let fresh = NodeState { id: node, incarnation: 0, epoch_base: base(), cluster: None, founder: false };
+    // Use a new cluster id, so that nodes that return with old data are refused.
+    let cluster = known.as_ref().and_then(|known| known.cluster).map(|_| weft_cluster::draw_cluster_id());
+    let next = NodeState { cluster, founder: false, ..known.unwrap_or(fresh) };
+    storage.remember_now(&next).map_err(failed)
+}
+
+/// Takes the node out of its cluster. It gets a new id, because its cluster may have removed the old one.
+pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> Result<String, String> {
+    let folder = &loaded.config.data_dir;
+    let failed = |error: io::Error| format!("{}: {error}", folder.display());
+    if !folder.is_dir() {
+        return Err(format!("there is no data folder {}: name the node's with --data", folder.display()));
+    }
+    if is_edge_folder(folder) {
+        return Err(
+            "this is the data folder of an edge: remove it with `weft cluster remove`, and delete the folder".into()
+        );
+    }
+    let storage = open(&loaded.config)?;
+    if !storage.has_log().map_err(failed)? {
+        return Ok("this node is in no cluster".to_owned());
+    }
+    let mut known = storage.recall().map_err(failed)?;
+    let (state, ..) = replay_log(&storage.load().map_err(failed)?).map_err(failed)?;
+
+    let mut effects = describe_loss(&state, loaded);
+    if state.members().get(known.id).is_some() && state.members().iter().len() > 1 {
+        let removal = format!("`weft cluster remove {}`", known.id);
+        let cores = state.members().iter().filter(|(node, _)| state.is_core(*node)).count();
+        if cores <= 2 && !force {
+            return Err(format!(
+                "the other members may have no quorum without this node: start it, and run {removal} first. If that \
+                 is done already, or they are gone, add --force"
+            ));
+        }
+        effects.push(format!("Unless it was removed already, run {removal} on another member."));
+    }
+    let effects = effects.join("\n");
+    if is_confirmed || !prompt::is_terminal() {
+        complain(&effects);
+    } else if !prompt::confirm(&effects) {
+        return Err("nothing was changed".to_owned());
+    }
+    known.id = draw_id();
+    let aside = block_on(set_cluster_aside(&storage, &mut known))?.map_err(failed)?;
+    Ok(format!("this node has left its cluster, whose log and keys are now in {}", aside.display()))
+}
+
+/// Describes what ends when a node leaves, in sentences.
+fn describe_loss(state: &State, loaded: &LoadedConfig) -> Vec<String> {
+    let mut effects =
+        vec!["This node will use its own file, or the configuration of the cluster that it joins.".to_owned()];
+    match stored_config(state, loaded) {
+        Some(stored) => {
+            let file = &loaded.config;
+            let lost = stored.shared.paths.keys().filter(|name| !stored.local.shared.paths.contains_key(*name));
+            let paths = count(lost.count(), "path");
+            let lost = stored.config.auth.users().iter().filter(|user| !file.auth.users().contains(user));
+            let users = count(lost.count(), "user");
+            effects
+                .push(format!("It loses all links and stored changes, with {paths} and {users} that its file lacks."));
+        }
+        None => effects.push("It loses its stored configuration, which this release cannot read.".to_owned()),
+    }
+    effects.push(format!("With its file alone, {}.", crate::app::access_summary(&loaded.config)));
+    effects.push(
+        "Its recordings stay. If the next cluster has a path of the same name, that path's permissions and \
+         retention apply to them."
+            .to_owned(),
+    );
+    effects
+}
+
+fn draw_id() -> NodeId {
+    NodeId(uuid::Uuid::new_v4().as_u64_pair().1)
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> Result<T, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(|error| error.to_string())?;
+    Ok(runtime.block_on(work))
+}
