@@ -79,6 +79,13 @@ impl Cluster {
 
     /// Starts nodes with a shared secret, without waiting for them.
     pub fn begin(timers: Timers, setups: &[Setup]) -> Self {
+        let mut cluster = Self::configure(timers, setups);
+        cluster.nodes.iter_mut().for_each(Node::start);
+        cluster
+    }
+
+    /// Like [`Self::begin`], without starting them.
+    pub fn configure(timers: Timers, setups: &[Setup]) -> Self {
         let folder = TempDir::new().expect("make a temporary folder");
         fs::write(folder.path().join("secret"), "a secret of thirty-two characters").expect("write a secret");
         let monitor = InvariantMonitor::default();
@@ -87,7 +94,6 @@ impl Cluster {
         let peers: Vec<String> = nodes.iter().map(Node::peer).collect();
         for node in &mut nodes {
             node.bootstrap(&peers);
-            node.start();
         }
         Self { nodes, timers, monitor, folder }
     }

@@ -32,8 +32,8 @@ mod up;
 
 pub use bootstrap::invitations::InviteError;
 pub use bootstrap::{
-    BootstrapError, BootstrapMode, BootstrapOptions, BootstrapProgress, RekeyError, StoredIncarnations, authorize,
-    is_edge_folder, set_cluster_aside,
+    BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, BootstrapProgress, PeerSearch, RekeyError,
+    StoredIncarnations, authorize, is_edge_folder, set_cluster_aside,
 };
 pub use config::{Incarnations, MemberConfig, MemberTimings};
 pub use fleet::{FleetError, SettingsFuture, SettingsProjector};

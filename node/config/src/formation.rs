@@ -67,6 +67,11 @@ impl FileSummary {
 }
 
 impl SharedConfig {
+    /// Whether it sets nothing.
+    pub fn is_default(&self) -> bool {
+        self.global.is_empty() && self.path_defaults.is_empty() && !self.has_paths()
+    }
+
     /// Whether it has other paths than a file without `paths` has.
     fn has_paths(&self) -> bool {
         self.paths.iter().any(|(name, keys)| name != ALL_OTHERS || !keys.values().is_empty())

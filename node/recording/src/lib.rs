@@ -44,4 +44,5 @@ mod write;
 
 pub use self::amount::Amount;
 pub use self::backup::RepairOutcome;
+pub use self::local::has_footage;
 pub use self::service::{AdoptError, Recording};

@@ -16,6 +16,7 @@ mod fleet_api;
 mod hooks;
 mod inspect_url;
 mod load;
+mod lone_node;
 mod moves;
 mod offers;
 mod peer_queries;
@@ -125,6 +126,8 @@ struct Node {
     edit_requests: mpsc::Receiver<LocalEditRequest>,
     host: Arc<DeferredOwnershipEvents>,
     newcomer: NewcomerGuard,
+    /// Set while the node serves alone until its peers are there.
+    peer_wait: Option<lone_node::PeerWait>,
     source: LoadSource,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
@@ -167,6 +170,7 @@ impl Node {
                     self.stop().await;
                     return Exit::Failure;
                 }
+                search = lone_node::search_end(&mut self.peer_wait) => return self.restart_for_peers(search).await,
                 Ok(()) = self.agreed.changed() => self.follow().await,
                 Some(request) = self.edit_requests.recv() => {
                     self.take_edit_request(request).await;

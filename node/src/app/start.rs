@@ -39,8 +39,8 @@ use weft_serve::uplink::Uplink;
 use super::configuration::{self, CommitObserver, ConfigManager, DeferredOwnershipEvents, NewcomerGuard};
 use super::servers::PROTOCOLS;
 use super::{
-    Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, moves, offers,
-    peer_queries, problems, routing, sources,
+    Node, StartError, access, api, cameras, cluster, cluster_api, control, faults, hooks, load, lone_node, moves,
+    offers, peer_queries, problems, routing, sources,
 };
 
 impl Node {
@@ -70,12 +70,13 @@ impl Node {
         let observer = Arc::new(CommitObserver { history: history.clone(), revision: agreed_tx.clone() });
         let chaos = config.chaos.then(|| Faults::new(clock));
         let local = LocalConfig::of(&loaded);
-        let bootstrap = cluster::bootstrap_options(config, state, data_folder.clone(), chaos.clone())?;
+        let mut bootstrap = cluster::bootstrap_options(config, state, data_folder.clone(), chaos.clone())?;
+        let peer_wait = lone_node::prepare(&loaded, &mut bootstrap, clock, agreed.clone()).await?;
         let newcomer = NewcomerGuard::start(&bootstrap, &local).await;
         let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
         let progress = bootstrap.progress.clone();
         let joining = cluster::start(config, bootstrap, clock, host.clone(), observer);
-        let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress).await?;
+        let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress.clone()).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 
         let mut effective = configuration::begin(&loaded, &cluster, &agreed_tx);
@@ -173,6 +174,7 @@ impl Node {
             forwards,
             recording: recording.clone(),
             reload: reload_failure.clone(),
+            bootstrap: progress,
         });
         host.retry_deferred().iter().for_each(|path| cluster.let_go(path));
         let injected = |(mesh, clients)| Arc::new(faults::NodeFaults::new(mesh, clients, disk, cluster.clone(), clock));
@@ -211,6 +213,7 @@ impl Node {
             edit_requests,
             host,
             newcomer,
+            peer_wait,
             source,
             delayed_reload: None,
             reload_failure,

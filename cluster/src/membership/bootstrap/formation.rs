@@ -23,7 +23,7 @@ use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, join};
 use crate::storage::Storage;
 
 /// The interval between peer discovery rounds.
-const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The delay between join attempts.
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -187,7 +187,7 @@ fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
 }
 
 /// Probes the addresses. Returns the nodes found, including this one, and the addresses that failed, with the reason.
-async fn discover(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
+pub(super) async fn discover(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
     let asked = peers.iter().map(|address| async move { (address.clone(), mesh.acquaint(address).await) });
     let (mut seen, mut missing) = (DiscoveredPeers::new(), Vec::new());
     for (address, answer) in futures_util::future::join_all(asked).await {
@@ -200,7 +200,7 @@ async fn discover(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(Strin
 }
 
 /// Describes which peers the node is waiting for.
-fn describe_wait(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
+pub(super) fn describe_wait(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
     let reason = |refusal: &ConnectionRefusal| match refusal {
         ConnectionRefusal::Certificate => {
             "has a different secret (`cluster.bootstrap.secretFile`) or different keys".to_owned()

@@ -18,8 +18,16 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub struct BootstrapProgress {
     message: Arc<Mutex<ProgressMessage>>,
+    notice: Arc<Mutex<Option<BootstrapNotice>>>,
     /// Shared with the mesh, which starts at some point of the bootstrap.
     pub(in crate::membership) port_failure: PortFailure,
+}
+
+/// A way in which a running node differs from its `cluster` section.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BootstrapNotice {
+    /// It serves alone. The text describes the missing peers.
+    WaitingForPeers(String),
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +38,15 @@ struct ProgressMessage {
 }
 
 impl BootstrapProgress {
+    /// The current notice for the operator.
+    pub fn notice(&self) -> Option<BootstrapNotice> {
+        self.notice.lock().clone()
+    }
+
+    pub(super) fn set_notice(&self, notice: Option<BootstrapNotice>) {
+        *self.notice.lock() = notice;
+    }
+
     /// Describes what the node is waiting for.
     pub fn reason(&self) -> String {
         let message = self.message.lock();

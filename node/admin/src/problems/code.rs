@@ -67,6 +67,7 @@ codes! {
     NodeDraining = "nodeDraining", Note, Shared, 0, "Node draining";
     SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";
     ForeignPeer = "foreignPeer", Error, Local, 0, "Peer outside this cluster";
+    WaitingForPeers = "waitingForPeers", Warning, Local, 0, "Cluster not formed yet";
     EdgeRefused = "edgeRefused", Warning, Shared, 0, "Edge not let in";
     RelayBlocked = "relayBlocked", Error, Shared, 4, "Relay port blocked";
     LinkDown = "linkDown", Warning, Shared, 6, "No direct link";

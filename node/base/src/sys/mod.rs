@@ -14,8 +14,8 @@ mod windows;
 #[cfg(unix)]
 use self::linux as os;
 pub use self::os::{
-    datagrams, event_log, firewall, fs, local_socket, log_socket, machine, process, resources, run_main, signal,
-    socket, time_zone, usage,
+    datagrams, event_log, firewall, fs, local_socket, log_socket, machine, process, resources, restart_on_exit,
+    run_main, signal, socket, time_zone, usage,
 };
 #[cfg(windows)]
 use self::windows as os;

@@ -68,6 +68,15 @@ pub(crate) struct LocalFiles {
     places: Mutex<Option<(Arc<Places>, Instant)>>,
 }
 
+/// Whether a node that has not started yet has recordings, on its disks or in a second storage. Blocks.
+pub fn has_footage(config: &Config) -> bool {
+    let shared = Arc::new(config.clone());
+    let files = LocalFiles::load(Arc::new(ArcSwap::new(shared.clone())), &config.data_dir, Arc::new(Problems::new("")));
+    // A remembered place counts even if its disk is not mounted now.
+    let is_remembered = files.memory.read(|known| !known.record_paths.is_empty() || !known.uploaded_to.is_empty());
+    is_remembered || !files.paths(&files.current_places(&shared)).is_empty()
+}
+
 impl LocalFiles {
     /// Reads what the data folder has about recordings.
     pub(crate) fn load(config: Arc<ArcSwap<Config>>, data_dir: &Path, problems: Arc<Problems>) -> Self {

@@ -11,14 +11,15 @@ use serde::{Deserialize, Serialize};
 use tracing::{debug, info, warn};
 use weft_admin::api::{ConfigError, ConfigSource, WriteRequest};
 use weft_cluster::membership::MemberStatus;
-use weft_cluster::ownership::NodeId;
+use weft_cluster::ownership::{NodeId, State};
 use weft_config::formation::FileSummary;
-use weft_config::{Edit, EffectiveConfig, Mode};
+use weft_config::{Edit, EffectiveConfig, LoadedConfig, Mode};
 
 use super::ConfigManager;
+use super::stored::{self, stored_config};
 
 /// The end of the description of a cluster's first revision.
-pub(super) const AT_FORMATION: &str = " at formation";
+const AT_FORMATION: &str = " at formation";
 
 /// How often to check which node should import, until one has.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -60,6 +61,13 @@ pub(in crate::app) async fn import(manager: Arc<ConfigManager>) {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Whether a state has no settings that the node's file could not supply again.
+pub(in crate::app) fn has_only_file(state: &State, loaded: &LoadedConfig) -> bool {
+    let Some(stored) = stored_config(state, loaded) else { return false };
+    let is_imported = stored.document.write.what.ends_with(AT_FORMATION) && stored::history(state)().len() == 1;
+    stored.revision == 0 || is_imported && (stored.shared.is_default() || stored.shared == stored.local.shared)
 }
 
 impl ConfigManager {

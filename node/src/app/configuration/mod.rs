@@ -49,7 +49,7 @@ use super::sites;
 
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
-pub(super) use forming::{FormationQuery, import};
+pub(super) use forming::{FormationQuery, has_only_file, import};
 pub(super) use newcomer::NewcomerGuard;
 pub(super) use own::read;
 pub(super) use projector::EdgeProjector;

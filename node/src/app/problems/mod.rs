@@ -36,7 +36,7 @@ use tracing::{error, info, warn};
 use weft_admin::api::ConfigSource as _;
 use weft_admin::problems::{ProblemBoard, ProblemChanges, ProblemFinding, ProblemSeverity, ProblemTracker};
 use weft_cluster::Storage;
-use weft_cluster::membership::{Cluster, MemberStatus};
+use weft_cluster::membership::{BootstrapProgress, Cluster, MemberStatus};
 use weft_config::policy::ConfigPolicy;
 use weft_recording::Recording;
 use weft_serve::forward::ForwardRegistry;
@@ -82,6 +82,7 @@ pub(super) struct CheckedParts {
     pub(super) sources: SourceRegistry,
     pub(super) forwards: ForwardRegistry,
     pub(super) recording: Arc<Recording>,
+    pub(super) bootstrap: BootstrapProgress,
     /// Set by each reload.
     pub(super) reload: SharedFindings,
 }
@@ -163,6 +164,7 @@ impl Checker {
         findings.extend(disk);
         findings.extend(self.machine.get());
         findings.extend(self.peers.get());
+        findings.extend(self.parts.bootstrap.notice().map(|notice| peers::describe_notice(node, notice)));
         findings.extend(self.parts.reload.get());
         findings.extend(recordings::check(node, &self.parts.recording));
         findings.extend(members.clock());

@@ -8,7 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use futures_util::future::join_all;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
-use weft_cluster::membership::Cluster;
+use weft_cluster::membership::{BootstrapNotice, Cluster};
 use weft_cluster::mesh::{ConnectionRefusal, Mesh};
 use weft_cluster::ownership::NodeId;
 use weft_config::Config;
@@ -28,6 +28,17 @@ pub(super) fn start(cluster: &Cluster, config: Arc<ArcSwap<Config>>) -> SharedFi
         actix_rt::spawn(run(mesh, cluster.id(), config, findings.clone()));
     }
     findings
+}
+
+pub(super) fn describe_notice(node: &str, notice: BootstrapNotice) -> ProblemFinding {
+    let (code, cause, remedy) = match notice {
+        BootstrapNotice::WaitingForPeers(missing) => (
+            ProblemCode::WaitingForPeers,
+            format!("it serves alone: {missing}"),
+            "start the other nodes with the same `cluster.bootstrap`",
+        ),
+    };
+    ProblemFinding::new(code, SubjectKind::Node, node, cause, remedy)
 }
 
 async fn run(mesh: Mesh, me: NodeId, config: Arc<ArcSwap<Config>>, findings: SharedFindings) {
@@ -58,7 +69,7 @@ async fn run(mesh: Mesh, me: NodeId, config: Arc<ArcSwap<Config>>, findings: Sha
                 }
                 Ok(hello) if hello.cluster != ClusterId::NONE => (
                     "the node there has formed another cluster, and clusters never merge",
-                    "keep one cluster, and restart the other nodes with new data folders; or take the address out of `peers`",
+                    "keep one cluster, and run `weft cluster leave` on the other nodes; or take the address out of `peers`",
                 ),
                 Err(ConnectionRefusal::Certificate) => (
                     "the node there and this one do not accept each other's certificates",

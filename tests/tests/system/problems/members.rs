@@ -131,7 +131,7 @@ fn machines_that_ran_alone_are_separate_clusters() {
     // The remedy.
     for node in &mut cluster.nodes[1..] {
         node.kill();
-        node.wipe();
+        tools::run(node.command().args(["cluster", "leave"]));
     }
     cluster.nodes[1..].iter_mut().for_each(Node::start);
     cluster.wait_formed();

@@ -30,3 +30,8 @@ pub fn run_main(main: fn() -> ExitCode) -> ExitCode {
         Err(_) => main(),
     }
 }
+
+/// Returns false, because Windows cannot replace the program of a process.
+pub const fn restart_on_exit() -> bool {
+    false
+}

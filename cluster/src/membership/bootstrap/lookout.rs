@@ -1,0 +1,93 @@
+//! Lets a node that has run alone look for its bootstrap peers while it keeps serving.
+//!
+//! The peers see it as a node without a cluster, so it counts towards `expect`. It stores nothing and joins nothing.
+
+use std::io;
+
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+use weft_proto::wire::hello::ClusterId;
+
+use super::formation::{DISCOVERY_INTERVAL, describe_wait, discover};
+use super::{BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, files};
+use crate::clock::Clock;
+use crate::identity::{Authority, AuthoritySeed, TlsIdentity};
+use crate::ownership::State;
+use crate::raft::{Disk as _, DiskImage, replay_log};
+
+/// Completes when the peers are there, or the search has failed. The cluster port is free again by then.
+pub type PeerSearch = oneshot::Receiver<Result<(), BootstrapError>>;
+
+impl BootstrapOptions {
+    /// The stored state, if the data folder has a cluster that has never had or invited a second member. Blocks.
+    pub fn solitary_state(&self) -> Option<State> {
+        if files::is_edge_folder(&self.folder)
+            || files::members(&self.folder).iter().any(|(id, _)| *id != self.state.id)
+        {
+            return None;
+        }
+        let image = self.storage.as_ref()?.load().ok().filter(|image| *image != DiskImage::default())?;
+        let (state, ..) = replay_log(&image).ok()?;
+        let members = state.members();
+        let is_alone = members.iter().all(|(node, _)| node == self.state.id) && members.removed().is_empty();
+        (is_alone && state.open_tokens().is_empty()).then_some(state)
+    }
+
+    /// Searches on a thread of its own. Once `keeps_cluster` holds, the node poses as a cluster, so that the peers do not
+    /// form another, and the first peer ends the search.
+    pub fn look_for_peers(
+        &self,
+        clock: Clock,
+        keeps_cluster: impl Fn() -> bool + Send + 'static,
+    ) -> io::Result<PeerSearch> {
+        let options = Self { seeds: Vec::new(), storage: None, faults: None, ..self.clone() };
+        let (done, search) = oneshot::channel();
+        std::thread::Builder::new().name("lookout".into()).spawn(move || {
+            let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+                // Dropping the runtime closes the sockets.
+                Ok(runtime) => runtime.block_on(options.wait_for_peers(clock, keeps_cluster)),
+                Err(error) => Err(error.into()),
+            };
+            options.progress.set_notice(None);
+            // The node may be stopping.
+            let _ = done.send(result);
+        })?;
+        Ok(search)
+    }
+
+    async fn wait_for_peers(&self, clock: Clock, keeps_cluster: impl Fn() -> bool) -> Result<(), BootstrapError> {
+        let BootstrapMode::Bootstrap { expect, peers, secret } = &self.mode else { return Ok(()) };
+        let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
+        let mut leaf = authority.issue(self.state.id, clock.wall())?;
+        let identity = TlsIdentity::new(&leaf, authority.certificate().clone())?;
+        // Without its output, the mesh tells joining nodes to try again.
+        let (mesh, _) = self.start_mesh(&identity, ClusterId::NONE)?;
+        loop {
+            if leaf.is_due(clock.wall()) {
+                leaf = authority.issue(self.state.id, clock.wall())?;
+                identity.replace(&leaf)?;
+            }
+            let (seen, missing) = tokio::select! {
+                biased;
+                () = until(&keeps_cluster), if mesh.cluster() == ClusterId::NONE => {
+                    mesh.set_cluster(ClusterId(rand::random()));
+                    continue;
+                }
+                found = discover(&mesh, peers) => found,
+            };
+            let mut others = seen.iter().filter(|(node, _)| **node != self.state.id);
+            if seen.len() >= *expect || others.any(|(_, (_, cluster))| *cluster != ClusterId::NONE || keeps_cluster()) {
+                mesh.leave().await;
+                return Ok(());
+            }
+            self.progress.set_notice(Some(BootstrapNotice::WaitingForPeers(describe_wait(*expect, &seen, &missing))));
+            sleep(DISCOVERY_INTERVAL).await;
+        }
+    }
+}
+
+async fn until(holds: impl Fn() -> bool) {
+    while !holds() {
+        sleep(DISCOVERY_INTERVAL).await;
+    }
+}

@@ -1,0 +1,121 @@
+//! Decides what a node that has run alone does when it is configured for a cluster.
+//!
+//! With footage, changes through the API or a past member, it keeps its own cluster, and the others join that. Otherwise it
+//! has nothing to lose: it sets its log aside and starts like a new node. If its bootstrap peers are not there yet, it
+//! serves alone, and restarts when they come.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tracing::{error, info};
+use weft_base::exit::Exit;
+use weft_base::sys;
+use weft_cluster::membership::{BootstrapMode, BootstrapOptions, PeerSearch, set_cluster_aside};
+use weft_cluster::{Clock, Storage};
+use weft_config::{LoadedConfig, Mode};
+use weft_recording::has_footage;
+
+use super::configuration::has_only_file;
+use super::{Node, StartError};
+
+/// Exists in the data folder from the start of the wait. Footage from after that does not count, or nodes that record while
+/// they wait would each keep a cluster.
+const MARKER: &str = "awaits-peers";
+
+/// The marker's content once the peers are there. They may be restarting too, so the next start does not look again.
+const FOUND: &[u8] = b"found";
+
+/// Peers that respond within this time save the node a restart.
+const FIRST_LOOK: Duration = Duration::from_millis(2500);
+
+/// A search for peers beside a node that serves alone.
+pub(super) struct PeerWait {
+    search: PeerSearch,
+    storage: Storage,
+}
+
+/// Prepares the data folder. If the node is to serve alone for now, changes the mode in `options` and returns the wait.
+/// `revision` follows the node's configuration. Blocks, before anything else runs on this thread.
+pub(super) async fn prepare(
+    loaded: &LoadedConfig,
+    options: &mut BootstrapOptions,
+    clock: Clock,
+    revision: watch::Receiver<u64>,
+) -> Result<Option<PeerWait>, StartError> {
+    let Some(storage) = options.storage.clone() else { return Ok(None) };
+    let failed = |error| StartError::data(&loaded.config.data_dir, error);
+    let marker = std::fs::read(options.folder.join(MARKER)).ok();
+    let expects_peers = matches!(options.mode, BootstrapMode::Bootstrap { expect: 2.., .. });
+    let is_unused = (expects_peers || matches!(options.mode, BootstrapMode::Token(_)))
+        && options.solitary_state().is_some_and(|state| has_only_file(&state, loaded))
+        && (expects_peers && marker.is_some() || !has_footage(&loaded.config));
+
+    if is_unused && expects_peers && loaded.config.mode == Mode::Cluster && marker.as_deref() != Some(FOUND) {
+        let search = options.look_for_peers(clock, move || *revision.borrow() > 0).map_err(failed)?;
+        let mut wait = PeerWait { search, storage: storage.clone() };
+        let Ok(found) = timeout(FIRST_LOOK, wait.search()).await else {
+            // The search needs the cluster port.
+            if options.state.cluster.is_some() {
+                set_aside(&storage, options).await.map_err(failed)?;
+            }
+            wait.mark(b"").await?;
+            info!("this node serves alone until its bootstrap peers are there");
+            options.mode = BootstrapMode::Alone;
+            return Ok(Some(wait));
+        };
+        found?;
+    }
+    if is_unused {
+        set_aside(&storage, options).await.map_err(failed)?;
+    }
+    if marker.is_some() {
+        std::fs::remove_file(options.folder.join(MARKER)).map_err(failed)?;
+    }
+    Ok(None)
+}
+
+async fn set_aside(storage: &Storage, options: &mut BootstrapOptions) -> io::Result<()> {
+    let aside = set_cluster_aside(storage, &mut options.state).await?;
+    info!("this node has only run alone, and can join a cluster; its former log is in {}", aside.display());
+    Ok(())
+}
+
+impl PeerWait {
+    async fn search(&mut self) -> Result<(), StartError> {
+        let ended =
+            (&mut self.search).await.map_err(|_| StartError::Cluster("the search for peers has stopped".into()))?;
+        ended.map_err(|error| StartError::Cluster(error.to_string()))
+    }
+
+    async fn mark(&self, content: &[u8]) -> Result<(), StartError> {
+        let written = self.storage.replace(MARKER, content.to_vec()).await.map_err(io::Error::other).flatten();
+        written.map_err(|error| StartError::data(self.storage.folder(), error))
+    }
+}
+
+/// Completes when the search ends; never if there is none. Safe to cancel.
+pub(super) async fn search_end(wait: &mut Option<PeerWait>) -> Result<(), StartError> {
+    match wait {
+        Some(wait) => wait.search().await,
+        None => std::future::pending().await,
+    }
+}
+
+impl Node {
+    /// Stops a node that has served alone, so that its next start enters the cluster.
+    pub(super) async fn restart_for_peers(self, mut search: Result<(), StartError>) -> Exit {
+        if let (Ok(()), Some(wait)) = (&search, &self.peer_wait) {
+            search = wait.mark(FOUND).await;
+        }
+        match search {
+            Ok(()) if sys::restart_on_exit() => info!("the bootstrap peers are there: restarting as a cluster node"),
+            Ok(()) => error!("the bootstrap peers are there: start this node again, unless it is a service"),
+            Err(error) => error!("{error}"),
+        }
+        self.stop().await;
+        // A service manager restarts the node only after a failure.
+        Exit::Failure
+    }
+}
