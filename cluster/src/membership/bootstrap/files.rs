@@ -239,6 +239,11 @@ pub(super) fn certified_node(folder: &Path) -> Option<NodeId> {
     leaf(folder).ok().map(|leaf| leaf.node())
 }
 
+/// Whether this node has taken part in a key rotation.
+pub(super) fn has_rotated_keys(folder: &Path) -> bool {
+    folder.join(EXTRA_AUTHORITIES).exists()
+}
+
 /// Whether the folder contains the CA key.
 pub(super) fn has_authority(folder: &Path) -> bool {
     folder.join(AUTHORITY_KEY).exists()

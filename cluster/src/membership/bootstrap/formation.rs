@@ -107,6 +107,7 @@ impl BootstrapOptions {
     ) -> Result<Bootstrap, BootstrapError> {
         let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
         let identity_files = IdentityFiles::under(authority, self.state.id, storage.clone(), now).await?;
+        identity_files.remember_secret(secret).await?;
         let cluster = ClusterId(rand::random());
         self.settle(&storage, cluster, true).await?;
         info!("starting a cluster from this node's existing data; other nodes can join it");
@@ -133,6 +134,7 @@ impl BootstrapOptions {
         let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
         let trusted = authority.certificate().hash();
         let identity_files = IdentityFiles::under(authority, self.state.id, storage.clone(), now).await?;
+        identity_files.remember_secret(secret).await?;
         let (mesh, output) = self.start_mesh(&identity_files.current, ClusterId::NONE)?;
         let formation_auth = FormationAuth::of(&self.mode);
         let key = LeafKey::draw()?;

@@ -9,6 +9,7 @@
 //!   existing data never founds a second cluster, and clusters never merge.
 //! - Any other node founds a cluster for others to join.
 
+mod credentials;
 mod files;
 mod formation;
 pub(super) mod invitations;
@@ -29,7 +30,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tracing::{info, warn};
+use tracing::info;
 use weft_proto::time::WallClock;
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::ClusterId;
@@ -194,7 +195,7 @@ impl BootstrapOptions {
                 return Err(BootstrapError::LostLog);
             }
             let identity_files = self.identity_files(storage, facts, clock.wall()).await?;
-            self.check_token(&identity_files.current)?;
+            self.check_credentials(&identity_files, facts).await?;
             let joining = if self.state.founder { founding } else { JoinMode::Admitted };
             let (mesh, output) = self.start_mesh(&identity_files.current, cluster)?;
             let members = files::members(&self.folder);
@@ -213,20 +214,6 @@ impl BootstrapOptions {
                 self.form(*expect, peers, secret, facts, storage, clock.wall()).await
             }
         }
-    }
-
-    /// Refuses another cluster's token for an edge. Other tokens only cause a warning, because a member may be started
-    /// with its old one for ever, even after a key rotation.
-    fn check_token(&self, identity: &TlsIdentity) -> Result<(), BootstrapError> {
-        let BootstrapMode::Token(token) = &self.mode else { return Ok(()) };
-        let is_foreign = token.authority != identity.authority().hash() && !identity.is_edge();
-        if is_foreign && token.is_edge {
-            return Err(BootstrapError::HasData);
-        }
-        if is_foreign {
-            warn!("the join token is ignored: it is from another cluster, or from before a key rotation");
-        }
-        Ok(())
     }
 
     fn start_mesh(&self, current: &TlsIdentity, cluster: ClusterId) -> io::Result<(Mesh, crate::mesh::MeshOutput)> {

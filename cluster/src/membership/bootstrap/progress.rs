@@ -28,6 +28,10 @@ pub struct BootstrapProgress {
 pub enum BootstrapNotice {
     /// It serves alone. The text describes the missing peers.
     WaitingForPeers(String),
+    /// Its join token is for the nodes at these addresses, but it is a member of another cluster.
+    TokenIgnored(String),
+    /// Its bootstrap secret is not the one that the cluster's keys derive from.
+    SecretChanged,
 }
 
 #[derive(Debug, Default)]

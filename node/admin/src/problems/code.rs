@@ -68,6 +68,8 @@ codes! {
     SingleVoter = "singleVoter", Warning, Shared, 7, "Single voter";
     ForeignPeer = "foreignPeer", Error, Local, 0, "Peer outside this cluster";
     WaitingForPeers = "waitingForPeers", Warning, Local, 0, "Cluster not formed yet";
+    JoinIgnored = "joinIgnored", Warning, Local, 0, "Join token ignored";
+    SecretChanged = "secretChanged", Warning, Local, 0, "Cluster secret does not match";
     EdgeRefused = "edgeRefused", Warning, Shared, 0, "Edge not let in";
     RelayBlocked = "relayBlocked", Error, Shared, 4, "Relay port blocked";
     LinkDown = "linkDown", Warning, Shared, 6, "No direct link";

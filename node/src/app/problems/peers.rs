@@ -8,6 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use futures_util::future::join_all;
 use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
+use weft_base::text::sanitize;
 use weft_cluster::membership::{BootstrapNotice, Cluster};
 use weft_cluster::mesh::{ConnectionRefusal, Mesh};
 use weft_cluster::ownership::NodeId;
@@ -36,6 +37,16 @@ pub(super) fn describe_notice(node: &str, notice: BootstrapNotice) -> ProblemFin
             ProblemCode::WaitingForPeers,
             format!("it serves alone: {missing}"),
             "start the other nodes with the same `cluster.bootstrap`",
+        ),
+        BootstrapNotice::TokenIgnored(addresses) => (
+            ProblemCode::JoinIgnored,
+            format!("its join token is for {}, but it already has another cluster", sanitize(&addresses)),
+            "to join, stop it and run `weft cluster leave`; to stay, start it without the token",
+        ),
+        BootstrapNotice::SecretChanged => (
+            ProblemCode::SecretChanged,
+            "its `secretFile` does not match the cluster's keys, so it admits no node by a secret".to_owned(),
+            "restore the secret and restart it, or remove `bootstrap` and use tokens; `weft cluster rekey` revokes a secret",
         ),
     };
     ProblemFinding::new(code, SubjectKind::Node, node, cause, remedy)

@@ -194,3 +194,23 @@ fn cut_off_edge_is_one_problem_on_each_side() {
     shop.heal();
     wait_end(api, "edgeDown");
 }
+
+#[test]
+fn ignored_token_and_changed_secret_are_listed() {
+    let _limit = Deadline::seconds(120);
+    let other = Cluster::form(&["x"]);
+    let mut cluster = Cluster::form(&["a"]);
+    let api = cluster.nodes[0].api_address();
+    add_path(&cluster, "own", &json!({}));
+    cluster.nodes[0].start_with(&["--join", &other.nodes[0].token(600)]);
+    wait_start(api, "joinIgnored", &[&other.nodes[0].peer(), "weft cluster leave"]);
+
+    let secret = std::fs::read(cluster.secret_file()).unwrap();
+    std::fs::write(cluster.secret_file(), "another secret of sufficient length").unwrap();
+    cluster.nodes[0].start();
+    wait_start(api, "secretChanged", &[]);
+    wait_end(api, "joinIgnored");
+    std::fs::write(cluster.secret_file(), secret).unwrap();
+    cluster.nodes[0].start();
+    wait_end(api, "secretChanged");
+}
