@@ -72,6 +72,18 @@ impl SharedConfig {
         self.global.is_empty() && self.path_defaults.is_empty() && !self.has_paths()
     }
 
+    /// Adds the keys and paths of an `earlier` file that this one lacks.
+    pub fn completed_from(&self, mut earlier: Self) -> Self {
+        earlier.global.extend(self.global.clone());
+        earlier.path_defaults.extend(self.path_defaults.clone());
+        if self.has_paths() {
+            for (name, keys) in &self.paths {
+                earlier.paths.insert_mut(name.clone(), keys.clone());
+            }
+        }
+        earlier
+    }
+
     /// Whether it has other paths than a file without `paths` has.
     fn has_paths(&self) -> bool {
         self.paths.iter().any(|(name, keys)| name != ALL_OTHERS || !keys.values().is_empty())

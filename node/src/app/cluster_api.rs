@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use weft_admin::api::{
-    ClusterError, ClusterFuture, ClusterSource, DetourView, LoadView, MoveTarget, NamedNode, NodeView, PathView,
-    RelayLinkView, StatusView, Timestamp, WhyView,
+    ClusterBackup, ClusterError, ClusterFuture, ClusterSource, ConfigSource as _, DetourView, LoadView, MoveTarget,
+    NamedNode, NodeView, PathView, RelayLinkView, StatusView, Timestamp, WhyView,
 };
 use weft_cluster::membership::{Cluster, Detour, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::{
@@ -16,11 +15,11 @@ use weft_cluster::ownership::{
 };
 use weft_cluster::raft::ProposeError;
 use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
-use weft_config::Config;
 use weft_config::policy::unplaceable;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
+use super::configuration::{ConfigManager, append_file};
 use super::offers::SourceOffers;
 use super::problems::links;
 use super::problems::members::{self, Members};
@@ -34,7 +33,7 @@ pub(super) struct ClusterApi {
     /// `None` on a standalone node.
     relays: Option<Relays>,
     offers: Arc<SourceOffers>,
-    config: Arc<ArcSwap<Config>>,
+    config: Arc<ConfigManager>,
 }
 
 /// How long a read waits to catch up with the leader before it falls back to local state.
@@ -59,7 +58,7 @@ impl ClusterApi {
         node: String,
         relays: Option<Relays>,
         offers: Arc<SourceOffers>,
-        config: Arc<ArcSwap<Config>>,
+        config: Arc<ConfigManager>,
     ) -> Self {
         Self { cluster, history, node, relays, offers, config }
     }
@@ -75,8 +74,8 @@ impl ClusterApi {
 
     /// Describes settings that do not do what they seem to.
     fn warnings(&self) -> Vec<String> {
-        let config = self.config.load();
-        let placement = sites::describe_unplaceable(&unplaceable(&config, &self.cluster.state().read(), None));
+        let config = &self.config.in_force().config;
+        let placement = sites::describe_unplaceable(&unplaceable(config, &self.cluster.state().read(), None));
         config.auth.ignored_paths.iter().map(|(_, warning)| warning.clone()).chain(placement).collect()
     }
 
@@ -396,13 +395,19 @@ impl ClusterSource for ClusterApi {
         .boxed()
     }
 
-    fn backup(&self) -> ClusterFuture<'_, Vec<u8>> {
+    fn backup(&self) -> ClusterFuture<'_, ClusterBackup> {
         async {
             if self.cluster.state().read().follows_view(self.cluster.id()) {
                 return Err(ClusterError::Conflict("an edge has only a part of the state: back up a core node".into()));
             }
-            self.cluster.catch_up(CHANGE_TIMEOUT).await.map_err(unavailable)?;
-            Ok(self.cluster.backup())
+            let caught_up = self.cluster.catch_up(CHANGE_TIMEOUT).await;
+            // A node that has never received the configuration has nothing worth saving.
+            if self.cluster.identity().is_some() && self.cluster.state().read().revision() == 0 {
+                caught_up.map_err(unavailable)?;
+            }
+            let mut bytes = self.cluster.backup();
+            append_file(&mut bytes, &self.config.in_force());
+            Ok(ClusterBackup { bytes, is_confirmed: caught_up.is_ok() })
         }
         .boxed()
     }

@@ -61,7 +61,7 @@ use weft_serve::server::{RunningServer, ServerError};
 
 pub(crate) use self::access::summary as access_summary;
 pub(crate) use self::cluster::secret;
-pub(crate) use self::configuration::stored_config;
+pub(crate) use self::configuration::{restore_file, stored_config};
 pub(crate) use self::control::API_ADDRESS_FILE;
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};

@@ -186,7 +186,7 @@ impl Node {
                 label,
                 relays,
                 offers.clone(),
-                policy.config.clone(),
+                configuration.clone(),
             )),
             balance: Arc::new(routing::BalanceApi::new(cluster.clone(), policy.clone(), moves)),
             config: configuration.clone(),

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 use url::{Position, Url};
+use weft_admin::api::WARNING_HEADER;
 use weft_config::LoadSource;
 use weft_serve::io::client::{HttpClient, HttpClientError, Trust};
 
@@ -290,6 +291,9 @@ fn unreachable(url: &Url, cause: &dyn ToString) -> ApiClientError {
 
 /// Returns the body of a successful response, or the error. `advice` is appended to a 401.
 fn body_of(response: &Response<Bytes>, advice: &str) -> Result<Vec<u8>, ApiClientError> {
+    if let Some(warning) = response.headers().get(WARNING_HEADER).and_then(|value| value.to_str().ok()) {
+        super::complain(&format!("warning: {warning}"));
+    }
     let status = response.status();
     if status.is_success() {
         return Ok(response.body().to_vec());

@@ -67,7 +67,7 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             backup_to_stdout(&api(client)).map_or_else(|error| finish(Err(error)), |()| Exit::Ok)
         }
         ClusterCommand::Backup { file, ask: client } => finish(backup(&api(client), &file)),
-        ClusterCommand::Restore { file } => offline(source, |loaded| restore(&loaded.config, &file)),
+        ClusterCommand::Restore { file } => offline(source, |loaded| restore(loaded, &file)),
         ClusterCommand::Recover { .. } => offline(source, |loaded| recover(&loaded.config)),
         ClusterCommand::Leave { yes, force } => offline(source, |loaded| leave(loaded, yes, force)),
     }

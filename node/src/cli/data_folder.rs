@@ -13,7 +13,7 @@ use weft_config::{Config, LoadSource, LoadedConfig};
 
 use super::cluster::finish;
 use super::{complain, prompt, refuse};
-use crate::app::stored_config;
+use crate::app::{restore_file, stored_config};
 
 /// Runs a command directly on the data folder. The node must be stopped.
 pub(super) fn offline(source: &LoadSource, work: impl FnOnce(&LoadedConfig) -> Result<String, String>) -> Exit {
@@ -34,15 +34,20 @@ fn base() -> u64 {
     u64::try_from(now.as_micros()).unwrap_or(u64::MAX)
 }
 
-pub(super) fn restore(config: &Config, file: &Path) -> Result<String, String> {
+pub(super) fn restore(loaded: &LoadedConfig, file: &Path) -> Result<String, String> {
+    let config = &loaded.config;
     let bytes = fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let state = read_backup(&bytes).map_err(|error| format!("{}: {error}", file.display()))?;
+    let mut state = read_backup(&bytes).map_err(|error| format!("{}: {error}", file.display()))?;
+    let has_added = restore_file(&bytes, &mut state, loaded).map_err(|error| format!("{}: {error}", file.display()))?;
     let storage = open(config)?;
     if storage.recall().is_ok() {
         return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
     }
     let node = draw_id();
     begin(&storage, &state, node, (0, 0), None)?;
+    if has_added {
+        complain("The backup has settings that this node's file lacks. They now count as changes through the API.");
+    }
     let edges = if state.edges().is_empty() { "" } else { ". Let each edge in with `weft cluster approve`" };
     Ok(format!("restored: start this node, and invite others with `weft cluster token`{edges}"))
 }

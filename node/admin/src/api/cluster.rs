@@ -73,7 +73,20 @@ pub trait ClusterSource: FleetSource {
     fn rekey(&self) -> ClusterFuture<'_, usize>;
 
     /// Exports the replicated state for `weft cluster restore`, without keys and join tokens.
-    fn backup(&self) -> ClusterFuture<'_, Vec<u8>>;
+    fn backup(&self) -> ClusterFuture<'_, ClusterBackup>;
+}
+
+/// The header of a successful response that has a warning for the operator.
+pub const WARNING_HEADER: &str = "weft-warning";
+
+const UNCONFIRMED_BACKUP: &str = "no quorum has confirmed this backup: it lacks any changes that this node has missed";
+
+/// A node's copy of the replicated state.
+pub struct ClusterBackup {
+    /// The content of the file.
+    pub bytes: Vec<u8>,
+    /// Whether it is known to have all committed changes.
+    pub is_confirmed: bool,
 }
 
 /// The cluster's status, as seen by one node.
@@ -359,8 +372,9 @@ async fn remove(
 }
 
 async fn backup(State(source): ClusterState) -> Result<Response, ClusterError> {
-    let bytes = source.backup().await?;
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
+    let ClusterBackup { bytes, is_confirmed } = source.backup().await?;
+    let warning = (!is_confirmed).then_some([(WARNING_HEADER, UNCONFIRMED_BACKUP)]);
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], warning, bytes).into_response())
 }
 
 impl IntoResponse for ClusterError {

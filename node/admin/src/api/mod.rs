@@ -75,7 +75,8 @@ pub use auth::{AuthPeerRequest, answer_auth};
 pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
 pub use cameras::CameraSearch;
 pub use cluster::{
-    ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView, StatusView, WhyView,
+    ClusterBackup, ClusterError, ClusterFuture, ClusterSource, DetourView, NodeView, PathView, RelayLinkView,
+    StatusView, WARNING_HEADER, WhyView,
 };
 pub use config::{ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, WriteRequest, WriteResponse};
 pub use config_paths::SourceTrial;

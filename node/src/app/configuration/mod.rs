@@ -4,6 +4,7 @@
 //! (`follow`), and only then does the caller get a response. On a standalone node, the same log stores the edits that
 //! overlay its file.
 
+mod backup;
 mod deferred;
 mod follow;
 mod forming;
@@ -47,6 +48,8 @@ pub(super) use self::trial::TrialRequest;
 use self::writer::{QueuedChange, WrittenChange};
 use super::sites;
 
+pub(super) use backup::append_file;
+pub(crate) use backup::restore_file;
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
 pub(super) use forming::{FormationQuery, has_only_file, import};

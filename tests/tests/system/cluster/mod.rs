@@ -11,6 +11,7 @@ mod formation;
 mod growing;
 mod high_latency;
 mod load_balancers;
+mod lone_survivor;
 mod low_bandwidth;
 mod many_edges;
 mod merged_api;

@@ -1,0 +1,58 @@
+//! Adds a standalone node's file to its backup. Its state has only the changes that were made on top of that file.
+//!
+//! The shared keys of the file follow the state, where older releases ignore them.
+
+use std::sync::Arc;
+
+use weft_admin::api::WriteRequest;
+use weft_cluster::Clock;
+use weft_cluster::ownership::{Entry, EntryResponse, State};
+use weft_config::{Edit, EffectiveConfig, LoadedConfig, RevisionInfo, SharedConfig};
+use weft_proto::wire::SCALE_LEVEL;
+
+use super::plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange};
+use super::stored::stored_config;
+
+/// Precedes the keys, which are JSON and so contain no zero byte. A zero also ends the optional parts of the state.
+const FILE_MARK: &[u8] = b"\0weft file 1\n";
+
+/// Appends the node's file to a backup, if the file is in effect.
+pub(in crate::app) fn append_file(backup: &mut Vec<u8>, config: &EffectiveConfig) {
+    if config.document.whole.is_none() {
+        backup.extend(FILE_MARK);
+        // Cannot fail: all map keys are strings.
+        backup.extend(serde_json::to_vec(&config.local.shared).unwrap_or_default());
+    }
+}
+
+/// Adds to a restored state what the file in its backup had, and the `loaded` one lacks. Returns whether there was any.
+pub(crate) fn restore_file(backup: &[u8], state: &mut State, loaded: &LoadedConfig) -> Result<bool, String> {
+    let tail = backup.iter().rposition(|byte| *byte == 0).map(|at| &backup[at..]);
+    let Some(json) = tail.and_then(|tail| tail.strip_prefix(FILE_MARK)) else { return Ok(false) };
+    let earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
+    let config = Arc::new(stored_config(state, loaded).ok_or("the backup needs a newer version of Weft")?);
+    let wanted = config.document.over(&config.local.shared.completed_from(earlier));
+    let edit = Edit::Import("the file in the backup".into(), wanted);
+    let changes =
+        [Arc::new(RequestedChange { edit, request: WriteRequest { is_privileged: true, ..WriteRequest::default() } })];
+    let id = uuid::Uuid::new_v4().simple().to_string();
+    let info = RevisionInfo { at_micros: Clock::start().wall().unix_micros(), ..RevisionInfo::default() };
+    loop {
+        let basis = PlanBasis::new(config.clone(), false, state, std::iter::empty());
+        let plan = basis.plan(&changes, (&id, info.clone()), |_| Ok(()));
+        let CommitPlan { outcomes, step } = plan.map_err(|error| error.to_string())?;
+        if let Some(Err(error)) = outcomes.first() {
+            return Err(format!("its settings conflict with this node's file: {error}"));
+        }
+        let entry = match step {
+            CommitStep::Nothing => return Ok(false),
+            CommitStep::Propose(entry) => *entry,
+            CommitStep::RaiseLevel(_) => Entry::RaiseLevel { level: SCALE_LEVEL },
+        };
+        match state.apply(config.revision + 1, &entry) {
+            EntryResponse::Revision(_) => return Ok(true),
+            EntryResponse::Done => {}
+            refusal => return Err(format!("cannot store its settings: {refusal}")),
+        }
+    }
+}
