@@ -96,6 +96,13 @@ impl NodeStatus {
 }
 
 impl MemberStatus {
+    /// Whether the other members would have no quorum if this one stopped now.
+    pub fn needs_vote_of(&self, node: NodeId) -> bool {
+        let voters = &self.raft_status.voters;
+        let works = |other: &&NodeStatus| other.id != node && other.voter && other.state.is_running() && !other.suspect;
+        voters.contains(&node) && self.nodes.len() > 1 && self.nodes.iter().filter(works).count() <= voters.len() / 2
+    }
+
     /// Whether a new node is about to become a voter or replace a dead node. Until then, stopping another node may lose
     /// the quorum.
     pub fn is_settling(&self, me: NodeId) -> bool {

@@ -47,6 +47,11 @@ fn cluster(layers: &mut Layers, config: &Config) {
     if config.mode == Mode::Standalone && layers.global.contains_key("cluster") {
         warn(layers, "cluster", "`mode` is `standalone`: the `cluster` section has no effect");
     }
+    if config.cluster.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.expect == 2) {
+        let message =
+            "`expect` is 2: one of the nodes is the only voter, and the other has no quorum without it; add a witness";
+        warn(layers, "cluster", message);
+    }
     let timings = &config.cluster.timings;
     let clash = if timings.election_timeout < timings.heartbeat * 4 {
         Some("`electionTimeout` must be at least four times `heartbeat`, or a late packet causes an election")

@@ -184,24 +184,27 @@ fn detour_view(status: &MemberStatus, Detour { between: (a, b), via }: Detour) -
     DetourView { from, to, via: via.map(|via| name_in(status, via)) }
 }
 
-fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> NodeView {
-    let mut reaches: Vec<String> = node.reaches.iter().map(|other| name_in(status, *other)).collect();
-    reaches.sort_unstable();
-    let (scope, metered) = (node.edge.then(|| state.scope(node.id).patterns()), state.is_metered(node.id));
-    let state = match node.state {
+const fn state_name(node: &NodeStatus) -> &'static str {
+    match node.state {
         MemberState::Joined => "joined",
         MemberState::Up if node.suspect => "suspect",
         MemberState::Up => "up",
         MemberState::Draining => "draining",
         MemberState::Down => "down",
-    };
+    }
+}
+
+fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> NodeView {
+    let mut reaches: Vec<String> = node.reaches.iter().map(|other| name_in(status, *other)).collect();
+    reaches.sort_unstable();
+    let (scope, metered) = (node.edge.then(|| state.scope(node.id).patterns()), state.is_metered(node.id));
     // The last measurement says nothing about a node that is silent.
     let link = node.link.filter(|_| !node.suspect && node.state != MemberState::Down);
     NodeView {
         id: node.id.to_string(),
         name: node.facts.name.clone(),
         zone: node.facts.zone.clone(),
-        state,
+        state: state_name(node),
         has_stopped: node.has_stopped,
         role: node.role(),
         scope,
@@ -218,6 +221,7 @@ fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[R
         accepts_connections: node.is_dialable,
         via: node.via.map(|via| name_in(status, via)),
         lagging: node.is_lagging,
+        needed_for_quorum: status.needs_vote_of(node.id),
         load: node.load.as_deref().map(LoadView::of),
     }
 }
@@ -425,7 +429,8 @@ pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a Node
         }
         [known] => Ok(*known),
         several => {
-            let ids: Vec<String> = several.iter().map(|node| node.id.to_string()).collect();
+            let describe = |node: &&NodeStatus| format!("{} ({} at {})", node.id, state_name(node), node.facts.address);
+            let ids: Vec<String> = several.iter().map(describe).collect();
             let message = format!("several nodes are called {node}; name one by its id: {}", ids.join(", "));
             Err(ClusterError::Conflict(message))
         }

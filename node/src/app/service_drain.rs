@@ -6,6 +6,8 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 use weft_admin::api::{ApiSource as _, DrainCommand};
 use weft_cluster::Occupants;
+use weft_cluster::membership::MemberStatus;
+use weft_cluster::ownership::MemberState;
 
 use super::Node;
 
@@ -27,10 +29,21 @@ impl Node {
             while !self.fabric.is_draining() || self.fabric.occupants() != Occupants::default() {
                 sleep(POLL_INTERVAL).await;
             }
+            while self.cluster.status().await.is_some_and(|status| is_handing_vote_on(&status)) {
+                sleep(POLL_INTERVAL).await;
+            }
         };
         if timeout(limit, drained).await.is_err() {
             let Occupants { publishers, readers } = self.fabric.occupants();
             info!(publishers, readers, "`serviceDrainTimeout` has passed: disconnecting the remaining clients");
         }
     }
+}
+
+/// Whether this draining node is the only voter and has an heir, or is in the middle of changing the voters.
+fn is_handing_vote_on(status: &MemberStatus) -> bool {
+    let raft = &status.raft_status;
+    let mut others = status.nodes.iter().filter(|node| Some(node.id) != raft.leader && node.state == MemberState::Up);
+    let has_heir = others.any(|node| !node.facts.witness && !node.edge && node.is_dialable == Some(true));
+    raft.leads && (raft.voters.len() == 1 && has_heir || raft.changing_to.is_some())
 }

@@ -116,6 +116,7 @@ fn status(status: &Value, problems: &[String]) -> String {
     let mut lines = vec![
         format!("leader: {}", text(&status["leader"])),
         format!("quorum: {quorum}"),
+        format!("term: {}, log index {}, applied {}", status["term"], status["log"][0], status["log"][1]),
         format!("level: {}", status["level"]),
     ];
     let revision = status["configuration"]["revision"].as_u64();

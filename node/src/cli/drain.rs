@@ -10,14 +10,17 @@ use weft_base::text::count;
 
 use super::client::ApiClient;
 use super::cluster::finish;
-use super::say;
 use super::table::text;
+use super::{complain, say};
 
 /// How often the drain's progress is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long after the deadline a node may take to become empty.
 const GRACE: Duration = Duration::from_secs(10);
+
+/// How long the only voter may take to hand its vote on.
+const VOTE_HANDOVER: Duration = Duration::from_secs(2);
 
 /// Starts a drain. With `wait`, blocks until the node refuses clients and has no publishers or readers.
 pub(super) fn begin(client: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
@@ -26,8 +29,28 @@ pub(super) fn begin(client: &ApiClient, node: Option<String>, deadline: Option<D
         let request = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
         let view = request_json(client, Method::POST, &path, request)?;
         let view = if wait { until_empty(client, &path, deadline)? } else { view };
+        if stays_needed(client, &node) {
+            complain(&format!(
+                "warning: if node {node} stops now, the others have no quorum; `weft cluster status` shows the voters"
+            ));
+        }
         Ok(if client.json { view.to_string() } else { sentence(&view) })
     }))
+}
+
+/// Whether the cluster needs a node's vote. The only voter hands it on when it drains, which takes a moment.
+fn stays_needed(client: &ApiClient, node: &str) -> bool {
+    let begun = Instant::now();
+    loop {
+        let nodes: Vec<Value> = client.get("/cluster/nodes").unwrap_or_default();
+        let drained = nodes.iter().find(|it| it["name"] == node || it["id"] == node);
+        let is_needed = drained.is_some_and(|it| it["neededForQuorum"] == true);
+        let has_heir = nodes.iter().any(|it| it["state"] == "up" && it["role"] != "edge" && Some(it) != drained);
+        if !is_needed || !has_heir || begun.elapsed() >= VOTE_HANDOVER {
+            return is_needed;
+        }
+        sleep(POLL_INTERVAL);
+    }
 }
 
 /// Ends a drain.

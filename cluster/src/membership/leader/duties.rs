@@ -19,13 +19,20 @@ impl<T: Transport> CoreMember<T> {
         for action in self.due_actions(raft_status, now) {
             self.perform(action);
         }
-        if raft_status.leads && raft_status.stalled.is_some() {
-            // A leader with a stalled disk could still commit through its followers, but it refuses proposals.
+        if raft_status.leads && self.should_resign(raft_status) {
             self.once(MemberTask::Resign, |member| async move {
                 // A failed transfer is retried on the next tick.
                 let _ = member.resign().await;
             });
         }
+    }
+
+    fn should_resign(&self, raft_status: &RaftStatus) -> bool {
+        // A leader that is removing itself finishes that first.
+        let has_lost_vote =
+            !raft_status.voters.contains(&self.id()) && !self.consensus().leaving_voters().contains(&self.id());
+        // A leader with a stalled disk could still commit through its followers, but it refuses proposals.
+        raft_status.stalled.is_some() || has_lost_vote && raft_status.applied == raft_status.last
     }
 
     fn due_actions(&self, raft_status: &RaftStatus, now: Now) -> Vec<LeaderAction> {

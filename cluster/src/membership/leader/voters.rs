@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use weft_proto::time::Now;
 
-use crate::ownership::{MemberState, Members, NodeId};
+use crate::ownership::{MemberRecord, MemberState, Members, NodeId};
 
 /// The maximum number of voters. Each entry waits for a majority's disks, and five voters tolerate two failures.
 pub const VOTERS_MAX: usize = 5;
@@ -79,7 +79,7 @@ impl VoterPlanner<'_> {
         if voters != *self.voters && !voters.is_empty() {
             return Some(MembershipChange::SetVoters(voters));
         }
-        self.replacement(now)
+        self.replacement(now).or_else(|| self.handover())
     }
 
     /// Chooses the initial voters of a new cluster: an odd number of nodes, including this one.
@@ -116,6 +116,22 @@ impl VoterPlanner<'_> {
         up && self.replicated.get(&node).is_some_and(|at| at.saturating_add(BEHIND_MAX) >= self.last)
     }
 
+    /// Moves a vote without waiting: from a dead voter to a node that has its name, and from the only voter when it drains.
+    fn handover(&self) -> Option<MembershipChange> {
+        self.voters.iter().find_map(|voter| {
+            let member = self.members.get(*voter)?;
+            let is_heir = |heir: &MemberRecord| match member.state {
+                MemberState::Down => heir.facts.name == member.facts.name,
+                MemberState::Draining => self.voters.len() == 1 && !heir.facts.witness,
+                MemberState::Joined | MemberState::Up => false,
+            };
+            let mut ready = self.learners.iter().filter(|node| self.is_ready(**node));
+            let heir = ready.find(|node| self.members.get(**node).is_some_and(is_heir))?;
+            let others = self.voters.iter().filter(|other| *other != voter);
+            Some(MembershipChange::SetVoters(others.chain([heir]).copied().collect()))
+        })
+    }
+
     fn replacement(&self, now: Now) -> Option<MembershipChange> {
         let long_gone = |node: &&NodeId| {
             let down = self.down_since.get(*node);
@@ -147,7 +163,8 @@ mod tests {
     fn members(count: u64) -> State {
         let mut state = State::default();
         for node in 1..=count {
-            let facts = MemberInfo { zone: format!("zone {}", node % 2), ..MemberInfo::default() };
+            let facts =
+                MemberInfo { name: format!("n{node}"), zone: format!("zone {}", node % 2), ..MemberInfo::default() };
             let node = NodeId(node);
             state.apply(node.0 * 2, &Entry::Join { node, facts: facts.clone(), token: None });
             state.apply(node.0 * 2 + 1, &Entry::NodeUp { node, incarnation: 1, facts });
@@ -244,6 +261,25 @@ mod tests {
         let mut alone = TestLeader::of(3, [1, 2, 3]);
         alone.down_since.insert(NodeId(2), Now::from_micros(0));
         assert_eq!(alone.next(6000), None, "the voter set must not shrink");
+    }
+
+    #[test]
+    fn namesake_gets_a_dead_nodes_vote_at_once() {
+        let mut leader = TestLeader::of(4, [1, 2, 3]);
+        leader.state.apply(100, &Entry::NodeDown { node: NodeId(2), incarnation: 1, plan: Vec::new() });
+        assert_eq!(leader.next(0), None);
+        let facts = MemberInfo { name: "n2".into(), ..MemberInfo::default() };
+        leader.state.apply(101, &Entry::NodeUp { node: NodeId(4), incarnation: 2, facts });
+        assert_eq!(leader.next(0), Some(MembershipChange::SetVoters(nodes([1, 3, 4]))));
+    }
+
+    #[test]
+    fn only_a_single_voter_drains_its_vote() {
+        let changes = [TestLeader::of(2, [1]), TestLeader::of(4, [1, 2, 3])].map(|mut leader| {
+            leader.state.apply(100, &Entry::Drain { node: NodeId(1), incarnation: 1, drained: true });
+            leader.next(0)
+        });
+        assert_eq!(changes, [Some(MembershipChange::SetVoters(nodes([2]))), None]);
     }
 
     #[test]

@@ -177,6 +177,8 @@ pub struct NodeView {
     pub via: Option<String>,
     /// Whether its copy of the log stays behind the leader's.
     pub lagging: bool,
+    /// Whether the other members would have no quorum if it stopped now.
+    pub needed_for_quorum: bool,
     /// Its load; null if it is silent, has no link with the responding node, or runs an older release.
     pub load: Option<LoadView>,
 }

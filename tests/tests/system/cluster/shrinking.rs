@@ -1,10 +1,11 @@
 //! A cluster shrinks to one node with `weft cluster remove`, and keeps its quorum.
 
 use serde_json::json;
-use weft_tests::cluster::Cluster;
+use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 
-use crate::recording::support::run_weft;
+use super::growing::run_on;
+use crate::recording::support::{assert_says, run_weft};
 
 /// Removes a node through `last`, which must then accept a change.
 fn remove(cluster: &Cluster, removed: usize, last: usize) {
@@ -45,4 +46,36 @@ fn only_voter_can_be_removed() {
     let cluster = form(&["a", "b"]);
     let voter = cluster.leader();
     remove(&cluster, voter, 1 - voter);
+}
+
+#[test]
+fn drain_moves_the_only_vote() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = form(&["a", "b"]);
+    let voter = cluster.leader();
+    assert_says(run_on(&cluster.nodes[voter], "cluster drain --wait"), 0, &["is empty"]);
+    cluster.wait("the other node to lead", |cluster| cluster.leader() != voter);
+    cluster.nodes[voter].kill();
+    drop(cluster.publish(1 - voter, "live"));
+    assert_says(run_on(&cluster.nodes[voter], "config check"), 0, &["the only voter"]);
+}
+
+#[test]
+fn dead_node_is_replaced_under_its_name() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster = Cluster::form_with_real_timers(&["a", "b", "c"]);
+    cluster.nodes[2].kill();
+    cluster.wait("c to be down", |cluster| cluster.sees(0, 2, "down"));
+    assert_says(run_on(&cluster.nodes[0], "cluster drain b"), 0, &["if node b stops now, the others have no quorum"]);
+
+    let token = cluster.nodes[0].token(600);
+    let new = cluster.add(&Setup::new("c"));
+    cluster.nodes[new].start_with(&["--join", &token]);
+    cluster.wait("the new node to vote", |cluster| {
+        let nodes = cluster.nodes[0].ask("/cluster/nodes");
+        nodes.as_array().unwrap().iter().any(|it| it["address"] == cluster.nodes[new].peer() && it["role"] == "voter")
+    });
+    let dead = format!("(down at {})", cluster.nodes[2].peer());
+    assert_says(run_on(&cluster.nodes[0], "cluster remove c"), 1, &[&dead]);
+    assert_says(run_on(&cluster.nodes[0], "cluster status"), 0, &["term: ", "log index"]);
 }

@@ -52,6 +52,7 @@ fn status(state_of_b: &'static str, leader: &str, applied: u64) -> Arc<StatusVie
         accepts_connections: None,
         via: None,
         lagging: false,
+        needed_for_quorum: false,
         load: None,
         relay_links: Vec::new(),
     };
