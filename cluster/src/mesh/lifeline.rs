@@ -19,7 +19,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::hello::{ConnectionPurpose, Hello, HelloMessage};
 
-use super::control::Backoff;
+use super::control::{Backoff, HELLO_DEADLINE};
 use super::faults::{self, FaultDirection};
 use super::handshake_limiter::{AddressTrust, HandshakePermit};
 use super::hello::read_hello;
@@ -39,6 +39,21 @@ pub(super) fn acceptor(identity: &TlsIdentity) -> io::Result<TlsAcceptor> {
     let config = tls::server(identity, ClientAuth::Certified, &[LIFELINE_PROTOCOL]).map_err(io::Error::other)?;
     Ok(Arc::new(config).into())
 }
+
+/// Whether a process serves the TCP port at this address. The kernel also accepts connections for a frozen process, but
+/// only a running one closes them.
+pub async fn responds_on_tcp(address: &str) -> bool {
+    let closed = async {
+        let mut stream = TcpStream::connect(address).await?;
+        stream.shutdown().await?;
+        stream.read(&mut [0]).await
+    };
+    matches!(timeout(HELLO_DEADLINE / 2, closed).await, Ok(Ok(0)))
+}
+
+/// Describes a node that [responds on TCP](responds_on_tcp) while QUIC times out. QUIC needs datagrams of 1,200 bytes (RFC
+/// 9000 section 14).
+pub const TCP_ONLY: &str = "answers on TCP but not on UDP, which needs an open port and an MTU of at least 1280";
 
 /// Accepts lifeline connections forever.
 pub(super) async fn listen(shared: Arc<Shared>, listener: TcpListener, acceptor: TlsAcceptor) {

@@ -78,6 +78,7 @@ pub(crate) use self::table::DialAction;
 
 pub use self::address_book::AddressBook;
 pub use self::join::{IncomingJoin, JoinError, JoinedCluster, join, renew};
+pub use self::lifeline::{TCP_ONLY, responds_on_tcp};
 pub use self::port_failure::PortFailure;
 pub use self::refusal::ConnectionRefusal;
 pub use self::status::{LinkStatus, MeshCounts, PeerStatus};

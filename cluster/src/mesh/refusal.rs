@@ -28,7 +28,7 @@ pub enum ConnectionRefusal {
     /// The peer's certificate has expired, or belongs to another cluster or node.
     #[error(
         "has no valid certificate: it has a different secret, belongs to another cluster, is not the node expected \
-         at that address, or its certificate has expired"
+         at that address, its certificate has expired, or one of the two clocks is wrong"
     )]
     Certificate = 4,
     /// The TLS or QUIC handshake failed for another reason.

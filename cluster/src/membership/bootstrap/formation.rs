@@ -19,7 +19,7 @@ use super::files::IdentityFiles;
 use super::{Bootstrap, BootstrapError, BootstrapMode, BootstrapOptions, bootstrap, files, greet};
 use crate::identity::{Authority, AuthoritySeed, LeafKey};
 use crate::membership::thread::JoinMode;
-use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, join};
+use crate::mesh::{ConnectionRefusal, JoinError, JoinedCluster, Mesh, TCP_ONLY, join, responds_on_tcp};
 use crate::storage::Storage;
 
 /// The interval between peer discovery rounds.
@@ -188,31 +188,40 @@ fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
     seen.first_key_value().is_some_and(|(first, _)| *first == me)
 }
 
-/// Probes the addresses. Returns the nodes found, including this one, and the addresses that failed, with the reason.
-pub(super) async fn discover(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<(String, ConnectionRefusal)>) {
-    let asked = peers.iter().map(|address| async move { (address.clone(), mesh.acquaint(address).await) });
-    let (mut seen, mut missing) = (DiscoveredPeers::new(), Vec::new());
-    for (address, answer) in futures_util::future::join_all(asked).await {
+/// Probes the addresses. Returns the nodes found, including this one, and a sentence for each address that failed.
+pub(super) async fn discover(mesh: &Mesh, peers: &[String]) -> (DiscoveredPeers, Vec<String>) {
+    let asked = peers.iter().map(|address| async move {
+        // Both start together, or a node that starts in between would seem to answer only on TCP.
+        let (answer, has_tcp) = tokio::join!(mesh.acquaint(address), responds_on_tcp(address));
+        (address, answer, has_tcp)
+    });
+    let mut seen = DiscoveredPeers::new();
+    let mut missing = Vec::new();
+    for (address, answer, has_tcp) in futures_util::future::join_all(asked).await {
         match answer {
-            Ok(hello) => drop(seen.insert(hello.node, (address, hello.cluster))),
-            Err(refusal) => missing.push((address, refusal)),
+            Ok(hello) => drop(seen.insert(hello.node, (address.clone(), hello.cluster))),
+            Err(refusal) => missing.push(describe_refusal(address, refusal, has_tcp)),
         }
     }
     (seen, missing)
 }
 
-/// Describes which peers the node is waiting for.
-pub(super) fn describe_wait(expect: usize, seen: &DiscoveredPeers, missing: &[(String, ConnectionRefusal)]) -> String {
-    let reason = |refusal: &ConnectionRefusal| match refusal {
+fn describe_refusal(address: &str, refusal: ConnectionRefusal, has_tcp: bool) -> String {
+    match refusal {
         ConnectionRefusal::Certificate => {
-            "has a different secret (`cluster.bootstrap.secretFile`) or different keys".to_owned()
+            format!(
+                "{address} has a different secret (`cluster.bootstrap.secretFile`), different keys, or another date"
+            )
         }
-        ConnectionRefusal::Deadline | ConnectionRefusal::Handshake => "does not answer".to_owned(),
-        refusal => refusal.to_string(),
-    };
-    let missing: Vec<String> =
-        missing.iter().map(|(address, refusal)| format!("{address} {}", reason(refusal))).collect();
-    match missing.as_slice() {
+        ConnectionRefusal::Deadline if has_tcp => format!("{address} {TCP_ONLY}"),
+        ConnectionRefusal::Deadline | ConnectionRefusal::Handshake => format!("{address} does not answer"),
+        refusal => format!("{address} {refusal}"),
+    }
+}
+
+/// Describes which peers the node is waiting for.
+pub(super) fn describe_wait(expect: usize, seen: &DiscoveredPeers, missing: &[String]) -> String {
+    match missing {
         [] if seen.len() >= expect => {
             "all expected nodes found; waiting for another node to bootstrap the cluster".to_owned()
         }
@@ -235,12 +244,14 @@ mod tests {
     #[test]
     fn wait_message_lists_missing_peers() {
         let seen: DiscoveredPeers = [(NodeId(3), (String::new(), ClusterId::NONE))].into();
-        let missing =
-            [("b:1".to_owned(), ConnectionRefusal::Deadline), ("c:1".to_owned(), ConnectionRefusal::Certificate)];
+        let missing = [
+            describe_refusal("b:1", ConnectionRefusal::Deadline, false),
+            describe_refusal("c:1", ConnectionRefusal::Certificate, true),
+        ];
         assert_eq!(
             describe_wait(3, &seen, &missing),
-            "1 of 3 nodes found; b:1 does not answer; c:1 has a different secret (`cluster.bootstrap.secretFile`) or \
-             different keys"
+            "1 of 3 nodes found; b:1 does not answer; c:1 has a different secret (`cluster.bootstrap.secretFile`), \
+             different keys, or another date"
         );
     }
 }

@@ -7,6 +7,7 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use serde::Deserialize;
 use tokio::sync::Semaphore;
+use weft_cluster::SubscribeError;
 use weft_media::inspect::{SECONDS_DEFAULT, SECONDS_MAX, StreamReport, watch};
 use weft_serve::session::Services;
 
@@ -59,6 +60,9 @@ async fn inspect(
     };
     Err(ApiError::NotFound(match merged["sourceError"].as_str() {
         Some(reason) => format!("the source of this path is failing: {reason}"),
+        None if merged["ready"] == true && error == SubscribeError::NoStream => {
+            "the path has a stream on another node, but it does not arrive here: see `weft problems`".to_owned()
+        }
         None => error.to_string(),
     }))
 }

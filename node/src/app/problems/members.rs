@@ -9,6 +9,8 @@ use weft_cluster::membership::{Cluster, MemberStatus, NodeStatus};
 use weft_cluster::ownership::{MemberState, NodeId};
 use weft_proto::wire::check_in::RefusedBox;
 
+use super::unconnected::Symptoms;
+
 /// NTP keeps clocks within a tenth of this.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
 
@@ -100,18 +102,21 @@ impl<'a> Members<'a> {
     }
 
     /// The members that do not run. `stranded` counts the sources that only each of them may pull.
-    pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>) -> Vec<ProblemFinding> {
+    pub(super) fn absent(&self, stranded: &BTreeMap<NodeId, usize>, symptoms: &Symptoms) -> Vec<ProblemFinding> {
         let absent = self.status.nodes.iter().filter(|node| node.id != self.me && !is_running(node));
-        absent.map(|node| self.describe_absence(node, stranded.get(&node.id).copied())).collect()
+        absent.map(|node| self.describe_absence(node, stranded.get(&node.id).copied(), symptoms)).collect()
     }
 
-    fn describe_absence(&self, node: &NodeStatus, stranded: Option<usize>) -> ProblemFinding {
+    fn describe_absence(&self, node: &NodeStatus, stranded: Option<usize>, symptoms: &Symptoms) -> ProblemFinding {
         let mut cause = match node.state {
             _ if node.has_stopped => "it was shut down".to_owned(),
             MemberState::Joined => "it has joined, but has never come up".to_owned(),
             MemberState::Down => "the voters have declared it down".to_owned(),
             MemberState::Up | MemberState::Draining => "its heartbeats do not arrive".to_owned(),
         };
+        if let Some(symptom) = symptoms.get(&node.id) {
+            cause += &format!("; its address {symptom}");
+        }
         if let Some(sources) = stranded {
             cause += &format!("; no running node is permitted to pull its {}", count(sources, "source"));
         }
@@ -212,7 +217,7 @@ mod tests {
         let status = healthy();
         let a = seen_by(&status, 0);
         let single = [a.quorum(), a.lag(), a.clock(), a.single_voter()].into_iter().flatten();
-        assert_eq!(described(single.chain(a.absent(&BTreeMap::new())).chain(a.draining())), [""; 0]);
+        assert_eq!(described(single.chain(a.absent(&BTreeMap::new(), &Symptoms::new())).chain(a.draining())), [""; 0]);
     }
 
     #[test]
@@ -221,7 +226,7 @@ mod tests {
         status.nodes[1].state = MemberState::Down;
         status.nodes[1].has_stopped = true;
         status.nodes[2].suspect = true;
-        let findings = seen_by(&status, 0).absent(&[(NodeId(2), 10_000)].into());
+        let findings = seen_by(&status, 0).absent(&[(NodeId(2), 10_000)].into(), &Symptoms::new());
         assert!(!findings[0].remedy.contains("8700"), "{findings:?}");
         let expected = [
             "nodeDown b: it was shut down",

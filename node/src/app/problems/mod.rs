@@ -4,6 +4,7 @@
 //! | File | Checks |
 //! |---|---|
 //! | `members`, `links`, `peers` | The members and the quorum; the links between them; the configured peers |
+//! | `unconnected` | How the address of an absent member responds |
 //! | `machine` | The data folder's disk, and certificates |
 //! | `settings`, `file_access` | The configuration and its file; the users of that file |
 //! | `sources`, `placement` | The sources on this node; those that no node runs |
@@ -24,6 +25,7 @@ pub(super) mod settings;
 mod sources;
 #[cfg(test)]
 mod testing;
+mod unconnected;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -91,6 +93,7 @@ struct Checker {
     parts: CheckedParts,
     machine: SharedFindings,
     peers: SharedFindings,
+    symptoms: Arc<Mutex<unconnected::Symptoms>>,
     settings: SettingsCheck,
     placement: PlacementCheck,
     tracker: ProblemTracker,
@@ -106,6 +109,7 @@ pub(super) fn start(parts: CheckedParts) {
     let checker = Checker {
         machine: machine::start(node.clone(), config.clone(), parts.storage.clone()),
         peers: peers::start(&parts.cluster, config),
+        symptoms: unconnected::start(&parts.cluster),
         settings: SettingsCheck::new(&parts.cluster, parts.storage.clone()),
         placement: PlacementCheck::default(),
         tracker: ProblemTracker::new(node),
@@ -176,7 +180,7 @@ impl Checker {
         if !members.is_edge() {
             let placement = self.placement.check(cluster, &self.parts.policy);
             findings.extend(placement.findings(status.quorum));
-            findings.extend(members.absent(&placement.stranded));
+            findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
             board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));

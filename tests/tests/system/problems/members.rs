@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use weft_tests::auth_server::{AuthBehaviour, AuthServer};
-use weft_tests::cluster::{Cluster, Node, Setup};
+use weft_tests::cluster::{Cluster, Node, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::problems::{list, wait_codes, wait_end, wait_start};
 use weft_tests::{namespace, tools, wait};
@@ -155,6 +155,9 @@ fn blocked_relay_port_is_found_without_a_stream() {
         cluster.nodes[2].start();
         wait_start(api, "relayBlocked", &["a to c", "allow UDP to port", &ports[2]]);
         assert!(cluster.nodes[0].ask("/cluster/status")["troubles"].to_string().contains("allow UDP"));
+        let _publisher = cluster.publish_numbered(2, "live", 1);
+        let (code, text) = run_weft(api, "/".as_ref(), "inspect live", None);
+        assert!(code == 1 && text.contains("does not arrive here"), "{text}");
         nft("delete table inet test");
         wait_end(api, "relayBlocked");
     });
@@ -213,4 +216,26 @@ fn ignored_token_and_changed_secret_are_listed() {
     std::fs::write(cluster.secret_file(), secret).unwrap();
     cluster.nodes[0].start();
     wait_end(api, "secretChanged");
+}
+
+#[test]
+fn small_mtu_and_wrong_date_are_named() {
+    namespace::alone(|| {
+        let _limit = Deadline::seconds(150);
+        let set_mtu = |bytes| tools::run(Command::new("ip").args(["link", "set", "lo", "mtu", bytes]));
+        set_mtu("1200");
+        let mut cluster = Cluster::begin(Timers::Real, &Setup::named(&["a", "b", "c"]));
+        let api = cluster.nodes[0].api_address();
+        cluster.wait("the hint", |cluster| cluster.nodes[0].log().contains("an MTU of at least 1280"));
+        set_mtu("1500");
+        cluster.wait_formed();
+
+        set_mtu("1200");
+        cluster.nodes[0].start();
+        wait_start(api, "nodeDown", &["an MTU of at least 1280"]);
+        set_mtu("1500");
+        cluster.nodes[0].shift_clock(-3);
+        cluster.nodes[0].start();
+        wait_start(api, "nodeDown", &["compare the two clocks"]);
+    });
 }
