@@ -70,7 +70,7 @@ pub(super) fn recover(config: &Config) -> Result<String, String> {
     begin(&storage, &state, node, (term, last), Some(known))?;
     Ok(format!(
         "recovered: this node is now the only member, without {others} others. They must not rejoin with their \
-         data: wipe it, then invite them with `weft cluster token`{edges}"
+         logs: run `weft cluster leave --force` on each, then invite them with `weft cluster token`{edges}"
     ))
 }
 
