@@ -1,0 +1,19 @@
+kind: Experiment
+metadata:
+  name: camera-node-silent
+  description: The node that pulls a camera goes silent. Its packets are dropped, and none of its sockets closes.
+  labels: {target: namespaces}
+runs: 30
+workload:
+  streams:
+    - {path: cam, pulled: true}
+method:
+  - {action: uplink-cut, selector: {role: owner-of(cam)}, at: 500ms..1500ms, duration: 3s}
+verdict:
+  expect: pass
+  probes:
+    - {probe: gap-max, protocol: rtsp, tolerance: [0, 5000], aim: 2000}
+    - {probe: gap-max, tolerance: [0, 5000]}
+    - {probe: disconnects, tolerance: 0}
+    - {probe: owner-changes, tolerance: [1, 3]}
+    - {probe: recovery-time, tolerance: [0, 10000]}
