@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::auth::Action;
+use super::auth::{AccessRule, Action};
 use super::document::Document;
 use super::edit;
 use super::error::{ConfigErrors, Origin, Problem};
@@ -33,6 +33,8 @@ pub struct LocalConfig {
     pub file: Option<PathBuf>,
     /// The actions that are open by default, and that these settings restrict.
     pub restricted: Vec<Action>,
+    /// The access that needs no credentials with these settings.
+    pub(crate) anonymous: Vec<AccessRule>,
 }
 
 /// The configuration in effect on a node. Copying it costs the same for any number of paths.
@@ -61,7 +63,13 @@ impl LocalConfig {
     pub fn of(loaded: &LoadedConfig) -> Self {
         let layers = Layers { paths: Default::default(), warnings: Vec::new(), ..loaded.layers.clone() };
         let restricted = restricted_actions(&loaded.config.auth);
-        Self { shared: SharedConfig::of(&loaded.layers), file: loaded.file.clone(), layers, restricted }
+        Self {
+            shared: SharedConfig::of(&loaded.layers),
+            file: loaded.file.clone(),
+            layers,
+            restricted,
+            anonymous: loaded.config.auth.anonymous.clone(),
+        }
     }
 
     /// Whether there is a file with at least one key.

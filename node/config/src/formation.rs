@@ -2,10 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::auth::{Action, AuthConfig, LINKS};
+use crate::auth::{AccessRule, Action, AuthConfig, LINKS};
 use crate::effective::EffectiveConfig;
 use crate::paths::ALL_OTHERS;
 use crate::shared::{KeyValues, SharedConfig};
+
+const OPEN_BY_DEFAULT: [Action; 3] = [Action::Publish, Action::Read, Action::Playback];
 
 /// Whether a top-level key decides who has access.
 pub fn is_access_key(key: &str) -> bool {
@@ -14,7 +16,7 @@ pub fn is_access_key(key: &str) -> bool {
 
 /// The actions that everybody may perform by default, but not with these settings.
 pub(crate) fn restricted_actions(auth: &AuthConfig) -> Vec<Action> {
-    let mut actions = vec![Action::Publish, Action::Read, Action::Playback];
+    let mut actions = OPEN_BY_DEFAULT.to_vec();
     actions.retain(|action| !auth.is_open_on_all_paths(*action));
     actions
 }
@@ -25,7 +27,8 @@ pub(crate) fn restricted_actions(auth: &AuthConfig) -> Vec<Action> {
 pub struct FileSummary {
     /// The node's label.
     pub node: String,
-    restricts_access: bool,
+    /// For publishing, reading and playback: whether all anonymous clients may, and whether some may.
+    openness: [(bool, bool); 3],
     access_keys: KeyValues,
     has_paths: bool,
     has_other_keys: bool,
@@ -35,11 +38,13 @@ impl FileSummary {
     /// Summarizes the settings of a node whose cluster has no configuration yet.
     pub fn of(node: &str, config: &EffectiveConfig) -> Self {
         let shared = &config.shared;
+        let auth = &config.config.auth;
+        let has_rule = |action| auth.anonymous.iter().any(|rule| rule.mentions(action));
         let (access_keys, others): (KeyValues, KeyValues) =
             shared.global.clone().into_iter().partition(|(key, _)| is_access_key(key));
         Self {
             node: node.to_owned(),
-            restricts_access: !restricted_actions(&config.config.auth).is_empty(),
+            openness: OPEN_BY_DEFAULT.map(|action| (auth.is_open_on_all_paths(action), has_rule(action))),
             access_keys,
             has_paths: shared.has_paths(),
             has_other_keys: !others.is_empty() || !shared.path_defaults.is_empty(),
@@ -48,7 +53,7 @@ impl FileSummary {
 
     /// The file with the lowest rank supplies the access keys.
     pub fn access_rank(&self) -> impl Ord {
-        (!self.restricts_access, self.access_keys.is_empty(), &self.node)
+        (self.openness, self.access_keys.is_empty(), &self.node)
     }
 
     /// The file with the lowest rank supplies all other settings.
@@ -91,14 +96,27 @@ impl SharedConfig {
 }
 
 impl EffectiveConfig {
-    /// Refuses anonymous clients the actions that this node's file restricts, and its cluster opens to everybody.
+    /// Drops the cluster's rules that open all paths to more anonymous clients than this node's file does. A rule for
+    /// certain paths stays, because it is no default that has won by accident.
     pub fn uphold_restrictions(&mut self) {
         let auth = &mut self.config.auth;
-        for action in &self.local.restricted {
-            if auth.is_open_on_all_paths(*action) {
-                auth.anonymous.iter_mut().for_each(|rule| rule.revoke(*action));
-                self.withheld.push(*action);
+        let own_rules = &self.local.anonymous;
+        for &action in &self.local.restricted {
+            let blankets = own_rules.iter().filter(|rule| rule.is_blanket(action));
+            let admitted: Vec<_> = blankets.flat_map(|rule| &rule.networks).collect();
+            let is_wider = |rule: &AccessRule| {
+                rule.is_blanket(action)
+                    && (rule.networks.is_empty() || rule.networks.iter().any(|network| !admitted.contains(&network)))
+            };
+            if !auth.anonymous.iter().any(is_wider) {
+                continue;
             }
+            let was_open = auth.is_open_on_all_paths(action);
+            auth.anonymous.iter_mut().filter(|rule| is_wider(rule)).for_each(|rule| rule.revoke(action));
+            if was_open {
+                auth.anonymous.extend(own_rules.iter().map(|rule| rule.limited_to(action)));
+            }
+            self.withheld.push(action);
         }
     }
 }
@@ -108,12 +126,15 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::auth::Access;
     use crate::{Document, LocalConfig, load};
 
     const BARE: &str = "logLevel: info\n";
     const USERS: &str = "authInternalUsers: [{user: ann, pass: x, permissions: [{action: publish}]}]\n";
     const OPEN: &str =
         "authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}]\n";
+    const NO_PLAYBACK: &str = "authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}]}]\n";
+    const LAN: &str = "authInternalUsers: [{user: any, ips: [10.0.0.0/8], permissions: [{action: publish}]}]\n";
     const CAMERAS: &str = "paths: {door: {source: 'rtsp://a/b'}}\n";
 
     fn effective(text: &str, document: Document) -> EffectiveConfig {
@@ -138,6 +159,8 @@ mod tests {
         assert_eq!(winners([BARE, BARE, BARE]), "aa");
         assert_eq!(winners([OPEN, CAMERAS, USERS]), "cb");
         assert_eq!(winners([BARE, USERS, USERS]), "ba");
+        assert_eq!(winners([NO_PLAYBACK, LAN, USERS]), "ca");
+        assert_eq!(winners([NO_PLAYBACK, LAN, BARE]), "ba");
         assert_eq!(winners([BARE, "pathDefaults: {record: yes}", OPEN]), "cb");
     }
 
@@ -150,12 +173,22 @@ mod tests {
 
     #[test]
     fn only_lost_restrictions_are_upheld() {
-        for (file, cluster, is_lost) in [(USERS, BARE, true), (USERS, USERS, false), (BARE, OPEN, false)] {
+        for (file, cluster, lost, admitted) in [
+            (USERS, BARE, 3, [false, false]),
+            (USERS, LAN, 1, [false, false]),
+            (USERS, USERS, 0, [false, false]),
+            (LAN, BARE, 3, [true, false]),
+            (LAN, LAN, 0, [true, false]),
+            (BARE, OPEN, 0, [true, true]),
+        ] {
             let mut config = effective(file, Document { whole: Some(shared(cluster)), ..Document::default() });
             config.uphold_restrictions();
             config.uphold_restrictions();
-            assert_eq!(config.withheld.len(), if is_lost { 3 } else { 0 });
-            assert_eq!(config.config.auth.is_open(Action::Publish), file == BARE);
+            let may_publish = ["10.0.0.1", "192.0.2.1"].map(|address| {
+                let access = Access { action: Action::Publish, path: None, address: address.parse().unwrap() };
+                config.config.auth.allows_anonymous(&access)
+            });
+            assert_eq!((config.withheld.len(), may_publish), (lost, admitted), "{file} in {cluster}");
         }
     }
 }

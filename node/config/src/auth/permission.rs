@@ -115,8 +115,13 @@ impl AccessRule {
     }
 
     /// Whether it allows the action on all paths.
-    pub(super) fn is_blanket(&self, action: Action) -> bool {
+    pub(crate) fn is_blanket(&self, action: Action) -> bool {
         self.permissions.iter().any(|one| one.action == action && one.paths.is_everything())
+    }
+
+    pub(crate) fn limited_to(&self, action: Action) -> Self {
+        let permissions = self.permissions.iter().filter(|permission| permission.action == action).cloned().collect();
+        Self { networks: self.networks.clone(), permissions }
     }
 
     pub(crate) fn revoke(&mut self, action: Action) {
