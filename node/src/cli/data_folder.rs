@@ -144,7 +144,7 @@ pub(super) fn leave(loaded: &LoadedConfig, is_confirmed: bool, force: bool) -> R
 /// Describes what ends when a node leaves, in sentences.
 fn describe_loss(state: &State, loaded: &LoadedConfig) -> Vec<String> {
     let mut effects =
-        vec!["This node will use its own file, or the configuration of the cluster that it joins.".to_owned()];
+        vec!["This node will use its own file, until it joins a cluster, whose paths and users replace it.".to_owned()];
     match stored_config(state, loaded) {
         Some(stored) => {
             let file = &loaded.config;
@@ -159,8 +159,8 @@ fn describe_loss(state: &State, loaded: &LoadedConfig) -> Vec<String> {
     }
     effects.push(format!("With its file alone, {}.", crate::app::access_summary(&loaded.config)));
     effects.push(
-        "Its recordings stay. If the next cluster has a path of the same name, that path's permissions and \
-         retention apply to them."
+        "Its recordings stay. The next cluster's permissions apply to them, and so does the retention of a path of \
+         the same name there."
             .to_owned(),
     );
     effects

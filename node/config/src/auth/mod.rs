@@ -37,6 +37,17 @@ pub struct AuthConfig {
     pub proofs_at_core: Option<bool>,
     /// The permissions that allow more than they seem to: the key that has each, and a warning.
     pub ignored_paths: Vec<(&'static str, String)>,
+    /// The precaution of a node that has just entered a cluster.
+    pub precaution: Option<JoinPrecaution>,
+}
+
+/// A restriction that keeps strangers out while the access rules of a node and its cluster may differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinPrecaution {
+    /// The cluster's rules are not known yet, so media clients wait.
+    HoldClients,
+    /// The node has brought footage that its cluster would show to anonymous clients, so other nodes cannot read it.
+    HideFootage,
 }
 
 /// `authMethod` with its keys.

@@ -47,7 +47,16 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
     let mut links = reader.each(super::LINKS, AccessLink::parse);
     links.retain(|link| link.is_upheld(if let AuthMethod::Internal(users) = &method { users } else { &first_users }));
-    let config = AuthConfig { anonymous, method, first_users, links, is_api_explicit, proofs_at_core, ignored_paths };
+    let config = AuthConfig {
+        anonymous,
+        method,
+        first_users,
+        links,
+        is_api_explicit,
+        proofs_at_core,
+        ignored_paths,
+        precaution: None,
+    };
     (config, reader.problems)
 }
 

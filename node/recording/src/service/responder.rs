@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use weft_cluster::relay::{CallingEdge, RequestHandler};
+use weft_config::auth::JoinPrecaution;
 use weft_proto::id::PathName;
 use weft_proto::recording::is_copy;
 use weft_proto::wire::WireFrame;
@@ -52,7 +53,11 @@ impl RequestHandler for Responder {
 pub(super) async fn respond(recording: &Recording, request: Request) -> HolderResult<Response> {
     let archive = &recording.archive;
     let local: &(dyn Holder + 'static) = &archive.local;
+    let is_hidden = archive.local.files.config.load().auth.precaution == Some(JoinPrecaution::HideFootage);
     Ok(match request {
+        Request::Bytes(_) | Request::Block(_) if is_hidden => {
+            Response::Failed("its file restricts playback, and the cluster does not: see `weft problems`".into())
+        }
         Request::Paths(()) => Response::Paths(local.paths().await?),
         Request::PagedStarts((cursor, last)) => Response::PagedStarts(local.starts(cursor, last).await?),
         Request::Segments((path, starts, limit)) => Response::Segments(local.segments(path, starts, limit).await?),

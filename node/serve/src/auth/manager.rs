@@ -1,15 +1,16 @@
 //! The node's authenticator: applies the throttle, runs the configured method, and counts the results.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use utoipa::ToSchema;
 use weft_cluster::metrics::DurationHistogram;
-use weft_config::auth::{Access, AuthConfig, UserConfig};
+use weft_config::auth::{Access, AuthConfig, JoinPrecaution, UserConfig};
 use weft_proto::id::PathName;
 
 use super::endpoint::{AuthEndpoint, EndpointRequest, StreamKeyOwner};
@@ -22,6 +23,9 @@ use super::{
 };
 use crate::io::worker::admission::Admission;
 use crate::uplink::Uplink;
+
+/// How long a client waits for the first configuration of a cluster.
+const HOLD_MAX: Duration = Duration::from_secs(5);
 
 /// Enforces an [`AuthConfig`].
 pub struct AuthManager {
@@ -118,8 +122,22 @@ impl AuthManager {
         self.local_token.as_ref().is_some_and(|token| constant_time_eq(token.as_bytes(), shown.as_bytes()))
     }
 
+    /// Returns the policy, once it can decide on this action.
+    async fn policy_for(&self, action: Action) -> Result<Arc<AuthPolicy>, AuthError> {
+        let can_decide = |policy: &Arc<AuthPolicy>| {
+            policy.config.precaution != Some(JoinPrecaution::HoldClients)
+                || matches!(action, Action::Api | Action::Metrics | Action::Pprof)
+        };
+        let mut policies = self.policy.subscribe();
+        let is_held = !can_decide(&policies.borrow());
+        if is_held && Box::pin(timeout(HOLD_MAX, policies.wait_for(can_decide))).await.is_err() {
+            return Err(AuthError::Busy);
+        }
+        Ok(policies.borrow().clone())
+    }
+
     async fn decide(&self, request: &AuthRequest<'_>) -> VerifyResult {
-        let policy = self.policy.borrow().clone();
+        let policy = self.policy_for(request.action).await?;
         if request.needs_login {
             let verified = Box::pin(self.verify_login(&policy, request)).await;
             self.count(&verified);
@@ -250,7 +268,7 @@ impl Authenticator for AuthManager {
     }
 
     async fn would_allow(&self, request: &AuthRequest<'_>) -> bool {
-        let policy = self.policy.borrow().clone();
+        let Ok(policy) = self.policy_for(request.action).await else { return false };
         if request.needs_login {
             return Box::pin(self.verify_login(&policy, request)).await.is_ok();
         }

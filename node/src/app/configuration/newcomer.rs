@@ -8,17 +8,26 @@ use std::path::PathBuf;
 
 use tracing::warn;
 use weft_cluster::membership::{BootstrapMode, BootstrapOptions};
-use weft_config::{EffectiveConfig, LocalConfig};
+use weft_config::auth::{Action, JoinPrecaution};
+use weft_config::{EffectiveConfig, LoadedConfig, LocalConfig};
+use weft_recording::has_footage;
 
 /// Exists in the data folder while the guard applies.
 const MARKER: &str = "newcomer";
 
-/// Has the marker's path while the guard applies.
-pub(in crate::app) struct NewcomerGuard(Option<PathBuf>);
+/// The marker's content if the node had footage when it joined.
+const WITH_FOOTAGE: &[u8] = b"footage";
+
+pub(in crate::app) struct NewcomerGuard {
+    /// The marker's path, while the guard applies.
+    marker: Option<PathBuf>,
+    joins_as_core: bool,
+    has_brought_footage: bool,
+}
 
 impl NewcomerGuard {
     /// Call it before the node joins.
-    pub(in crate::app) async fn start(options: &BootstrapOptions, local: &LocalConfig) -> io::Result<Self> {
+    pub(in crate::app) async fn start(options: &BootstrapOptions, loaded: &LoadedConfig) -> io::Result<Self> {
         let joins_as_core = match &options.mode {
             BootstrapMode::Token(token) => !token.is_edge,
             BootstrapMode::Bootstrap { .. } => true,
@@ -27,20 +36,28 @@ impl NewcomerGuard {
         if let Some(storage) = &options.storage
             && joins_as_core
             && options.state.cluster.is_none()
-            && !local.restricted.is_empty()
+            && !LocalConfig::of(loaded).restricted.is_empty()
             && !storage.has_log()?
         {
-            storage.replace(MARKER, Vec::new()).await.map_err(io::Error::other)??;
+            let content = if has_footage(&loaded.config) { WITH_FOOTAGE.to_vec() } else { Vec::new() };
+            storage.replace(MARKER, content).await.map_err(io::Error::other)??;
         }
         let marker = options.folder.join(MARKER);
-        Ok(Self(marker.exists().then_some(marker)))
+        let has_brought_footage = std::fs::read(&marker).is_ok_and(|content| content == WITH_FOOTAGE);
+        Ok(Self { marker: marker.exists().then_some(marker), joins_as_core, has_brought_footage })
     }
 
     /// Restricts a configuration that may take effect.
     pub(in crate::app) fn restrict(&self, config: &mut EffectiveConfig) {
-        if self.0.is_some() && config.document.whole.is_some() {
+        config.config.auth.precaution = if config.document.whole.is_none() {
+            self.joins_as_core.then_some(JoinPrecaution::HoldClients)
+        } else if self.marker.is_some() {
             config.uphold_restrictions();
-        }
+            let is_exposed = self.has_brought_footage && config.withheld.contains(&Action::Playback);
+            is_exposed.then_some(JoinPrecaution::HideFootage)
+        } else {
+            None
+        };
     }
 
     /// Restricts a configuration that takes effect now, or ends the guard if there is no need.
@@ -48,7 +65,7 @@ impl NewcomerGuard {
         self.restrict(config);
         if config.document.whole.is_some()
             && config.withheld.is_empty()
-            && let Some(marker) = self.0.take()
+            && let Some(marker) = self.marker.take()
         {
             tokio::task::spawn_blocking(move || {
                 std::fs::remove_file(&marker).inspect_err(|error| warn!("cannot remove {}: {error}", marker.display()))

@@ -1,10 +1,16 @@
 //! The files that count when a cluster forms, and when a node joins.
 
-use weft_tests::cluster::{Cluster, Setup};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpStream};
+
+use weft_tests::camera::Cameras;
+use weft_tests::cluster::{Cluster, Node, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::publisher::Refused;
-use weft_tests::tools;
+use weft_tests::{http, ports, tools, wait};
+
+use super::growing::{recorded, run_on, segments, start_alone};
 
 /// Anonymous clients may watch, and use the API on this machine. Only `ann` may publish.
 pub(super) const USERS: &str = "authInternalUsers:
@@ -57,4 +63,50 @@ fn restricted_node_stays_closed_in_an_open_cluster() {
     // From now on, opening the cluster opens this node too.
     configure(["rollback", &open]);
     drop(cluster.publish(late, "stranger"));
+}
+
+#[test]
+fn publishers_that_wait_for_the_formation_are_checked() {
+    let _limit = Deadline::seconds(120);
+    let mut cluster =
+        Cluster::configure(Timers::Patient, &[Setup::new("a"), Setup::new("b"), Setup::new("c").with(USERS)]);
+    cluster.nodes[0].start();
+    let mut client = wait::until("the RTSP port", 30, || TcpStream::connect(cluster.nodes[0].rtsp_address()).ok());
+    let sdp = "v=0\r\no=- 0 0 IN IP4 127.0.0.1\r\ns=x\r\nt=0 0\r\nm=audio 0 RTP/AVP 0\r\na=control:a\r\n";
+    let head = "ANNOUNCE rtsp://localhost/early RTSP/1.0\r\nCSeq: 1\r\nContent-Type: application/sdp";
+    write!(client, "{head}\r\nContent-Length: {}\r\n\r\n{sdp}", sdp.len()).unwrap();
+
+    cluster.nodes[1..].iter_mut().for_each(Node::start);
+    let status = BufReader::new(client).lines().next().unwrap().unwrap();
+    // On a busy machine, the formation can outlast the hold.
+    assert!(status.contains(" 401 ") || status.contains(" 503 "), "{status}");
+}
+
+#[test]
+fn protected_footage_stays_hidden_in_an_open_cluster() {
+    let _limit = Deadline::seconds(120);
+    let cameras = Cameras::start();
+    let playback = SocketAddr::from(([127, 0, 0, 1], ports::tcp()));
+    let mut cluster = Cluster::with(&[Setup::new("a").with(&format!("playback: yes\nplaybackAddress: {playback}"))]);
+    let token = cluster.nodes[0].token(600);
+    let users = USERS.replace(", {action: playback}", "");
+    let used = cluster.add(&Setup::new("b").with(&users).with_path("door", &recorded(&cameras, "door")));
+    start_alone(&mut cluster.nodes[used]);
+    cluster.wait_for("footage", |cluster| segments(&cluster.nodes[used], "door").pop());
+    cluster.nodes[used].terminate();
+    assert_eq!(run_on(&cluster.nodes[used], "cluster leave").0, 0);
+    cluster.nodes[used].start_with(&["--join", &token]);
+    cluster.wait_formed();
+
+    let start = cluster.wait_for("the list of footage", |cluster| segments(&cluster.nodes[0], "door").pop());
+    let route = format!("/get?path=door&duration=9&start={}", start.trim_matches('"').replace('+', "%2B"));
+    let has_media = || {
+        let response = http::fetch(playback, "GET", &route, "", 20);
+        response.is_ok_and(|response| response.body.windows(4).any(|name| name == b"mdat"))
+    };
+    assert!(!has_media());
+    // Without the guard, the same request works.
+    std::fs::remove_file(cluster.nodes[used].data().join("newcomer")).unwrap();
+    cluster.nodes[used].start();
+    wait::until("the footage", 30, || has_media().then_some(()));
 }
