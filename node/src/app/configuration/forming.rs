@@ -13,7 +13,7 @@ use weft_admin::api::{ConfigError, ConfigSource, WriteRequest};
 use weft_cluster::membership::MemberStatus;
 use weft_cluster::ownership::{NodeId, State};
 use weft_config::formation::FileSummary;
-use weft_config::{Edit, EffectiveConfig, LoadedConfig, Mode};
+use weft_config::{Document, Edit, EffectiveConfig, LoadedConfig, Mode};
 
 use super::ConfigManager;
 use super::stored::{self, stored_config};
@@ -21,8 +21,13 @@ use super::stored::{self, stored_config};
 /// The end of the description of a cluster's first revision.
 const AT_FORMATION: &str = " at formation";
 
+/// Precedes that if a node was absent.
+const INCOMPLETE: &str = ", with a node missing,";
+
 /// How often to check which node should import, until one has.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -61,6 +66,17 @@ pub(in crate::app) async fn import(manager: Arc<ConfigManager>) {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    while has_missed_formation(&manager.in_force()) {
+        manager.import_late().await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Whether this node's restrictions have lost only because it was absent, and nothing has changed since.
+fn has_missed_formation(config: &EffectiveConfig) -> bool {
+    config.config.mode != Mode::Witness
+        && !config.withheld.is_empty()
+        && config.document.write.what.ends_with(&format!("{INCOMPLETE}{AT_FORMATION}"))
 }
 
 /// Whether a state has no settings that the node's file could not supply again.
@@ -87,7 +103,7 @@ impl ConfigManager {
             return;
         }
         if own.is_sole_founder {
-            return self.import_first(&config, None).await;
+            return self.import_first(&config, None, "").await;
         }
 
         let me = self.cluster.id();
@@ -100,8 +116,19 @@ impl ConfigManager {
         if (offers.len() >= expected || is_overdue)
             && let Some(access) = access_for(me, &offers)
         {
-            self.import_first(&config, Some(access)).await;
+            let remark = if offers.len() < expected { INCOMPLETE } else { "" };
+            self.import_first(&config, Some(access), remark).await;
         }
+    }
+
+    /// Imports this node's access keys, and its other settings if they would have won.
+    async fn import_late(&self) {
+        let current = self.in_force();
+        let alone = EffectiveConfig::of(current.local.clone(), current.revision, Document::default());
+        let own = FileSummary::of(&self.node, &alone);
+        let imported = FileSummary::of(&current.document.write.node, &current);
+        let winner = if own.settings_rank() < imported.settings_rank() { &alone } else { &*current };
+        self.import_first(winner, Some(&own), "").await;
     }
 
     async fn ask_for_offers(&self, nodes: BTreeSet<NodeId>) -> FormationOffers {
@@ -116,13 +143,13 @@ impl ConfigManager {
     }
 
     /// Imports this node's settings, with the keys of `access` if they fit.
-    async fn import_first(&self, config: &EffectiveConfig, access: Option<&FileSummary>) {
+    async fn import_first(&self, config: &EffectiveConfig, access: Option<&FileSummary>, remark: &str) {
         let file = config.local.file.as_ref();
         let name = file.map_or_else(|| "the defaults".to_owned(), |file| file.display().to_string());
         let write = |name: &str, settings| {
             let request =
                 WriteRequest { expected: Some(config.revision), is_privileged: true, ..WriteRequest::default() };
-            self.write(Edit::Import(format!("{name}{AT_FORMATION}"), settings), request)
+            self.write(Edit::Import(format!("{name}{remark}{AT_FORMATION}"), settings), request)
         };
         let mut settings = config.shared.clone();
         let mut origin = name.clone();

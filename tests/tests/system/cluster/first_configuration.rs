@@ -10,7 +10,7 @@ use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::publisher::Refused;
 use weft_tests::{http, ports, tools, wait};
 
-use super::growing::{recorded, run_on, segments, start_alone};
+use super::growing::{recorded, run_on, segments, start_alone, wait_ready};
 
 /// Anonymous clients may watch, and use the API on this machine. Only `ann` may publish.
 pub(super) const USERS: &str = "authInternalUsers:
@@ -109,4 +109,23 @@ fn protected_footage_stays_hidden_in_an_open_cluster() {
     std::fs::remove_file(cluster.nodes[used].data().join("newcomer")).unwrap();
     cluster.nodes[used].start();
     wait::until("the footage", 30, || has_media().then_some(()));
+}
+
+#[test]
+fn users_of_a_node_that_missed_the_formation_count() {
+    let _limit = Deadline::seconds(150);
+    // The witness does not wait for the others, which has the effect of a node that dies as the cluster forms.
+    let witness = Setup::new("a").with("mode: witness").with_variable("WEFT_CLUSTER_BOOTSTRAP_EXPECT", "1");
+    let late = Setup::new("c").with(USERS).with_path("door", "maxReaders: 3");
+    let mut cluster = Cluster::configure(Timers::Patient, &[witness, Setup::new("b"), late]);
+    for node in &mut cluster.nodes[..2] {
+        node.start();
+        wait::until("a quorum", 30, || node.status().filter(|status| status["quorum"] == true));
+    }
+    wait_ready(&cluster.nodes[1]);
+    assert!(!refuses_strangers(&cluster, 1));
+
+    cluster.nodes[2].start();
+    cluster.wait("the late node's users", |cluster| refuses_strangers(cluster, 1));
+    assert_eq!(cluster.nodes[1].ask("/v3/config/paths/get/door")["maxReaders"], 3);
 }
