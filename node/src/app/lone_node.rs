@@ -5,6 +5,7 @@
 //! serves alone, and restarts when they come.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -30,6 +31,9 @@ const FOUND: &[u8] = b"found";
 /// Peers that respond within this time save the node a restart.
 const FIRST_LOOK: Duration = Duration::from_millis(2500);
 
+/// How long a node that has found its peers goes without serving. They may have to restart too.
+const FORMATION_MAX: Duration = Duration::from_secs(15);
+
 /// A search for peers beside a node that serves alone.
 pub(super) struct PeerWait {
     search: PeerSearch,
@@ -48,19 +52,23 @@ pub(super) async fn prepare(
     let failed = |error| StartError::data(&loaded.config.data_dir, error);
     let marker = std::fs::read(options.folder.join(MARKER)).ok();
     let expects_peers = matches!(options.mode, BootstrapMode::Bootstrap { expect: 2.., .. });
-    let is_unused = (expects_peers || matches!(options.mode, BootstrapMode::Token(_)))
-        && options.solitary_state().is_some_and(|state| has_only_file(&state, loaded))
-        && (expects_peers && marker.is_some() || !has_footage(&loaded.config));
+    let has_waited = expects_peers && marker.is_some();
+    let has_failed_to_form = has_waited && options.state.cluster.is_none() && !storage.has_log().map_err(failed)?;
+    let is_unused = has_failed_to_form
+        || (expects_peers || matches!(options.mode, BootstrapMode::Token(_)))
+            && options.solitary_state().is_some_and(|state| has_only_file(&state, loaded))
+            && (has_waited || !has_footage(&loaded.config));
+    let can_wait = is_unused && expects_peers && loaded.config.mode == Mode::Cluster;
 
-    if is_unused && expects_peers && loaded.config.mode == Mode::Cluster && marker.as_deref() != Some(FOUND) {
+    if can_wait && marker.as_deref() != Some(FOUND) {
         let search = options.look_for_peers(clock, move || *revision.borrow() > 0).map_err(failed)?;
         let mut wait = PeerWait { search, storage: storage.clone() };
         let Ok(found) = timeout(FIRST_LOOK, wait.search()).await else {
-            // The search needs the cluster port.
-            if options.state.cluster.is_some() {
+            // Without cluster keys, the node leaves the cluster port to the search.
+            if options.state.cluster.is_some() || has_failed_to_form {
                 set_aside(&storage, options).await.map_err(failed)?;
             }
-            wait.mark(b"").await?;
+            mark(&storage, b"").await?;
             info!("this node serves alone until its bootstrap peers are there");
             options.mode = BootstrapMode::Alone;
             return Ok(Some(wait));
@@ -70,10 +78,31 @@ pub(super) async fn prepare(
     if is_unused {
         set_aside(&storage, options).await.map_err(failed)?;
     }
-    if marker.is_some() {
+    if can_wait {
+        mark(&storage, b"").await?;
+    } else if marker.is_some() {
         std::fs::remove_file(options.folder.join(MARKER)).map_err(failed)?;
     }
     Ok(None)
+}
+
+/// Waits for `joining`. If this node has served alone, and its peers have gone again, it restarts to serve alone.
+pub(super) async fn join_or_return<T>(
+    folder: &Path,
+    wait: Option<&PeerWait>,
+    joining: impl Future<Output = Result<T, StartError>>,
+) -> Result<T, StartError> {
+    let marker = folder.join(MARKER);
+    if wait.is_some() || !marker.exists() {
+        return joining.await;
+    }
+    let Ok(joined) = timeout(FORMATION_MAX, joining).await else {
+        let next = if sys::restart_on_exit() { "restarting" } else { "start this node again" };
+        return Err(StartError::Cluster(format!("the cluster has not formed in time: {next}")));
+    };
+    let joined = joined?;
+    std::fs::remove_file(marker).map_err(|error| StartError::data(folder, error))?;
+    Ok(joined)
 }
 
 async fn set_aside(storage: &Storage, options: &mut BootstrapOptions) -> io::Result<()> {
@@ -82,16 +111,16 @@ async fn set_aside(storage: &Storage, options: &mut BootstrapOptions) -> io::Res
     Ok(())
 }
 
+async fn mark(storage: &Storage, content: &[u8]) -> Result<(), StartError> {
+    let written = storage.replace(MARKER, content.to_vec()).await.map_err(io::Error::other).flatten();
+    written.map_err(|error| StartError::data(storage.folder(), error))
+}
+
 impl PeerWait {
     async fn search(&mut self) -> Result<(), StartError> {
         let ended =
             (&mut self.search).await.map_err(|_| StartError::Cluster("the search for peers has stopped".into()))?;
         ended.map_err(|error| StartError::Cluster(error.to_string()))
-    }
-
-    async fn mark(&self, content: &[u8]) -> Result<(), StartError> {
-        let written = self.storage.replace(MARKER, content.to_vec()).await.map_err(io::Error::other).flatten();
-        written.map_err(|error| StartError::data(self.storage.folder(), error))
     }
 }
 
@@ -107,7 +136,7 @@ impl Node {
     /// Stops a node that has served alone, so that its next start enters the cluster.
     pub(super) async fn restart_for_peers(self, mut search: Result<(), StartError>) -> Exit {
         if let (Ok(()), Some(wait)) = (&search, &self.peer_wait) {
-            search = wait.mark(FOUND).await;
+            search = mark(&wait.storage, FOUND).await;
         }
         match search {
             Ok(()) if sys::restart_on_exit() => info!("the bootstrap peers are there: restarting as a cluster node"),

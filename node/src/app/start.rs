@@ -75,6 +75,7 @@ impl Node {
         let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
         let progress = bootstrap.progress.clone();
         let joining = cluster::start(config, bootstrap, clock, host.clone(), observer);
+        let joining = lone_node::join_or_return(&config.data_dir, peer_wait.as_ref(), joining);
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress.clone()).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 

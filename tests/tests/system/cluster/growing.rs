@@ -62,6 +62,21 @@ fn used_nodes_serve_until_they_form_one_cluster() {
 }
 
 #[test]
+fn node_serves_again_if_its_peers_vanish() {
+    let _limit = Deadline::seconds(150);
+    let mut cluster = Cluster::configure(Timers::Patient, &["a", "b", "c"].map(Setup::new));
+    start_alone(&mut cluster.nodes[0]);
+    // The state in which a node restarts when it has seen all its peers.
+    std::fs::write(cluster.nodes[0].data().join("awaits-peers"), "found").unwrap();
+    cluster.nodes[0].start();
+    wait::until("the node to serve alone", 60, || (cluster.nodes[0].ready() == Some(200)).then_some(()));
+    drop(cluster.publish(0, "live"));
+
+    cluster.nodes[1..].iter_mut().for_each(Node::start);
+    cluster.wait_formed();
+}
+
+#[test]
 fn change_during_the_wait_is_kept() {
     let _limit = Deadline::seconds(150);
     let setups = [Setup::new("z"), Setup::new("b").with_path("other", ""), Setup::new("c")];
