@@ -250,6 +250,8 @@ impl ClusterSource for ClusterApi {
                 view.remote_address = remotes.get(&edge.id).map(ToString::to_string);
             }
             nodes.sort_by(|a, b| a.name.cmp(&b.name));
+            // Without a quorum, dead nodes still count as running.
+            let detours = status.detours.iter().filter(|_| status.quorum);
             Ok(StatusView {
                 leader: leader.map(|node| node.facts.name.clone()).filter(|_| status.quorum),
                 quorum: status.quorum,
@@ -261,7 +263,7 @@ impl ClusterSource for ClusterApi {
                 troubles,
                 refused: self.refused_boxes().await,
                 warnings: self.warnings(),
-                detours: status.detours.iter().map(|detour| detour_view(&status, *detour)).collect(),
+                detours: detours.map(|detour| detour_view(&status, *detour)).collect(),
             })
         }
         .boxed()

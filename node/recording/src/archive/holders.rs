@@ -56,12 +56,14 @@ impl Archive {
     fn nodes_among(&self, path: Option<&PathName>, is_wanted: impl Fn(&State, NodeId) -> bool) -> Audience {
         let mut audience = Audience::default();
         audience.add(self.fabric.node(), HolderKind::Here(self.local.clone()));
+        // Without a quorum nobody is declared down, and each request would wait for its timeout.
+        let is_alone = !self.cluster.is_edge() && self.cluster.mesh_peers().iter().all(|peer| peer.link.is_none());
         let state = self.cluster.state().read();
         let is_other = |(node, member): &(NodeId, &MemberRecord)| {
             is_wanted(&state, *node) && *node != self.cluster.id() && !member.facts.witness
         };
         for (node, member) in state.members().iter().filter(is_other) {
-            if member.state == MemberState::Down {
+            if is_alone || member.state == MemberState::Down {
                 let matters = !state.is_edge(node) || path.is_none_or(|path| self.edge_may_hold(&state, node, path));
                 audience.missing.extend(matters.then(|| member.facts.name.clone()));
             } else {

@@ -41,6 +41,8 @@ fn only_node_after_a_power_cut_records() {
         play(&cluster.nodes[0], path);
     }
     assert_eq!((cameras.readers("foreign"), cameras.readers("exclusive")), (0, 0));
+    assert!(!segments(&cluster.nodes[0], "named").is_empty());
+    assert!(!run_on(&cluster.nodes[0], "cluster status").1.contains("detour"));
     assert_says(run_on(&cluster.nodes[0], "cluster backup saved"), 0, &["warning: no quorum", "bytes written"]);
 
     let mut viewer = play(&cluster.nodes[0], "named");
