@@ -145,7 +145,7 @@ impl Cluster {
                 node.status().is_some_and(|status| {
                     let up = |name: &String| state_of(&status, name) == Some("up");
                     let has_leader = status["quorum"] == true && status["leader"].is_string();
-                    let is_configured = status["configuration"]["revision"] != 0;
+                    let is_configured = node.is_standalone() || status["configuration"]["revision"] != 0;
                     has_leader && is_configured && voters(&status) >= voters_of(running.len()) && running.iter().all(up)
                 })
             })

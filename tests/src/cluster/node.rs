@@ -366,6 +366,10 @@ impl Node {
         self.process.is_some()
     }
 
+    pub(super) fn is_standalone(&self) -> bool {
+        self.more.contains("mode: standalone")
+    }
+
     /// The process of a running node.
     pub fn running(&self) -> &Process {
         self.process.as_ref().expect("the node runs")

@@ -241,15 +241,16 @@ fn edge_with_a_wrong_clock_joins_and_returns() {
 }
 
 #[test]
-fn box_that_founded_a_cluster_refuses_a_token() {
+fn box_with_its_own_changes_refuses_a_token() {
     let _limit = Deadline::seconds(60);
     let mut cluster = Cluster::form(&["a"]);
     let (token, shop) = (edge_token(&cluster), cluster.add(&Setup::new("shop")));
     cluster.nodes[shop].start_with(&["--mode", "cluster"]);
     cluster.wait("a cluster of its own", |cluster| cluster.nodes[shop].ready() == Some(200));
+    assert_eq!(cluster.nodes[shop].send("POST", "/v3/config/paths/add/till", &json!({})).status, 200);
     cluster.nodes[shop].start_with(&["--join", &token]);
     let said = wait::until("the node to exit", 20, || cluster.nodes[shop].ended());
-    assert!(said.contains("give it a new data folder"), "{said}");
+    assert!(said.contains("weft cluster leave"), "{said}");
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn filters_and_per_session_switch() {
     let _limit = Deadline::seconds(120);
     let (metrics, keys) = free_address();
     let server = Server::with(&format!("{keys}pathDefaults: {{runOnReady: 'false'}}"));
-    let _publishers = ["a/1?token=secret", "a/2"].map(|path| Publisher::start(server.rtsp_address(), path).unwrap());
+    let _publishers = ["a/1?token=s3cret", "a/2"].map(|path| Publisher::start(server.rtsp_address(), path).unwrap());
     let id = server.api("/v3/rtspsessions/list").json()["items"][0]["id"].as_str().unwrap().to_owned();
     for (query, part, count) in [
         ("?type=paths", "paths", 14),
@@ -109,7 +109,7 @@ fn filters_and_per_session_switch() {
         );
     }
     assert!(series(&scrape(metrics, "?type=weft")).all(|(name, _)| is_own(name)));
-    assert!(!scrape(metrics, "").contains("secret"));
+    assert!(!scrape(metrics, "").contains("s3cret"));
     wait_positive(metrics, "weft_hook_commands_total{event=\"failed\"}");
 
     server.rewrite(&server.ports().configuration(&format!("{keys}metricsPerSession: no")));
