@@ -92,8 +92,10 @@ fn full_node_redirects_once() {
     });
     set(c, &json!({"capacityReaders": 1}));
     cluster.wait("redirects to the relay", |_| is_sent("cam", d));
-    let route = cluster.wait_for("a route", |_| b.get("/cluster/route?path=cam").filter(|route| route["node"] == "d"));
-    assert_eq!(route["carriesPath"], true);
+    // Until b learns that d relays the path, it may choose d as an idle node.
+    let route = cluster.wait_for("a route to the relay", |_| {
+        b.get("/cluster/route?path=cam").filter(|route| route["node"] == "d" && route["carriesPath"] == true)
+    });
     assert_eq!(route["urls"]["hls"], format!("http://{}/cam/index.m3u8", d.hls_address()));
     assert_eq!(route["urls"]["rtmp"], format!("rtmp://{}/cam", d.rtmp_address()));
 
