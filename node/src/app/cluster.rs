@@ -214,7 +214,7 @@ fn bind(config: &Config) -> Result<SocketAddr, StartError> {
     address.resolve().map_err(|error| StartError::Cluster(format!("cluster.address: {error}")))
 }
 
-fn facts(config: &Config) -> MemberInfo {
+pub(super) fn facts(config: &Config) -> MemberInfo {
     let cluster = &config.cluster;
     let host = if cluster.address.host.is_empty() { machine::host_name() } else { cluster.address.host.clone() };
     MemberInfo {

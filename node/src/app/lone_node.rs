@@ -19,7 +19,7 @@ use weft_config::{LoadedConfig, Mode};
 use weft_recording::has_footage;
 
 use super::configuration::has_only_file;
-use super::{Node, StartError};
+use super::{Node, StartError, cluster};
 
 /// Exists in the data folder from the start of the wait. Footage from after that does not count, or nodes that record while
 /// they wait would each keep a cluster.
@@ -61,7 +61,9 @@ pub(super) async fn prepare(
     let can_wait = is_unused && expects_peers && loaded.config.mode == Mode::Cluster;
 
     if can_wait && marker.as_deref() != Some(FOUND) {
-        let search = options.look_for_peers(clock, move || *revision.borrow() > 0).map_err(failed)?;
+        let search = options
+            .look_for_peers(cluster::facts(&loaded.config), clock, move || *revision.borrow() > 0)
+            .map_err(failed)?;
         let mut wait = PeerWait { search, storage: storage.clone() };
         let Ok(found) = timeout(FIRST_LOOK, wait.search()).await else {
             // Without cluster keys, the node leaves the cluster port to the search.

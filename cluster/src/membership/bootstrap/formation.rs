@@ -184,7 +184,7 @@ impl BootstrapOptions {
 type DiscoveredPeers = BTreeMap<NodeId, (String, ClusterId)>;
 
 /// The node with the lowest id is the founder. Waiting for all expected nodes guarantees there is only one.
-fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
+pub(super) fn is_founder(me: NodeId, seen: &DiscoveredPeers) -> bool {
     seen.first_key_value().is_some_and(|(first, _)| *first == me)
 }
 

@@ -1,21 +1,27 @@
 //! Lets a node that has run alone look for its bootstrap peers while it keeps serving.
 //!
-//! The peers see it as a node without a cluster, so it counts towards `expect`. It stores nothing and joins nothing.
+//! The peers see it as a node without a cluster, so it counts towards `expect`. It stores nothing. The node has to
+//! restart to enter a cluster, so the search ends only when that will succeed: the node is the founder, or has been admitted.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 use weft_proto::wire::hello::ClusterId;
 
-use super::formation::{DISCOVERY_INTERVAL, describe_wait, discover};
+use super::formation::{DISCOVERY_INTERVAL, describe_wait, discover, invitation, is_founder};
 use super::{BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, files};
 use crate::clock::Clock;
-use crate::identity::{Authority, AuthoritySeed, TlsIdentity};
-use crate::ownership::State;
+use crate::identity::{Authority, AuthoritySeed, LeafKey, TlsIdentity};
+use crate::mesh::join;
+use crate::ownership::{MemberInfo, State};
 use crate::raft::{Disk as _, DiskImage, replay_log};
 
-/// Completes when the peers are there, or the search has failed. The cluster port is free again by then.
+/// The pause after a refused join request. It keeps the node within the rate that the peers allow.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+
+/// Completes when the node can enter a cluster, or the search has failed. The cluster port is free again by then.
 pub type PeerSearch = oneshot::Receiver<Result<(), BootstrapError>>;
 
 impl BootstrapOptions {
@@ -37,6 +43,7 @@ impl BootstrapOptions {
     /// form another, and the first peer ends the search.
     pub fn look_for_peers(
         &self,
+        facts: MemberInfo,
         clock: Clock,
         keeps_cluster: impl Fn() -> bool + Send + 'static,
     ) -> io::Result<PeerSearch> {
@@ -45,7 +52,7 @@ impl BootstrapOptions {
         std::thread::Builder::new().name("lookout".into()).spawn(move || {
             let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 // Dropping the runtime closes the sockets.
-                Ok(runtime) => runtime.block_on(options.wait_for_peers(clock, keeps_cluster)),
+                Ok(runtime) => runtime.block_on(options.wait_for_peers(&facts, clock, keeps_cluster)),
                 Err(error) => Err(error.into()),
             };
             options.progress.set_notice(None);
@@ -55,13 +62,19 @@ impl BootstrapOptions {
         Ok(search)
     }
 
-    async fn wait_for_peers(&self, clock: Clock, keeps_cluster: impl Fn() -> bool) -> Result<(), BootstrapError> {
+    async fn wait_for_peers(
+        &self,
+        facts: &MemberInfo,
+        clock: Clock,
+        keeps_cluster: impl Fn() -> bool,
+    ) -> Result<(), BootstrapError> {
         let BootstrapMode::Bootstrap { expect, peers, secret } = &self.mode else { return Ok(()) };
         let authority = Authority::from_seed(&AuthoritySeed::from_secret(secret)?)?;
         let mut leaf = authority.issue(self.state.id, clock.wall())?;
         let identity = TlsIdentity::new(&leaf, authority.certificate().clone())?;
         // Without its output, the mesh tells joining nodes to try again.
         let (mesh, _) = self.start_mesh(&identity, ClusterId::NONE)?;
+        let key = LeafKey::draw()?;
         loop {
             if leaf.is_due(clock.wall()) {
                 leaf = authority.issue(self.state.id, clock.wall())?;
@@ -75,14 +88,26 @@ impl BootstrapOptions {
                 }
                 found = discover(&mesh, peers) => found,
             };
-            let mut others = seen.iter().filter(|(node, _)| **node != self.state.id);
-            if seen.len() >= *expect || others.any(|(_, (_, cluster))| *cluster != ClusterId::NONE || keeps_cluster()) {
-                mesh.leave().await;
-                return Ok(());
+            let others = seen.iter().filter(|(node, _)| **node != self.state.id).map(|(_, peer)| peer);
+            let members = others.clone().filter(|(_, cluster)| *cluster != ClusterId::NONE);
+            let members: Vec<String> = members.map(|(address, _)| address.clone()).collect();
+            let founds = members.is_empty() && seen.len() >= *expect && is_founder(self.state.id, &seen);
+            if founds || keeps_cluster() && others.count() > 0 {
+                break;
             }
-            self.progress.set_notice(Some(BootstrapNotice::WaitingForPeers(describe_wait(*expect, &seen, &missing))));
-            sleep(DISCOVERY_INTERVAL).await;
+            let (cause, pause) = if members.is_empty() {
+                (describe_wait(*expect, &seen, &missing), DISCOVERY_INTERVAL)
+            } else {
+                // After its restart the node asks again, and a known node gets the same response.
+                let token = invitation(secret, authority.certificate().hash(), members);
+                let Err(error) = join(&token, self.state.id, &key, facts.clone()).await else { break };
+                (format!("cannot join the cluster at {}: {error}", token.addresses.join(", ")), REFUSAL_PAUSE)
+            };
+            self.progress.set_notice(Some(BootstrapNotice::WaitingForPeers(cause)));
+            sleep(pause).await;
         }
+        mesh.leave().await;
+        Ok(())
     }
 }
 

@@ -77,6 +77,26 @@ fn node_serves_again_if_its_peers_vanish() {
 }
 
 #[test]
+fn node_serves_until_a_quorum_admits_it() {
+    let _limit = Deadline::seconds(150);
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(Setup::new));
+    administer(&cluster, "remove c");
+    cluster.nodes[2].kill();
+    cluster.nodes[2].wipe();
+    start_alone(&mut cluster.nodes[2]);
+    let voter = cluster.leader();
+    cluster.nodes[voter].kill();
+
+    cluster.nodes[2].start();
+    wait_start(cluster.nodes[2].api_address(), "waitingForPeers", &["cannot join", &cluster.nodes[1 - voter].peer()]);
+    drop(cluster.publish(2, "live"));
+    assert!(!cluster.nodes[2].data().join("former-cluster-1").exists(), "the node has restarted in vain");
+
+    cluster.nodes[voter].start();
+    cluster.wait_formed();
+}
+
+#[test]
 fn change_during_the_wait_is_kept() {
     let _limit = Deadline::seconds(150);
     let setups = [Setup::new("z"), Setup::new("b").with_path("other", ""), Setup::new("c")];
