@@ -40,71 +40,98 @@ pub(super) struct PeerWait {
     storage: Storage,
 }
 
-/// Prepares the data folder. If the node is to serve alone for now, changes the mode in `options` and returns the wait.
+/// How a node starts.
+pub(super) enum StartMode {
+    /// As configured, however long that takes.
+    Configured,
+    /// It serves alone, and looks for its peers.
+    Alone(PeerWait),
+    /// It has found its peers, and serves alone again if they do not form a cluster with it.
+    WithPeers,
+}
+
+/// Prepares the data folder. If the node is to serve alone for now, also changes the mode in `options`.
 /// `revision` follows the node's configuration. Blocks, before anything else runs on this thread.
 pub(super) async fn prepare(
     loaded: &LoadedConfig,
     options: &mut BootstrapOptions,
     clock: Clock,
     revision: watch::Receiver<u64>,
-) -> Result<Option<PeerWait>, StartError> {
-    let Some(storage) = options.storage.clone() else { return Ok(None) };
+) -> Result<StartMode, StartError> {
+    let Some(storage) = options.storage.clone() else { return Ok(StartMode::Configured) };
     let failed = |error| StartError::data(&loaded.config.data_dir, error);
     let marker = std::fs::read(options.folder.join(MARKER)).ok();
-    let expects_peers = matches!(options.mode, BootstrapMode::Bootstrap { expect: 2.., .. });
-    let has_waited = expects_peers && marker.is_some();
+    let has_waited = marker.is_some() && expects_peers(options);
+    // The last start has set the log aside, and then no cluster has formed.
     let has_failed_to_form = has_waited && options.state.cluster.is_none() && !storage.has_log().map_err(failed)?;
-    let is_unused = has_failed_to_form
-        || (expects_peers || matches!(options.mode, BootstrapMode::Token(_)))
-            && options.solitary_state().is_some_and(|state| has_only_file(&state, loaded))
-            && (has_waited || !has_footage(&loaded.config));
-    let can_wait = is_unused && expects_peers && loaded.config.mode == Mode::Cluster;
+    let is_unused = has_failed_to_form || is_unused(loaded, options, has_waited);
+    if !is_unused || !expects_peers(options) || loaded.config.mode != Mode::Cluster {
+        if is_unused {
+            set_aside(&storage, options).await.map_err(failed)?;
+        }
+        if marker.is_some() {
+            std::fs::remove_file(options.folder.join(MARKER)).map_err(failed)?;
+        }
+        return Ok(StartMode::Configured);
+    }
 
-    if can_wait && marker.as_deref() != Some(FOUND) {
-        let search = options
-            .look_for_peers(cluster::facts(&loaded.config), clock, move || *revision.borrow() > 0)
-            .map_err(failed)?;
+    mark(&storage, b"").await?;
+    if marker.as_deref() != Some(FOUND) {
+        let has_changes = move || *revision.borrow() > 0;
+        let search = options.look_for_peers(cluster::facts(&loaded.config), clock, has_changes).map_err(failed)?;
         let mut wait = PeerWait { search, storage: storage.clone() };
         let Ok(found) = timeout(FIRST_LOOK, wait.search()).await else {
             // Without cluster keys, the node leaves the cluster port to the search.
             if options.state.cluster.is_some() || has_failed_to_form {
                 set_aside(&storage, options).await.map_err(failed)?;
             }
-            mark(&storage, b"").await?;
             info!("this node serves alone until its bootstrap peers are there");
             options.mode = BootstrapMode::Alone;
-            return Ok(Some(wait));
+            return Ok(StartMode::Alone(wait));
         };
         found?;
     }
-    if is_unused {
-        set_aside(&storage, options).await.map_err(failed)?;
-    }
-    if can_wait {
-        mark(&storage, b"").await?;
-    } else if marker.is_some() {
-        std::fs::remove_file(options.folder.join(MARKER)).map_err(failed)?;
-    }
-    Ok(None)
+    set_aside(&storage, options).await.map_err(failed)?;
+    Ok(StartMode::WithPeers)
 }
 
-/// Waits for `joining`. If this node has served alone, and its peers have gone again, it restarts to serve alone.
-pub(super) async fn join_or_return<T>(
-    folder: &Path,
-    wait: Option<&PeerWait>,
-    joining: impl Future<Output = Result<T, StartError>>,
-) -> Result<T, StartError> {
-    let marker = folder.join(MARKER);
-    if wait.is_some() || !marker.exists() {
-        return joining.await;
+const fn expects_peers(options: &BootstrapOptions) -> bool {
+    matches!(options.mode, BootstrapMode::Bootstrap { expect: 2.., .. })
+}
+
+/// Whether the node has run alone, is to enter a cluster, and loses nothing by that.
+fn is_unused(loaded: &LoadedConfig, options: &BootstrapOptions, has_waited: bool) -> bool {
+    (expects_peers(options) || matches!(options.mode, BootstrapMode::Token(_)))
+        && options.solitary_state().is_some_and(|state| has_only_file(&state, loaded))
+        && (has_waited || !has_footage(&loaded.config))
+}
+
+impl StartMode {
+    /// Waits for `joining`. If this node has served alone, and its peers have gone again, it restarts to serve alone.
+    pub(super) async fn join<T>(
+        &self,
+        folder: &Path,
+        joining: impl Future<Output = Result<T, StartError>>,
+    ) -> Result<T, StartError> {
+        if !matches!(self, Self::WithPeers) {
+            return joining.await;
+        }
+        let Ok(joined) = timeout(FORMATION_MAX, joining).await else {
+            let next = if sys::restart_on_exit() { "restarting" } else { "start this node again" };
+            return Err(StartError::Cluster(format!("the cluster has not formed in time: {next}")));
+        };
+        let joined = joined?;
+        std::fs::remove_file(folder.join(MARKER)).map_err(|error| StartError::data(folder, error))?;
+        Ok(joined)
     }
-    let Ok(joined) = timeout(FORMATION_MAX, joining).await else {
-        let next = if sys::restart_on_exit() { "restarting" } else { "start this node again" };
-        return Err(StartError::Cluster(format!("the cluster has not formed in time: {next}")));
-    };
-    let joined = joined?;
-    std::fs::remove_file(marker).map_err(|error| StartError::data(folder, error))?;
-    Ok(joined)
+
+    /// Completes when the search for peers ends; never if there is none. Safe to cancel.
+    pub(super) async fn search_end(&mut self) -> Result<(), StartError> {
+        match self {
+            Self::Alone(wait) => wait.search().await,
+            Self::Configured | Self::WithPeers => std::future::pending().await,
+        }
+    }
 }
 
 async fn set_aside(storage: &Storage, options: &mut BootstrapOptions) -> io::Result<()> {
@@ -126,18 +153,10 @@ impl PeerWait {
     }
 }
 
-/// Completes when the search ends; never if there is none. Safe to cancel.
-pub(super) async fn search_end(wait: &mut Option<PeerWait>) -> Result<(), StartError> {
-    match wait {
-        Some(wait) => wait.search().await,
-        None => std::future::pending().await,
-    }
-}
-
 impl Node {
     /// Stops a node that has served alone, so that its next start enters the cluster.
     pub(super) async fn restart_for_peers(self, mut search: Result<(), StartError>) -> Exit {
-        if let (Ok(()), Some(wait)) = (&search, &self.peer_wait) {
+        if let (Ok(()), StartMode::Alone(wait)) = (&search, &self.start_mode) {
             search = mark(&wait.storage, FOUND).await;
         }
         match search {

@@ -126,8 +126,7 @@ struct Node {
     edit_requests: mpsc::Receiver<LocalEditRequest>,
     host: Arc<DeferredOwnershipEvents>,
     newcomer: NewcomerGuard,
-    /// Set while the node serves alone until its peers are there.
-    peer_wait: Option<lone_node::PeerWait>,
+    start_mode: lone_node::StartMode,
     source: LoadSource,
     /// A reload that relaxes access, delayed in case the file is incomplete.
     delayed_reload: Option<reload::DelayedReload>,
@@ -170,7 +169,7 @@ impl Node {
                     self.stop().await;
                     return Exit::Failure;
                 }
-                search = lone_node::search_end(&mut self.peer_wait) => return self.restart_for_peers(search).await,
+                search = self.start_mode.search_end() => return self.restart_for_peers(search).await,
                 Ok(()) = self.agreed.changed() => self.follow().await,
                 Some(request) = self.edit_requests.recv() => {
                     self.take_edit_request(request).await;

@@ -70,12 +70,12 @@ impl Node {
         let observer = Arc::new(CommitObserver { history: history.clone(), revision: agreed_tx.clone() });
         let chaos = config.chaos.then(|| Faults::new(clock));
         let mut bootstrap = cluster::bootstrap_options(config, state, data_folder.clone(), chaos.clone())?;
-        let peer_wait = lone_node::prepare(&loaded, &mut bootstrap, clock, agreed.clone()).await?;
+        let start_mode = lone_node::prepare(&loaded, &mut bootstrap, clock, agreed.clone()).await?;
         let newcomer = NewcomerGuard::start(&bootstrap, &loaded).await;
         let mut newcomer = newcomer.map_err(|error| StartError::data(&config.data_dir, error))?;
         let progress = bootstrap.progress.clone();
         let joining = cluster::start(config, bootstrap, clock, host.clone(), observer);
-        let joining = lone_node::join_or_return(&config.data_dir, peer_wait.as_ref(), joining);
+        let joining = start_mode.join(&config.data_dir, joining);
         let (cluster, ended) = answering_probes(joining, config, &api_sockets, progress.clone()).await?;
         let traces = Traces::start(&cluster::name(config), &cluster);
 
@@ -213,7 +213,7 @@ impl Node {
             edit_requests,
             host,
             newcomer,
-            peer_wait,
+            start_mode,
             source,
             delayed_reload: None,
             reload_failure,
