@@ -35,8 +35,6 @@ pub struct MemberStatus {
     pub behind: Option<u64>,
     /// The pairs of running nodes that should have a link for media and do not.
     pub detours: Vec<Detour>,
-    /// The running nodes that cannot get this node's streams, even through another node.
-    pub cut_off: Vec<NodeId>,
 }
 
 /// A missing link between two running nodes.
@@ -163,7 +161,6 @@ impl<T: Transport> Member<T> {
             is_up,
             behind: inner.lag.behind(raft_status.applied.unwrap_or(0)),
             detours: detours(&state, &raft_status, &map),
-            cut_off: media_nodes(&state).filter(|node| is_cut_off(&state, &map, self.id(), *node)).collect(),
             raft_status,
         }
     }
@@ -195,11 +192,6 @@ fn media_nodes(state: &State) -> impl Iterator<Item = NodeId> + Clone {
 
 fn media_via(state: &State, map: &LinkMap, a: NodeId, b: NodeId) -> Option<NodeId> {
     media_nodes(state).find(|node| state.members().is_serving(*node) && map.may_relay(*node, a, b))
-}
-
-fn is_cut_off(state: &State, map: &LinkMap, me: NodeId, node: NodeId) -> bool {
-    let has_media = media_nodes(state).any(|node| node == me);
-    has_media && node != me && !map.carries_media(me, node) && media_via(state, map, me, node).is_none()
 }
 
 fn detours(state: &State, raft_status: &RaftStatus, map: &LinkMap) -> Vec<Detour> {

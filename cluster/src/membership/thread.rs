@@ -158,6 +158,11 @@ impl Cluster {
         }
     }
 
+    /// Whether there is a control connection to any other node.
+    pub fn reaches_a_peer(&self) -> bool {
+        matches!(self.query_client.transport(), NodeTransport::Mesh(mesh) if mesh.has_link())
+    }
+
     /// This node's copy of the replicated state.
     pub const fn state(&self) -> &SharedState {
         &self.state

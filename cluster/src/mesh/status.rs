@@ -101,6 +101,11 @@ impl Mesh {
         peers.collect()
     }
 
+    /// Whether any peer has a control connection.
+    pub(crate) fn has_link(&self) -> bool {
+        self.0.table.lock().peers().any(|(_, _, link, _)| link.is_some())
+    }
+
     /// Returns the number of refusals since startup, by reason.
     pub fn refusals(&self) -> BTreeMap<ConnectionRefusal, u64> {
         self.0.refusal_log.counts()

@@ -68,7 +68,7 @@ fn two_hundred_and_fifty_edges() {
         assert_eq!(terms_and_incarnations(world, members), before, "the idle cluster was disturbed");
         for member in world.members() {
             let status = member.status();
-            assert!(status.quorum && status.detours.is_empty() && status.cut_off.is_empty(), "{}", member.id());
+            assert!(status.quorum && status.detours.is_empty(), "{}", member.id());
         }
         lose_all_edges(world).await;
         restart_leader(world).await;

@@ -57,7 +57,7 @@ impl Archive {
         let mut audience = Audience::default();
         audience.add(self.fabric.node(), HolderKind::Here(self.local.clone()));
         // Without a quorum nobody is declared down, and each request would wait for its timeout.
-        let is_alone = !self.cluster.is_edge() && self.cluster.mesh_peers().iter().all(|peer| peer.link.is_none());
+        let is_alone = !self.cluster.is_edge() && !self.cluster.reaches_a_peer();
         let state = self.cluster.state().read();
         let is_other = |(node, member): &(NodeId, &MemberRecord)| {
             is_wanted(&state, *node) && *node != self.cluster.id() && !member.facts.witness

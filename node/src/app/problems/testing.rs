@@ -36,7 +36,6 @@ pub(super) fn healthy() -> MemberStatus {
         is_up: true,
         behind: None,
         detours: Vec::new(),
-        cut_off: Vec::new(),
     }
 }
 
