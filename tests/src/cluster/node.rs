@@ -495,6 +495,11 @@ impl Node {
         self.inject(&json!({"peer": "*", "plane": "disk", "delayMs": milliseconds, "durationSeconds": 300}));
     }
 
+    /// Makes the very next durable write fail. On a real full disk, the log's file may have free pages left.
+    pub fn fail_writes(&self) {
+        self.inject(&json!({"peer": "*", "plane": "disk", "diskFull": true, "durationSeconds": 300}));
+    }
+
     /// Limits the bandwidth from `peer` for ten minutes or until [`Self::heal`].
     pub fn limit_bandwidth(&self, peer: &str, bits_per_second: u64) {
         let bandwidth = json!({"bitsPerSecond": bits_per_second, "queueBytes": 64_000});

@@ -45,6 +45,29 @@ fn standby_with_a_full_disk_is_skipped() {
 }
 
 #[test]
+fn standby_that_cannot_store_its_promotion_is_replaced() {
+    let _limit = Deadline::seconds(180);
+    let mut cluster = Cluster::with(&["a", "b", "c"].map(Setup::new));
+    for (path, offset) in [("follower", 1), ("leader", 0)] {
+        let full = (cluster.leader() + offset) % 3;
+        let [owner, healthy] = [1, 2].map(|step| (full + step) % 3);
+        let active = cluster.publish_numbered(owner, path, 1);
+        let _first = cluster.publish_numbered(full, &format!("{path}?standby=1&rank=1"), 2);
+        let _second = cluster.publish_numbered(healthy, &format!("{path}?standby=1&rank=2"), 3);
+        cluster.wait_standby(path, full);
+        cluster.wait_standby(path, healthy);
+        let mut reader = StrictReader::start(cluster.nodes[healthy].rtsp_address(), path);
+        reader.read_from(1, 5).unwrap();
+
+        cluster.nodes[full].fail_writes();
+        drop(active);
+        reader.read_from(3, 5).unwrap();
+        cluster.nodes[full].heal();
+        cluster.wait_formed();
+    }
+}
+
+#[test]
 fn drain_and_demand_avoid_a_full_disk() {
     let _limit = Deadline::seconds(120);
     let cameras = Cameras::start();
