@@ -8,9 +8,9 @@ use weft_base::text::sanitize;
 use super::error::{Origin, Problem, SourceFile, may_hold_a_secret, suggestion};
 use super::json;
 use super::keys::Kind;
-use super::renditions;
 use super::tree::{self, Quoting, YamlEntry, YamlNode, YamlValue};
 use super::value::{Address, Budget, Ipv4Range, Value, parse_bool, parse_duration, parse_size};
+use super::{renditions, spelling, transcode};
 
 /// Validates a value. Returns `None` if it is invalid, which adds to `problems`, or null, which keeps the default.
 pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
@@ -26,6 +26,8 @@ pub(crate) fn check(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec
 
 fn check_scalar(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Problem>) -> Option<Value> {
     let value = match &node.body {
+        YamlValue::Scalar(text, _) if text.is_empty() && matches!(kind, Kind::MulticastRange) => return None,
+        YamlValue::Scalar(text, _) if name == "source" && text.contains("://") => Ok(Value::Text(spelling::url(text))),
         YamlValue::Scalar(text, style) => {
             // People and templates put quotes around numbers. A request's JSON must have the right type.
             let is_quoted_in_file = *style == Quoting::Quoted && matches!(node.origin, Origin::File(..));
@@ -54,6 +56,12 @@ fn found(text: &str, style: Quoting, kind: &Kind) -> String {
         Kind::Duration(min, max) if parse_duration(text).is_some() => {
             let (min, max) = (json::duration(Duration::from_millis(*min)), json::duration(Duration::from_millis(*max)));
             format!("`{shown}`, which is not from {min} to {max}")
+        }
+        Kind::Duration(..) if parse_duration(&text.replace('M', "m")).is_some() => {
+            format!("`{shown}`, where `M` may mean minutes or months: write `m` for minutes, or days as in `90d`")
+        }
+        Kind::Duration(..) if ["month", "year"].iter().any(|unit| text.to_lowercase().contains(unit)) => {
+            format!("`{shown}`; months and years differ in length, so write it in days, as in `90d`")
         }
         Kind::Text if style == Quoting::Plain => format!("the boolean {shown}; put it in quotes"),
         _ if numeric && style == Quoting::Quoted => format!("the text \"{shown}\"; remove the quotes"),
@@ -115,6 +123,10 @@ fn check_list(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Probl
             parsed = split(node, text, problems);
             &parsed
         }
+        YamlValue::Scalar(text, _) if spelling::is_list_of_one(text, &node.origin, name, kind) => {
+            parsed = vec![Arc::new(YamlNode::raw(&node.origin, text))];
+            &parsed
+        }
         YamlValue::Scalar(text, style) => {
             let found = found(text, *style, &Kind::Choice(&[]));
             let way = if text.is_empty() || text.contains(['`', ',']) { "" } else { "; write it in brackets" };
@@ -128,11 +140,12 @@ fn check_list(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Probl
     };
     let value = match kind {
         Kind::Records(fields) => {
-            let long =
-                [(renditions::KEY, "path"), (super::transcode::KEY, "name")].into_iter().find(|(key, _)| *key == name);
-            let long =
-                long.map(|(_, field)| Vec::from_iter(items.iter().map(|item| renditions::long_form(item, field))));
-            let items = long.as_ref().unwrap_or(items);
+            let long_form = |item| match name {
+                renditions::KEY => renditions::long_form(item, "path"),
+                transcode::KEY => renditions::long_form(&spelling::transcode_output(item), "name"),
+                _ => Arc::clone(item),
+            };
+            let items: Vec<_> = items.iter().map(long_form).collect();
             items.iter().for_each(|item| check_record(item, name, fields, problems));
             let mut bytes = 0;
             items.iter().for_each(|item| add_size(item, &mut bytes));

@@ -237,12 +237,13 @@ pub(crate) fn of_node(node: &YamlNode) -> Json {
     }
 }
 
-/// Parses the few record fields that are not strings.
+/// Parses the few record fields that are not stored as written.
 fn typed(field: &str, value: Json) -> Json {
     let Json::String(text) = &value else { return value };
     match field {
         "sampleRate" | "channelCount" | "track" | "profile" => text.parse::<i64>().map_or(value, Json::from),
         "muLaw" | "clientOnly" | "disabled" => super::value::parse_bool(text).map_or(value, Json::from),
+        "dest" => super::spelling::url(text).into(),
         _ => value,
     }
 }

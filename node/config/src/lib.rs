@@ -66,6 +66,7 @@ mod settings;
 mod shared;
 mod source_url;
 mod sources;
+mod spelling;
 mod stored_keys;
 #[cfg(test)]
 mod switching_tests;

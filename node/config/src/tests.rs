@@ -130,7 +130,7 @@ rtspAdress: :8554
 rtsp: yes
 rtsp: no
 readTimeout: 10
-rtspTransports: udp
+rtspTransports: off
 maxReaders: 3
 paths:
   cam/:
@@ -152,8 +152,8 @@ weft.yml:5:1: duplicate key `rtsp`; it is already set on line 4
 weft.yml:6:14: `readTimeout` expects a duration like `10s`, `1h30m` or `2d`, found `10`
   6 | readTimeout: 10
     |              ^^
-weft.yml:7:17: `rtspTransports` expects a list of udp, multicast, tcp, found `udp`; write it in brackets
-  7 | rtspTransports: udp
+weft.yml:7:17: `rtspTransports` expects a list of udp, multicast, tcp, found `off`; write it in brackets
+  7 | rtspTransports: off
     |                 ^^^
 weft.yml:8:1: unknown key `maxReaders`; it belongs to a path or to `pathDefaults`
   8 | maxReaders: 3
@@ -225,7 +225,7 @@ fn errors_do_not_reveal_secrets() {
         case("paths:\n  cam: {srtReadPassphrase: [hunter2]}\n  b: {source: 'foo://user:hunter2@host'}\n").errors();
     assert!(!errors.contains("hunter2"), "{errors}");
     assert_eq!(errors.lines().count(), 2, "{errors}");
-    let errors = case("webrtcICEServers: turn:joe:hunter2:host:1\n").errors();
+    let errors = case("webrtcICEServers: turn:joe:hunter2:host:1, stun:host:2\n").errors();
     assert!(errors.contains("expects a list of strings") && !errors.contains("hunter2"), "{errors}");
 }
 

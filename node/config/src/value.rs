@@ -142,7 +142,8 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads a duration in Go's syntax (`1h30m`, `1.5s`, `200ms`) with days as well (`2d12h`). A bare `0` is allowed.
+/// Reads a duration in Go's syntax (`1h30m`, `1.5s`, `200ms`) with days and weeks (`2d12h`, `2w`), or in words
+/// (`30 days`). A bare `0` is allowed.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
@@ -154,9 +155,9 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     let mut nanoseconds: u128 = 0;
     while !rest.is_empty() {
         let (amount, after) = split_number(rest)?;
-        let (unit, after) = split_unit(after)?;
+        let (unit, after) = split_unit(after.trim_start())?;
         nanoseconds = nanoseconds.checked_add(scale(amount, unit)?)?;
-        rest = after;
+        rest = after.trim_start();
     }
     // Go counts nanoseconds in 63 bits: 292 years.
     let nanoseconds = u64::try_from(nanoseconds).ok().filter(|n| *n <= i64::MAX as u64)?;
@@ -188,18 +189,22 @@ fn split_number(text: &str) -> Option<(&str, &str)> {
 
 /// Splits off a leading time unit, and returns its length in nanoseconds.
 fn split_unit(text: &str) -> Option<(u64, &str)> {
-    const UNITS: [(&str, u64); 9] = [
-        ("ns", 1),
-        ("us", 1_000),
-        ("µs", 1_000),
-        ("μs", 1_000),
-        ("ms", 1_000_000),
-        ("s", 1_000_000_000),
-        ("m", 60_000_000_000),
-        ("h", 3_600_000_000_000),
-        ("d", 86_400_000_000_000),
-    ];
-    UNITS.iter().find_map(|(name, length)| text.strip_prefix(name).map(|rest| (*length, rest)))
+    const SECOND: u64 = 1_000_000_000;
+    let (unit, rest) = text.split_at(text.find(|c: char| !c.is_alphabetic()).unwrap_or(text.len()));
+    let length = match unit.to_lowercase().as_str() {
+        // It may mean months.
+        "m" if unit == "M" => return None,
+        "ns" => 1,
+        "us" | "µs" | "μs" => 1_000,
+        "ms" => 1_000_000,
+        "s" | "sec" | "secs" | "second" | "seconds" => SECOND,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60 * SECOND,
+        "h" | "hr" | "hrs" | "hour" | "hours" => 3_600 * SECOND,
+        "d" | "day" | "days" => 86_400 * SECOND,
+        "w" | "week" | "weeks" => 7 * 86_400 * SECOND,
+        _ => return None,
+    };
+    Some((length, rest))
 }
 
 /// `number * unit`, where the number may have a fraction.

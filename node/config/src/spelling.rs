@@ -1,0 +1,83 @@
+//! Rewrites values as people type them into the spelling that is stored, which earlier releases read too.
+
+use std::sync::Arc;
+
+use super::error::Origin;
+use super::keys::Kind;
+use super::tree::{Quoting, YamlNode, YamlValue};
+use super::{renditions, transcode};
+
+/// Writes the scheme of a URL in lower case.
+pub(super) fn url(text: &str) -> String {
+    match text.split_once("://") {
+        Some((scheme, rest)) if is_scheme(scheme) => format!("{}://{rest}", scheme.to_ascii_lowercase()),
+        _ => text.to_owned(),
+    }
+}
+
+pub(super) fn is_scheme(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_alphanumeric() || c == '+')
+}
+
+/// Whether a word without brackets stands for a list of one. `no` and `none` may mean an empty list instead.
+pub(super) fn is_list_of_one(text: &str, origin: &Origin, key: &str, kind: &Kind) -> bool {
+    // In a request, JSON must have the right type, unless the key has a short form.
+    let takes_words = [transcode::KEY, renditions::KEY].contains(&key)
+        || matches!((kind, origin), (Kind::Texts | Kind::Choices(_), Origin::File(..)));
+    let is_word = !text.is_empty() && !text.contains([',', ' ', '[']);
+    takes_words && is_word && super::value::parse_bool(text).is_none() && !text.eq_ignore_ascii_case("none")
+}
+
+/// Rewrites the short forms `720` and `H.264` of an entry of `transcode`.
+pub(super) fn transcode_output(item: &Arc<YamlNode>) -> Arc<YamlNode> {
+    let name = match &item.body {
+        YamlValue::Scalar(text, _) if text.parse::<u16>().is_ok() => format!("{text}p"),
+        YamlValue::Scalar(text, _) if text.eq_ignore_ascii_case("h.264") => "h264".to_owned(),
+        _ => return item.clone(),
+    };
+    Arc::new(YamlNode { origin: item.origin.clone(), body: YamlValue::Scalar(name, Quoting::Quoted) })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{SharedConfig, import};
+
+    fn stored(keys: &str) -> Result<SharedConfig, String> {
+        import("weft.yml", &format!("paths: {{cam: {{{keys}}}}}"))
+            .map(|it| it.shared)
+            .map_err(|errors| errors.to_string())
+    }
+
+    #[test]
+    fn typed_values_are_stored_in_one_spelling() {
+        for (key, typed, usual) in [
+            ("source", "'RTSP://Me:Pass@cam/Main'", "'rtsp://Me:Pass@cam/Main'"),
+            ("forward", "[{dest: 'RTMP://host/Live#Key'}]", "[{dest: 'rtmp://host/Live#Key'}]"),
+            ("recordDeleteAfter", "30 days", "30d"),
+            ("recordDeleteAfter", "30D", "30d"),
+            ("recordDeleteAfter", "2w", "14d"),
+            ("recordDeleteAfter", "1 Hour 30 min", "90m"),
+            ("transcode", "720p", "[720p]"),
+            ("transcode", "[720]", "[720p]"),
+            ("transcode", "[H.264]", "[h264]"),
+            ("sourceNodes", "shop", "[shop]"),
+        ] {
+            let [typed, usual] = [typed, usual].map(|value| stored(&format!("{key}: {value}")).unwrap());
+            assert_eq!(typed, usual);
+        }
+        import("weft.yml", "rtspTransports: [tcp]\nmulticastIPRange: ''").unwrap();
+    }
+
+    #[test]
+    fn ambiguous_values_are_refused() {
+        for (keys, cause) in [
+            ("recordDeleteAfter: 3M", "minutes or months"),
+            ("recordDeleteAfter: 3 months", "in days"),
+            ("sourceNodes: 'a, b'", "list"),
+            ("sourceNodes: none", "list"),
+        ] {
+            let message = stored(keys).unwrap_err();
+            assert!(message.contains(cause), "{message}");
+        }
+    }
+}
