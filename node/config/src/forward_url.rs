@@ -2,8 +2,9 @@
 
 use url::Url;
 
-use super::json::{REDACTED, without_secret_options};
+use super::json::REDACTED;
 use super::source_url;
+use super::url_secrets::without_secret_options;
 
 /// A path segment of this length is taken for a key. Some platforms put one into the path of an endpoint.
 const KEY_CHARS_MIN: usize = 20;

@@ -11,6 +11,7 @@ use serde_json::{Map, Value as Json};
 use super::error::Origin;
 use super::keys::Kind;
 use super::tree::{Quoting, YamlEntry, YamlNode, YamlValue};
+use super::url_secrets;
 use super::value::{Budget, Value};
 
 /// The placeholder for a secret.
@@ -44,7 +45,7 @@ pub(crate) fn shown(kind: &Kind, value: &Json) -> Json {
             };
             Json::Array(records.iter().map(whole).collect())
         }
-        (_, Json::String(text)) => without_password(text).unwrap_or_else(|| text.clone()).into(),
+        (_, Json::String(text)) => url_secrets::redacted(text).into(),
         (_, value) => value.clone(),
     }
 }
@@ -94,43 +95,9 @@ fn field(name: &str, value: &Json) -> Json {
         ("sampleRate" | "channelCount" | "track" | "profile", Json::Null) => 0.into(),
         ("muLaw" | "clientOnly" | "disabled", Json::Null) => false.into(),
         (_, Json::Null) => "".into(),
-        (_, Json::String(text)) => without_password(text).unwrap_or_else(|| text.clone()).into(),
+        (_, Json::String(text)) => url_secrets::redacted(text).into(),
         (_, value) => value.clone(),
     }
-}
-
-/// Redacts the password in `rtsp://user:pass@host`; `None` if there is no password.
-fn without_password(text: &str) -> Option<String> {
-    let (scheme, rest) = text.split_once("://")?;
-    if scheme == "srt" {
-        return without_secret_options(text);
-    }
-    if matches!(scheme, "rtmp" | "rtmps") && text.contains(['?', '#']) {
-        // The stream key and tokens are secrets too.
-        return Some(super::forward_url::redacted(text).shown).filter(|shown| shown != text);
-    }
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (authority, path) = rest.split_at(end);
-    let (credentials, host) = authority.rsplit_once('@')?;
-    let (user, password) = credentials.split_once(':')?;
-    (!password.is_empty()).then(|| format!("{scheme}://{user}:{REDACTED}@{host}{path}"))
-}
-
-/// Redacts the options of an `srt://` URL that hold secrets: the passphrase, and a stream id with more than a path.
-pub(super) fn without_secret_options(url: &str) -> Option<String> {
-    let is_plain = |id: &str| {
-        ["read:", "publish:"]
-            .iter()
-            .any(|action| id.strip_prefix(action).is_some_and(|path| !path.contains([':', '%'])))
-    };
-    let redact = |pair: &str| match pair.split_once('=') {
-        Some((name @ ("passphrase" | "streamid"), value)) if name == "passphrase" || !is_plain(value) => {
-            format!("{name}={REDACTED}")
-        }
-        _ => pair.to_owned(),
-    };
-    let (base, query) = url.split_once('?')?;
-    Some(format!("{base}?{}", query.split('&').map(redact).collect::<Vec<_>>().join("&"))).filter(|shown| shown != url)
 }
 
 /// Restores the secrets in a value that a client wrote back with placeholders, using the old value.
@@ -152,6 +119,13 @@ pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> O
         }
         if record.get("dest").is_some() {
             return with_secrets_of_destination(records, index, before);
+        }
+        if record.get("url").is_some() {
+            // Servers that differ only in a secret are told apart by their order, so none may be missing.
+            let similar: Vec<_> = before.iter().filter(looks).collect();
+            let [earlier, all] =
+                [&records[..index], records].map(|it| it.iter().filter(|other| *other == record).count());
+            return similar.get(earlier).copied().filter(|_| similar.len() == all).cloned();
         }
         before.iter().find(looks).cloned().or_else(|| with_password_of_user(record, before))
     };
@@ -364,6 +338,16 @@ mod tests {
         let added = with_secrets(&kind, &json!([new, seen[0], seen[1]]), Some(&kept));
         assert_eq!(added, Some(json!([new, one, two])));
         assert_eq!(with_secrets(&kind, &json!([seen[1]]), Some(&kept)), None, "either could have been removed");
+    }
+
+    #[test]
+    fn similar_webhooks_keep_their_own_keys() {
+        let kind = Kind::Records(&["url"]);
+        let [one, two, new] = ["http://h/?key=1", "http://h/?key=2", "http://other/"].map(|url| json!({"url": url}));
+        let kept = json!([one, two]);
+        let seen = shown(&kind, &kept);
+        assert_eq!(with_secrets(&kind, &json!([seen[0], new, seen[1]]), Some(&kept)), Some(json!([one, new, two])));
+        assert_eq!(with_secrets(&kind, &json!([seen[1]]), Some(&kept)), None);
     }
 
     #[test]

@@ -78,6 +78,7 @@ pub mod transcode;
 mod tree;
 mod unused;
 pub mod upload;
+mod url_secrets;
 pub mod users;
 pub mod value;
 pub mod webhooks;
