@@ -23,3 +23,6 @@ pub(crate) const LINKS_MAX: usize = 1000;
 
 /// Links of one internal user, so that nobody can take all places.
 pub(crate) const LINKS_PER_USER_MAX: usize = 100;
+
+/// The name or password of a user that the API adds or changes. A hash takes about 100 bytes.
+pub(crate) const LOGIN_BYTES_MAX: usize = 1024;

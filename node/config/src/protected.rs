@@ -41,7 +41,7 @@ pub(crate) fn shared_changes(before: &SharedConfig, after: &SharedConfig) -> Vec
     // Backends manage publishers and readers by their address.
     let (old, new) = (api_logins(before), api_logins(after));
     // Removing the last login could let a client get a join token by its address alone again.
-    if !new.is_subset(&old) || new.is_empty() && !old.is_empty() {
+    if !new.is_subset(&old) || new.is_empty() && !old.is_empty() || drops_api_password(before, after) {
         found.push(USERS.to_owned());
     }
     for name in before.changed_paths(after) {
@@ -59,12 +59,27 @@ pub fn has_users(shared: &SharedConfig) -> bool {
         || shared.global.get("authMethod").is_some_and(|method| method != "internal")
 }
 
+/// Whether a name that needed a password for the API would get in with any.
+fn drops_api_password(before: &SharedConfig, after: &SharedConfig) -> bool {
+    let names = |shared: &SharedConfig, has_password: bool| -> BTreeSet<String> {
+        let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten().filter(has_api);
+        users
+            .filter(|user| normalized(&user["pass"]).is_null() != has_password)
+            .map(|user| user["user"].to_string())
+            .collect()
+    };
+    !(&names(after, false) - &names(before, false)).is_disjoint(&names(before, true))
+}
+
+fn has_api(user: &&Json) -> bool {
+    user["permissions"].as_array().into_iter().flatten().any(|one| one["action"] == "api")
+}
+
 /// The name, password, networks and API permission of each entry that has a password and whose name may use the API.
 /// The name's other entries count because a guess stored in one could be compared with a copy of the real password.
 fn api_logins(shared: &SharedConfig) -> BTreeSet<([String; 3], bool)> {
     let users = shared.global.get(USERS).and_then(Json::as_array).into_iter().flatten();
     let users = users.filter(|user| !normalized(&user["pass"]).is_null());
-    let has_api = |user: &&Json| user["permissions"].as_array().into_iter().flatten().any(|one| one["action"] == "api");
     let names: BTreeSet<_> = users.clone().filter(has_api).map(|user| user["user"].as_str()).collect();
     let logins = users.filter(|user| names.contains(&user["user"].as_str()));
     logins
@@ -126,6 +141,7 @@ mod tests {
             ("api", "read", true),
             ("user: b", "user: a", true),
             ("x", "z", true),
+            ("x", "''", true),
             ("read", "api", true),
         ] {
             let changes = shared_changes(&shared(before), &shared(&before.replace(from, to)));

@@ -15,6 +15,7 @@ use super::json::{self, REDACTED};
 use super::key_set::default_value;
 use super::keys::GLOBAL;
 use super::layers::KeyLevel;
+use super::limits::LOGIN_BYTES_MAX;
 use super::protected::normalized;
 use super::shared::{KeyValues, SharedConfig};
 
@@ -106,6 +107,9 @@ pub fn id_of(text: &str) -> Uuid {
 /// Sets a request's fields in a record. Clients send back what they have read, including the id and the placeholder.
 fn changed(mut record: Json, fields: &EditFields, old_password: &Json) -> Result<Json, EditError> {
     for (name, value) in fields.iter().filter(|(name, value)| !value.is_null() && *name != "id" && *name != "pos") {
+        if (name == "user" || name == "pass") && value.as_str().is_some_and(|text| text.len() > LOGIN_BYTES_MAX) {
+            return Err(EditError::Invalid(format!("`{name}` can have at most {LOGIN_BYTES_MAX} bytes")));
+        }
         record[name] = if name == "pass" && *value == REDACTED {
             let message = || format!("`pass` is the placeholder {REDACTED}: send the real password");
             Some(old_password.clone()).filter(Json::is_string).ok_or_else(|| EditError::Invalid(message()))?
@@ -220,8 +224,9 @@ mod tests {
     }
 
     #[test]
-    fn placeholder_and_unknown_fields_are_refused() {
-        for user in [json!({"user": "a", "pass": REDACTED}), json!({"user": "a", "password": "x"})] {
+    fn invalid_users_are_refused() {
+        let long = json!({"user": "a".repeat(LOGIN_BYTES_MAX + 1)});
+        for user in [json!({"user": "a", "pass": REDACTED}), json!({"user": "a", "password": "x"}), long] {
             let result = UserEdit::Add(id_of("new"), fields(&user)).apply(&mut KeyValues::new());
             assert!(matches!(result, Err(EditError::Invalid(_))), "{user}");
         }

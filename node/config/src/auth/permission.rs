@@ -78,6 +78,11 @@ impl Action {
         Self::ALL.into_iter().find(|action| action.as_str() == name)
     }
 
+    /// Whether a permission's `path` limits it.
+    pub const fn has_path(self) -> bool {
+        !matches!(self, Self::Api | Self::Metrics | Self::Pprof)
+    }
+
     /// Whether a link can grant it.
     pub const fn is_linkable(self) -> bool {
         matches!(self, Self::Publish | Self::Read | Self::Playback)
@@ -167,6 +172,14 @@ impl Permission {
             "`path` has no effect with `action: {}`: whoever has that permission {effect}",
             self.action.as_str()
         ))
+    }
+
+    /// Its path, if that looks like a pattern but matches nothing.
+    pub(super) fn wildcard_name(&self) -> Option<&str> {
+        match &self.paths {
+            PathPattern::Exact(name) if self.action.has_path() && name.contains('*') => Some(name),
+            _ => None,
+        }
     }
 
     /// Whether the action and path match. The enclosing rule checks the address.

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use weft_base::text::sanitize;
+
 use super::read::{ignored_users, path_credentials, read};
-use super::{Action, AuthMethod};
+use super::{Action, AuthMethod, Permission};
 use crate::layers::Layers;
 use crate::rules::{origin, warn};
 use crate::{Config, KeySet, Problem, keys};
@@ -33,9 +35,20 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
         layers.problem(&origin(layers, key), format!("`{key}` expects 0s, or at least 1s"));
     }
     config.auth.ignored_paths.iter().for_each(|(key, warning)| warn(layers, key, warning));
+    wildcard_names(layers, config);
     unused_fingerprints(layers, &keys);
     keys_of_other_methods(layers, &keys);
     open_api(layers, config);
+}
+
+fn wildcard_names(layers: &mut Layers, config: &Config) {
+    let rules = config.auth.users().iter().map(|user| &user.rule).chain(&config.auth.anonymous);
+    for name in rules.flat_map(|rule| &rule.permissions).filter_map(Permission::wildcard_name) {
+        let name = sanitize(name);
+        let pattern = name.replace('*', ".*");
+        let message = format!("the permission for `{name}` matches no path: for a pattern, write `~^{pattern}$`");
+        warn(layers, config.auth.anonymous_key(), &message);
+    }
 }
 
 fn unused_fingerprints(layers: &mut Layers, keys: &KeySet) {

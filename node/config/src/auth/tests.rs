@@ -144,3 +144,10 @@ fn ignored_restrictions_cause_a_warning() {
         assert!(expected.is_none_or(|expected| warnings[0].message.contains(expected)), "{warnings:?}");
     }
 }
+
+#[test]
+fn wildcard_in_a_permission_is_reported() {
+    let file = "authInternalUsers: [{user: a, pass: x, permissions: [{action: read, path: 'shop/*'}]}]";
+    let warnings = crate::import("weft.yml", file).unwrap().warnings;
+    assert!(warnings.iter().any(|warning| warning.message.contains("`~^shop/.*$`")), "{warnings:?}");
+}

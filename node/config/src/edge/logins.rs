@@ -7,7 +7,7 @@ use argon2::{Argon2, PasswordHasher as _};
 use serde_json::Value as Json;
 
 use super::{AT_CORE, EdgeProjection, REHASHED, text, with_field};
-use crate::auth::StoredSecret;
+use crate::auth::{Action, StoredSecret};
 use crate::paths::may_concern;
 use crate::shared::KeyValues;
 
@@ -49,8 +49,9 @@ impl EdgeProjection<'_> {
 
     /// Whether a permission may apply on the edge.
     pub(super) fn is_relevant(&self, permission: &Json) -> bool {
-        let (action, path) = (text(&permission["action"]), text(&permission["path"]));
-        path.is_empty() || !matches!(action, "publish" | "read" | "playback") || self.site.scope.may_overlap(path)
+        let has_path = Action::from_name(text(&permission["action"])).is_some_and(Action::has_path);
+        let path = text(&permission["path"]);
+        path.is_empty() || !has_path || self.site.scope.may_overlap(path)
     }
 
     /// Returns what the edge stores in place of a password.

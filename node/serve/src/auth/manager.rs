@@ -125,8 +125,7 @@ impl AuthManager {
     /// Returns the policy, once it can decide on this action.
     async fn policy_for(&self, action: Action) -> Result<Arc<AuthPolicy>, AuthError> {
         let can_decide = |policy: &Arc<AuthPolicy>| {
-            policy.config.precaution != Some(JoinPrecaution::HoldClients)
-                || matches!(action, Action::Api | Action::Metrics | Action::Pprof)
+            policy.config.precaution != Some(JoinPrecaution::HoldClients) || !action.has_path()
         };
         let mut policies = self.policy.subscribe();
         let is_held = !can_decide(&policies.borrow());
