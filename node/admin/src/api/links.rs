@@ -86,12 +86,13 @@ async fn add(
     Extension(rights): Extension<Arc<Rights>>,
     body: Bytes,
 ) -> Result<Json<AccessLinkView>, ViewerError> {
-    rights.confirm().await?;
+    rights.confirm_afresh(Action::Api, None).await?;
     let request: LinkRequest = request(&body, "{\"path\": …, \"action\": …, \"validForSeconds\": …}")?;
     let (action, path) = request.check().map_err(ApiError::BadRequest)?;
     if !rights.may_share(action, &path).await? {
         return Err(ViewerError::Other(Box::new(failure(StatusCode::FORBIDDEN, NOT_PERMITTED))));
     }
+    rights.confirm_afresh(action, Some(&path)).await?;
     let now = SystemTime::now();
     let maker = rights.maker(action, &path);
     let (mut link, token) = AccessLink::new(action, path, now + Duration::from_secs(request.valid_for_seconds), maker);
@@ -107,7 +108,7 @@ async fn revoke(
     Extension(rights): Extension<Arc<Rights>>,
     Path(id): Path<String>,
 ) -> Result<Json<OkBody>, ViewerError> {
-    rights.confirm().await?;
+    rights.confirm_afresh(Action::Api, None).await?;
     let id = parse_id(&id)?;
     if !rights.links().any(|link| link.id == id) {
         return Err(ApiError::NotFound("link not found".into()).into());

@@ -89,7 +89,9 @@ impl EndpointRequest {
     }
 
     /// The same client's request for another access.
-    pub(super) fn for_access(&self, access: &super::Access<'_>, protocol: &str) -> Self {
+    pub(super) fn for_access(&self, access: &super::Access<'_>) -> Self {
+        // The protocol that the console's player falls back to. Playback and the API have none.
+        let protocol = if access.action == Action::Read { "hls" } else { "" };
         let path = access.path.map(ToString::to_string).unwrap_or_default();
         Self { action: access.action.as_str().to_owned(), path, protocol: protocol.to_owned(), ..self.clone() }
     }

@@ -102,7 +102,7 @@ impl AuthManager {
 
     /// Clears the cached issuer keys and endpoint responses.
     pub fn refresh(&self) {
-        self.policy.send_modify(|policy| *policy = policy.followed_by(policy.config.clone(), &self.uplink));
+        self.policy.send_modify(|policy| *policy = policy.refreshed(&self.uplink));
     }
 
     /// A snapshot of the counters.

@@ -26,10 +26,11 @@ pub(super) struct AuthPolicy {
 }
 
 /// The method that checks credentials.
+#[derive(Clone)]
 pub(super) enum Verifier {
     Users,
-    Endpoint(Box<AuthEndpoint>),
-    Jwt(Vec<JwtIssuer>),
+    Endpoint(Arc<AuthEndpoint>),
+    Jwt(Arc<[JwtIssuer]>),
 }
 
 /// Watches a session's grant until it is revoked.
@@ -44,19 +45,29 @@ struct LeaseWatch {
     checked_at: Option<Instant>,
 }
 
+impl Verifier {
+    fn new(method: &AuthMethod, uplink: &Uplink) -> Self {
+        match method {
+            AuthMethod::Internal(_) => Self::Users,
+            AuthMethod::Http(endpoint) => Self::Endpoint(Arc::new(AuthEndpoint::new(endpoint, uplink))),
+            AuthMethod::Jwt(issuers) => {
+                Self::Jwt(issuers.iter().zip(0..).map(|(it, position)| JwtIssuer::new(it, position, uplink)).collect())
+            }
+        }
+    }
+}
+
 impl AuthPolicy {
     pub(super) fn new(config: AuthConfig, uplink: &Uplink) -> Self {
-        let verifier = match &config.method {
-            AuthMethod::Internal(_) => Verifier::Users,
-            AuthMethod::Http(endpoint) => Verifier::Endpoint(Box::new(AuthEndpoint::new(endpoint, uplink))),
-            AuthMethod::Jwt(issuers) => Verifier::Jwt(
-                issuers.iter().zip(0..).map(|(it, position)| JwtIssuer::new(it, position, uplink)).collect(),
-            ),
-        };
-        Self { config, verifier, successors: HashMap::new() }
+        Self { verifier: Verifier::new(&config.method, uplink), config, successors: HashMap::new() }
     }
 
-    /// Returns the policy that replaces this one.
+    /// Returns the same policy without the cached keys and responses.
+    pub(super) fn refreshed(&self, uplink: &Uplink) -> Arc<Self> {
+        Arc::new(Self { successors: self.successors.clone(), ..Self::new(self.config.clone(), uplink) })
+    }
+
+    /// Returns the policy that replaces this one. An unchanged method keeps its caches, because its server may be down.
     pub(super) fn followed_by(&self, config: AuthConfig, uplink: &Uplink) -> Arc<Self> {
         let mut successors = self.successors.clone();
         if self.config.proofs_at_core.is_none() && config.proofs_at_core.is_some() {
@@ -69,7 +80,9 @@ impl AuthPolicy {
                 successors.extend(same.map(|(old, new)| (old.revision, new.revision)));
             }
         }
-        Arc::new(Self { successors, ..Self::new(config, uplink) })
+        let is_unchanged = self.config.method == config.method;
+        let verifier = if is_unchanged { self.verifier.clone() } else { Verifier::new(&config.method, uplink) };
+        Arc::new(Self { config, verifier, successors })
     }
 
     /// Whether a grant is still valid, as far as can be determined without contacting a server.

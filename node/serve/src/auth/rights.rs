@@ -143,6 +143,18 @@ impl Rights {
         self.throttled(std::future::ready(if is_unknown { Err(AuthError::Denied) } else { Ok(()) }), true).await
     }
 
+    /// Like [`Self::confirm`], before a change. It does not rely on the responses that are kept for lists.
+    pub async fn confirm_afresh(&self, action: Action, path: Option<&PathName>) -> Result<(), AuthError> {
+        self.confirm().await?;
+        let access = Access { action, path, address: self.address };
+        if let (RightsBasis::Endpoint(request), Verifier::Endpoint(endpoint)) = (&self.basis, &self.policy.verifier)
+            && !self.policy.config.allows_anonymous(&access)
+        {
+            endpoint.admit(&request.for_access(&access), &self.manager.admission).await?.ok_or(AuthError::Denied)?;
+        }
+        Ok(())
+    }
+
     /// Whether the client may make a link. A link outlasts a token and works from anywhere, so without `api` only an
     /// internal user may, whose links end with the permission.
     pub async fn may_share(&self, action: Action, path: &PathName) -> Result<bool, AuthError> {
@@ -201,9 +213,7 @@ impl Rights {
         if self.policy.config.withholds_from_endpoint(access.action) {
             return Ok(false);
         }
-        // The protocol that the console's player falls back to. Playback and the API have none.
-        let protocol = if access.action == Action::Read { "hls" } else { "" };
-        endpoint.would_admit(&request.for_access(access, protocol), &self.manager.admission).await
+        endpoint.would_admit(&request.for_access(access), &self.manager.admission).await
     }
 
     /// Limits guessing at the endpoint. A step that does not `conclude` the login counts neither way.
