@@ -1,4 +1,4 @@
-//! `PATH/.camera/VERB`: the player's PTZ. Changes use `PUT`, which no other site can send without a preflight.
+//! `PATH/.camera/VERB`: the player's PTZ. Changes use `PUT`, for which the page of another site needs a login.
 
 use axum::http::Method;
 use weft_proto::credentials::ClientCredentials;

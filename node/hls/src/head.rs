@@ -10,7 +10,7 @@ use axum::http::header::{
     ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, COOKIE, HeaderName, HeaderValue, ORIGIN, RANGE, REFERER, USER_AGENT,
 };
 use axum::http::{HeaderMap, Method, Request};
-use weft_serve::auth::web::LoginPrompt;
+use weft_serve::auth::web::{LoginPrompt, is_foreign_page};
 use weft_serve::{http, snapshot};
 
 use super::server::HlsServer;
@@ -22,7 +22,8 @@ pub(super) struct RequestHead {
     pub(super) peer: SocketAddr,
     /// The request came through a trusted proxy.
     pub(super) is_proxied: bool,
-    /// Another port passed the request on, from an address where this server does not listen.
+    /// Another port passed the request on, from an address where this server does not listen. Or a page of another
+    /// site wants to move a camera, which its visitor's address must not allow.
     pub(super) needs_login: bool,
     pub(super) secure: bool,
     /// The port that the client used to reach this node.
@@ -54,7 +55,8 @@ impl RequestHead {
         Self {
             peer,
             is_proxied,
-            needs_login: http::needs_login(request),
+            needs_login: http::needs_login(request)
+                || request.method() == Method::PUT && is_foreign_page(&settings.allow_origins, headers),
             secure,
             port: http::port(request, secure),
             path: request.uri().path().into(),

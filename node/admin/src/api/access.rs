@@ -23,7 +23,7 @@ use axum::response::{IntoResponse, Response};
 use weft_config::auth::is_localhost;
 use weft_config::network::{IpRange, UNKNOWN_CLIENT};
 use weft_proto::credentials::ClientCredentials;
-use weft_serve::auth::web::{LoginPrompt, is_named};
+use weft_serve::auth::web::{LoginPrompt, SEC_FETCH_SITE, is_foreign_page, is_named};
 use weft_serve::auth::{Action, AuthDecision, AuthError, AuthManager, AuthRequest, Authenticator, Credentials};
 use weft_serve::http::{Arrival, ProxyTrust};
 use weft_serve::io::telemetry::refusals::RefusedClient;
@@ -75,12 +75,6 @@ pub(super) struct AccessRules {
     pub(super) client_address_header: Option<HeaderName>,
     pub(super) services: Option<Arc<Services>>,
 }
-
-/// The initiator of a request (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for the user.
-const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-
-/// The mode of a request; `navigate` means that the response is shown to the user.
-const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Admits a request if the authenticator accepts it and it is not a cross-site forgery.
 pub(super) async fn authenticate(State(rules): State<Arc<AccessRules>>, mut request: Request, next: Next) -> Response {
@@ -243,7 +237,7 @@ impl AccessRules {
         // Browsers add saved passwords automatically, but never bearer tokens.
         let scheme = text(request.headers(), &AUTHORIZATION).get(..6);
         let has_bearer_token = user.is_some() && scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
-        if !has_bearer_token && self.is_foreign_page(request.headers()) {
+        if !has_bearer_token && is_foreign_page(&self.allow_origins, request.headers()) {
             return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
         }
         if user.is_none() && may_be_browser(peer, request.headers()) && !self.is_this_machine(&request) {
@@ -261,23 +255,6 @@ impl AccessRules {
             response.extensions_mut().insert(TokenAuthenticated);
         }
         response
-    }
-
-    /// Whether the request comes from a cross-origin page whose origin is not listed.
-    fn is_foreign_page(&self, headers: &HeaderMap) -> bool {
-        // No page can set this header. It holds even if the page's own proxy has rewritten `Host`.
-        if headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "same-origin") {
-            return false;
-        }
-        let Some(origin) = headers.get(ORIGIN) else {
-            // Browsers omit `Origin` on safe requests. Following a link is allowed: no page can read the response.
-            let is_other = |site: &HeaderValue| site == "cross-site" || site == "same-site";
-            return headers.get(SEC_FETCH_SITE).is_some_and(is_other)
-                && headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode != "navigate");
-        };
-        let host = headers.get(HOST).and_then(|host| host.to_str().ok());
-        let at = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, at)| at);
-        !is_named(&self.allow_origins, origin) && (at.is_none() || at != host)
     }
 
     /// Whether `Host` names this machine. With DNS rebinding, a page can point its own name at the loopback address

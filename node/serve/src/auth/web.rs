@@ -1,9 +1,15 @@
 //! Refusal responses and origin checks shared by all HTTP servers.
 
-use axum::http::header::{ACCEPT, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::header::{ACCEPT, HOST, ORIGIN, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 
 use super::AuthError;
+
+/// The initiator of a request (Fetch Metadata): `same-origin`, `same-site`, `cross-site`, or `none` for the user.
+pub const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// The mode of a request; `navigate` means that the response is shown to the user.
+const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// How the user is prompted for a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +75,23 @@ pub(crate) fn allow_origin(allowed: &[String], origin: Option<&HeaderValue>) -> 
 pub fn is_named(allowed: &[String], origin: &HeaderValue) -> bool {
     let Ok(text) = origin.to_str() else { return false };
     allowed.iter().any(|pattern| pattern != "*" && fits(pattern, text))
+}
+
+/// Whether the request comes from a cross-origin page whose origin is not listed.
+pub fn is_foreign_page(allowed: &[String], headers: &HeaderMap) -> bool {
+    // No page can set this header. It holds even if the page's own proxy has rewritten `Host`.
+    if headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "same-origin") {
+        return false;
+    }
+    let Some(origin) = headers.get(ORIGIN) else {
+        // Browsers omit `Origin` on safe requests. Following a link is allowed: no page can read the response.
+        let is_other = |site: &HeaderValue| site == "cross-site" || site == "same-site";
+        return headers.get(SEC_FETCH_SITE).is_some_and(is_other)
+            && headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode != "navigate");
+    };
+    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+    let at = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, at)| at);
+    !is_named(allowed, origin) && (at.is_none() || at != host)
 }
 
 /// Matches an exact origin such as `https://example.com`, or any subdomain with `https://*.example.com`.
