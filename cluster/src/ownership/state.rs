@@ -75,6 +75,9 @@ impl<Context> Decode<Context> for State {
 bincode::impl_borrow_decode!(State);
 
 impl State {
+    /// A document that starts like this is kept only while it is the newest, so that it pushes no other out of the history.
+    pub const MINOR_DOCUMENT: &str = r#"{"minor":true"#;
+
     /// Returns the cluster's members.
     pub const fn members(&self) -> &Members {
         &self.members
@@ -429,6 +432,7 @@ impl State {
         }
         // A restore restarts the log, so its indexes can be below the retained revisions.
         let next = index.max(revision + 1);
+        self.revisions.retain(|(_, text)| !text.starts_with(Self::MINOR_DOCUMENT));
         self.revisions.push_back((next, document.to_owned()));
         self.trim_documents();
         EntryResponse::Revision(next)
@@ -451,8 +455,9 @@ impl State {
         let items = self.config_items.as_ref();
         let (newer, newer_bytes) = items.map_or((0, 0), |items| (items.revisions().len(), items.revision_bytes()));
         let bytes = |revisions: &VecDeque<(u64, String)>| revisions.iter().map(|(_, text)| text.len()).sum::<usize>();
+        let minor = self.revisions.back().is_some_and(|(_, text)| text.starts_with(Self::MINOR_DOCUMENT));
         while !self.revisions.is_empty()
-            && (self.revisions.len() + newer > REVISIONS_KEPT
+            && (self.revisions.len() + newer > REVISIONS_KEPT + usize::from(minor)
                 || bytes(&self.revisions) + newer_bytes > REVISIONS_BYTES_MAX)
         {
             self.revisions.pop_front();

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use super::auth::LINKS;
 use super::shared::{Difference, KeyValues, SharedConfig};
 use super::stored_keys::{self, PathMap, StoredKeys};
 
@@ -16,6 +17,9 @@ use super::stored_keys::{self, PathMap, StoredKeys};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Document {
+    /// The history leaves this revision out, like one that only changes links. The cluster expects it as the first field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub minor: bool,
     /// All shared settings, if the document is whole.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole: Option<SharedConfig>,
@@ -138,7 +142,9 @@ impl Document {
         whole: bool,
         write: RevisionInfo,
     ) -> Self {
-        let next = Self { write, ..self.clone() };
+        let becomes_whole = whole && self.whole.is_none();
+        let minor = !becomes_whole && write.changed.iter().all(|key| key == LINKS);
+        let next = Self { minor, write, ..self.clone() };
         // A whole document stays whole, so the last remaining node keeps its cluster's configuration.
         if whole || self.whole.is_some() {
             return Self { whole: Some(wanted.clone()), edits: Edits::default(), ..next };

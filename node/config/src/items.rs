@@ -23,12 +23,15 @@ pub struct RevisionNote {
     pub write: RevisionInfo,
     /// Whether its document is whole.
     pub whole: bool,
+    /// See [`Document::minor`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub minor: bool,
 }
 
 impl RevisionNote {
     /// Describes a document.
     pub fn of(document: &Document) -> Self {
-        Self { write: document.write.clone(), whole: document.whole.is_some() }
+        Self { write: document.write.clone(), whole: document.whole.is_some(), minor: document.minor }
     }
 
     /// Parses a stored note; `None` if it is unreadable.
@@ -73,7 +76,8 @@ impl Document {
                 }
             }
         }
-        Some(Self { write: RevisionNote::parse(note)?.write, ..self })
+        let RevisionNote { write, minor, .. } = RevisionNote::parse(note)?;
+        Some(Self { minor, write, ..self })
     }
 
     /// The names of the paths among these items.

@@ -77,16 +77,19 @@ impl StoredRevision {
     }
 }
 
-/// Copies the newest revisions. The returned function parses their notes, oldest first; `None` is an unreadable one.
+/// Copies the revisions. The returned function parses the notes of the history, oldest first; `None` is an unreadable one.
 pub(super) fn history(state: &State) -> impl FnOnce() -> Vec<(u64, Option<RevisionNote>)> + use<> {
     let owned = |(number, text): (u64, &str)| (number, text.to_owned());
     let documents: Vec<_> = state.revisions().map(owned).collect();
-    let newest = state.config_items().into_iter().flat_map(|items| items.revisions().rev().take(REVISIONS_KEPT));
-    let notes: Vec<_> = newest.map(owned).collect();
+    let notes: Vec<_> = state.config_items().into_iter().flat_map(|items| items.revisions()).map(owned).collect();
     move || {
         let describe = |text: &str| Document::parse(text).as_ref().map(RevisionNote::of);
         let documents = documents.iter().map(|(number, text)| (*number, describe(text)));
-        documents.chain(notes.iter().rev().map(|(number, text)| (*number, RevisionNote::parse(text)))).collect()
+        let all = documents.chain(notes.iter().map(|(number, text)| (*number, RevisionNote::parse(text))));
+        let listed = all.filter(|(_, note)| note.as_ref().is_none_or(|note| !note.minor));
+        let mut newest: Vec<_> = listed.rev().take(REVISIONS_KEPT).collect();
+        newest.reverse();
+        newest
     }
 }
 
