@@ -147,6 +147,8 @@ authMethod: internal
 authInternalUsers: [{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, {user: any, ips: ['127.0.0.1', '::1'], permissions: [{action: api}, {action: metrics}, {action: pprof}]}]
 # Maintained by the API: keeps the ids of the users that it has changed.
 internalUserIDs: []
+# Maintained by the API: old names of paths, whose permissions for playback end when they are used again.
+formerPaths: []
 # Maintained by the API: the links that expire. Imports and rollbacks leave them as they are.
 authLinks: []
 # With `http` or `jwt`, let `authInternalUsers` decide for the names and networks that it lists.

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use weft_base::text::sanitize;
 
-use super::auth::Action;
+use super::auth::{Action, LINKS, retain_links};
 use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit, EditError};
 use super::effective::EffectiveConfig;
 use super::error::{Origin, Problem};
+use super::model::Config;
 use super::paths::{Paths, is_catch_all};
 use super::shared::{Difference, KeyValues, SharedConfig};
 use super::sources::is_onvif;
-use super::{compatibility, protected};
+use super::{compatibility, names, protected};
 
 /// A revision with the edits that have been accepted so far.
 pub struct Draft {
@@ -27,6 +28,8 @@ pub struct Draft {
 
 /// An edit that has been applied to a [`Draft`], but not validated or accepted.
 pub struct DraftEdit {
+    /// The edit itself changes the links, as opposed to ending some as a consequence.
+    sets_links: bool,
     wanted: SharedConfig,
     touched: BTreeSet<String>,
 }
@@ -34,7 +37,10 @@ pub struct DraftEdit {
 impl Draft {
     /// Starts without edits.
     pub fn new(base: Arc<EffectiveConfig>) -> Self {
-        Self { shared: base.shared.clone(), paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
+        // A link that the file or an earlier release has ended must not return with a permission.
+        let mut shared = base.shared.clone();
+        delete_ended_links(&mut shared, &base.config);
+        Self { shared, paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
     }
 
     /// Works out the result of an edit. The draft does not change.
@@ -42,21 +48,27 @@ impl Draft {
         let EffectiveConfig { document, local, .. } = &*self.base;
         let mut wanted = self.shared.clone();
         edit.apply(&mut wanted, document.whole.is_none().then_some(&local.shared))?;
-        let touched = match edit.paths() {
+        let sets_links = wanted.global.get(LINKS) != self.shared.global.get(LINKS);
+        let mut touched: BTreeSet<String> = match edit.paths() {
             Some(names) => names.into_iter().map(str::to_owned).collect(),
             // An edit that the file has come to agree with must not outlast an import or a rollback.
             None => (self.shared.changed_paths(&wanted).map(str::to_owned))
                 .chain(document.edits.paths.keys().cloned())
                 .collect(),
         };
-        Ok(DraftEdit { wanted, touched })
+        names::clear_reused_names(&mut wanted)?;
+        if let Some((from, to)) = edit.renamed() {
+            touched.extend(names::follow_rename(&mut wanted, from, to)?);
+        }
+        names::end_orphaned_links(&self.shared, &mut wanted, edit.renamed());
+        Ok(DraftEdit { sets_links, wanted, touched })
     }
 
     /// A protected key that the edit would change. Ask before [`Self::accept`], whose messages could reveal information
     /// about files.
     pub fn protected_key(&self, edit: &DraftEdit) -> Option<String> {
         let [before, after] = parts([&self.shared, &edit.wanted], &edit.touched);
-        protected::shared_changes(&before, &after).into_iter().next()
+        protected::shared_changes(&before, &after).into_iter().find(|key| key != LINKS || edit.sets_links)
     }
 
     /// Whether the edit adds an action or a source that releases before 0.3.0 cannot read. They would drop the whole user.
@@ -85,7 +97,9 @@ impl Draft {
                 });
             }
         }
-        (self.shared, self.paths) = (edit.wanted, rebuilt.config.paths);
+        self.shared = edit.wanted;
+        delete_ended_links(&mut self.shared, &rebuilt.config);
+        self.paths = rebuilt.config.paths;
         self.touched.extend(edit.touched);
         Ok(rebuilt.warnings)
     }
@@ -134,6 +148,12 @@ impl Draft {
         let EffectiveConfig { document, local, .. } = &*self.base;
         document.next((&self.shared, &self.touched), &local.shared, whole, write.listing(&self.differences()))
     }
+}
+
+/// Deletes the links whose makers have lost the permission. `config` is built from `shared`.
+fn delete_ended_links(shared: &mut SharedConfig, config: &Config) {
+    let upheld: BTreeSet<_> = config.auth.links.iter().map(|link| link.id).collect();
+    retain_links(&mut shared.global, |link| upheld.contains(&link.id));
 }
 
 fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {

@@ -138,6 +138,11 @@ impl Edit {
         }
     }
 
+    /// The old and the new name, if it is a rename.
+    pub(super) fn renamed(&self) -> Option<(&str, &str)> {
+        if let Self::RenamePath(from, to) = self { Some((from, to)) } else { None }
+    }
+
     /// The path of a change to a single path.
     pub fn path(&self) -> Option<&str> {
         match self {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::auth::{AccessRule, Action};
+use super::auth::{AccessRule, Action, LINKS};
 use super::document::Document;
 use super::edit;
 use super::error::{ConfigErrors, Origin, Problem};
@@ -16,6 +16,7 @@ use super::json::Secrets;
 use super::keys::{self, Key, Kind};
 use super::layers::Layers;
 use super::model::Config;
+use super::names::FORMER_PATHS;
 use super::paths::{Paths, is_catch_all};
 use super::rebuild::{Rebuilt, rebuild};
 use super::settings::{ChangedKey, FlatSettings};
@@ -168,7 +169,7 @@ impl EffectiveConfig {
         let names = listed.take(DIFFERING_PATHS_MAX).chain(unlisted.take(DIFFERING_PATHS_MAX));
         let names: Vec<&str> = names.map(String::as_str).collect();
         let mut differences = whole.only(names.iter().copied()).differences(&file.only(names));
-        differences.retain(|difference| difference.key != crate::auth::LINKS);
+        differences.retain(|difference| ![LINKS, FORMER_PATHS].contains(&difference.key.as_str()));
         differences
     }
 

@@ -48,6 +48,7 @@ mod listeners;
 mod load;
 mod misplaced;
 mod model;
+mod names;
 pub mod network;
 mod paths;
 mod pattern;

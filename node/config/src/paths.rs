@@ -260,7 +260,7 @@ impl PartialEq for Paths {
 }
 
 /// The path that an entry names, unless it is a pattern.
-fn plain_name(entry: &str) -> Option<PathName> {
+pub(super) fn plain_name(entry: &str) -> Option<PathName> {
     PathName::new(entry).ok().filter(|name| !is_last(entry) && !name.is_companion())
 }
 

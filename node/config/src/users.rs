@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 use uuid::Uuid;
 
+use super::auth::retain_links;
 use super::edit::{self, EditError, EditFields};
 use super::json::{self, REDACTED};
 use super::key_set::default_value;
@@ -66,22 +67,37 @@ impl UserEdit {
             }
             Self::Delete(id) => drop(users.remove(position(id)?)),
             Self::Setup(id, fields, kept) => {
+                // Anybody may have made a link without a login.
+                retain_links(global, |link| !link.user.is_empty() || kept.iter().any(|it| it == link.action.as_str()));
                 users.retain_mut(|(_, user)| user["user"] != "any" || keep_actions(user, kept));
                 users.push((*id, changed(json!({}), fields, &Json::Null)?));
             }
         }
-        let (ids, records): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
-        let list = EditFields::from_iter([(USERS.to_owned(), records.into())]);
-        global.extend(edit::checked(KeyLevel::Global, &list, &KeyValues::new())?.0);
-        let moved = derived_ids(&stored(global)).into_iter().zip(ids).filter(|(derived, id)| derived != id);
-        let pairs: Vec<String> = moved.map(|(derived, id)| format!("{derived}={id}")).collect();
-        if pairs.is_empty() {
-            global.remove(IDS);
-        } else {
-            global.insert(IDS.to_owned(), pairs.into());
-        }
-        Ok(())
+        store(global, users)
     }
+}
+
+/// Validates and stores the users, who keep their ids.
+fn store(global: &mut KeyValues, users: Vec<(Uuid, Json)>) -> Result<(), EditError> {
+    let (ids, records): (Vec<Uuid>, Vec<Json>) = users.into_iter().unzip();
+    let list = EditFields::from_iter([(USERS.to_owned(), records.into())]);
+    global.extend(edit::checked(KeyLevel::Global, &list, &KeyValues::new())?.0);
+    let moved = derived_ids(&stored(global)).into_iter().zip(ids).filter(|(derived, id)| derived != id);
+    let pairs: Vec<String> = moved.map(|(derived, id)| format!("{derived}={id}")).collect();
+    if pairs.is_empty() {
+        global.remove(IDS);
+    } else {
+        global.insert(IDS.to_owned(), pairs.into());
+    }
+    Ok(())
+}
+
+/// Edits the permissions of each user.
+pub(super) fn edit_permissions(global: &mut KeyValues, edit: impl FnMut(&mut Vec<Json>)) -> Result<(), EditError> {
+    let before = identified(global);
+    let mut users = before.clone();
+    users.iter_mut().filter_map(|(_, user)| user.get_mut("permissions")?.as_array_mut()).for_each(edit);
+    if users == before { Ok(()) } else { store(global, users) }
 }
 
 /// Removes a user's permissions for other actions. Returns whether any are left.

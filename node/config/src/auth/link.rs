@@ -12,12 +12,11 @@ use weft_base::clock::{from_unix_micros, rfc3339};
 use weft_proto::id::PathName;
 use weft_proto::time::parse_iso8601;
 
-use super::read::named_users;
-use super::{Access, Action, StoredSecret, UserConfig};
-use crate::EditError;
+use super::{Access, AccessRule, Action, StoredSecret, UserConfig};
+use crate::layers::Layers;
 use crate::limits::{LINKS_MAX, LINKS_PER_USER_MAX};
 use crate::shared::KeyValues;
-use crate::users::USERS;
+use crate::{EditError, Origin, Paths, SharedConfig};
 
 /// The key.
 pub(crate) const LINKS: &str = "authLinks";
@@ -99,12 +98,18 @@ impl AccessLink {
         link().ok_or_else(|| "only /v3/links/add can make a link".to_owned())
     }
 
-    /// Whether its maker could still make it.
-    pub(super) fn is_upheld(&self, users: &[UserConfig]) -> bool {
-        let may_share = |user: &UserConfig| user.rule.mentions(Action::Api) || user.may_share(self.action, &self.path);
+    /// Whether its maker could still make it. An administrator can also pass on what is `anonymous` or bound to an address.
+    pub(super) fn is_upheld(&self, users: &[UserConfig], anonymous: &[AccessRule]) -> bool {
         // The name comes first, because hashing for each user would be slow.
-        let is_named = |user: &&UserConfig| user.name.plain().is_none_or(|name| name == self.user);
-        self.maker.is_empty() || users.iter().filter(is_named).any(|user| self.is_made_by(user) && may_share(user))
+        let is_maker =
+            |user: &&UserConfig| user.name.plain().is_none_or(|name| name == self.user) && self.is_made_by(user);
+        let entries = || users.iter().filter(is_maker);
+        let permits =
+            |rule: &AccessRule| rule.permissions.iter().any(|one| one.action == self.action && one.covers(&self.path));
+        self.maker.is_empty()
+            || entries().any(|user| user.may_share(self.action, &self.path))
+            || entries().any(|user| user.rule.mentions(Action::Api))
+                && entries().map(|user| &user.rule).chain(anonymous).any(permits)
     }
 
     /// The record without anything about its maker.
@@ -132,7 +137,7 @@ impl LinkEdit {
     }
 
     pub(crate) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
-        let mut links = upheld_links(global);
+        let mut links = stored_links(global);
         match self {
             Self::Add(link, now) => {
                 links.retain(|known| known.expires > *now);
@@ -151,13 +156,29 @@ impl LinkEdit {
     }
 }
 
+/// The stored links, whether or not they have ended.
+pub(crate) fn stored_links(global: &KeyValues) -> Vec<AccessLink> {
+    global.get(LINKS).and_then(Json::as_array).into_iter().flatten().flat_map(AccessLink::parse).collect()
+}
+
+/// Deletes or changes stored links.
+pub(crate) fn retain_links(global: &mut KeyValues, keep: impl FnMut(&mut AccessLink) -> bool) {
+    let before = stored_links(global);
+    let mut links = before.clone();
+    links.retain_mut(keep);
+    if links != before {
+        global.insert(LINKS.to_owned(), links.iter().map(AccessLink::record).collect());
+    }
+}
+
 /// The links whose makers could still make them.
-pub(crate) fn upheld_links(global: &KeyValues) -> Vec<AccessLink> {
-    let records = |key| global.get(key).and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
-    let has_users = global.get("authMethod").is_none_or(|method| method == "internal")
-        || global.get("authInternalUsersFirst").is_some_and(|value| value == true);
-    let users = if has_users && !records(LINKS).is_empty() { named_users(records(USERS)) } else { Vec::new() };
-    records(LINKS).iter().flat_map(AccessLink::parse).filter(|link| link.is_upheld(&users)).collect()
+pub(crate) fn upheld_links(shared: &SharedConfig) -> Vec<AccessLink> {
+    if !shared.global.contains_key(LINKS) {
+        return Vec::new();
+    }
+    let mut layers = Layers::default();
+    layers.replace_shared(&shared.only([]), &Origin::Default);
+    super::read(&layers, &Paths::default()).0.links
 }
 
 fn hash(text: &str) -> Uuid {
@@ -172,7 +193,7 @@ fn maker_tag(id: Uuid, user: &UserConfig) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Edit, SharedConfig, import};
+    use crate::{Edit, import};
 
     const GUARD: &str = "authInternalUsers: [{user: guard, pass: x, permissions: [{action: read, path: door}]}]";
 
@@ -181,10 +202,10 @@ mod tests {
     }
 
     fn add(shared: &mut SharedConfig, now: u64) -> Result<(), EditError> {
-        let users = named_users(shared.global[USERS].as_array().unwrap());
+        let auth = crate::auth::AuthConfig::from_yaml(GUARD);
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(now);
         let door = PathName::new("door").unwrap();
-        let (link, token) = AccessLink::new(Action::Read, door, now + Duration::from_secs(60), users.first());
+        let (link, token) = AccessLink::new(Action::Read, door, now + Duration::from_secs(60), auth.users().first());
         assert_eq!(AccessLink::id_of(&token), Some(link.id));
         LinkEdit::Add(Box::new(AccessLink { user: "guard".into(), ..link }), now).apply(&mut shared.global)
     }
@@ -193,7 +214,9 @@ mod tests {
     fn link_ends_with_its_makers_permission() {
         for (from, to, remains) in [
             ("path: door", "path: '~^do'", true),
-            ("action: read", "action: api", true),
+            ("action: read", "action: api", false),
+            ("}]}]", "}, {action: api}], ips: [10.0.0.1]}]", true),
+            ("permissions:", "permissions: [{action: api}]}, {user: any, permissions:", true),
             ("pass: x", "pass: y", false),
             ("path: door", "path: yard", false),
             ("pass: x", "pass: x, ips: [10.0.0.1]", false),
@@ -201,7 +224,7 @@ mod tests {
             let mut config = shared(GUARD);
             add(&mut config, 0).unwrap();
             Edit::Import("weft.yml".into(), shared(&GUARD.replace(from, to))).apply(&mut config, None).unwrap();
-            assert_eq!(upheld_links(&config.global).len(), usize::from(remains), "{to}");
+            assert_eq!(upheld_links(&config).len(), usize::from(remains), "{to}");
         }
     }
 
@@ -210,9 +233,9 @@ mod tests {
         let mut config = shared(GUARD);
         add(&mut config, 0).unwrap();
         let before = config.clone();
-        LinkEdit::Revoke(upheld_links(&config.global)[0].id).apply(&mut config.global).unwrap();
+        LinkEdit::Revoke(upheld_links(&config)[0].id).apply(&mut config.global).unwrap();
         Edit::Rollback(1, before).apply(&mut config, None).unwrap();
-        assert_eq!(upheld_links(&config.global), []);
+        assert_eq!(upheld_links(&config), []);
     }
 
     #[test]
@@ -221,6 +244,6 @@ mod tests {
         (0..LINKS_PER_USER_MAX).for_each(|_| add(&mut config, 0).unwrap());
         assert!(add(&mut config, 59).is_err());
         add(&mut config, 60).unwrap();
-        assert_eq!(upheld_links(&config.global).len(), 1);
+        assert_eq!(upheld_links(&config).len(), 1);
     }
 }

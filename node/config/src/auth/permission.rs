@@ -182,6 +182,11 @@ impl Permission {
         }
     }
 
+    /// Whether it allows its action on this path.
+    pub(crate) fn covers(&self, path: &PathName) -> bool {
+        self.action.has_path() && self.paths.matches(path)
+    }
+
     /// Whether the action and path match. The enclosing rule checks the address.
     pub fn allows(&self, access: &Access<'_>) -> bool {
         self.action == access.action && access.path.is_none_or(|path| self.paths.matches(path))

@@ -46,7 +46,8 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
     let ignored_paths = ignored_paths(&reader.keys);
     let proofs_at_core = layers.edge.as_ref().map(|edge| edge.accepts_proofs);
     let mut links = reader.each(super::LINKS, AccessLink::parse);
-    links.retain(|link| link.is_upheld(if let AuthMethod::Internal(users) = &method { users } else { &first_users }));
+    let users = if let AuthMethod::Internal(users) = &method { users } else { &first_users };
+    links.retain(|link| link.is_upheld(users, &anonymous));
     let config = AuthConfig {
         anonymous,
         method,
@@ -58,12 +59,6 @@ pub(crate) fn read(layers: &Layers, paths: &Paths) -> (AuthConfig, Vec<Problem>)
         precaution: None,
     };
     (config, reader.problems)
-}
-
-/// The valid entries that have a name.
-pub(super) fn named_users(records: &[Json]) -> Vec<UserConfig> {
-    let named = |entry| if let UserEntry::Named(user) = entry { Some(user) } else { None };
-    records.iter().flat_map(UserEntry::parse).filter_map(named).collect()
 }
 
 /// Finds the permissions in effect whose `path` is ignored.

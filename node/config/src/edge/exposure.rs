@@ -70,7 +70,7 @@ impl KeyExposure {
         let has_text = matches!(table.find(name)?.kind, Kind::Text | Kind::Secret | Kind::Texts | Kind::Records(_));
         Some(match name {
             _ if !has_text || PUBLIC.contains(&name) || name.starts_with("rpiCamera") => Self::Public,
-            "hlsCDNSecret" | "internalUserIDs" => Self::Withheld,
+            "hlsCDNSecret" | "internalUserIDs" | "formerPaths" => Self::Withheld,
             "source" | "rtpSDP" | "whepBearerToken" | "runOnInit" | "runOnDemand" | "runOnUnDemand" => Self::Source,
             "forward" | "runOnAvailable" | "runOnUnavailable" | "runOnOnline" | "runOnOffline" => Self::Owner,
             "runOnRecordSegmentCreate" | "runOnRecordSegmentComplete" => Self::Owner,

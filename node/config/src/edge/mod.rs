@@ -92,7 +92,7 @@ impl EdgeProjection<'_> {
             KeyExposure::Public => Some(value.clone()),
             KeyExposure::Users => self.users(),
             KeyExposure::Links => {
-                let links = upheld_links(&self.shared.global).into_iter().map(|link| link.anonymous_record());
+                let links = upheld_links(self.shared).into_iter().map(|link| link.anonymous_record());
                 Some(links.filter(|link| self.is_relevant(link)).collect())
             }
             KeyExposure::Permissions => Some(records().filter(|it| self.is_relevant(it)).cloned().collect()),

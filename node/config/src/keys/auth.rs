@@ -19,6 +19,13 @@ pub(super) static AUTH: &[Key] = &[
     shared("internalUserIDs", Texts, "[]", "Maintained by the API: keeps the ids of the users that it has changed.")
         .since("0.3.0"),
     shared(
+        "formerPaths",
+        Texts,
+        "[]",
+        "Maintained by the API: old names of paths, whose permissions for playback end when they are used again.",
+    )
+    .since("0.4.0"),
+    shared(
         "authLinks",
         Records(&["id", "action", "path", "expires", "user", "note", "secret"]),
         "[]",

@@ -1,7 +1,7 @@
 // @ts-check
 // The forms that add, change, rename and remove a camera.
 
-/** @import { Child, InternalUser, Keys, Step } from './types.js' */
+/** @import { Child, InternalUser, Keys } from './types.js' */
 import { ApiError, get, inUrl, post } from './api.js';
 import { invalid, openChange, original } from './change.js';
 import { cameraSearch, nodeChoice } from './discovery.js';
@@ -154,20 +154,13 @@ export async function renameCamera(/** @type {string} */ name) {
     fields: field('New name', 'name', { ...NAME, value: name }),
     edits,
     async plan(form) {
-      const [to, users] = [textOf(form, 'name'), await usersOf(name)];
+      const to = textOf(form, 'name');
       if (to === name) throw invalid('Nothing has been changed');
-      /** @type {Step[]} */
-      const grants = users.map(({ id, permissions }) => {
-        const kept = permissions.filter(({ action, path }) => path !== name || action === 'playback');
-        const moved = permissions.filter(({ path }) => path === name).map(({ action }) => ({ action, path: to }));
-        return { method: 'PATCH', path: `v3/config/internal-users/patch/${id}`, body: { permissions: [...kept, ...moved] } };
-      });
       return {
-        steps: [{ method: 'POST', path: route('rename', name), body: { name: to } }, ...grants],
+        steps: [{ method: 'POST', path: route('rename', name), body: { name: to } }],
         effects: [
-          h('p', {}, 'Its URLs change. Viewers, publishers and links that use the old name stop working.'),
+          h('p', {}, 'Its URLs change. Viewers and publishers that use the old name stop working.'),
           h('p', {}, `What has been recorded stays under ${name} until it expires.`),
-          users.length > 0 && h('p', {}, `These users get their permissions for the new name: ${users.map(({ user }) => user).join(', ')}.`),
         ],
         done() {
           location.replace(href('path', { path: to }));
