@@ -9,9 +9,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::auth::LINKS;
+use super::auth::{LINKS, retain_links, stored_links};
+use super::names::clear_reused_names;
 use super::shared::{Difference, KeyValues, SharedConfig};
 use super::stored_keys::{self, PathMap, StoredKeys};
+use super::user_merge::EditedUsers;
+use super::users::{self, USERS};
 
 /// The content of one revision.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -68,6 +71,12 @@ pub struct Edits {
     /// Edited paths; `None` for a deleted path.
     #[serde(skip_serializing_if = "PathMap::is_empty")]
     pub paths: PathMap<Option<PathEdit>>,
+    /// The users that do not follow the file. Without it, a list in `global` replaces all of the file's users.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users: Option<EditedUsers>,
+    /// The configured paths that have links. Deleting one from the file ends them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub linked_paths: BTreeSet<String>,
 }
 
 /// The edits of one path.
@@ -115,7 +124,7 @@ impl Document {
 
     /// The effective shared settings on a node with this file.
     pub fn over(&self, file: &SharedConfig) -> SharedConfig {
-        self.whole.clone().unwrap_or_else(|| self.edits.over(file))
+        self.whole.clone().unwrap_or_else(|| self.edits.with_access(self.edits.over(file), file))
     }
 
     /// Like [`Self::over`], given the result for a document of the same kind that differs only in the `changed` paths
@@ -130,7 +139,7 @@ impl Document {
             let names = || changed.iter().map(String::as_str);
             let (part, mut paths) = (self.edits.only(names()).over(&file.only(names())), earlier.paths.clone());
             stored_keys::splice(&mut paths, names(), &part.paths);
-            SharedConfig { paths, ..part }
+            self.edits.with_access(SharedConfig { paths, ..part }, file)
         })
     }
 
@@ -152,7 +161,9 @@ impl Document {
         let names = || touched.iter().map(String::as_str);
         let (part, mut paths) = (Edits::between(&file.only(names()), &wanted.only(names())), self.edits.paths.clone());
         stored_keys::splice(&mut paths, names(), &part.paths);
-        Self { edits: Edits { paths, ..part }, ..next }
+        let mut edits = Edits { paths, ..part };
+        edits.note_access(&self.edits, wanted, file);
+        Self { edits, ..next }
     }
 
     /// Records the ids and fingerprints of the requests that this revision carries out.
@@ -178,7 +189,7 @@ impl Edits {
     /// A copy with only these paths.
     pub(super) fn only<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Self {
         let paths = stored_keys::only(&self.paths, names);
-        Self { global: self.global.clone(), path_defaults: self.path_defaults.clone(), paths }
+        Self { paths, ..self.clone() }
     }
 
     /// The edits that turn `file` into `wanted`.
@@ -195,6 +206,7 @@ impl Edits {
             global: between(&file.global, &wanted.global),
             path_defaults: between(&file.path_defaults, &wanted.path_defaults),
             paths,
+            ..Self::default()
         }
     }
 
@@ -217,12 +229,48 @@ impl Edits {
         shared
     }
 
+    /// Applies what the file has done to users and links since these edits were stored.
+    fn with_access(&self, mut shared: SharedConfig, file: &SharedConfig) -> SharedConfig {
+        if let Some(edited) = &self.users {
+            shared.global.insert(USERS.to_owned(), edited.merge(&users::stored(&self.global), &file.global).into());
+        }
+        let is_deleted = |name: &str| self.linked_paths.contains(name) && !shared.paths.contains_key(name);
+        retain_links(&mut shared.global, |link| !is_deleted(link.path.as_str()));
+        // It fails only on users that this release cannot read, and then nobody is admitted.
+        let _ = clear_reused_names(&mut shared);
+        shared
+    }
+
+    /// Records what [`Self::with_access`] needs, for edits that follow `earlier` ones.
+    fn note_access(&mut self, earlier: &Self, wanted: &SharedConfig, file: &SharedConfig) {
+        let linked = stored_links(&wanted.global).into_iter().map(|link| link.path.to_string());
+        self.linked_paths = linked.filter(|name| wanted.paths.contains_key(name)).collect();
+        let Some(Json::Array(after)) = wanted.global.get(USERS) else { return };
+        let list = users::stored(if earlier.global.contains_key(USERS) { &earlier.global } else { &file.global });
+        let edited = earlier.users.clone().unwrap_or_else(|| EditedUsers::of_whole_list(&list, &file.global));
+        let before = edited.merge(&list, &file.global);
+        let edited = edited.after_edit(&before, after, &file.global);
+        if !edited.is_empty() || self.global.contains_key(USERS) {
+            self.global.insert(USERS.to_owned(), after.clone().into());
+            self.users = Some(edited);
+        }
+    }
+
+    /// Whether both store the same users and links.
+    pub fn has_same_access(&self, other: &Self) -> bool {
+        self.users == other.users
+            && self.linked_paths == other.linked_paths
+            && [USERS, LINKS].iter().all(|key| self.global.get(*key) == other.global.get(*key))
+    }
+
     /// Whether an edit overrides the file's value for a dotted key.
     pub(crate) fn shadows(&self, key: &str) -> bool {
         if let Some(key) = key.strip_prefix("pathDefaults.") {
             return self.path_defaults.contains_key(key);
         }
-        let Some(rest) = key.strip_prefix("paths.") else { return self.global.contains_key(key) };
+        let Some(rest) = key.strip_prefix("paths.") else {
+            return self.global.contains_key(key) && (key != USERS || self.users.is_none());
+        };
         match (self.paths.get(rest), rest.rsplit_once('.')) {
             (Some(None), _) => true,
             (Some(Some(edit)), _) => edit.added,

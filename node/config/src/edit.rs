@@ -113,6 +113,7 @@ impl Edit {
     /// A summary for the history.
     pub fn what(&self) -> String {
         match self {
+            Self::Global(fields) if fields.is_empty() => "update users and links".into(),
             Self::Global(_) => "patch global".into(),
             Self::User(edit) => edit.what(),
             Self::Link(edit) => edit.what(),

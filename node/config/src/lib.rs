@@ -80,6 +80,7 @@ mod tree;
 mod unused;
 pub mod upload;
 mod url_secrets;
+mod user_merge;
 pub mod users;
 pub mod value;
 pub mod webhooks;

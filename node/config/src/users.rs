@@ -9,6 +9,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use uuid::Uuid;
+use weft_base::text::sanitize;
 
 use super::auth::retain_links;
 use super::edit::{self, EditError, EditFields};
@@ -136,7 +137,23 @@ fn changed(mut record: Json, fields: &EditFields, old_password: &Json) -> Result
     Ok(record)
 }
 
-fn stored(global: &KeyValues) -> Vec<Json> {
+/// The `user` of an entry.
+pub fn name_of(record: &Json) -> &str {
+    record["user"].as_str().unwrap_or_default()
+}
+
+/// Refers to a user in a message.
+pub fn describe(name: &str) -> String {
+    // A hashed name is as secret as a password.
+    if name.contains(':') {
+        format!("the user with the hashed name {:.8}", id_of(name).to_string())
+    } else {
+        format!("the user `{}`", sanitize(name))
+    }
+}
+
+/// The entries, or the default ones.
+pub(super) fn stored(global: &KeyValues) -> Vec<Json> {
     let list = global.get(USERS).cloned().or_else(|| default_value(&GLOBAL, USERS).as_ref().map(json::of));
     if let Some(Json::Array(records)) = list { records } else { Vec::new() }
 }

@@ -13,6 +13,7 @@ mod newcomer;
 mod own;
 mod plan;
 mod projector;
+mod reconcile;
 mod stored;
 mod trial;
 mod writer;
@@ -118,6 +119,7 @@ impl ConfigManager {
         });
         actix_rt::spawn(writer::run(manager.clone(), change_rx));
         actix_rt::spawn(writer::run(manager.clone(), import_rx));
+        actix_rt::spawn(reconcile::run(manager.clone()));
         (manager, edit_rx)
     }
 

@@ -108,7 +108,10 @@ impl PlanBasis {
             [first, others @ ..] => format!("{} and {} more", first.edit.what(), others.len()),
         };
         let document = draft.document(self.is_whole, RevisionInfo { what, ..write });
-        if document.write.changed.is_empty() && document.whole.is_some() == self.config.document.whole.is_some() {
+        if document.write.changed.is_empty()
+            && document.whole.is_some() == self.config.document.whole.is_some()
+            && document.edits.has_same_access(&self.config.document.edits)
+        {
             return Ok(CommitPlan { outcomes, step: CommitStep::Nothing });
         }
         let changed = document.only(draft.touched().iter().map(String::as_str)).text();

@@ -11,7 +11,7 @@ use serde_json::Value;
 use uuid::Uuid;
 use weft_config::KeyValues;
 use weft_config::formation::is_access_key;
-use weft_config::users::id_of;
+use weft_config::users::{describe, id_of, name_of};
 
 const USERS: &str = "authInternalUsers";
 
@@ -53,21 +53,13 @@ fn fingerprints(keys: &KeyValues, cluster: Option<&str>) -> BTreeMap<String, Uui
             Value::Array(users) if key == USERS && !users.is_empty() => {
                 // Several entries may have the same name.
                 for user in users {
-                    *texts.entry(user_name(user)).or_default() += &normalized(user).to_string();
+                    *texts.entry(describe(name_of(user))).or_default() += &normalized(user).to_string();
                 }
             }
             _ => drop(texts.insert(format!("`{key}`"), normalized(value).to_string())),
         }
     }
     texts.into_iter().map(|(name, text)| (name, id_of(&format!("{}{text}", cluster.unwrap_or_default())))).collect()
-}
-
-fn user_name(user: &Value) -> String {
-    match user["user"].as_str().unwrap_or_default() {
-        // A hashed name is as secret as a password.
-        name if name.contains(':') => format!("{USER}with the hashed name {:.8}", id_of(name).to_string()),
-        name => format!("{USER}`{name}`"),
-    }
 }
 
 /// Sorts the fields, and removes the empty ones, which the API adds to the entries that it writes.

@@ -59,13 +59,18 @@ impl SettingsCheck {
             return None;
         }
         let before = self.applied.clone();
-        let pending = self.applied.update(&config.local.shared.global, &config.shared.global, self.cluster.as_deref());
+        let mut pending =
+            self.applied.update(&config.local.shared.global, &config.shared.global, self.cluster.as_deref());
         if let Some(storage) = &self.storage
             && self.applied != before
         {
             // Without the record, the next start compares the file with the settings alone.
             drop(storage.replace(APPLIED_FILE, serde_json::to_vec(&self.applied).unwrap_or_default()));
         }
+        let unknown = config.document.edits.users.iter().flat_map(|users| users.of_unknown_origin());
+        pending.extend(unknown.map(weft_config::users::describe));
+        pending.sort();
+        pending.dedup();
         if pending.is_empty() && config.withheld.is_empty() {
             return None;
         }
@@ -79,7 +84,7 @@ impl SettingsCheck {
         if !config.withheld.is_empty() {
             cause += "; the cluster admits anonymous clients, and this node refuses them";
         }
-        let remedy = "make the same change in the console, or see what `weft config import FILE --dry-run` would do; an \
+        let remedy = "make the file and the console agree, or see what `weft config import FILE --dry-run` would do; an \
                       import also removes what the file lacks";
         Some(ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::File, file_name(config), cause, remedy))
     }

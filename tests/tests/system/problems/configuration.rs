@@ -31,9 +31,9 @@ fn invalid_file_is_listed_until_it_is_corrected() {
 }
 
 #[test]
-fn user_deleted_from_an_overridden_file_is_listed() {
+fn overridden_user_of_the_file_is_listed() {
     let _limit = Deadline::seconds(120);
-    let mut server = Server::with(&users(&["ann", "bob"]));
+    let mut server = Server::with(&users(&["ann"]));
     let api = server.api_address();
     let token = fs::read_to_string(server.folder().join("data/api.token")).unwrap();
     let login = format!("Authorization: Bearer {}\r\n", token.trim());
@@ -44,17 +44,16 @@ fn user_deleted_from_an_overridden_file_is_listed() {
         assert_eq!(answer.status, 200, "{}", answer.body);
         answer.json()
     };
-    send("POST", "add", r#"{"user": "cat", "pass": "other", "permissions": [{"action": "read"}]}"#);
+    send("POST", "add", r#"{"user": "bob", "pass": "other", "permissions": [{"action": "read"}]}"#);
 
-    server.rewrite(&server.ports().configuration(&users(&["ann"])));
+    server.rewrite(&server.ports().configuration(&users(&["ann", "bob"])));
     let expected = "a change made through the API overrides the file for the user `bob`";
     assert_eq!(wait_start(api, "usersNotApplied", &[])["cause"], expected);
     server.terminate();
     server.start_again();
     assert_eq!(wait_start(api, "usersNotApplied", &[])["cause"], expected);
 
-    let bob = send("GET", "list?search=bob", "");
-    send("DELETE", &format!("delete/{}", bob["items"][0]["id"].as_str().unwrap()), "");
+    server.rewrite(&server.ports().configuration(&users(&["ann"])));
     wait_end(api, "usersNotApplied");
 }
 
