@@ -6,13 +6,13 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 use weft_base::text::sanitize;
 
-use super::auth::{Action, LINKS, retain_links};
+use super::auth::{Action, LINKS, delete_ended_links};
 use super::document::{Document, RevisionInfo};
 use super::edit::{self, Edit, EditError};
 use super::effective::EffectiveConfig;
 use super::error::{Origin, Problem};
-use super::model::Config;
 use super::paths::{Paths, is_catch_all};
+use super::plan::{ChangeEffect, plan};
 use super::shared::{Difference, KeyValues, SharedConfig};
 use super::sources::is_onvif;
 use super::{compatibility, names, protected};
@@ -34,12 +34,20 @@ pub struct DraftEdit {
     touched: BTreeSet<String>,
 }
 
+/// What the author of an edit should know.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AcceptedEdit {
+    /// Warnings about the resulting configuration.
+    pub warnings: Vec<String>,
+    /// The edit's consequences.
+    pub plan: Vec<ChangeEffect>,
+}
+
 impl Draft {
     /// Starts without edits.
     pub fn new(base: Arc<EffectiveConfig>) -> Self {
         // A link that the file or an earlier release has ended must not return with a permission.
-        let mut shared = base.shared.clone();
-        delete_ended_links(&mut shared, &base.config);
+        let shared = base.without_ended_links();
         Self { shared, paths: base.config.paths.clone(), touched: BTreeSet::new(), base }
     }
 
@@ -104,6 +112,13 @@ impl Draft {
         Ok(rebuilt.warnings)
     }
 
+    /// Like [`Self::accept`], and describes the consequences. `prepared` is made from `edit`.
+    pub fn accept_with_plan(&mut self, prepared: DraftEdit, edit: &Edit) -> Result<AcceptedEdit, EditError> {
+        let before = self.shared.clone();
+        let warnings = self.accept(prepared)?.into_iter().map(|warning| warning.message).collect();
+        Ok(AcceptedEdit { warnings, plan: plan(&before, &self.shared, Some(edit)) })
+    }
+
     /// Bisects an edit of several paths for one that has a problem which is not `known`.
     fn first_invalid_path<'a>(&self, edit: &'a DraftEdit, known: &BTreeSet<String>) -> Option<&'a str> {
         let fails = |names: &[&str]| {
@@ -148,12 +163,6 @@ impl Draft {
         let EffectiveConfig { document, local, .. } = &*self.base;
         document.next((&self.shared, &self.touched), &local.shared, whole, write.listing(&self.differences()))
     }
-}
-
-/// Deletes the links whose makers have lost the permission. `config` is built from `shared`.
-fn delete_ended_links(shared: &mut SharedConfig, config: &Config) {
-    let upheld: BTreeSet<_> = config.auth.links.iter().map(|link| link.id).collect();
-    retain_links(&mut shared.global, |link| upheld.contains(&link.id));
 }
 
 fn parts(sides: [&SharedConfig; 2], names: &BTreeSet<String>) -> [SharedConfig; 2] {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::auth::{AccessRule, Action, LINKS};
+use super::auth::{AccessRule, Action, LINKS, delete_ended_links};
 use super::document::Document;
 use super::edit;
 use super::error::{ConfigErrors, Origin, Problem};
@@ -18,6 +18,7 @@ use super::layers::Layers;
 use super::model::Config;
 use super::names::FORMER_PATHS;
 use super::paths::{Paths, is_catch_all};
+use super::plan::{ChangeEffect, plan};
 use super::rebuild::{Rebuilt, rebuild};
 use super::settings::{ChangedKey, FlatSettings};
 use super::shared::{Difference, KeyValues, SharedConfig, is_shared};
@@ -150,6 +151,17 @@ impl EffectiveConfig {
         changed.extend(of_paths.map(ChangedKey::of));
         changed.sort_by(|a, b| a.key.cmp(&b.key));
         changed
+    }
+
+    /// The consequences of a changed file. This compares all paths.
+    pub fn plan_since(&self, before: &Self) -> Vec<ChangeEffect> {
+        plan(&before.without_ended_links(), &self.without_ended_links(), None)
+    }
+
+    pub(super) fn without_ended_links(&self) -> SharedConfig {
+        let mut shared = self.shared.clone();
+        delete_ended_links(&mut shared, &self.config);
+        shared
     }
 
     /// How this node's file differs from the cluster's configuration; empty if the file is in effect. Of the paths that

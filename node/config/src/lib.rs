@@ -53,6 +53,7 @@ pub mod network;
 mod paths;
 mod pattern;
 pub mod pem;
+mod plan;
 pub mod policy;
 pub mod protected;
 pub mod protocols;
@@ -87,7 +88,7 @@ pub mod webhooks;
 
 pub use compatibility::Compatibility;
 pub use document::{Document, RevisionInfo};
-pub use draft::Draft;
+pub use draft::{AcceptedEdit, Draft};
 pub use edit::{Edit, EditError, EditFields, check_own, split, without_nulls};
 pub use effective::{EffectiveConfig, LocalConfig, import};
 pub use error::suggestion;
@@ -101,6 +102,7 @@ pub use model::{
     BootstrapConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };
 pub use paths::{PathSet, Paths};
+pub use plan::{ChangeEffect, EffectKind};
 pub use settings::ChangedKey;
 pub use shared::{Difference, KeyValues, SharedConfig};
 pub use sources::{SourceConfig, fingerprint as parse_fingerprint};

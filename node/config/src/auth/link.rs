@@ -3,6 +3,7 @@
 //! The shared key `authLinks` holds a hash of each token as its id. So any node can check a token, even an edge without its
 //! uplink, while only a change of the configuration can make one.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
@@ -16,7 +17,7 @@ use super::{Access, AccessRule, Action, StoredSecret, UserConfig};
 use crate::layers::Layers;
 use crate::limits::{LINKS_MAX, LINKS_PER_USER_MAX};
 use crate::shared::KeyValues;
-use crate::{EditError, Origin, Paths, SharedConfig};
+use crate::{Config, EditError, Origin, Paths, SharedConfig};
 
 /// The key.
 pub(crate) const LINKS: &str = "authLinks";
@@ -169,6 +170,12 @@ pub(crate) fn retain_links(global: &mut KeyValues, keep: impl FnMut(&mut AccessL
     if links != before {
         global.insert(LINKS.to_owned(), links.iter().map(AccessLink::record).collect());
     }
+}
+
+/// Deletes the links whose makers have lost the permission. `config` is built from `shared`.
+pub(crate) fn delete_ended_links(shared: &mut SharedConfig, config: &Config) {
+    let upheld: BTreeSet<_> = config.auth.links.iter().map(|link| link.id).collect();
+    retain_links(&mut shared.global, |link| upheld.contains(&link.id));
 }
 
 /// The links whose makers could still make them.

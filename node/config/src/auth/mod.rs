@@ -14,7 +14,7 @@ use url::Url;
 use weft_proto::id::PathName;
 
 pub use self::link::{AccessLink, LinkEdit};
-pub(super) use self::link::{LINKS, retain_links, stored_links, upheld_links};
+pub(super) use self::link::{LINKS, delete_ended_links, retain_links, stored_links, upheld_links};
 pub use self::permission::{Access, AccessRule, Action, Permission, is_localhost};
 pub(super) use self::read::{depends_on_paths, read};
 pub(super) use self::rules::check;
