@@ -17,7 +17,7 @@ use weft_serve::server::{PreparedServer, ServerError, Sockets};
 
 use super::problems::settings;
 use super::reload_guard::{CONFIRM_AFTER, ReloadRisk};
-use super::{Node, access, control};
+use super::{Node, access, configuration, control};
 
 const CHECK_REMEDY: &str = "`weft config check` and the log show them";
 
@@ -85,6 +85,7 @@ impl Node {
                 self.report_shadowed(&effective);
                 let new_warnings = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
                 loaded.warnings.iter().chain(&new_warnings.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
+                configuration::log_plan(&effective.plan_since(&self.effective));
                 let was = self.effective.file_differs();
                 self.take(effective, prepared, "configuration reloaded");
                 span.succeed();

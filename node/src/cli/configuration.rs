@@ -73,7 +73,7 @@ pub(super) fn history(client: &ApiClient) -> Exit {
     }
 }
 
-/// Sends an import or a rollback. On a terminal it first asks about removals and expiring footage; `None` if the user declines.
+/// Sends an import or a rollback. On a terminal it first asks about removals, access and expiring footage; `None` if the user declines.
 fn send_change(
     client: &ApiClient,
     path: &str,
@@ -89,8 +89,9 @@ fn send_change(
     let summary = ChangeSummary::of(&answer["differences"]);
     let warnings = answer["warnings"].as_array().into_iter().flatten().filter(|_| answer["expiresFootage"] == true);
     let warnings: Vec<_> = warnings.map(|warning| format!("warning: {}\n", text(warning))).collect();
-    let question = format!("{}\n{}This {summary}.", differences(&answer["differences"]), warnings.concat());
-    if (summary.removes_something() || !warnings.is_empty()) && !confirm(&question) {
+    let plan: String = plan(&answer).map(|effect| effect + "\n").collect();
+    let question = format!("{}\n{plan}{}This {summary}.", differences(&answer["differences"]), warnings.concat());
+    if (summary.removes_something() || !warnings.is_empty() || !plan.is_empty()) && !confirm(&question) {
         return Ok(None);
     }
     request["dryRun"] = false.into();
@@ -118,12 +119,18 @@ fn change(client: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> E
     show(client, &answer, &format!("{lines}\n{end}"));
     // Use standard error, so that the output that scripts parse stays the same.
     if !client.json && !is_same {
+        plan(&answer).for_each(|effect| complain(&effect));
         complain(&format!("this {}", ChangeSummary::of(&answer["differences"])));
     }
     if !client.json && !list("own").is_empty() {
         complain(&format!("not imported, because these keys are node-local: {}", list("own").join(", ")));
     }
     if is_dry && !is_same { Exit::Differs } else { Exit::Ok }
+}
+
+/// The sentences of a change's plan.
+fn plan(answer: &Value) -> impl Iterator<Item = String> {
+    answer["plan"].as_array().into_iter().flatten().map(|effect| text(&effect["text"]))
 }
 
 fn differences(differences: &Value) -> String {

@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 use weft_config::protected::{PRIVILEGED_IPS, identifies_callers, is_protected};
 use weft_config::{
-    Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, Secrets, check_own,
-    keys, split, without_nulls,
+    ChangeEffect, Difference, Document, Edit, EditError, EditFields, EffectiveConfig, KeyValues, RevisionNote, Secrets,
+    check_own, keys, split, without_nulls,
 };
 use weft_proto::id::PathName;
 use weft_proto::query::parameter;
@@ -92,6 +92,8 @@ pub struct WriteResponse {
     pub revision: u64,
     /// Warnings for the user.
     pub warnings: Vec<String>,
+    /// What it does to users, access and links.
+    pub plan: Vec<ChangeEffect>,
     /// Descriptions of the footage that is older than the new retention, and of paths that no node may serve.
     pub consequences: Vec<String>,
 }
@@ -105,6 +107,8 @@ pub struct DryRunResponse {
     pub differences: Vec<Difference>,
     /// Warnings for the user.
     pub warnings: Vec<String>,
+    /// What it does to users, access and links.
+    pub plan: Vec<ChangeEffect>,
     /// Descriptions of the footage that is older than the new retention.
     pub expiry: Vec<String>,
 }
@@ -116,6 +120,9 @@ pub(super) struct ChangedBody {
     /// The footage that is older than the new retention and what becomes of it, and paths that no node may serve.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    /// What it does to users, access and links.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    plan: Vec<ChangeEffect>,
 }
 
 /// A stored revision.
@@ -309,13 +316,14 @@ async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHe
             .await;
     }
     let mut revision = in_force.revision;
+    let mut plan = Vec::new();
     if !shared.is_empty() {
-        revision = source.write(Edit::Global(shared), write_request).await?.revision;
+        WriteResponse { revision, plan, .. } = source.write(Edit::Global(shared), write_request).await?;
     }
     if !own.is_empty() {
         source.write_own(set, unset).await?;
     }
-    Ok(tagged(revision, OK))
+    Ok(tagged(revision, ChangedBody { status: OK.status, warnings: Vec::new(), plan }))
 }
 
 async fn patch_defaults(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
@@ -362,7 +370,7 @@ pub(super) async fn change(State(source): ConfigState, edit: Edit, caller: Calle
             .await;
     }
     let written = source.write(edit, write_request(head, &caller)?).await?;
-    Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.consequences }))
+    Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.consequences, plan: written.plan }))
 }
 
 /// Patches a path, or else `pathDefaults`.

@@ -10,7 +10,9 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
-use weft_config::{Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import};
+use weft_config::{
+    ChangeEffect, Difference, Edit, EditError, EffectiveConfig, KeyValues, RevisionNote, SharedConfig, import,
+};
 
 use super::OK;
 use super::config::{
@@ -201,6 +203,8 @@ struct ChangeResponse {
     warnings: Vec<String>,
     /// Whether some of the warnings are about footage that is older than the new retention.
     expires_footage: bool,
+    /// What it does to users, access and links.
+    plan: Vec<ChangeEffect>,
 }
 
 async fn import_file(State(source): ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
@@ -267,6 +271,7 @@ pub(super) async fn apply_change(
             own,
             warnings,
             expires_footage,
+            plan: tried.plan,
         },
     ))
 }

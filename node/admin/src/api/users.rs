@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 use weft_config::auth::StoredSecret;
 use weft_config::users::{self, UserEdit};
-use weft_config::{Edit, EditError, EditFields, EffectiveConfig};
+use weft_config::{ChangeEffect, Edit, EditError, EditFields, EffectiveConfig};
 
 use super::OK;
 use super::config::{
@@ -66,6 +66,9 @@ struct AddedUserBody {
     /// A dry run has none.
     #[schema(required = false)]
     id: String,
+    /// What it does to users, access and links.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    plan: Vec<ChangeEffect>,
 }
 
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
@@ -113,7 +116,7 @@ async fn add(State(source): ConfigState, caller: Caller, head: ChangeHead, body:
         return change(State(source), edit, caller, &head).await;
     }
     let written = source.write(edit, request).await?;
-    Ok(tagged(written.revision, AddedUserBody { status: OK.status, id: id.to_string() }))
+    Ok(tagged(written.revision, AddedUserBody { status: OK.status, id: id.to_string(), plan: written.plan }))
 }
 
 async fn patch_user(

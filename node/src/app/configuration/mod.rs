@@ -24,13 +24,14 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::warn;
+use tracing::{info, warn};
 use weft_admin::api::{
     ConfigError, ConfigFuture, ConfigSource, DryRunResponse, Revision, SourceTrial, WriteRequest, WriteResponse,
 };
 use weft_config::policy::unplaceable;
 use weft_config::{
-    Config, Difference, Document, Draft, Edit, EffectiveConfig, KeyValues, Paths, RevisionInfo, RevisionNote,
+    AcceptedEdit, ChangeEffect, Config, Difference, Document, Draft, Edit, EffectKind, EffectiveConfig, KeyValues,
+    Paths, RevisionInfo, RevisionNote,
 };
 
 use weft_cluster::Clock;
@@ -173,6 +174,16 @@ impl ConfigManager {
     }
 }
 
+/// Logs the consequences of a change that has been made.
+pub(super) fn log_plan(plan: &[ChangeEffect]) {
+    for ChangeEffect { kind, text, .. } in plan {
+        match kind {
+            EffectKind::PasswordRemoved => warn!("{text}"),
+            _ => info!("{text}"),
+        }
+    }
+}
+
 /// Runs work that can take long, off the control thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ConfigError> {
     tokio::task::spawn_blocking(work).await.map_err(|error| ConfigError::Internal(error.to_string()))
@@ -208,6 +219,7 @@ impl ConfigSource for ConfigManager {
                 let span = Trace::Configuration(response.revision).root("change configuration");
                 span.set_number("weft.revision", response.revision).took(begun.elapsed());
             }
+            log_plan(&response.plan);
             let after = self.in_force.load_full();
             response.consequences = self.expiry(&change.edit, &before, &after.config.paths).await;
             response.consequences.extend(self.placement_warning(&change.edit, &after.config));
@@ -233,10 +245,9 @@ impl ConfigSource for ConfigManager {
             let before = now.config.paths.clone();
             let tried = blocking(move || {
                 let (revision, mut draft) = (now.revision, Draft::new(now));
-                let warnings =
-                    draft.accept(draft.prepare(&edit)?)?.into_iter().map(|warning| warning.message).collect();
+                let AcceptedEdit { warnings, plan } = draft.accept_with_plan(draft.prepare(&edit)?, &edit)?;
                 let response =
-                    DryRunResponse { revision, warnings, expiry: Vec::new(), differences: draft.differences() };
+                    DryRunResponse { revision, warnings, plan, expiry: Vec::new(), differences: draft.differences() };
                 Ok::<_, ConfigError>((response, edit, draft))
             });
             let (response, edit, draft) = tried.await??;

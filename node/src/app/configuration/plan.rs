@@ -6,7 +6,7 @@ use std::sync::Arc;
 use weft_admin::api::{ConfigError, WriteRequest};
 use weft_cluster::limits::{AMENDMENT_BYTES_MAX, DOCUMENT_BYTES_MAX};
 use weft_cluster::ownership::{Amendment, Entry, State};
-use weft_config::{Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
+use weft_config::{AcceptedEdit, Document, Draft, Edit, EditError, EffectiveConfig, RevisionInfo};
 use weft_proto::wire::{CAMERAS_LEVEL, SCALE_LEVEL};
 
 /// A requested change.
@@ -39,8 +39,8 @@ enum StorageFormat {
 
 /// The outcome of each change, and the entry that commits the accepted ones.
 pub(super) struct CommitPlan {
-    /// The warnings or the refusal of each change.
-    pub(super) outcomes: Vec<Result<Vec<String>, ConfigError>>,
+    /// The consequences or the refusal of each change.
+    pub(super) outcomes: Vec<Result<AcceptedEdit, ConfigError>>,
     pub(super) step: CommitStep,
 }
 
@@ -95,11 +95,11 @@ impl PlanBasis {
         let (mut draft, mut accepted) = (Draft::new(self.config.clone()), Vec::new());
         let mut decide = |change: &Arc<RequestedChange>| {
             if self.is_repeated(change)? {
-                return Ok(Vec::new());
+                return Ok(AcceptedEdit::default());
             }
-            let warnings = self.accept(&mut draft, change, &admit)?;
+            let outcome = self.accept(&mut draft, change, &admit)?;
             accepted.push(change.clone());
-            Ok(warnings)
+            Ok(outcome)
         };
         let outcomes = changes.iter().map(&mut decide).collect();
         let what = match accepted.as_slice() {
@@ -141,7 +141,7 @@ impl PlanBasis {
         draft: &mut Draft,
         RequestedChange { edit, request }: &RequestedChange,
         admit: impl Fn(bool) -> Result<(), ConfigError>,
-    ) -> Result<Vec<String>, ConfigError> {
+    ) -> Result<AcceptedEdit, ConfigError> {
         if request.expected.is_some_and(|expected| expected != self.config.revision) {
             return Err(ConfigError::OtherRevision(self.config.revision));
         }
@@ -157,7 +157,7 @@ impl PlanBasis {
                 "`ptz`, `talk` and onvif:// need release 0.3.0 on all nodes: upgrade them first".into(),
             ));
         }
-        Ok(draft.accept(prepared)?.into_iter().map(|warning| warning.message).collect())
+        Ok(draft.accept_with_plan(prepared, edit)?)
     }
 
     fn step(

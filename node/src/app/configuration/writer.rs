@@ -14,7 +14,7 @@ use weft_admin::api::{ConfigError, WriteResponse};
 use weft_cluster::limits::{DOCUMENT_BYTES_MAX, ITEMS_BYTES_MAX};
 use weft_cluster::ownership::{Entry, EntryRefusal, EntryResponse};
 use weft_cluster::raft::ProposeError;
-use weft_config::{Edit, RevisionInfo};
+use weft_config::{AcceptedEdit, Edit, RevisionInfo};
 use weft_proto::wire::SCALE_LEVEL;
 
 use super::plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
@@ -61,7 +61,7 @@ const IMPORT_ATTEMPTS: u32 = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The outcome of each change of a group.
-type Outcomes = Vec<Result<Vec<String>, ConfigError>>;
+type Outcomes = Vec<Result<AcceptedEdit, ConfigError>>;
 
 /// Why a whole group failed.
 enum GroupError {
@@ -257,8 +257,8 @@ impl ConfigManager {
         if tokio::time::timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= revision)).await.is_err() {
             warn!(revision, "a configuration revision is committed, but not yet applied on this node");
         }
-        let mut written = |warnings| WrittenChange {
-            response: WriteResponse { revision, warnings, consequences: Vec::new() },
+        let mut written = |AcceptedEdit { warnings, plan }| WrittenChange {
+            response: WriteResponse { revision, warnings, plan, consequences: Vec::new() },
             is_first: std::mem::take(&mut is_new),
         };
         outcomes.into_iter().map(|outcome| outcome.map(&mut written)).collect()

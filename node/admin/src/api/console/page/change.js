@@ -13,6 +13,9 @@ import { sentence } from './format.js';
 /** A node of an earlier release ignores `dryRun`. This condition keeps it from making the change. */
 const NEVER = { 'If-Match': '"18446744073709551615"' };
 
+/** The effects in a plan that a form's user has not asked for. */
+const SURPRISES = ['passwordRemoved', 'pathCovered', 'pathUncovered', 'linkEnded', 'defaultOverridden'];
+
 /** How often a change is repeated while others change something else. */
 const ATTEMPTS = 5;
 
@@ -71,7 +74,9 @@ export function openChange({ title, verb, fields, edits, plan }) {
 async function preview(/** @type {Plan} */ { steps: [{ method, path, body }], hidesKeys }) {
   const trial = await send(method, `${path}?dryRun=true`, body, NEVER);
   const warnings = /** @type {string[]} */ (trial.warnings).map((text) => alert(/will be deleted/.test(text) ? 'error' : 'warning', sentence(text)));
-  return [warnings, !hidesKeys && trial.differences.length > 0 && differences(trial.differences)];
+  const effects = /** @type {{ kind: string, text: string }[]} */ (trial.plan ?? [])
+    .map(({ kind, text }) => (SURPRISES.includes(kind) ? alert('warning', sentence(text)) : h('p', {}, sentence(text))));
+  return [effects, warnings, !hidesKeys && trial.differences.length > 0 && differences(trial.differences)];
 }
 
 /** Returns the present revision's tag. */
