@@ -14,8 +14,7 @@ use weft_proto::id::PathName;
 use super::Retention;
 use super::memory::{ChangeContext, FOREVER, RetentionSetting, Tier};
 use crate::amount::{Amount, PathAmounts};
-use crate::archive::{Archive, ArchiveScope};
-use crate::holder::HolderResult;
+use crate::archive::{Archive, ArchiveScope, Gathered};
 use crate::limits::RECORDING_PAGE_SEGMENTS_MAX;
 
 /// The answer waits no longer than this, and then says what has been counted so far.
@@ -46,21 +45,26 @@ impl Retention {
         only: Option<&[&str]>,
     ) -> Vec<String> {
         let forecast = Mutex::new(Forecast::new());
+        let unasked = Mutex::new(BTreeSet::new());
         let count = async {
             let consequences: Vec<_> = {
-                let paths = changed_paths(archive, old, new, only).await;
+                let Gathered { found: paths, missing } = changed_paths(archive, old, new, only).await;
+                if !missing.is_empty() && may_shorten(old, new) {
+                    unasked.lock().extend(missing);
+                }
                 let both = paths
                     .iter()
                     .flat_map(|path| [Tier::Disk, Tier::Storage].map(|tier| self.consequence(path, tier, old, new)));
                 both.flatten().collect()
             };
             let counts = stream::iter(consequences).for_each_concurrent(PATHS_AT_ONCE, async |consequence| {
-                // What a holder does not report is logged by its own node.
-                let _ = count_footage(archive, &consequence, &forecast).await;
+                let missing = count_footage(archive, &consequence, &forecast).await;
+                unasked.lock().extend(missing.into_iter().filter(|_| !consequence.is_held));
             });
             counts.await;
         };
-        let at_least = if timeout(FORECAST_TIMEOUT, count).await.is_ok() { "" } else { "at least " };
+        let is_complete = timeout(FORECAST_TIMEOUT, count).await.is_ok();
+        let at_least = if is_complete { "" } else { "at least " };
         let describe = |((key, is_held), amounts): ((&str, bool), PathAmounts)| {
             let fate = if is_held {
                 "but keep the retention that they had until `weft recordings release`"
@@ -69,7 +73,19 @@ impl Retention {
             };
             format!("{at_least}{amounts} are older than the new `{key}`, {fate}")
         };
-        forecast.into_inner().into_iter().map(describe).collect()
+        let mut warnings: Vec<_> = forecast.into_inner().into_iter().map(describe).collect();
+        let unasked = Vec::from_iter(unasked.into_inner()).join(", ");
+        if !unasked.is_empty() {
+            warnings.push(format!(
+                "{unasked} could not be asked; footage there that is older than the new retention will be deleted"
+            ));
+        } else if !is_complete && warnings.is_empty() {
+            warnings.push(
+                "the footage could not be counted in time; any that is older than the new retention will be deleted"
+                    .to_owned(),
+            );
+        }
+        warnings
     }
 
     fn consequence(&self, path: &PathName, tier: Tier, old: &Paths, paths: &Paths) -> Option<Consequence> {
@@ -105,17 +121,36 @@ pub(super) fn has_same_retention(one: &Paths, other: &Paths) -> bool {
         && others.next().is_none()
 }
 
+/// Whether an entry gets a shorter retention, or is new and states one.
+fn may_shorten(old: &Paths, new: &Paths) -> bool {
+    let earlier: BTreeMap<_, _> = old.records().collect();
+    let is_shorter = |was: Option<Duration>, is: Option<Duration>| is.is_some_and(|is| was.is_none_or(|was| is < was));
+    new.records().any(|(name, new)| match earlier.get(name) {
+        Some(old) => {
+            is_shorter(old.delete_after, new.delete_after)
+                || is_shorter(old.upload_delete_after, new.upload_delete_after)
+        }
+        None => new.delete_after_source == KeySource::Entry,
+    })
+}
+
 /// The paths whose retention may have changed. An entry with a pattern stands for all that have footage.
-async fn changed_paths(archive: &Archive, old: &Paths, new: &Paths, only: Option<&[&str]>) -> Vec<PathName> {
+async fn changed_paths(
+    archive: &Archive,
+    old: &Paths,
+    new: &Paths,
+    only: Option<&[&str]>,
+) -> Gathered<BTreeSet<PathName>> {
     let named = |entry: &&str| PathName::new(entry).ok().filter(|name| old.has_name(name) || new.has_name(name));
     match only.and_then(|entries| entries.iter().map(named).collect()) {
-        Some(paths) => paths,
-        None if has_same_retention(old, new) => Vec::new(),
-        None => archive.paths(ArchiveScope::Cluster).await.unwrap_or_default().found.into_iter().collect(),
+        Some(found) => Gathered { found, missing: BTreeSet::new() },
+        None if has_same_retention(old, new) => Gathered::default(),
+        None => archive.paths(ArchiveScope::Cluster).await.unwrap_or_default(),
     }
 }
 
-async fn count_footage(archive: &Archive, consequence: &Consequence, forecast: &Mutex<Forecast>) -> HolderResult<()> {
+/// Returns the labels of the holders that did not respond.
+async fn count_footage(archive: &Archive, consequence: &Consequence, forecast: &Mutex<Forecast>) -> BTreeSet<String> {
     let Consequence { path, tier, dates, is_held } = consequence;
     let holders = if *tier == Tier::Disk {
         archive.nodes(ArchiveScope::Cluster, Some(path))
@@ -136,5 +171,8 @@ async fn count_footage(archive: &Archive, consequence: &Consequence, forecast: &
         }
         Ok(())
     });
-    count.await.map(drop)
+    match count.await {
+        Ok(answers) => answers.missing,
+        Err(_) => holders.holders.iter().map(|holder| holder.label.clone()).chain(holders.missing.clone()).collect(),
+    }
 }

@@ -3,6 +3,8 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
 use weft_tests::problems::{wait_end, wait_start};
 use weft_tests::server::Server;
 use weft_tests::wait;
@@ -80,4 +82,28 @@ fn stated_retention_applies_and_outlives_the_data_folder() {
     wait_round(&root.join("tick"));
     assert_eq!(count_existing(&door), 15);
     wait_footage(api, "door", |door| door["held"]["segments"] == 14);
+}
+
+#[test]
+fn dry_run_names_a_node_that_is_down() {
+    let _limit = Deadline::seconds(90);
+    let keys = "pathDefaults: {record: yes, recordDeleteAfter: 30d}";
+    let mut cluster = Cluster::with(&["a", "b", "shop"].map(|name| Setup::new(name).with(keys).with_path("door", "")));
+    cluster.nodes[2].kill();
+    let dry_run = |route: &str, retention: &str| {
+        change(
+            cluster.nodes[0].api_address(),
+            "PATCH",
+            &format!("{route}?dryRun=true"),
+            &json!({"recordDeleteAfter": retention}),
+        )
+    };
+    for route in ["paths/patch/door", "pathdefaults/patch"] {
+        cluster.wait("the node's name", |_| {
+            let warnings = dry_run(route, "3m");
+            assert!(warnings.contains("will be deleted"), "{warnings}");
+            warnings.contains("shop could not be asked")
+        });
+    }
+    cluster.wait("no warning for a longer retention", |_| dry_run("pathdefaults/patch", "60d") == "[]");
 }
