@@ -142,3 +142,11 @@ webhooks:
         assert!(matches!(auth.method, AuthMethod::Http(endpoint) if endpoint.server.is_at_core() == is_at_core));
     }
 }
+
+#[test]
+fn guards_of_other_sites_are_withheld() {
+    let yaml = "authInternalUsers:
+- {user: secret-bank, permissions: [{action: ptz, path: vault}, {action: talk, path: vault}]}
+- {user: secret-shop, permissions: [{action: ptz, path: shop/door}]}";
+    assert_eq!(secrets(&derive(yaml, &["shop/*"], &[])), "shop");
+}

@@ -73,3 +73,23 @@ fn endpoint_is_asked_only_with_its_key() {
     let server = start(&camera, &format!("{endpoint}authHTTPCameraActions: yes\n"));
     assert_eq!((granted(&server, "any:one"), asked()), ([true, true], [true, true]));
 }
+
+#[test]
+fn page_of_another_site_needs_a_login() {
+    let _limit = Deadline::seconds(90);
+    let camera = OnvifCamera::start(&[]);
+    let users = "authInternalUsers:
+  - {user: any, ips: [127.0.0.1], permissions: [{action: ptz}]}
+  - {user: guard, pass: secret, permissions: [{action: ptz}]}";
+    let server = start(&camera, users);
+    for (headers, status) in [
+        ("Sec-Fetch-Site: same-origin\r\n", 204),
+        ("", 401),
+        ("Authorization: Bearer guard:wrong\r\n", 401),
+        ("Authorization: Bearer guard:secret\r\n", 204),
+    ] {
+        let headers = format!("Origin: http://site.example\r\n{headers}");
+        let answer = http::fetch(server.hls_address(), "PUT", "/door/.camera/stop", &headers, 20).unwrap();
+        assert_eq!(answer.status, status, "{headers}");
+    }
+}

@@ -8,17 +8,19 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use weft_proto::media::Kind;
+use weft_tests::auth_server::unix_seconds;
 use weft_tests::clients::packets;
 use weft_tests::deadline::Deadline;
 use weft_tests::process::Process;
 use weft_tests::server::{Ports, certificate};
 use weft_tests::{http, rust_files, tools, wait};
 
+use crate::auth::link_lifetime::send_as;
 use crate::cluster::edges::{contents, holds};
 use crate::recording::{decode, download, files, playback_address};
 
 /// Each released commit, and whether its archive also has a user and recordings.
-const RELEASES: [(&str, bool); 3] = [("266df0e", false), ("4a50ae0", true), ("c9943f0", true)];
+const RELEASES: [(&str, bool); 4] = [("266df0e", false), ("4a50ae0", true), ("c9943f0", true), ("f2b4f03", true)];
 
 fn unpack(commit: &str) -> TempDir {
     let folder = TempDir::new().expect("create a temporary folder");
@@ -49,6 +51,19 @@ fn assert_configuration(api: SocketAddr, has_user: bool) {
         let permission = &user["permissions"][0];
         assert!(permission["action"] == "read" && permission["path"] == "api/b" && user["pass"] != "", "{user}");
     }
+}
+
+/// Checks the user, the link and the transcoded path of an archive that has a link.
+fn assert_link(api: SocketAddr, folder: &Path) {
+    let Ok(token) = std::fs::read_to_string(folder.join("link")) else { return };
+    let viewer = |login| send_as(api, login, "GET", "/v3/viewer/paths", &Value::Null).json();
+    assert_eq!(viewer("staff:staff-word-1")["user"], "staff");
+    assert_ne!(get(api, "/v3/config/paths/get/api/d")["transcode"], json!([]));
+    let stored = get(api, "/v3/config/global/get")["authLinks"][0].take();
+    assert_eq!(stored["note"], "kept");
+    let expires = weft_proto::time::parse_iso8601(stored["expires"].as_str().unwrap()).unwrap();
+    let is_valid = unix_seconds().cast_signed() < expires.unix_micros() / 1_000_000;
+    assert_eq!(viewer(token.trim())["linkExpires"].is_string(), is_valid);
 }
 
 /// Checks that the API lists all segments below `folder`, and that playback serves every frame of the MP4 ones.
@@ -114,7 +129,7 @@ fn assert_copies_and_storage(api: SocketAddr, playback: SocketAddr, trio: &Path)
 
 #[test]
 fn standalone_data_opens() {
-    let _limit = Deadline::seconds(120);
+    let _limit = Deadline::seconds(240);
     for (commit, has_recordings) in RELEASES {
         let stored = unpack(commit);
         let (folder, ports, (playback, keys)) = (stored.path().join("alone"), Ports::free(), playback_address());
@@ -130,13 +145,14 @@ fn standalone_data_opens() {
         assert_eq!(get(api, "/v3/config/global/get")["logLevel"], "debug");
         if has_recordings {
             assert_recordings(api, playback, &folder);
+            assert_link(api, &folder);
         }
     }
 }
 
 #[test]
 fn cluster_data_opens() {
-    let _limit = Deadline::seconds(120);
+    let _limit = Deadline::seconds(240);
     // The members' addresses are stored too, so no other test may use 127.0.0.31 to 34, and the releases take turns.
     let address = |node: u8, port: u16| SocketAddr::from(([127, 0, 0, 30 + node], port));
     for (commit, has_recordings) in RELEASES {
@@ -155,12 +171,17 @@ fn cluster_data_opens() {
         if has_recordings {
             // The files are on the second node.
             assert_recordings(address(1, 9997), address(1, 9996), &trio.join("n2"));
+            assert_link(address(1, 9997), &trio);
         }
         if folders[3].exists() {
             // The edge had the whole log, with this hash of a user's password.
             let is_clean = || !holds(&contents(&folders[3].join("data")), "sha256:j1tsRqDEw9xvq");
             wait::until("the edge to erase its log", 30, || is_clean().then_some(()));
-            assert_configuration(address(4, 9997), true);
+            if commit == "c9943f0" {
+                assert_configuration(address(4, 9997), true);
+            }
+            // Later it has a scope, and knows no other paths.
+            assert_eq!(get(address(4, 9997), "/v3/config/paths/get/shop/door")["name"], "shop/door");
         }
         if trio.join("storage").exists() {
             assert_copies_and_storage(address(1, 9997), address(1, 9996), &trio);
