@@ -231,13 +231,14 @@ impl Edits {
 
     /// Applies what the file has done to users and links since these edits were stored.
     fn with_access(&self, mut shared: SharedConfig, file: &SharedConfig) -> SharedConfig {
+        // This comes first, so that permissions which the file grants for the new path stay.
+        // It fails only on users that this release cannot read, and then nobody is admitted.
+        let _ = clear_reused_names(&mut shared);
         if let Some(edited) = &self.users {
-            shared.global.insert(USERS.to_owned(), edited.merge(&users::stored(&self.global), &file.global).into());
+            shared.global.insert(USERS.to_owned(), edited.merge(&users::stored(&shared.global), &file.global).into());
         }
         let is_deleted = |name: &str| self.linked_paths.contains(name) && !shared.paths.contains_key(name);
         retain_links(&mut shared.global, |link| !is_deleted(link.path.as_str()));
-        // It fails only on users that this release cannot read, and then nobody is admitted.
-        let _ = clear_reused_names(&mut shared);
         shared
     }
 
@@ -248,12 +249,18 @@ impl Edits {
         let Some(Json::Array(after)) = wanted.global.get(USERS) else { return };
         let list = users::stored(if earlier.global.contains_key(USERS) { &earlier.global } else { &file.global });
         let edited = earlier.users.clone().unwrap_or_else(|| EditedUsers::of_whole_list(&list, &file.global));
-        let before = edited.merge(&list, &file.global);
-        let edited = edited.after_edit(&before, after, &file.global);
+        let edited = edited.after_edit(&list, after, &file.global);
         if !edited.is_empty() || self.global.contains_key(USERS) {
             self.global.insert(USERS.to_owned(), after.clone().into());
             self.users = Some(edited);
         }
+    }
+
+    /// The users and links of a node with this file, as far as these edits store them.
+    pub fn stored_access(&self, file: &SharedConfig) -> KeyValues {
+        let mut keys = self.with_access(self.over(file), file).global;
+        keys.retain(|key, _| [USERS, LINKS].contains(&key.as_str()) && self.global.contains_key(key));
+        keys
     }
 
     /// Whether both store the same users and links.

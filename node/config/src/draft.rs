@@ -68,6 +68,9 @@ impl Draft {
         if let Some((from, to)) = edit.renamed() {
             touched.extend(names::follow_rename(&mut wanted, from, to)?);
         }
+        if let Edit::Rollback(_, target) = edit {
+            names::end_links_to_other_sources(&self.shared, &mut wanted, target);
+        }
         names::end_orphaned_links(&self.shared, &mut wanted, edit.renamed());
         Ok(DraftEdit { sets_links, wanted, touched })
     }

@@ -13,7 +13,7 @@ use super::edit::EditError;
 use super::paths::plain_name;
 use super::shared::{KeyValues, SharedConfig};
 use super::stored_keys::StoredKeys;
-use super::{renditions, users};
+use super::{renditions, url_secrets, users};
 
 /// The key.
 pub(super) const FORMER_PATHS: &str = "formerPaths";
@@ -75,6 +75,18 @@ pub(super) fn end_orphaned_links(before: &SharedConfig, after: &mut SharedConfig
         let is_deleted = before.paths.contains_key(name) && !paths.contains_key(name);
         let is_renamed = renamed.is_some_and(|(from, to)| name == to || name == from && plain_name(to).is_some());
         is_renamed || !is_deleted && !forgotten.contains(name)
+    });
+}
+
+/// Ends the newer links to names that had another source in the revision `target`.
+pub(super) fn end_links_to_other_sources(before: &SharedConfig, after: &mut SharedConfig, target: &SharedConfig) {
+    let known = stored_links(&target.global);
+    retain_links(&mut after.global, |link| {
+        // Another password does not make it another camera.
+        let source = |config: &SharedConfig| {
+            config.paths.get(link.path.as_str())?.values().get("source")?.as_str().map(url_secrets::redacted)
+        };
+        known.contains(link) || source(before) == source(target)
     });
 }
 

@@ -106,7 +106,7 @@ struct PlanReader {
 
 impl PlanReader {
     fn read(&mut self, mut effects: Vec<ChangeEffect>) {
-        effects.retain(|effect| effect.path.is_some());
+        effects.retain(|effect| effect.path.is_some() && effect.ips.is_none());
         for ChangeEffect { kind, user, actions, path, link, .. } in effects {
             let permissions = actions.into_iter().map(|action| [user.clone().unwrap(), action, path.clone().unwrap()]);
             match kind {
@@ -146,7 +146,7 @@ fn any_user() -> impl Strategy<Value = Json> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, max_shrink_iters: 200, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
     fn access_changes_exactly_as_planned(
@@ -275,7 +275,7 @@ fn users_are_merged_by_name() {
     node.reload(&json!({"paths": {}}));
     assert_eq!(node.logins(), "eve:2", "the default entries do not return");
     node.reload(&file_with("ann:1 bob:1 cat:1"));
-    assert_eq!(node.logins(), "cat:1 eve:2");
+    assert_eq!(node.logins(), "ann:1 cat:1 eve:2");
 }
 
 #[test]
@@ -304,4 +304,42 @@ fn list_of_an_earlier_release_stays() {
     node.reload(&file_with("ann:2 dan:1"));
     assert_eq!(node.logins(), "ann:1 dan:1");
     assert_eq!(node.config.document.edits.users.as_ref().unwrap().of_unknown_origin().count(), 0);
+}
+
+#[test]
+fn file_still_revokes_after_a_rename() {
+    let file = |password, paths: &[&str]| {
+        let permissions: Vec<_> = paths.iter().map(|path| (Action::Read, *path)).collect();
+        json!({"authInternalUsers": [user("ann", password, &permissions)], "paths": {"door": {}}})
+    };
+    let mut node = PlannedNode::new(&file("1", &["door", "yard"]));
+    node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
+    assert_eq!(texts(node.reload(&file("2", &["door", "yard"]))), ["the user `ann` gets another password"]);
+    assert_eq!(texts(node.reload(&file("2", &["door"]))), ["the user `ann` loses read on `yard`"]);
+    assert_eq!(texts(node.reload(&file("2", &[]))), ["the user `ann` loses read on `gate`"]);
+}
+
+#[test]
+fn file_grants_playback_of_a_reused_name() {
+    let [ann, bob] = ["ann", "bob"].map(|name| user(name, "1", &[(Action::Playback, "door")]));
+    let mut node = PlannedNode::new(&json!({"authInternalUsers": [ann], "paths": {}}));
+    node.apply(&Edit::AddPath("door".into(), EditFields::new())).unwrap();
+    node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
+    assert_eq!(
+        texts(node.reload(&json!({"authInternalUsers": [ann, bob], "paths": {"door": {}}}))),
+        [
+            "the user `bob` is added",
+            "the user `bob` gains playback on `door`",
+            "the user `ann` loses playback on `door`"
+        ]
+    );
+}
+
+#[test]
+fn rollback_shows_no_other_camera_to_a_link() {
+    let mut node = PlannedNode::new(&json!({"paths": {"door": {"source": "rtsp://private/"}}}));
+    node.apply(&Edit::RenamePath("door".into(), "gate".into())).unwrap();
+    node.apply(&Edit::AddPath("door".into(), fields(&json!({"source": "rtsp://public/"})))).unwrap();
+    node.apply(&node.share("any", Action::Read, "door")).unwrap();
+    assert_eq!(texts(node.apply(&node.rollback(0)).unwrap()), ["a read link to `door` ends"]);
 }

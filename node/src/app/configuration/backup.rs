@@ -31,17 +31,23 @@ pub(crate) fn restore_file(backup: &[u8], state: &mut State, loaded: &LoadedConf
     let Some(json) = tail.and_then(|tail| tail.strip_prefix(FILE_MARK)) else { return Ok(false) };
     let earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
     let config = Arc::new(stored_config(state, loaded).ok_or("the backup needs a newer version of Weft")?);
+    // Users and links must not end because the new file lacks what they were based on.
+    let access = config.document.edits.stored_access(&earlier);
     let wanted = config.document.over(&config.local.shared.completed_from(earlier));
-    let edit = Edit::Import("the file in the backup".into(), wanted);
-    let changes =
-        [Arc::new(RequestedChange { edit, request: WriteRequest { is_privileged: true, ..WriteRequest::default() } })];
+    if wanted == config.shared && access.iter().all(|(key, value)| wanted.global.get(key) == Some(value)) {
+        return Ok(false);
+    }
+    let access = (!access.is_empty()).then(|| Edit::Global(access.into_iter().collect()));
+    let edits = [Edit::Import("the file in the backup".into(), wanted)].into_iter().chain(access);
+    let request = WriteRequest { is_privileged: true, ..WriteRequest::default() };
+    let changes: Vec<_> = edits.map(|edit| Arc::new(RequestedChange { edit, request: request.clone() })).collect();
     let id = uuid::Uuid::new_v4().simple().to_string();
     let info = RevisionInfo { at_micros: Clock::start().wall().unix_micros(), ..RevisionInfo::default() };
     loop {
         let basis = PlanBasis::new(config.clone(), false, state, std::iter::empty());
         let plan = basis.plan(&changes, (&id, info.clone()), |_| Ok(()));
         let CommitPlan { outcomes, step } = plan.map_err(|error| error.to_string())?;
-        if let Some(Err(error)) = outcomes.first() {
+        if let Some(error) = outcomes.into_iter().find_map(Result::err) {
             return Err(format!("its settings conflict with this node's file: {error}"));
         }
         let entry = match step {

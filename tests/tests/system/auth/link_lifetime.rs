@@ -17,7 +17,7 @@ const USERS: &str = "authInternalUsers:
   - {user: any, ips: [127.0.0.1], permissions: [{action: api}]}";
 
 /// Sends a request whose address grants nothing.
-fn send_as(api: SocketAddr, login: &str, method: &str, route: &str, body: &Value) -> http::Answer {
+pub(crate) fn send_as(api: SocketAddr, login: &str, method: &str, route: &str, body: &Value) -> http::Answer {
     let headers = format!("Via: 1.1 proxy\r\nAuthorization: Bearer {login}\r\n");
     http::send_with(method, api, route, &headers, &body.to_string(), Duration::from_secs(20)).unwrap()
 }
@@ -27,7 +27,7 @@ fn link_request(path: &str) -> Value {
 }
 
 /// Returns the token of a new link.
-pub(super) fn share(api: SocketAddr, login: &str, path: &str) -> String {
+pub(crate) fn share(api: SocketAddr, login: &str, path: &str) -> String {
     let answer = send_as(api, login, "POST", "/v3/links/add", &link_request(path));
     answer.json()["token"].as_str().unwrap_or_else(|| panic!("{}", answer.body)).to_owned()
 }

@@ -8,6 +8,7 @@ use weft_tests::deadline::Deadline;
 use super::edges::{add_path, is_live, play, receive};
 use super::first_configuration::{USERS, refuses_strangers};
 use super::growing::{recorded, run_on, segments, start_alone};
+use crate::auth::link_lifetime::{first_path, share};
 use crate::recording::support::assert_says;
 
 #[test]
@@ -62,20 +63,26 @@ fn standalone_backup_has_the_file() {
     let _limit = Deadline::seconds(120);
     let mut cluster = Cluster::configure(Timers::Patient, &[]);
     let original = Setup::new("a").with(USERS).with_path("door", "maxReaders: 3").with_path("gone", "");
-    for setup in [&original, &Setup::new("bare"), &original] {
+    let fewer_users = Setup::new("fewer").with("authInternalUsers: [{user: any, permissions: [{action: api}]}]");
+    for setup in [&original, &Setup::new("bare"), &original, &fewer_users] {
         cluster.add(setup);
     }
     start_alone(&mut cluster.nodes[0]);
     add_path(&cluster, "added", &json!({}));
     assert_eq!(cluster.nodes[0].send("DELETE", "/v3/config/paths/delete/gone", &json!({})).status, 200);
+    let guard = json!({"user": "guard", "pass": "secret", "permissions": [{"action": "read"}]});
+    assert_eq!(cluster.nodes[0].send("POST", "/v3/config/internal-users/add", &guard).status, 200);
+    let token = share(cluster.nodes[0].api_address(), "guard:secret", "door");
     assert_says(run_on(&cluster.nodes[0], "cluster backup ../saved"), 0, &[]);
 
-    for at in [1, 2] {
+    for at in 1..4 {
         let (code, text) = run_on(&cluster.nodes[at], "cluster restore ../saved");
-        assert_eq!((code, text.contains("file lacks")), (0, at == 1), "{text}");
+        assert_eq!((code, text.contains("file lacks")), (0, at != 2), "{text}");
         start_alone(&mut cluster.nodes[at]);
-        let paths = |at: usize| cluster.nodes[at].ask("/v3/config/paths/list");
-        assert_eq!(paths(at), paths(0));
+        for route in ["/v3/config/paths/list", "/v3/config/internal-users/list"] {
+            assert_eq!(cluster.nodes[at].ask(route), cluster.nodes[0].ask(route));
+        }
+        assert_eq!(first_path(cluster.nodes[at].api_address(), &token).unwrap(), "door");
         assert!(refuses_strangers(&cluster, at));
     }
 }
