@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::auth::{AccessRule, Action, LINKS, delete_ended_links};
+use super::auth::{AccessRule, Action, LINKS, UserConfig, delete_ended_links};
 use super::document::Document;
 use super::edit;
 use super::error::{ConfigErrors, Origin, Problem};
@@ -37,6 +37,8 @@ pub struct LocalConfig {
     pub restricted: Vec<Action>,
     /// The access that needs no credentials with these settings.
     pub(crate) anonymous: Vec<AccessRule>,
+    /// The internal users of these settings.
+    pub(crate) users: Vec<UserConfig>,
 }
 
 /// The configuration in effect on a node. Copying it costs the same for any number of paths.
@@ -71,6 +73,7 @@ impl LocalConfig {
             layers,
             restricted,
             anonymous: loaded.config.auth.anonymous.clone(),
+            users: loaded.config.auth.users().to_vec(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::auth::{AccessRule, Action, AuthConfig, LINKS};
+use crate::auth::{AccessRule, Action, AuthConfig, AuthMethod, LINKS, UserConfig};
 use crate::effective::EffectiveConfig;
 use crate::paths::ALL_OTHERS;
 use crate::shared::{KeyValues, SharedConfig};
@@ -115,6 +115,11 @@ impl EffectiveConfig {
             auth.anonymous.iter_mut().filter(|rule| is_wider(rule)).for_each(|rule| rule.revoke(action));
             if was_open {
                 auth.anonymous.extend(own_rules.iter().map(|rule| rule.limited_to(action)));
+                // The cluster would admit the file's users too, as it does everybody.
+                let users =
+                    if let AuthMethod::Internal(users) = &mut auth.method { users } else { &mut auth.first_users };
+                let own_users = self.local.users.iter().filter(|user| user.rule.mentions(action));
+                users.extend(own_users.map(|user| UserConfig { rule: user.rule.limited_to(action), ..user.clone() }));
             }
             self.withheld.push(action);
         }

@@ -55,7 +55,14 @@ pub(super) async fn respond(recording: &Recording, request: Request) -> HolderRe
     let local: &(dyn Holder + 'static) = &archive.local;
     let is_hidden = archive.local.files.config.load().auth.precaution == Some(JoinPrecaution::HideFootage);
     Ok(match request {
-        Request::Bytes(_) | Request::Block(_) if is_hidden => {
+        Request::Bytes(_)
+        | Request::Block(_)
+        | Request::Header(_)
+        | Request::Fragments(_)
+        | Request::Summaries(_)
+        | Request::PagedSummaries(_)
+            if is_hidden =>
+        {
             Response::Failed("its file restricts playback, and the cluster does not: see `weft problems`".into())
         }
         Request::Paths(()) => Response::Paths(local.paths().await?),

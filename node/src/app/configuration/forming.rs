@@ -74,9 +74,12 @@ pub(in crate::app) async fn import(manager: Arc<ConfigManager>) {
 
 /// Whether this node's restrictions have lost only because it was absent, and nothing has changed since.
 fn has_missed_formation(config: &EffectiveConfig) -> bool {
-    config.config.mode != Mode::Witness
-        && !config.withheld.is_empty()
-        && config.document.write.what.ends_with(&format!("{INCOMPLETE}{AT_FORMATION}"))
+    config.config.mode != Mode::Witness && !config.withheld.is_empty() && lacks_a_file(config)
+}
+
+/// Whether a node was absent when the cluster chose its files, and nothing has changed since.
+pub(in crate::app) fn lacks_a_file(config: &EffectiveConfig) -> bool {
+    config.document.write.what.ends_with(&format!("{INCOMPLETE}{AT_FORMATION}"))
 }
 
 /// Whether a state has no settings that the node's file could not supply again.

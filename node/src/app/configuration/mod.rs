@@ -54,7 +54,7 @@ pub(super) use backup::append_file;
 pub(crate) use backup::restore_file;
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
-pub(super) use forming::{FormationQuery, has_only_file, import};
+pub(super) use forming::{FormationQuery, has_only_file, import, lacks_a_file};
 pub(super) use newcomer::NewcomerGuard;
 pub(super) use own::read;
 pub(super) use projector::EdgeProjector;

@@ -183,6 +183,7 @@ impl Checker {
             findings.extend(members.absent(&placement.stranded, &self.symptoms.lock()));
             findings.extend(members.draining());
             findings.extend(members.single_voter());
+            findings.extend(settings::absent_file(&self.parts.configuration.in_force(), status.nodes.len()));
             board.set_peers(members.running_peers().map(|peer| (peer.id, &peer.facts)));
             findings.extend(board.silent_peers());
         }

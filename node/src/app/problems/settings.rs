@@ -7,9 +7,11 @@ use weft_admin::problems::{ProblemCode, ProblemFinding, SubjectKind};
 use weft_cluster::Storage;
 use weft_cluster::membership::Cluster;
 use weft_config::EffectiveConfig;
+use weft_config::auth::Action;
 use weft_config::formation::is_access_key;
 
 use super::file_access::AppliedAccess;
+use crate::app::configuration::lacks_a_file;
 
 /// The most keys or users that a cause names.
 const NAMED_MAX: usize = 5;
@@ -90,6 +92,18 @@ impl SettingsCheck {
     }
 }
 
+/// Warns while an open cluster still lacks a node that was absent at its formation. That node's file may have the users.
+pub(super) fn absent_file(config: &EffectiveConfig, members: usize) -> Option<ProblemFinding> {
+    let expected = config.config.cluster.bootstrap.as_ref()?.expect;
+    let is_exposed =
+        members < expected && lacks_a_file(config) && config.config.auth.is_open_on_all_paths(Action::Publish);
+    let cause = "the cluster has formed without the file of an absent node, and everybody may publish";
+    let remedy = "if that file has the users, start its node before any other change, or run `weft config import FILE`";
+    is_exposed.then(|| {
+        ProblemFinding::new(ProblemCode::UsersNotApplied, SubjectKind::Setting, "authInternalUsers", cause, remedy)
+    })
+}
+
 /// The finding of a reload that has changed nothing. `file` is the configuration file, if there is one.
 pub(in crate::app) fn not_loaded(file: Option<&Path>, cause: &str, remedy: &str) -> ProblemFinding {
     let cause = format!("{cause}, so the node keeps its earlier settings");
@@ -119,7 +133,10 @@ fn unapplied_settings(config: &EffectiveConfig, is_edge: bool) -> Option<Problem
     if keys.is_empty() {
         return None;
     }
-    let cause = format!("the cluster's configuration overrides the file for {}", some_of(&keys));
+    let mut cause = format!("the cluster's configuration overrides the file for {}", some_of(&keys));
+    if keys.iter().any(|key| key.ends_with(".record`")) {
+        cause += "; it does not record what the file says";
+    }
     let remedy = if is_edge {
         "add these paths through a core node"
     } else {

@@ -50,6 +50,7 @@ fn restricted_node_stays_closed_in_an_open_cluster() {
         cluster.wait_formed();
         assert!(refuses_strangers(&cluster, late) && !refuses_strangers(&cluster, 0));
     }
+    drop(cluster.publish(late, "own?user=ann&pass=s3cret"));
     wait_start(api, "usersNotApplied", &["this node refuses them"]);
 
     let open = cluster.nodes[0].ask("/cluster/status")["configuration"]["revision"].to_string();
@@ -105,6 +106,8 @@ fn protected_footage_stays_hidden_in_an_open_cluster() {
         response.is_ok_and(|response| response.body.windows(4).any(|name| name == b"mdat"))
     };
     assert!(!has_media());
+    assert_ne!(http::get(playback, "/list?path=door").unwrap().status, 200);
+    wait_start(cluster.nodes[0].api_address(), "fileDiffers", &["does not record"]);
     // Without the guard, the same request works.
     std::fs::remove_file(cluster.nodes[used].data().join("newcomer")).unwrap();
     cluster.nodes[used].start();
@@ -124,8 +127,10 @@ fn users_of_a_node_that_missed_the_formation_count() {
     }
     wait_ready(&cluster.nodes[1]);
     assert!(!refuses_strangers(&cluster, 1));
+    wait_start(cluster.nodes[1].api_address(), "usersNotApplied", &["an absent node"]);
 
     cluster.nodes[2].start();
     cluster.wait("the late node's users", |cluster| refuses_strangers(cluster, 1));
+    wait_end(cluster.nodes[1].api_address(), "usersNotApplied");
     assert_eq!(cluster.nodes[1].ask("/v3/config/paths/get/door")["maxReaders"], 3);
 }
