@@ -175,11 +175,16 @@ impl StrictReader {
 
     /// Reads `frames` frames from this publisher. Fails after 30 s.
     pub fn read_from(&mut self, who: u8, frames: usize) -> Result<(), String> {
+        self.read_from_any(&[who], frames)
+    }
+
+    /// Like [`Self::read_from`], for frames from any of these publishers.
+    pub fn read_from_any(&mut self, publishers: &[u8], frames: usize) -> Result<(), String> {
         let limit = Instant::now() + Duration::from_secs(30);
         let mut seen = 0;
         while seen < frames {
             let (sender, _) = self.next(limit)?;
-            seen += usize::from(sender == who);
+            seen += usize::from(publishers.contains(&sender));
         }
         Ok(())
     }

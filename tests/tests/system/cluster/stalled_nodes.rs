@@ -45,7 +45,7 @@ fn standby_with_a_full_disk_is_skipped() {
 }
 
 #[test]
-fn standby_that_cannot_store_its_promotion_is_replaced() {
+fn stream_survives_a_promotion_that_cannot_be_stored() {
     let _limit = Deadline::seconds(180);
     let mut cluster = Cluster::with(&["a", "b", "c"].map(Setup::new));
     for (path, offset) in [("follower", 1), ("leader", 0)] {
@@ -61,7 +61,8 @@ fn standby_that_cannot_store_its_promotion_is_replaced() {
 
         cluster.nodes[full].fail_writes();
         drop(active);
-        reader.read_from(3, 5).unwrap();
+        // A node can apply an entry that only the others have stored, and then serves the stream itself.
+        reader.read_from_any(&[2, 3], 50).unwrap();
         cluster.nodes[full].heal();
         cluster.wait_formed();
     }
