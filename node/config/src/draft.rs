@@ -34,7 +34,7 @@ pub struct DraftEdit {
     touched: BTreeSet<String>,
 }
 
-/// What the author of an edit should know.
+/// The warnings and effects of an accepted edit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AcceptedEdit {
     /// Warnings about the resulting configuration.

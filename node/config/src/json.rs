@@ -125,7 +125,7 @@ pub(crate) fn with_secrets(kind: &Kind, written: &Json, old: Option<&Json>) -> O
             let similar: Vec<_> = before.iter().filter(looks).collect();
             let [earlier, all] =
                 [&records[..index], records].map(|it| it.iter().filter(|other| *other == record).count());
-            return similar.get(earlier).copied().filter(|_| similar.len() == all).cloned();
+            return if similar.len() == all { similar.get(earlier).copied().cloned() } else { None };
         }
         before.iter().find(looks).cloned().or_else(|| with_password_of_user(record, before))
     };

@@ -122,7 +122,7 @@ fn has_same_login(one: &Json, other: &Json) -> bool {
 fn merge_entries(base: &[Json], ours: &[Json], theirs: &[Json]) -> Vec<Json> {
     let merge = |(position, entry): (usize, &Json)| {
         let has_login = |old: &Json| has_same_login(old, entry);
-        let in_place = Some(position).filter(|_| base.len() == theirs.len());
+        let in_place = (base.len() == theirs.len()).then_some(position);
         let same = base.iter().position(|old| old == entry).or(in_place.filter(|at| has_login(&base[*at])));
         let at = same.or_else(|| base.iter().position(has_login)).or(in_place)?;
         let mut merged = entry.clone();

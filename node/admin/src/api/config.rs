@@ -92,7 +92,7 @@ pub struct WriteResponse {
     pub revision: u64,
     /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// What it does to users, access and links.
+    /// The effects on users, access and links.
     pub plan: Vec<ChangeEffect>,
     /// Descriptions of the footage that is older than the new retention, and of paths that no node may serve.
     pub consequences: Vec<String>,
@@ -107,7 +107,7 @@ pub struct DryRunResponse {
     pub differences: Vec<Difference>,
     /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// What it does to users, access and links.
+    /// The effects on users, access and links.
     pub plan: Vec<ChangeEffect>,
     /// Descriptions of the footage that is older than the new retention.
     pub expiry: Vec<String>,
@@ -120,7 +120,7 @@ pub(super) struct ChangedBody {
     /// The footage that is older than the new retention and what becomes of it, and paths that no node may serve.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
-    /// What it does to users, access and links.
+    /// The effects on users, access and links.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     plan: Vec<ChangeEffect>,
 }

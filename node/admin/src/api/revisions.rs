@@ -203,7 +203,7 @@ struct ChangeResponse {
     warnings: Vec<String>,
     /// Whether some of the warnings are about footage that is older than the new retention.
     expires_footage: bool,
-    /// What it does to users, access and links.
+    /// The effects on users, access and links.
     plan: Vec<ChangeEffect>,
 }
 

@@ -66,7 +66,7 @@ struct AddedUserBody {
     /// A dry run has none.
     #[schema(required = false)]
     id: String,
-    /// What it does to users, access and links.
+    /// The effects on users, access and links.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     plan: Vec<ChangeEffect>,
 }

@@ -33,16 +33,17 @@ pub(super) fn effects(before: &SharedConfig, after: &SharedConfig, edit: Option<
     effects.extend(describe(EffectKind::AccessGained, &new - &old));
     effects.extend(describe(EffectKind::AccessLost, &old - &new));
 
-    // It is no news that a permission for all paths covers a new one.
-    let kept: Vec<_> =
-        old.intersection(&new).filter(|one| one.path.as_ref().is_some_and(|path| !path.is_empty())).collect();
     let names = edit.and_then(Edit::paths).unwrap_or_else(|| before.changed_paths(after).collect());
     let added = names.into_iter().filter(|name| !before.paths.contains_key(*name) && after.paths.contains_key(*name));
     let added: BTreeSet<PathName> = added.filter_map(plain_name).collect();
+    if added.is_empty() {
+        return effects;
+    }
     let former = edit.and_then(Edit::renamed).and_then(|(from, _)| plain_name(from));
     let mut covered = BTreeSet::new();
     let mut uncovered = BTreeSet::new();
-    for one in kept.into_iter().filter(|_| !added.is_empty()) {
+    // It is no news that a permission for all paths covers a new one.
+    for one in old.intersection(&new).filter(|one| one.path.as_ref().is_some_and(|path| !path.is_empty())) {
         let Ok(permission) = Permission::parse(&json!({"action": one.action, "path": one.path})) else { continue };
         let was_covered = former.as_ref().is_some_and(|former| permission.covers(former));
         for path in added.iter().filter(|path| permission.covers(path) != was_covered) {

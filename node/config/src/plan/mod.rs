@@ -25,7 +25,7 @@ const NAMED_MAX: usize = 10;
 /// One consequence of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ChangeEffect {
-    /// What happens.
+    /// The kind of effect.
     pub kind: EffectKind,
     /// The user, unless the name is hashed. `any` stands for clients without credentials.
     #[serde(skip_serializing_if = "Option::is_none")]

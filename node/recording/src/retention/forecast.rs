@@ -59,7 +59,9 @@ impl Retention {
             };
             let counts = stream::iter(consequences).for_each_concurrent(PATHS_AT_ONCE, async |consequence| {
                 let missing = count_footage(archive, &consequence, &forecast).await;
-                unasked.lock().extend(missing.into_iter().filter(|_| !consequence.is_held));
+                if !consequence.is_held {
+                    unasked.lock().extend(missing);
+                }
             });
             counts.await;
         };

@@ -23,9 +23,7 @@ const USERS: &str = "authInternalUsers:
   - {user: any, ips: [127.0.0.1], permissions: [{action: api}]}";
 
 fn send_as(node: &Node, login: &str, method: &str, route: &str, body: &Value) -> http::Answer {
-    // As if through a proxy, so that the address grants nothing.
-    let headers = format!("Via: 1.1 proxy\r\nAuthorization: Bearer {login}\r\n");
-    http::send_with(method, node.api_address(), route, &headers, &body.to_string(), Duration::from_secs(20)).unwrap()
+    super::link_lifetime::send_as(node.api_address(), login, method, route, body)
 }
 
 fn make(node: &Node, login: &str, action: &str, path: &str, seconds: u64) -> http::Answer {
