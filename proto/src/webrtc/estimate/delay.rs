@@ -57,6 +57,11 @@ const FALSE_ALARM_DECAY: f64 = 0.999;
 /// Packets that arrive this many times faster than they were sent were held up by a stall, not by a slow link.
 const STALL_COMPRESSION: i64 = 8;
 
+/// A longer pause between two arrivals is a stall of the receiver or the link, and says nothing about the capacity. After
+/// this many in one queue, pauses count as a property of the link.
+const STALL_MICROS: i64 = 50_000;
+const STALLS_MAX: u8 = 3;
+
 /// The base delay is the minimum over one to two windows of this length. Clocks drift by at most a millisecond in
 /// twenty seconds, and a sender that adapts its rate drains its queue within that time.
 const BASE_WINDOW_MICROS: i64 = 10_000_000;
@@ -80,6 +85,8 @@ pub(super) struct OveruseDetector {
     /// The arrival time of the first packet after the last step without a queue, and the bytes received since.
     busy: Option<(i64, u64)>,
     last_arrival: i64,
+    /// The stalls since the last step without a queue.
+    stalls: u8,
     /// The step detector has already signalled the current queue.
     is_signalled: bool,
     /// The step detector's current threshold; see [`OVERUSE_MICROS`].
@@ -117,6 +124,7 @@ impl OveruseDetector {
             least: MinDelayFilter { now: None, before: None },
             busy: None,
             last_arrival: 0,
+            stalls: 0,
             is_signalled: false,
             threshold: OVERUSE_MICROS,
             jitter: 0.0,
@@ -130,6 +138,10 @@ impl OveruseDetector {
         let delay = arrival - sent;
         if self.least.get().is_some_and(|least| (delay - least).abs() > CLOCK_JUMP_MICROS) {
             *self = Self { usage: self.usage, ..Self::new() };
+        }
+        if arrival - self.last_arrival > STALL_MICROS && self.stalls < STALLS_MAX {
+            self.stalls += 1;
+            self.busy = Some((arrival, 0));
         }
         self.last_arrival = self.last_arrival.max(arrival);
         if let Some((since, carried)) = &mut self.busy
@@ -205,6 +217,7 @@ impl OveruseDetector {
             self.busy = Some((arrival, 0));
         }
         if is_idle {
+            self.stalls = 0;
             self.is_signalled = false;
             self.check_false_alarm(ended.since);
         }

@@ -211,6 +211,34 @@ fn stalled_receiver_is_no_bottleneck() {
     }
 }
 
+/// No backlog follows the delayed packets, so nothing shows that the alarm was false.
+#[test]
+fn stall_of_publisher_and_receiver_is_no_bottleneck() {
+    for stall_millis in (100..3000).step_by(97) {
+        let stream = SimulatedStream { rate: 500_000, key: 8, ..STREAM };
+        let mut simulation = Simulation::new(SimulatedLink { delay: 500, rate: 1000 * MBIT, ..WIDE }, stream);
+        watch(&mut simulation, 3_000 + stall_millis);
+        // The stall begins in the middle of a frame.
+        simulation.send(PACKET);
+        simulation.last = simulation.now + stall_millis * 1000;
+        simulation.send(PACKET);
+        simulation.stream.rate = 0;
+        watch(&mut simulation, stall_millis + 100);
+        simulation.stream = stream;
+        let (least, ..) = watch(&mut simulation, 3_000);
+        assert!(least >= stream.rate, "{least} after a stall of {stall_millis} ms");
+    }
+}
+
+#[test]
+fn finds_bottleneck_with_long_pauses() {
+    let mut simulation = Simulation::new(WIDE, STREAM);
+    watch(&mut simulation, 5_000);
+    simulation.link.rate = 80_000;
+    watch(&mut simulation, 1_000);
+    assert!(simulation.estimator.estimate() < 80_000);
+}
+
 #[test]
 fn finds_bottleneck_within_two_seconds() {
     for (stream, rate, delay, key) in [
