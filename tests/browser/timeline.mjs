@@ -212,7 +212,9 @@ await page.select('.tl-rate', '1');
 await updateRange();
 await page.mouse.move(...await point(start + 150000));
 await sees('.tl-tip canvas');
-await until((date) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < 15000, start + 150000);
+// It has 150 steps, and begins at a keyframe.
+const tolerance = ((await slider('max') - await slider('min')) / 150 + 4) * 1000;
+await until((date, tolerance) => Math.abs(window.clockIn(document.querySelector('.tl-tip canvas'), 24, 144) - date) < tolerance, start + 150000, tolerance);
 await shot('preview');
 
 // The address is a link to the moment, and another camera opens at the same time.

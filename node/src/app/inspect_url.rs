@@ -31,7 +31,7 @@ pub(crate) fn inspect_source(config: &Config, path: PathName, duration: Duration
     let watch = async |services: &Services, path: &PathName| {
         inspect::watch(&services.fabric, &services.conversions, path.clone(), duration).await
     };
-    match pull_while(config, path, watch)? {
+    match pull_while(config, path, READY_TIMEOUTS, watch)? {
         (report, None) => report.map_err(|error| error.to_string()),
         (report, Some(why)) => {
             report.ok().filter(|report| report.seconds > 0.0).map(|report| report.ended_early(&why)).ok_or(why)
@@ -58,7 +58,7 @@ pub(super) fn try_source(config: &Config, path: PathName) -> SourceTrial {
         }
         trial
     };
-    match pull_while(config, path, look) {
+    match pull_while(config, path, TRIAL_READY_TIMEOUTS, look) {
         Ok((mut trial, ended)) => {
             trial.error = ended.or(trial.error);
             trial
@@ -71,6 +71,7 @@ pub(super) fn try_source(config: &Config, path: PathName) -> SourceTrial {
 fn pull_while<T>(
     config: &Config,
     path: PathName,
+    read_timeouts: u32,
     work: impl AsyncFnOnce(&Services, &PathName) -> T,
 ) -> Result<(T, Option<String>), String> {
     const NO_CLIENT: &str = "this version has no client for such URLs";
@@ -85,7 +86,7 @@ fn pull_while<T>(
         let (url, record) = (source.url.clone(), SourceRegistry::default().record(&path, &source.url));
         let pull = PullContext { path, url, config: *source, read_timeout: config.read_timeout, fabric, stop, record };
         let mut pulling = client.pull(&pull);
-        let deadline = Instant::now() + config.read_timeout * READY_TIMEOUTS;
+        let deadline = Instant::now() + config.read_timeout * read_timeouts;
         while !pull.fabric.is_online_here(&pull.path) {
             if let Ok(end) = tokio::time::timeout(POLL_INTERVAL, &mut pulling).await {
                 return Err(pull.record.fail(&end));
@@ -154,5 +155,8 @@ const TEARDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A source that is not ready after this many read timeouts never will be.
 const READY_TIMEOUTS: u32 = 6;
+
+/// The same for a trial, which must end before the console gives up after 30 s.
+const TRIAL_READY_TIMEOUTS: u32 = 3;
 
 const IMAGE_WIDTH: &str = "640";

@@ -10,7 +10,7 @@ use weft_cluster::ownership::{Entry, EntryResponse, State};
 use weft_config::{Edit, EffectiveConfig, LoadedConfig, RevisionInfo, SharedConfig};
 use weft_proto::wire::SCALE_LEVEL;
 
-use super::plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange};
+use super::commit_plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange};
 use super::stored::stored_config;
 
 /// Precedes the keys, which are JSON and so contain no zero byte. A zero also ends the optional parts of the state.

@@ -5,13 +5,13 @@
 //! overlay its file.
 
 mod backup;
+mod commit_plan;
 mod deferred;
 mod follow;
 mod forming;
 mod guesses;
 mod newcomer;
 mod own;
-mod plan;
 mod projector;
 mod reconcile;
 mod stored;
@@ -43,8 +43,8 @@ use weft_cluster::trace::Trace;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 
+use self::commit_plan::RequestedChange;
 use self::guesses::GuessThrottle;
-use self::plan::RequestedChange;
 use self::stored::StoredRevision;
 pub(super) use self::trial::TrialRequest;
 use self::writer::{QueuedChange, WrittenChange};

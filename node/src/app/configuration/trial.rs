@@ -9,7 +9,7 @@ use weft_cluster::ownership::{NodeId, SourceRule};
 use weft_config::{Config, Draft, Edit, LoadSource, Mode, Override, OverrideValue};
 use weft_proto::id::PathName;
 
-use super::plan::invalid;
+use super::commit_plan::invalid;
 use super::{ConfigManager, blocking};
 use crate::app::inspect_url;
 

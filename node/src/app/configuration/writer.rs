@@ -17,7 +17,7 @@ use weft_cluster::raft::ProposeError;
 use weft_config::{AcceptedEdit, Edit, RevisionInfo};
 use weft_proto::wire::SCALE_LEVEL;
 
-use super::plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
+use super::commit_plan::{CommitPlan, CommitStep, PlanBasis, RequestedChange, invalid};
 use super::{ConfigManager, blocking};
 
 /// A change and its waiting caller.

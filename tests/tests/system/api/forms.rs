@@ -1,9 +1,13 @@
 //! The routes that the console's forms need: dry runs, renaming, and trying a source.
 
+use std::io::{Read as _, Write as _};
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::media::{Audio, Media, Video};
+use weft_tests::mock::MockServer;
 use weft_tests::ports;
 use weft_tests::server::Server;
 
@@ -70,4 +74,20 @@ fn source_is_tried_without_being_saved() {
     }
     assert_eq!([try_source("publisher".into()).status, try_source("unix+mpegts://a.sock".into()).status], [400, 401]);
     assert_eq!(server.api("/v3/paths/list").json()["itemCount"], 0);
+}
+
+#[test]
+fn trial_of_a_source_without_images_ends() {
+    let camera = MockServer::start(|mut stream, _| {
+        stream.read_exact(&mut [0; 4])?;
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Type: multipart/x-mixed-replace; boundary=x\r\n\r\n")?;
+        loop {
+            stream.write_all(b"\r\n")?;
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    });
+    let server = Server::with("readTimeout: 1s");
+    let source = json!({"source": format!("http://{}/", camera.address())});
+    let trial = send(&server, "POST /v3/config/paths/try/new", "", &source);
+    assert!(trial.body.contains("timed out"), "{}", trial.body);
 }

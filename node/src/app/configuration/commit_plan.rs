@@ -201,5 +201,5 @@ pub(super) const fn invalid(message: String) -> ConfigError {
 }
 
 #[cfg(test)]
-#[path = "plan_test.rs"]
+#[path = "commit_plan_test.rs"]
 mod tests;
