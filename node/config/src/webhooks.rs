@@ -21,7 +21,7 @@ pub(super) static KEYS: &[Key] = &[key(
     "webhooks",
     Kind::Records(&["url", "secret", "events", "fingerprint"]),
     "[]",
-    "Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all of them.",
+    "Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all but `audit`.",
 )
 .shared()
 .served()];
@@ -40,6 +40,9 @@ pub const PROBLEM_START: &str = "problemStart";
 
 /// The event of a problem that leaves it.
 pub const PROBLEM_END: &str = "problemEnd";
+
+/// The event of an entry in the audit trail. Only endpoints that name it get it.
+pub const AUDIT: &str = "audit";
 
 /// An endpoint that receives events.
 #[derive(Clone, PartialEq, Eq)]
@@ -61,7 +64,7 @@ impl WebhookConfig {
 
     /// Whether the endpoint gets events of this type.
     pub fn wants(&self, event: &str) -> bool {
-        self.events.is_empty() || self.events.contains(&event)
+        self.events.is_empty() && event != AUDIT || self.events.contains(&event)
     }
 
     /// Whether this node is an edge, which needs a core node to sign the events.
@@ -121,7 +124,7 @@ pub(super) fn check(layers: &mut Layers) {
 
 fn events(list: &Json) -> Result<Vec<&'static str>, String> {
     let names = HookKind::ALL.into_iter().flat_map(|kind| [Some(kind.start()), kind.end()]).flatten();
-    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, PROBLEM_START, PROBLEM_END];
+    let others = [RECORD_STOP, RECORD_RESUME, CAMERA_EVENT, PROBLEM_START, PROBLEM_END, AUDIT];
     let known: Vec<&str> = names.map(|name| name.event).chain(others).collect();
     let events = match list {
         Json::Null => Some(Vec::new()),

@@ -259,7 +259,7 @@ impl Sessions {
     /// Adds a viewer that is registered as a reader of its path.
     pub(super) fn add(&self, record: Arc<SessionRecord<Details>>, attending: Attending) -> Arc<Session> {
         let (id, peer) = (record.id, record.peer);
-        info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, "reader joined");
+        info!(path = %attending.stream().path(), session = %id, %peer, protocol = KIND.protocol, user = record.user(), "reader joined");
         let new_viewer = Mutex::new((!record.details.is_cdn).then(|| self.place(peer.ip())));
         let seen_micros = AtomicU64::new(self.clock.now().micros());
         let session = Arc::new(Session {

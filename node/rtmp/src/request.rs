@@ -65,7 +65,7 @@ impl Session {
         }
         self.accept(pending, Role::Reader);
         let (path, peer) = (subscription.stream().path(), self.record.peer);
-        info!(%path, session = %self.record.id, %peer, protocol = self.record.kind.protocol, "reader joined");
+        info!(%path, session = %self.record.id, %peer, protocol = self.record.kind.protocol, user = self.record.user(), "reader joined");
         if !left_out.is_empty() {
             let hint = hint_if_without_video(subscription.tracks(), |id, _| outputs[usize::from(id.0)].is_some());
             info!(%path, session = %self.record.id, %peer, tracks = left_out, hint, "skipping tracks that the reader cannot receive");

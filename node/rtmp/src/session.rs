@@ -170,7 +170,7 @@ impl Session {
             self.end_stream(Some(status_of(&error.into())));
             SessionEnd::Refused
         })?;
-        info!(path = %publication.path(), session = %self.record.id, %peer, protocol, tracks = %labels(tracks), "publisher joined");
+        info!(path = %publication.path(), session = %self.record.id, %peer, protocol, tracks = %labels(tracks), user = self.record.user(), "publisher joined");
         if let Activity::Publishing(publishing) = &mut self.activity {
             publishing.begin(publication);
         }

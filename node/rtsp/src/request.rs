@@ -326,7 +326,7 @@ impl Session {
     pub(super) fn log_publisher(&self, publication: &Publication, codecs: &str) {
         let (path, peer, protocol) = (publication.path(), self.record.peer, self.record.kind.protocol);
         let who = if publication.is_active() { "publisher" } else { "standby" };
-        info!(%path, session = %self.record.id, %peer, protocol, tracks = %codecs, transport = self.transport(), "{who} joined");
+        info!(%path, session = %self.record.id, %peer, protocol, tracks = %codecs, transport = self.transport(), user = self.record.user(), "{who} joined");
     }
 
     fn play(&mut self, pending: PendingRequest, reader_slot: Arc<ReaderHandle>) {
@@ -362,7 +362,7 @@ impl Session {
         self.activity = Activity::Playing(Box::new(player));
         self.report_soon();
         let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
-        info!(%path, session = %self.record.id, %peer, protocol, transport = self.transport(), "reader joined");
+        info!(%path, session = %self.record.id, %peer, protocol, transport = self.transport(), user = self.record.user(), "reader joined");
         Outcome::Playing { rtp_info, range: None }
     }
 
@@ -372,7 +372,7 @@ impl Session {
         self.activity = Activity::Attending(Attending::at(reader_slot, self.record.clone()));
         group.schedule_reports();
         let (path, peer, protocol) = (self.machine.path(), self.record.peer, self.record.kind.protocol);
-        info!(%path, session = %self.record.id, %peer, protocol, group = %group.address, transport = self.transport(), "reader joined");
+        info!(%path, session = %self.record.id, %peer, protocol, group = %group.address, transport = self.transport(), user = self.record.user(), "reader joined");
         self.reply(pending, Outcome::Playing { rtp_info, range: None });
     }
 

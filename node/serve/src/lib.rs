@@ -3,8 +3,9 @@
 //! Start with [`server`]: a protocol implements its `ProtocolServer`, and builds its sessions from the parts in
 //! [`session`]. [`http`] serves players, [`pull`] runs sources, [`forward`] sends streams to other servers, and
 //! [`snapshot`] and [`ptz`] answer requests for images and moves. They rest on [`io`] (workers, sockets, logs), [`camera`],
-//! [`auth`] and [`hooks`], which on an edge use its [`uplink`].
+//! [`auth`], [`audit`] and [`hooks`], which on an edge use its [`uplink`].
 
+pub mod audit;
 pub mod auth;
 pub mod camera;
 pub mod forward;

@@ -107,3 +107,18 @@ pub(crate) const HTTP2_STREAMS_MAX: u32 = 64;
 
 /// Paths about which an authentication endpoint is asked, to list those of a client that is no administrator.
 pub(crate) const AUTH_LISTED_PATHS_MAX: usize = 100;
+
+/// Audit entries of one class that a node keeps.
+pub(crate) const AUDIT_ENTRIES_MAX: usize = 1000;
+
+/// Audit entries of one class in a list.
+pub const AUDIT_LISTED_MAX: usize = 100;
+
+/// The length of each text in an audit entry.
+pub(crate) const AUDIT_TEXT_BYTES_MAX: usize = 256;
+
+/// Refusals that get an audit entry in one minute.
+pub(crate) const AUDIT_REFUSALS_MAX: u32 = 600;
+
+/// The same for one address.
+pub(crate) const AUDIT_REFUSALS_ADDRESS_MAX: u32 = 30;

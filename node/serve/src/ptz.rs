@@ -10,10 +10,11 @@ use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 
+use crate::audit::{AuditAct, AuditEvent};
 use crate::auth::{Action, AuthError, AuthRequest, Credentials};
 use crate::camera::{CameraCommand, CameraError, MOVE_DURATION_MAX, PtzCommand, PtzPreset};
 use crate::session::Services;
-use crate::session::permit::{PermitRequest, Refusal};
+use crate::session::permit::{Permit, PermitRequest, Refusal};
 
 /// How long a move lasts unless it is repeated.
 const MOVE_SECONDS: f32 = 1.5;
@@ -102,7 +103,19 @@ impl Services {
     /// Carries out `move`, `stop`, `goto` or `save`.
     pub async fn steer_camera(&self, verb: &str, request: PermitRequest<'_>) -> Result<(), PtzError> {
         let query = request.query;
-        let path = self.permit_action(Action::Ptz, request).await?.path;
+        let address = request.peer.ip();
+        let Permit { path, user, .. } = self.permit_action(Action::Ptz, request).await?;
+        let mut event = AuditEvent::new(AuditAct::Use(Action::Ptz), &user, Some(address), path.as_str());
+        event.detail = verb.to_owned();
+        if matches!(verb, "move" | "stop") {
+            // A button that is held repeats its move, and then stops.
+            event.set_series(());
+        }
+        let act = self.audit.begin(event);
+        act.finish(self.send_ptz(path, verb, query).await)
+    }
+
+    async fn send_ptz(&self, path: PathName, verb: &str, query: &str) -> Result<(), PtzError> {
         let command = parse_command(verb, query).map_err(PtzError::Malformed)?;
         if !self.config.load().path(&path).and_then(|(_, path)| path.pulled()).is_some_and(|source| source.is_onvif()) {
             return Err(PtzError::Malformed("PTZ needs a `source` with onvif://".into()));

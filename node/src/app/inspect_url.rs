@@ -16,6 +16,7 @@ use weft_media::rendition::Renditions;
 use weft_media::snapshot::{SnapshotFormat, SnapshotRequest};
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::media::Kind;
+use weft_serve::audit::AuditTrail;
 use weft_serve::auth::AuthManager;
 use weft_serve::hooks::Hooks;
 use weft_serve::http::{HealthProbes, PlaybackLink, PlayerLink};
@@ -114,11 +115,13 @@ fn services(config: &Config) -> Arc<Services> {
     let policy = Arc::new(ConfigPolicy::new(config.clone()));
     let (claimant, clock, shared) = (Arc::new(SoleOwner), Clock::start(), policy.config.clone());
     let fabric = Fabric::start(FabricConfig { node: String::new(), claimant, budget_bytes: 256 << 20, policy, clock });
+    let hooks = Hooks::new(shared.clone(), "", actix_rt::Arbiter::current(), None);
     Arc::new(Services {
         transcoders: weft_media::transcode::Transcoders::new(fabric.clone(), shared.clone()),
         fabric,
         authenticator: Arc::new(AuthManager::new(config.auth.clone(), Arc::default(), None)),
-        hooks: Hooks::new(shared.clone(), "", actix_rt::Arbiter::current(), None),
+        audit: AuditTrail::new("", hooks.clone()),
+        hooks,
         conversions: Conversions::new(shared.clone(), clock),
         renditions: Renditions::new(clock),
         config: shared,

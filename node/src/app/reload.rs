@@ -13,6 +13,7 @@ use weft_base::text::count;
 use weft_cluster::ownership::OwnershipClient as _;
 use weft_cluster::trace::{SpanKey, Trace};
 use weft_config::{ChangedKey, Config, EffectiveConfig, SharedConfig, keys::Reload};
+use weft_serve::audit::{AuditAct, AuditEvent, AuditResult};
 use weft_serve::server::{PreparedServer, ServerError, Sockets};
 
 use super::problems::settings;
@@ -86,6 +87,7 @@ impl Node {
                 let new_warnings = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
                 loaded.warnings.iter().chain(&new_warnings.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
                 configuration::log_plan(&effective.plan_since(&self.effective));
+                self.audit_reload(&effective);
                 let was = self.effective.file_differs();
                 self.take(effective, prepared, "configuration reloaded");
                 span.succeed();
@@ -102,6 +104,16 @@ impl Node {
                 self.report_not_loaded(&failure.to_string(), "correct that, and save the file again");
                 error!("configuration not reloaded: {failure}");
             }
+        }
+    }
+
+    fn audit_reload(&self, effective: &EffectiveConfig) {
+        let keys: Vec<_> = effective.changed_keys(&self.effective).into_iter().map(|changed| changed.key).collect();
+        if !keys.is_empty() {
+            let mut event = AuditEvent::new(AuditAct::Change, "", None, &keys.join(", "));
+            event.detail = "reload of the file".to_owned();
+            event.result = AuditResult::Done;
+            self.control.node().services.audit.record(&event);
         }
     }
 

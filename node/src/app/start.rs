@@ -22,6 +22,7 @@ use weft_media::rendition::Renditions;
 use weft_media::transcode::Transcoders;
 use weft_recording::Recording;
 use weft_recording::playback::{PageServer, PlaybackHandler, PlaybackServer};
+use weft_serve::audit::AuditTrail;
 use weft_serve::auth::AuthManager;
 use weft_serve::forward::{ForwardRegistry, Forwarder};
 use weft_serve::hooks::HookAuthenticator;
@@ -284,6 +285,7 @@ fn start_services(
     let auth = access::start(config, Arc::clone(&admission), Uplink::new(cluster.clone()));
     let hooks = hooks::start(policy.config.clone(), &fabric, cluster);
     let services = Services {
+        audit: AuditTrail::new(fabric.node(), hooks.clone()),
         transcoders: Transcoders::new(fabric.clone(), policy.config.clone()),
         fabric,
         authenticator: Arc::new(HookAuthenticator::new(hooks.clone(), auth.clone())),

@@ -123,7 +123,7 @@ impl Session {
             )));
         }
         let (path, session, peer) = (subscription.stream().path(), self.record.id, self.record.peer);
-        info!(%path, %session, %peer, protocol = KIND.protocol, "reader joined");
+        info!(%path, %session, %peer, protocol = KIND.protocol, user = self.record.user(), "reader joined");
         if !left_out.is_empty() {
             let hint = hint_if_without_video(&tracks, |_, track| carries(&track.codec));
             info!(%path, %session, %peer, tracks = left_out, hint, "skipping tracks that the reader cannot receive");

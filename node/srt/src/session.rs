@@ -143,7 +143,7 @@ impl Session {
     fn on_claimed(&mut self, claimed: Result<Publication, PublishError>, tracks: &Tracks) -> Result<(), SessionEnd> {
         let publication = claimed.map_err(|error| self.refuse(&error.into()))?;
         let (path, session, peer) = (publication.path(), self.record.id, self.record.peer);
-        info!(%path, %session, %peer, protocol = KIND.protocol, tracks = %labels(tracks), "publisher joined");
+        info!(%path, %session, %peer, protocol = KIND.protocol, tracks = %labels(tracks), user = self.record.user(), "publisher joined");
         if let Activity::Publishing(publisher) = &mut self.activity {
             publisher.ingress.begin(publication);
             publisher.is_claiming = false;

@@ -210,7 +210,7 @@ impl Session {
                 player.begin(now);
                 self.report_at = now.after(FIRST_REPORT);
                 let record = &self.record;
-                info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", "reader joined");
+                info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", user = record.user(), "reader joined");
             }
             Activity::Waiting(pending, gathering) => {
                 let within = self.local_server.server.settings.load().track_timeout;
@@ -243,7 +243,7 @@ impl Session {
     fn start_publishing(&mut self, publication: Publication, negotiated: Vec<PublishTrack>) -> Result<(), SessionEnd> {
         let (record, role) = (&self.record, if publication.is_active() { "publisher" } else { "standby" });
         let tracks = labels(negotiated.iter().map(|mapping| &mapping.track));
-        info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, "{role} joined");
+        info!(path = record.status().path, session = %record.id, peer = %record.peer, protocol = "WebRTC", tracks, user = record.user(), "{role} joined");
         let mut publisher = Box::new(Publisher::new(publication, negotiated, self.flow.now()));
         if let Activity::Claiming(held) = &mut self.activity {
             publisher.take_held(std::mem::take(held), &record.counters)?;

@@ -11,6 +11,7 @@ use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use weft_config::network::IpRange;
 use weft_proto::credentials::ClientCredentials;
+use weft_serve::audit::AuditTrail;
 use weft_serve::auth::web::is_named;
 use weft_serve::auth::{Action, AuthDecision, AuthError, AuthRequest, Authenticator, Credentials};
 use weft_serve::http;
@@ -37,6 +38,7 @@ impl ScrapeRules {
     pub(super) async fn check(
         &self,
         authenticator: &dyn Authenticator,
+        audit: &AuditTrail,
         request: &Parts,
         peer: SocketAddr,
     ) -> Result<bool, ScrapeRefusal> {
@@ -56,7 +58,10 @@ impl ScrapeRules {
             needs_login: false,
         };
         let refusal = match authenticator.check(&question).await {
-            AuthDecision::Refuse(error) => ScrapeRefusal::Auth(error),
+            AuthDecision::Refuse(error) => {
+                audit.record_refusal(&question, "", error);
+                ScrapeRefusal::Auth(error)
+            }
             AuthDecision::Allow { user: None, .. } if user_agent.starts_with("Mozilla/") && may_be_rebound(request) => {
                 ScrapeRefusal::ForeignHost
             }

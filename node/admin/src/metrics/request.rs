@@ -65,7 +65,7 @@ impl HttpHandler for ScrapeHandler {
         let rules = ScrapeRules { allow_origins: config.allow_origins, trusted_proxies, client_address_header };
         let (mut response, has_token) = match request.method {
             Method::OPTIONS => (text(StatusCode::NO_CONTENT, ""), false),
-            _ => match rules.check(&*self.sources.auth, &request, peer).await {
+            _ => match rules.check(&*self.sources.auth, &self.sources.services.audit, &request, peer).await {
                 Ok(has_token) => (self.page(&request).await, has_token),
                 Err(refusal) => (refuse(&refusal), false),
             },

@@ -61,7 +61,7 @@ impl StreamReader {
         writer: Box<dyn StreamWriter>,
     ) -> Self {
         let (path, format) = (subscription.stream().path(), record.details.format.name());
-        info!(%path, session = %record.id, peer = %record.peer, protocol = record.kind.protocol, format, "reader joined");
+        info!(%path, session = %record.id, peer = %record.peer, protocol = record.kind.protocol, format, user = record.user(), "reader joined");
         Self { reading: Reading::new(subscription, &local_server.worker), local_server, record, writer, current: None }
     }
 

@@ -6,6 +6,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `request` | Routes a request and checks its permission |
+//! | `audit` | Describes it to the audit trail |
 //! | `state` | The limits and caches that requests share |
 //! | `pages` | Serves the timeline of the HLS page and the console, on their ports |
 //! | `query`, `error` | Parse the parameters; report errors |
@@ -16,6 +17,7 @@
 //! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
 //! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
 
+mod audit;
 mod body;
 mod chunk;
 mod clip_reader;

@@ -34,7 +34,7 @@ use super::query::DownloadFormat;
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
-use super::{fragmented, list, plain, query};
+use super::{audit, fragmented, list, plain, query};
 use crate::archive::{Archive, ArchiveError, LocatedSegment};
 use crate::holder::OverlapQuery;
 
@@ -137,6 +137,13 @@ impl PlaybackHandler {
     }
 
     pub(super) async fn get(&self, request: &PlaybackRequest, permit: Permit) -> Result<Response, PlaybackError> {
+        let Some(event) = audit::event(request, &permit) else { return self.footage(request, permit).await };
+        // A client that leaves before the response has seen nothing.
+        let outcome = self.footage(request, permit).await;
+        self.services.audit.begin(event).finish(outcome)
+    }
+
+    async fn footage(&self, request: &PlaybackRequest, permit: Permit) -> Result<Response, PlaybackError> {
         let (format, policy) = (query::download_format(request.query())?, query::gap_policy(request.query())?);
         if format == DownloadFormat::Playlist {
             let interval = query::playlist_interval(request.query())?;

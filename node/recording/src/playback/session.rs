@@ -49,7 +49,7 @@ impl<'a> PlaylistSession<'a> {
     pub(super) async fn open(services: &'a Services, permit: Permit, interval: Range<i64>, address: IpAddr) -> Self {
         let (signer, id) = (&services.signer, Uuid::new_v4());
         signer.ready().await;
-        let subject = TokenSubject { id, user: String::new(), sealed_grant: signer.seal(id, permit.grant()) };
+        let subject = TokenSubject { id, user: permit.user.clone(), sealed_grant: signer.seal(id, permit.grant()) };
         let token = signer.token(&subject, address, &scope(&permit.path, &interval), SystemTime::now());
         Self::new(services, id, permit, interval, &token)
     }
@@ -73,7 +73,7 @@ impl<'a> PlaylistSession<'a> {
         let is_rechecked = matches!(grant, Grant::Endpoint(Some(_)));
         let permit = services.resume_permit(
             Action::Playback,
-            services.unchecked_permit(path, "", ""),
+            services.unchecked_permit(path, "", &subject.user),
             grant,
             address,
             needs_login,

@@ -1,7 +1,7 @@
 //! Authentication errors.
 
 /// The reason for a refusal. Its text is both sent to the client and logged, and suggests a fix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error, serde::Serialize, serde::Deserialize)]
 #[error("{}", self.as_str())]
 pub enum AuthError {
     /// Credentials are required but none were sent. Protocols that support it challenge the client.

@@ -82,7 +82,7 @@ impl AuthRequest<'_> {
     }
 
     /// A token from a header, from the query, or in place of the password.
-    fn token(&self) -> Option<String> {
+    pub(crate) fn token(&self) -> Option<String> {
         let shown = self.credentials.as_ref().and_then(Credentials::secret).filter(|secret| !secret.is_empty());
         match self.credentials {
             Some(Credentials::Token(token)) => Some(token.to_owned()),
@@ -114,14 +114,14 @@ pub enum Credentials<'a> {
 
 impl<'a> Credentials<'a> {
     /// Empty for a token.
-    const fn user(&self) -> &'a str {
+    pub(crate) const fn user(&self) -> &'a str {
         match self {
             Self::Password { user, .. } | Self::Proof { user, .. } => user,
             Self::Token(_) => "",
         }
     }
 
-    const fn secret(&self) -> Option<&'a str> {
+    pub(crate) const fn secret(&self) -> Option<&'a str> {
         match self {
             Self::Password { password: secret, .. } | Self::Token(secret) => Some(secret),
             Self::Proof { .. } => None,

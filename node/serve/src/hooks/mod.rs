@@ -125,6 +125,11 @@ impl Hooks {
         self.webhooks.send_data(name, 0, || data.clone());
     }
 
+    /// Sends an event wherever more than `reserve` places of the queue are free.
+    pub(crate) fn send_event_leaving(&self, name: &str, reserve: usize, data: impl Fn() -> Value) {
+        self.webhooks.send_data(name, reserve, data);
+    }
+
     /// Waits briefly for the last commands and deliveries after all sessions have ended. The reaper kills the rest.
     pub async fn finish(&self) {
         let deadline = Instant::now() + FINISH_TIMEOUT;

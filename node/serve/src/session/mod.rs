@@ -39,6 +39,7 @@ use weft_media::transcode::Transcoders;
 
 pub use self::end::SessionEnd;
 pub use self::timer::SessionTimer;
+use crate::audit::AuditTrail;
 use crate::auth::Authenticator;
 use crate::camera::Cameras;
 use crate::hooks::Hooks;
@@ -57,6 +58,8 @@ pub struct Services {
     pub admission: Arc<Admission>,
     /// Commands and webhooks for events.
     pub hooks: Arc<Hooks>,
+    /// The record of sensitive acts.
+    pub audit: Arc<AuditTrail>,
     /// Faults that chaos experiments inject into client datagrams.
     pub faults: Option<Faults>,
     /// Answers load balancers on the HTTP ports.

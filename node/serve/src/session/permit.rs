@@ -129,7 +129,7 @@ impl Services {
             let request = PermitRequest { path: original_name(path.as_str()), credentials, ..request };
             let permit = Permit { path: path.clone(), ..Box::pin(self.permit_action(Action::Talk, request)).await? };
             // A request without a session only asks whether it would be let in.
-            return if id.is_some() { Box::pin(self.open_talk(permit)).await } else { Ok(permit) };
+            return if id.is_some() { Box::pin(self.open_talk(permit, peer.ip())).await } else { Ok(permit) };
         } else if path.is_companion() {
             return Err(Refusal::Malformed(
                 "`/.transcode/`, `/.profile/` and `/.talk` are reserved: read a rendition with `?rendition=`"
@@ -149,7 +149,11 @@ impl Services {
                 let limit = || self.config.load().path(&permit.path)?.1.max_publish_bitrate;
                 Ok(Permit { lease, bitrate_max: (action == Action::Publish).then(limit).flatten(), ..permit })
             }
-            AuthDecision::Refuse(error) => Err(error.into()),
+            AuthDecision::Refuse(error) => {
+                let role = if action == Action::Publish { Role::Publisher } else { Role::Reader };
+                self.audit.record_refusal(&request, self.loggable_path(role, path.as_str()), error);
+                Err(error.into())
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The permit opens the camera's speaker, so that a refusal can say why. The camera's owner then reads that path.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::select;
@@ -11,7 +12,8 @@ use weft_proto::wire::CAMERAS_LEVEL;
 
 use super::Services;
 use super::permit::{Permit, Refusal};
-use crate::auth::Lease;
+use crate::audit::{AuditAct, AuditEvent};
+use crate::auth::{Action, Lease};
 use crate::camera::{CameraCommand, CameraError, CameraResult};
 
 /// How often a talker's node checks that the speaker is still open.
@@ -33,7 +35,18 @@ impl Services {
     }
 
     /// Opens the speaker for a permit to talk. The permit then ends when the speaker closes.
-    pub(super) async fn open_talk(&self, permit: Permit) -> Result<Permit, Refusal> {
+    pub(super) async fn open_talk(&self, permit: Permit, address: IpAddr) -> Result<Permit, Refusal> {
+        let camera = permit.path.original();
+        let act = self.audit.begin(AuditEvent::new(
+            AuditAct::Use(Action::Talk),
+            &permit.user,
+            Some(address),
+            camera.as_str(),
+        ));
+        act.finish(self.open_speaker(permit).await)
+    }
+
+    async fn open_speaker(&self, permit: Permit) -> Result<Permit, Refusal> {
         let camera = permit.path.original();
         if self.config.load().path(&permit.path).is_none() {
             return Err(Refusal::Unsupported("talking needs a `source` with rtsp:// or onvif://".into()));

@@ -100,6 +100,7 @@ impl TestNode {
             conversions,
             config,
             admission: Arc::default(),
+            audit: crate::audit::AuditTrail::new("a", hooks.clone()),
             hooks,
             faults: None,
             probes: crate::http::HealthProbes::default(),

@@ -13,8 +13,8 @@ use tracing::info;
 /// Minimum interval between log lines for the same refusal.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Number of distinct refusals to track. Beyond that, the table is cleared.
-const KNOWN_MAX: usize = 4096;
+/// Number of distinct refusals that are logged in that interval. A flood must not fill the queue of the log.
+const KNOWN_MAX: usize = 1024;
 
 /// Maps a refusal's hash to when it was last logged and how often it has occurred since.
 type RecentRefusals = HashMap<u64, (Instant, u32)>;
@@ -62,7 +62,10 @@ fn logged(known: &mut RecentRefusals, what: u64, now: Instant) -> Option<u32> {
         return Some(core::mem::take(times));
     }
     if known.len() >= KNOWN_MAX {
-        known.clear();
+        known.retain(|_, (last, _)| now.duration_since(*last) < LOG_INTERVAL);
+    }
+    if known.len() >= KNOWN_MAX {
+        return None;
     }
     known.insert(what, (now, 0));
     Some(0)
@@ -81,7 +84,7 @@ mod tests {
         assert_eq!(logged(&mut known, 2, at(30)), Some(0), "something else");
         assert_eq!(logged(&mut known, 1, at(60)), Some(30));
         assert_eq!(logged(&mut known, 1, at(62)), None);
-        assert!((3..10_000).all(|other| logged(&mut known, other, at(63)) == Some(0)));
-        assert!(known.len() <= KNOWN_MAX);
+        assert_eq!((3..2000).filter_map(|other| logged(&mut known, other, at(63))).count(), KNOWN_MAX - 2);
+        assert_eq!(logged(&mut known, 0, at(123)), Some(0));
     }
 }

@@ -123,6 +123,11 @@ impl<D: ?Sized> SessionRecord<D> {
         self.status.lock().clone()
     }
 
+    /// The user, for the log; `None` if anonymous.
+    pub fn user(&self) -> Option<String> {
+        Some(self.status.lock().user.clone()).filter(|user| !user.is_empty())
+    }
+
     /// Whether it reads or publishes.
     pub fn role(&self) -> Option<Role> {
         self.status.lock().role
@@ -196,8 +201,12 @@ impl<D: ?Sized> SessionRecord<D> {
     pub fn log_end(&self, end: impl Display) {
         let (SessionStatus { role, path, .. }, peer, protocol) = (self.status(), self.peer, self.kind.protocol);
         match role {
-            Some(Role::Reader) => info!(%path, session = %self.id, %peer, protocol, "reader left: {end}"),
-            Some(Role::Publisher) => info!(%path, session = %self.id, %peer, protocol, "publisher left: {end}"),
+            Some(Role::Reader) => {
+                info!(%path, session = %self.id, %peer, protocol, user = self.user(), "reader left: {end}")
+            }
+            Some(Role::Publisher) => {
+                info!(%path, session = %self.id, %peer, protocol, user = self.user(), "publisher left: {end}")
+            }
             None => debug!(session = %self.id, %peer, "{protocol} connection ended: {end}"),
         }
     }

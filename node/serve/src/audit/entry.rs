@@ -1,0 +1,202 @@
+//! The content of the audit trail.
+
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use weft_base::text::sanitize;
+
+use crate::auth::{Action, AuthError, AuthRequest, Credentials};
+use crate::limits::AUDIT_TEXT_BYTES_MAX;
+
+/// One entry, as the API and webhooks show it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct AuditEntry {
+    /// When the act ended, or its result was known.
+    #[schema(format = DateTime)]
+    pub time: String,
+    /// The node that got the request.
+    pub node: String,
+    /// Such as `login`, `export` or `change`.
+    pub act: String,
+    /// `ok`, `failed`, `refused`, or `unknown` if the client left first.
+    pub result: String,
+    /// Why it was refused, such as `wrongCredentials`.
+    pub reason: String,
+    /// The client's address; empty for a change of the file.
+    pub address: String,
+    /// Empty without a login. In a refusal, the name that the client claimed.
+    pub user: String,
+    /// The path, user, node or session that the act concerns.
+    pub object: String,
+    /// The route, interval or command.
+    pub detail: String,
+    /// The refusals before this one that got no entry, because there were too many.
+    pub omitted: u64,
+}
+
+/// A kind of act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuditAct {
+    /// Uses a permission.
+    Use(Action),
+    /// Logs in to the console.
+    Login,
+    /// Downloads a clip.
+    Export,
+    /// Deletes footage.
+    Delete,
+    /// Protects footage, or ends that.
+    Protection,
+    /// Downloads the cluster's state.
+    Backup,
+    /// Reads the secrets of paths.
+    Secrets,
+    /// Ends a session.
+    Kick,
+    /// Makes or revokes a link.
+    Link,
+    /// Searches for cameras, or tries one.
+    Probe,
+    /// Changes anything else.
+    Change,
+}
+
+/// The outcome of an act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum AuditResult {
+    /// It was done.
+    Done,
+    /// It was permitted, but has failed at least in part.
+    Failed,
+    /// The client left before the result. It may have been done.
+    Unknown,
+    /// It was not permitted.
+    Refused(AuthError),
+}
+
+/// An act that is to be recorded.
+#[derive(Clone, Debug)]
+pub struct AuditEvent {
+    /// Its kind.
+    pub act: AuditAct,
+    /// Its outcome.
+    pub result: AuditResult,
+    /// The client's address.
+    pub address: Option<IpAddr>,
+    /// See [`AuditEntry::user`].
+    pub user: String,
+    /// See [`AuditEntry::object`].
+    pub object: String,
+    /// See [`AuditEntry::detail`].
+    pub detail: String,
+    /// See [`Self::set_series`].
+    pub(super) series: Option<u64>,
+}
+
+impl AuditAct {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Use(action) => action.as_str(),
+            Self::Login => "login",
+            Self::Export => "export",
+            Self::Delete => "delete",
+            Self::Protection => "protection",
+            Self::Backup => "backup",
+            Self::Secrets => "secrets",
+            Self::Kick => "kick",
+            Self::Link => "link",
+            Self::Probe => "probe",
+            Self::Change => "change",
+        }
+    }
+}
+
+impl AuditResult {
+    /// The outcome of a permitted act.
+    pub const fn of(is_done: bool) -> Self {
+        if is_done { Self::Done } else { Self::Failed }
+    }
+}
+
+impl AuditEvent {
+    /// Creates an event whose result is not known yet.
+    pub fn new(act: AuditAct, user: &str, address: Option<IpAddr>, object: &str) -> Self {
+        Self {
+            act,
+            result: AuditResult::Unknown,
+            address: address.map(|address| address.to_canonical()),
+            user: user.to_owned(),
+            object: object.to_owned(),
+            detail: String::new(),
+            series: None,
+        }
+    }
+
+    /// Describes an attempt to get access. Attempts with the same secret form a series, so each guess has its own entry.
+    pub fn attempt(request: &AuthRequest<'_>, object: &str) -> Self {
+        let credentials = request.credentials.as_ref();
+        let user = credentials.map_or("", Credentials::user);
+        let mut event = Self::new(AuditAct::Use(request.action), user, Some(request.peer.ip()), object);
+        event.detail = request.protocol.to_owned();
+        if !matches!(credentials, Some(Credentials::Proof { .. })) {
+            event.set_series((credentials.and_then(Credentials::secret), request.token()));
+        }
+        event
+    }
+
+    /// Makes it part of a series. A series has one entry while its events follow closely and differ only in their detail.
+    pub fn set_series(&mut self, series: impl Hash) {
+        let mut hasher = DefaultHasher::new();
+        series.hash(&mut hasher);
+        self.series = Some(hasher.finish());
+    }
+
+    pub(super) fn to_entry(&self) -> AuditEntry {
+        let (result, reason) = match self.result {
+            AuditResult::Done => ("ok", ""),
+            AuditResult::Failed => ("failed", ""),
+            AuditResult::Unknown => ("unknown", ""),
+            AuditResult::Refused(error) => ("refused", reason(error)),
+        };
+        let bounded = |text: &str| sanitize(&text[..text.floor_char_boundary(AUDIT_TEXT_BYTES_MAX)]);
+        AuditEntry {
+            act: self.act.as_str().to_owned(),
+            result: result.to_owned(),
+            reason: reason.to_owned(),
+            address: self.address.map(|address| address.to_string()).unwrap_or_default(),
+            user: bounded(&self.user),
+            object: bounded(&self.object),
+            detail: bounded(&self.detail),
+            ..AuditEntry::default()
+        }
+    }
+}
+
+impl AuditEntry {
+    /// Whether any field contains a text, which is in lower case.
+    pub(super) fn contains(&self, text: &str) -> bool {
+        let Self { node, act, result, reason, address, user, object, detail, .. } = self;
+        [node, act, result, reason, address, user, object, detail].iter().any(|it| it.to_lowercase().contains(text))
+    }
+}
+
+const fn reason(error: AuthError) -> &'static str {
+    match error {
+        AuthError::NoCredentials => "noCredentials",
+        AuthError::WrongCredentials | AuthError::InvalidToken => "wrongCredentials",
+        AuthError::Denied => "denied",
+        AuthError::Forbidden | AuthError::ApiClosed | AuthError::ForeignToken | AuthError::NoPermissionsClaim => {
+            "forbidden"
+        }
+        AuthError::ExpiredToken | AuthError::SessionOver | AuthError::LinkOver => "expired",
+        AuthError::Throttled => "throttled",
+        AuthError::Busy
+        | AuthError::Unavailable
+        | AuthError::NeedsUplink
+        | AuthError::UnusableKey
+        | AuthError::UnsupportedAlgorithm => "unchecked",
+    }
+}
