@@ -129,6 +129,19 @@ impl Edit {
         }
     }
 
+    /// Names the paths, keys or user that the change concerns, without any value.
+    pub fn subject(&self, before: &SharedConfig) -> String {
+        let keys = |fields: &EditFields| fields.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        match self {
+            Self::User(edit) => edit.subject(&before.global),
+            Self::Global(fields) | Self::Defaults(fields) => keys(fields),
+            Self::PatchPath(name, fields) => format!("{name} ({})", keys(fields)),
+            Self::RenamePath(from, to) => format!("{from} to {to}"),
+            Self::Link(_) | Self::Import(..) | Self::Rollback(..) => self.what(),
+            _ => self.paths().unwrap_or_default().join(", "),
+        }
+    }
+
     /// The paths that the change names; `None` if it replaces the whole configuration.
     pub fn paths(&self) -> Option<Vec<&str>> {
         match self {

@@ -54,6 +54,19 @@ impl UserEdit {
         }
     }
 
+    /// Names the user.
+    pub(super) fn subject(&self, before: &KeyValues) -> String {
+        match self {
+            Self::Add(_, fields) | Self::Setup(_, fields, _) => {
+                describe(fields.get("user").and_then(Json::as_str).unwrap_or_default())
+            }
+            Self::Patch(id, _) | Self::Replace(id, _) | Self::Delete(id) => {
+                let user = identified(before).into_iter().find(|(known, _)| known == id);
+                user.map_or_else(|| id.to_string(), |(_, user)| describe(name_of(&user)))
+            }
+        }
+    }
+
     pub(super) fn apply(&self, global: &mut KeyValues) -> Result<(), EditError> {
         let mut users = identified(global);
         let position = |id: &Uuid| users.iter().position(|(known, _)| known == id).ok_or(EditError::NoUser);

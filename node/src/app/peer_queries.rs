@@ -8,7 +8,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use weft_admin::acme::{AcmeQuery, AcmeState};
-use weft_admin::api::{self, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest};
+use weft_admin::api::{
+    self, AuditPeerRequest, AuthPeerRequest, Console, HistoryRequest, PeerNodes, PeerRequest, ReportRequest,
+};
 use weft_cluster::membership::Cluster;
 use weft_cluster::mesh::IncomingQuery;
 use weft_cluster::ownership::{MemberState, NodeId, OwnershipClient as _, PathScope};
@@ -39,6 +41,7 @@ enum PeerQuery {
     Acme(AcmeQuery),
     Hooks(ReaderQueryRequest),
     Auth(AuthPeerRequest),
+    Audit(AuditPeerRequest),
     Offer(OfferRequest),
     Move(MoveQuery),
     Rebalance(RebalanceRequest),
@@ -68,7 +71,7 @@ impl PeerQuery {
             | Self::Camera(CameraQuery { camera_of: path, .. })
             | Self::Snapshot(SnapshotQuery::Snapshot { path, .. }) => edge.scope.contains(path),
             Self::Offer(OfferRequest::ListenForSources { paths }) => paths.iter().all(|path| edge.scope.contains(path)),
-            Self::Discovery(_) | Self::Trial(_) | Self::Formation(_) => false,
+            Self::Discovery(_) | Self::Trial(_) | Self::Formation(_) | Self::Audit(_) => false,
             Self::Move(_) | Self::Rebalance(_) | Self::Acme(_) | Self::Auth(AuthPeerRequest::RefreshJwks) => false,
         };
         match self {
@@ -209,6 +212,7 @@ pub(super) fn answer(
                     reply_later(console.clone().answer_history(request), inquiry);
                     continue;
                 }
+                Some(PeerQuery::Audit(request)) => request.answer(&source.services.audit),
                 Some(PeerQuery::Acme(query)) => acme.answer(query),
                 Some(PeerQuery::Hooks(request)) => super::hooks::answer(&hooks, &request),
                 Some(PeerQuery::Auth(request)) => api::answer_auth(&auth, request),

@@ -23,6 +23,7 @@ use axum::response::{IntoResponse, Response};
 use weft_config::auth::is_localhost;
 use weft_config::network::{IpRange, UNKNOWN_CLIENT};
 use weft_proto::credentials::ClientCredentials;
+use weft_serve::audit::AuditEvent;
 use weft_serve::auth::web::{LoginPrompt, SEC_FETCH_SITE, is_foreign_page, is_named};
 use weft_serve::auth::{Action, AuthDecision, AuthError, AuthManager, AuthRequest, Authenticator, Credentials};
 use weft_serve::http::{Arrival, ProxyTrust};
@@ -30,7 +31,7 @@ use weft_serve::io::telemetry::refusals::RefusedClient;
 use weft_serve::session::Services;
 use weft_serve::session::permit::{PermitRequest, Role};
 
-use super::{ErrorBody, failure};
+use super::{ErrorBody, audit, failure};
 
 /// An admitted caller.
 #[derive(Clone, Debug)]
@@ -173,6 +174,7 @@ fn auth_request<'a>(
 
 fn refuse(error: AuthError, peer: SocketAddr) -> Response {
     RefusedClient { who: "API client", protocol: "HTTP", path: "/", peer }.log(hint(error));
+    audit::refuse(error);
     refusal(error)
 }
 
@@ -219,6 +221,15 @@ impl AccessRules {
         self.arrival(request).client
     }
 
+    /// Describes a request to the audit trail, before it is checked.
+    pub(super) fn attempt(&self, request: &Request) -> AuditEvent {
+        let credentials = credentials(request.headers());
+        AuditEvent::attempt(
+            &auth_request((request.uri(), request.headers()), self.client(request), credentials.as_ref()),
+            "",
+        )
+    }
+
     /// Identifies the client. Every route on this port uses this, also those that pass requests on.
     pub(super) fn arrival(&self, request: &Request) -> Arrival {
         let trust = ProxyTrust { proxies: &self.trusted_proxies, header: self.client_address_header.as_ref() };
@@ -238,11 +249,14 @@ impl AccessRules {
         let scheme = text(request.headers(), &AUTHORIZATION).get(..6);
         let has_bearer_token = user.is_some() && scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("bearer"));
         if !has_bearer_token && is_foreign_page(&self.allow_origins, request.headers()) {
+            audit::refuse(AuthError::Forbidden);
             return failure(StatusCode::FORBIDDEN, FOREIGN_PAGE);
         }
         if user.is_none() && may_be_browser(peer, request.headers()) && !self.is_this_machine(&request) {
+            audit::refuse(AuthError::Forbidden);
             return failure(StatusCode::FORBIDDEN, FOREIGN_HOST);
         }
+        audit::admit(user.as_deref());
         let is_local = peer.ip().to_canonical().is_loopback();
         if is_local {
             request.extensions_mut().insert(LocalCaller);

@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use weft_serve::audit::AuditAct;
 use weft_serve::camera::DiscoveredCamera;
 use weft_serve::ptz::{CameraControls, PtzError};
 use weft_serve::session::Services;
@@ -36,6 +37,7 @@ struct DiscoveryView {
 
 pub(super) fn discovery_routes<S>(search: Arc<dyn CameraSearch>) -> Routes<S> {
     let operation = post("/v3/cameras/discover", "Search a node's networks for ONVIF cameras, for three seconds")
+        .audited_as(AuditAct::Probe)
         .query("node", "string", "The node that searches; by default, this one")
         .returns(Schema::of::<DiscoveryView>());
     Routes::default().route(operation, discover).with_state(search)
@@ -43,8 +45,9 @@ pub(super) fn discovery_routes<S>(search: Arc<dyn CameraSearch>) -> Routes<S> {
 
 pub(super) fn control_routes<S>(services: Arc<Services>, rules: Arc<AccessRules>) -> Routes<S> {
     let speed = |direction| format!("The speed {direction}, from -1 to 1");
-    let operation =
-        |verb, summary| post(&format!("/v3/cameras/{verb}/{{*name}}"), summary).returns(Schema::of::<OkBody>());
+    let operation = |verb, summary| {
+        post(&format!("/v3/cameras/{verb}/{{*name}}"), summary).unaudited().returns(Schema::of::<OkBody>())
+    };
     let moves = operation("move", "Move a camera; needs the permission `ptz`")
         .query("pan", "number", &speed("to the right"))
         .query("tilt", "number", &speed("upwards"))

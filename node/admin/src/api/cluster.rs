@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 use weft_proto::id::PathName;
+use weft_serve::audit::AuditAct;
 
 use super::aggregate::Aggregator;
 use super::balance::LoadView;
@@ -268,9 +269,10 @@ pub(super) fn routes(
         )
         .merge(fleet::routes(access.config.as_ref()))
         .route(post("/cluster/rekey", "Rotate the cluster's keys").returns(Schema::of::<RekeyBody>()), rekey)
-        .route(get("/cluster/backup", "The replicated state").returns(Schema::Binary), move |source, caller, local| {
-            guard_secrets(for_backup, caller, local, backup(source))
-        })
+        .route(
+            get("/cluster/backup", "The replicated state").audited_as(AuditAct::Backup).returns(Schema::Binary),
+            move |source, caller, local| guard_secrets(for_backup, caller, local, backup(source)),
+        )
         .with_state(source)
 }
 

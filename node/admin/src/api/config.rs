@@ -30,7 +30,7 @@ use super::list::{PageQuery, is_set};
 use super::openapi::{KeyLevelSchema, Operation, Routes, Schema, delete, get, patch, post};
 use super::source::{ApiError, ApiSource};
 use super::{OK, failure, needs_credentials};
-use super::{SourceTrial, config_batch, config_paths, revisions, users};
+use super::{SourceTrial, audit, config_batch, config_paths, revisions, users};
 use crate::limits::HTTP_BODY_BYTES_MAX;
 
 /// The pending result of a configuration operation.
@@ -185,6 +185,9 @@ impl<S: Sync> FromRequestParts<S> for ChangeHead {
             value if is_set(value) => true,
             _ => return Err(EditError::Invalid("`dryRun` expects true or false".into()).into()),
         };
+        if is_dry_run {
+            audit::skip();
+        }
         Ok(Self { headers: parts.headers.clone(), is_dry_run })
     }
 }
@@ -280,11 +283,11 @@ impl SecretsQuery {
     /// Tools in `apiPrivilegedIPs` get the secrets without asking: they copy a path to rename it.
     fn granted(&self, caller: &Caller) -> Result<Secrets, ConfigError> {
         let is_default = caller.as_ref().is_some_and(|user| user.has_privileged_address);
-        match self.secrets.as_deref().map_or(is_default, |value| is_set(Some(value))) {
-            true if is_privileged(caller) => Ok(Secrets::Shown),
-            true => Err(ConfigError::SecretsHidden),
-            false => Ok(Secrets::Redacted),
+        if !self.secrets.as_deref().map_or(is_default, |value| is_set(Some(value))) {
+            return Ok(Secrets::Redacted);
         }
+        audit::read_secrets();
+        if is_privileged(caller) { Ok(Secrets::Shown) } else { Err(ConfigError::SecretsHidden) }
     }
 }
 
@@ -302,6 +305,8 @@ async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHe
     let is_protected = |key: &str| is_protected(key) || has_privileged_networks && identifies_callers(key);
     let is_guarded = |key: &str| is_protected(key) || matches!(key, "cluster" | "mode" | PRIVILEGED_IPS);
     fields.retain(|key, value| !is_guarded(key) || shown.get(key) != Some(value));
+    let changed = fields.iter().filter(|(key, value)| shown.get(*key) != Some(value));
+    audit::set_object(changed.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(", "));
     let (shared, own) = split(fields)?;
     let write_request = write_request(&head, &caller)?;
     let before = in_force.local.own();
@@ -369,6 +374,7 @@ pub(super) async fn change(State(source): ConfigState, edit: Edit, caller: Calle
         return revisions::apply_change(source, edit, write_request(head, &caller)?, (true, Vec::new(), Vec::new()))
             .await;
     }
+    audit::set_edit(&edit, &source.in_force());
     let written = source.write(edit, write_request(head, &caller)?).await?;
     Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.consequences, plan: written.plan }))
 }

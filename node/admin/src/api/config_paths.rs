@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_config::{Edit, EditError};
 use weft_proto::id::PathName;
+use weft_serve::audit::AuditAct;
 
 use super::access::IMAGES_NEED_LOGIN;
 use super::config::{
@@ -54,7 +55,8 @@ struct RenameRequest {
 pub(super) fn routes() -> Routes<Arc<dyn ConfigSource>> {
     let renames =
         conditional(post("/v3/config/paths/rename/{*name}", "Rename a path; its recordings keep the old name"));
-    let tries = post("/v3/config/paths/try/{*name}", "Pull the source of a new or patched path once, and save nothing");
+    let tries = post("/v3/config/paths/try/{*name}", "Pull the source of a new or patched path once, and save nothing")
+        .audited_as(AuditAct::Probe);
     Routes::default()
         .route(renames.takes(Schema::of::<RenameRequest>()).returns(Schema::of::<ChangedBody>()), rename)
         .route(tries.may_take(Schema::Keys(KeyLevelSchema::PathConf)).returns(Schema::of::<SourceTrial>()), try_source)

@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use weft_config::Edit;
 use weft_config::auth::{AccessLink, LinkEdit};
 use weft_proto::id::PathName;
+use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, Rights};
 
 use super::list::{Page, PageQuery};
@@ -21,7 +22,7 @@ use super::revisions::request;
 use super::shapes::Timestamp;
 use super::v3::parse_id;
 use super::viewer::ViewerError;
-use super::{ApiError, ConfigSource, OK, OkBody, WriteRequest, failure};
+use super::{ApiError, ConfigSource, OK, OkBody, WriteRequest, audit, failure};
 
 const LIFETIME_SECONDS_MAX: u64 = 366 * 86_400;
 
@@ -63,11 +64,16 @@ pub(super) fn routes<S>(config: Arc<dyn ConfigSource>) -> Routes<S> {
     Routes::default()
         .route(get("/v3/links/list", "List the caller's links; an administrator gets all").lists(link()), list)
         .route(
-            post("/v3/links/add", "Make a link that expires").takes(Schema::of::<LinkRequest>()).returns(link()),
+            post("/v3/links/add", "Make a link that expires")
+                .audited_as(AuditAct::Link)
+                .takes(Schema::of::<LinkRequest>())
+                .returns(link()),
             add,
         )
         .route(
-            delete("/v3/links/delete/{id}", "Revoke a link, and end its sessions").returns(Schema::of::<OkBody>()),
+            delete("/v3/links/delete/{id}", "Revoke a link, and end its sessions")
+                .audited_as(AuditAct::Link)
+                .returns(Schema::of::<OkBody>()),
             revoke,
         )
         .with_state(config)
@@ -89,6 +95,7 @@ async fn add(
     rights.confirm_afresh(Action::Api, None).await?;
     let request: LinkRequest = request(&body, "{\"path\": …, \"action\": …, \"validForSeconds\": …}")?;
     let (action, path) = request.check().map_err(ApiError::BadRequest)?;
+    audit::set_object(path.to_string());
     if !rights.may_share(action, &path).await? {
         return Err(ViewerError::Other(Box::new(failure(StatusCode::FORBIDDEN, NOT_PERMITTED))));
     }
@@ -98,6 +105,7 @@ async fn add(
     let (mut link, token) = AccessLink::new(action, path, now + Duration::from_secs(request.valid_for_seconds), maker);
     link.user = rights.user.as_deref().unwrap_or_default().to_owned();
     link.note = request.note;
+    name_in_audit(&link);
     let view = AccessLinkView { token: Some(token), ..AccessLinkView::of(&link) };
     write(&*config, &rights, LinkEdit::Add(Box::new(link), now)).await?;
     Ok(Json(view))
@@ -110,11 +118,15 @@ async fn revoke(
 ) -> Result<Json<OkBody>, ViewerError> {
     rights.confirm_afresh(Action::Api, None).await?;
     let id = parse_id(&id)?;
-    if !rights.links().any(|link| link.id == id) {
-        return Err(ApiError::NotFound("link not found".into()).into());
-    }
+    let link = rights.links().find(|link| link.id == id);
+    name_in_audit(link.ok_or_else(|| ApiError::NotFound("link not found".into()))?);
     write(&*config, &rights, LinkEdit::Revoke(id)).await?;
     Ok(Json(OK))
+}
+
+/// The object contains the user of the link's sessions, so one search finds both.
+fn name_in_audit(link: &AccessLink) {
+    audit::set_object(format!("{} ({}, link-{})", link.path, link.action.as_str(), link.id));
 }
 
 async fn write(config: &dyn ConfigSource, rights: &Rights, edit: LinkEdit) -> Result<(), ViewerError> {

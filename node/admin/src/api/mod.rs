@@ -10,6 +10,8 @@ mod access_test;
 mod aggregate;
 #[cfg(test)]
 mod aggregate_test;
+mod audit;
+mod audit_list;
 mod auth;
 mod balance;
 mod cameras;
@@ -71,6 +73,7 @@ use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_BODY_SMALL_BYTES, HTTP_BODY_TIMEOU
 use crate::problems::ProblemBoard;
 
 pub use aggregate::PeerNodes;
+pub use audit_list::AuditPeerRequest;
 pub use auth::{AuthPeerRequest, answer_auth};
 pub use balance::{BalanceSource, LoadView, PlannedMove, PlannedNode, RebalanceView, RouteView};
 pub use cameras::CameraSearch;
@@ -191,8 +194,10 @@ pub fn router(source: Arc<dyn ApiSource>, options: RouterOptions) -> Router {
     if let Some(services) = options.services.clone() {
         open.router = open.router.merge(console::media(services, rules.clone()));
     }
+    let trail = options.services.as_ref().map(|services| services.audit.clone());
     let routes = routes_for_administrators(&source, options);
     let operations: Arc<[_]> = open.operations.into_iter().chain(routes.operations).collect();
+    let audit = trail.map(|trail| audit::ApiAudit { trail, rules: rules.clone(), operations: operations.clone() });
     let protected = routes
         .router
         .route("/openapi.json", axum::routing::get(move || async move { Json(openapi::document(&operations)) }))
@@ -201,11 +206,11 @@ pub fn router(source: Arc<dyn ApiSource>, options: RouterOptions) -> Router {
         .layer(map_response(rejection_as_json))
         .layer(from_fn(buffer_body))
         .layer(from_fn_with_state(rules.clone(), access::authenticate));
-    open.router
-        .merge(protected)
-        .layer(from_fn_with_state(rules, access::cross_origin))
-        .layer(map_response(no_sniffing))
-        .with_state(source)
+    let mut router = open.router.merge(protected);
+    if let Some(audit) = audit {
+        router = router.layer(from_fn_with_state(Arc::new(audit), audit::record));
+    }
+    router.layer(from_fn_with_state(rules, access::cross_origin)).layer(map_response(no_sniffing)).with_state(source)
 }
 
 fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions) -> Routes<Arc<dyn ApiSource>> {
@@ -214,7 +219,9 @@ fn routes_for_administrators(source: &Arc<dyn ApiSource>, access: RouterOptions)
     let auth = access.auth.clone().map(|manager| auth::AuthRoutes { node, manager, others }.routes());
     let aggregator = aggregate::Aggregator::new(source.clone(), access.others.clone());
     let snapshots = access.services.as_ref().map(|it| snapshot::routes(it.fabric.clone(), it.snapshots.clone()));
+    let audit = access.services.as_ref().map(|it| audit_list::routes(it.audit.clone(), access.others.clone()));
     v3::routes(source.clone(), &access)
+        .merge(audit.unwrap_or_default())
         .merge(auth.unwrap_or_default())
         .merge(cluster.unwrap_or_default())
         .merge(access.problems.map(problems::routes).unwrap_or_default())

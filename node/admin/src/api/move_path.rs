@@ -14,6 +14,7 @@ use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
 
 use super::aggregate::{Aggregator, PEER_TIMEOUT, encode_request};
+use super::audit;
 use super::cluster::{ClusterError, ClusterSource, PathView};
 use super::failure;
 use super::openapi::{Routes, Schema, post};
@@ -56,6 +57,7 @@ async fn move_source(
     let request = request.and_then(|request| Some((PathName::new(&request.path).ok()?, request.node)));
     let (path, node) = request
         .ok_or_else(|| failure(StatusCode::BAD_REQUEST, "expected {\"path\": …, \"node\": …}, its label or its id"))?;
+    audit::set_object(format!("{path} to node {node}"));
     let failed = |error: ClusterError| error.into_response();
     let mover = source.mover(path.clone(), node.clone()).await.map_err(failed)?;
     let is_accepted = match (mover, &aggregator.others) {

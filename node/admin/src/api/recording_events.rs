@@ -10,6 +10,7 @@ use weft_proto::id::PathName;
 use weft_proto::wire::recording::{EventCommand, EventStart};
 use weft_recording::archive::{Archive, Gathered};
 use weft_recording::limits::RECORDING_EVENT_MAX;
+use weft_serve::audit::AuditAct;
 
 use super::openapi::{Routes, Schema, post};
 use super::recordings::{configured, known, time, timestamp};
@@ -29,7 +30,10 @@ pub(super) fn routes() -> Routes<Archive> {
         post("/v3/recordings/unprotect/{*name}", "End the protection of the segments that overlap an interval"),
     ]
     .map(|operation| {
-        let operation = operation.required_query("start", "date-time").required_query("end", "date-time");
+        let operation = operation
+            .required_query("start", "date-time")
+            .required_query("end", "date-time")
+            .audited_as(AuditAct::Protection);
         operation.returns(Schema::of::<ProtectionView>())
     });
     Routes::default()

@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 use weft_recording::archive::ArchiveScope;
 use weft_recording::status::RecordingStatus;
 use weft_recording::{AdoptError, Amount, Recording};
+use weft_serve::audit::AuditAct;
 
 use super::openapi::{Routes, Schema, get, post};
 use super::recordings::{known, scope};
@@ -23,6 +24,7 @@ pub(super) fn routes(recording: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
         .query("local", "boolean", "Query only this node")
         .returns(Schema::of::<RecordingStatus>());
     let releases = post("/v3/recordings/release", "Delete the footage that is held")
+        .audited_as(AuditAct::Delete)
         .query("path", "string", "Only that of this path")
         .returns(Schema::of::<Amount>());
     let adopts = post("/v3/recordings/adopt", "Make a second storage this installation's")

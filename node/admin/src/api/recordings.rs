@@ -17,6 +17,7 @@ use weft_proto::wire::recording::SegmentHealth;
 use weft_recording::Recording;
 use weft_recording::archive::{Archive, ArchiveError, ArchiveScope, Deletion, Gathered};
 use weft_recording::limits::RECORDING_PAGE_SEGMENTS_MAX;
+use weft_serve::audit::AuditAct;
 
 use super::aggregate::MergedPage;
 use super::list::PageQuery;
@@ -46,6 +47,7 @@ pub(super) fn routes(service: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
             .required_query("start", "date-time")
             .returns(Schema::of::<VerificationView>()),
         delete("/v3/recordings/deletesegment", "Delete a segment")
+            .audited_as(AuditAct::Delete)
             .also(DELETE_SEGMENT)
             .required_query("path", "string")
             .required_query("start", "date-time")

@@ -15,6 +15,7 @@ use weft_config::{
 };
 
 use super::OK;
+use super::audit;
 use super::config::{
     Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional,
     tagged, write_request,
@@ -250,6 +251,10 @@ pub(super) async fn apply_change(
     write_request: WriteRequest,
     (dry_run, own, mut warnings): (bool, Vec<String>, Vec<String>),
 ) -> ConfigResult {
+    audit::set_edit(&edit, &source.in_force());
+    if dry_run {
+        audit::skip();
+    }
     let tried = source.dry_run(edit.clone(), write_request.is_privileged).await?;
     warnings.extend(
         tried

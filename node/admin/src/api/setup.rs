@@ -25,7 +25,7 @@ use super::config::{Caller, ConfigResult, is_privileged};
 use super::openapi::{Routes, Schema, post};
 use super::revisions::request;
 use super::users::hash_password;
-use super::{ConfigSource, OK, OkBody, WriteRequest, failure, needs_credentials};
+use super::{ConfigSource, OK, OkBody, WriteRequest, audit, failure, needs_credentials};
 
 /// How long a setup link is valid.
 pub const SETUP_LINK_LIFETIME: Duration = Duration::from_secs(30 * 60);
@@ -90,7 +90,7 @@ impl SetupLink {
     /// The routes for the holder of the link.
     pub(super) fn public_routes<S>(self: Arc<Self>, config: Arc<dyn ConfigSource>) -> Routes<S> {
         let operation = |path, summary| post(path, summary).public().takes(Schema::of::<SetupRequest>());
-        let checks = operation("/v3/setup/check", "Check a setup link, and list the anonymous access");
+        let checks = operation("/v3/setup/check", "Check a setup link, and list the anonymous access").unaudited();
         let creates = operation("/v3/setup/administrator", "Create the first administrator with a setup link");
         Routes::default()
             .route(checks.returns(Schema::of::<SetupView>()), check)
@@ -127,6 +127,8 @@ async fn create(State((link, config)): SetupState, body: Bytes) -> ConfigResult 
         return Ok(refusal);
     }
     let SetupRequest { user, pass, keep, .. } = request;
+    audit::admit(Some(&user));
+    audit::set_object(users::describe(&user));
     if pass.chars().count() < PASSWORD_CHARS_MIN || user.contains(':') {
         let message =
             format!("the password needs {PASSWORD_CHARS_MIN} characters or more, and the name can have no `:`");

@@ -13,6 +13,7 @@ use weft_config::users::{self, UserEdit};
 use weft_config::{ChangeEffect, Edit, EditError, EditFields, EffectiveConfig};
 
 use super::OK;
+use super::audit;
 use super::config::{
     Caller, ChangeHead, ChangedBody, ConfigError, ConfigResult, ConfigSource, ConfigState, change, conditional, fields,
     tagged, write_request,
@@ -115,6 +116,7 @@ async fn add(State(source): ConfigState, caller: Caller, head: ChangeHead, body:
     if head.is_dry_run {
         return change(State(source), edit, caller, &head).await;
     }
+    audit::set_edit(&edit, &source.in_force());
     let written = source.write(edit, request).await?;
     Ok(tagged(written.revision, AddedUserBody { status: OK.status, id: id.to_string(), plan: written.plan }))
 }

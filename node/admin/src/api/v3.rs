@@ -12,6 +12,7 @@ use uuid::Uuid;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 use weft_recording::archive::Gathered;
+use weft_serve::audit::AuditAct;
 use weft_serve::session::registry::CollectionKind;
 
 use super::aggregate::{Aggregator, MissingNodes, PathSelection};
@@ -85,7 +86,7 @@ fn with_items(routes: Routes<Aggregator>, kind: CollectionKind) -> Routes<Aggreg
         return routes;
     }
     let verb = if kind.has_sessions() { SESSION_KICK } else { OTHER_KICK };
-    let kicks = operation(post, kind, verb, &format!("End a {}", kind.noun));
+    let kicks = operation(post, kind, verb, &format!("End a {}", kind.noun)).audited_as(AuditAct::Kick);
     routes.route(kicks.returns(Schema::of::<OkBody>()), move |source, name, query| kick(kind, source, name, query))
 }
 

@@ -17,14 +17,15 @@ use weft_config::Config;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 use weft_recording::archive::ArchiveScope;
+use weft_serve::audit::AuditAct;
 use weft_serve::auth::{Action, AuthError, Rights};
 
 use super::access::refusal;
 use super::aggregate::Aggregator;
-use super::list::PageQuery;
+use super::list::{PageQuery, is_set};
 use super::openapi::{Routes, Schema, get};
 use super::shapes::Timestamp;
-use super::{ApiError, ConfigError, ConfigSource, Console};
+use super::{ApiError, ConfigError, ConfigSource, Console, audit};
 
 /// The most paths in one response. Each is looked up on its owner.
 const PAGE_PATHS_MAX: usize = 100;
@@ -105,7 +106,9 @@ impl PathCatalog {
                 .query("itemsPerPage", "integer", "At most 100")
                 .query("group", "string", "Only the paths in this folder")
                 .query("names", "string", "Only these paths, separated by commas")
-                .searchable();
+                .query("login", "boolean", "The user has just logged in, for the audit trail")
+                .searchable()
+                .audited_as(AuditAct::Login);
         Routes::default().route(operation.returns(Schema::of::<ViewerView>()), list).with_state(Arc::new(self))
     }
 
@@ -152,6 +155,7 @@ impl<V: PartialEq> CachedNames<V> {
 struct ViewerSelection {
     group: Option<String>,
     names: Option<String>,
+    login: Option<String>,
 }
 
 /// The reasons for which a request of a viewer fails.
@@ -175,6 +179,9 @@ async fn list(
     let named = selection.names.iter().flat_map(|names| names.split(',').take(PAGE_PATHS_MAX)).flat_map(PathName::new);
     let named: BTreeSet<_> = named.chain(rights.link().map(|link| link.path.clone())).collect();
     let mut paths = rights.visible(named.iter().chain(known.iter().filter(|path| !named.contains(*path)))).await?;
+    if rights.user.is_some() {
+        audit::log_in(is_set(selection.login.as_deref()));
+    }
     let folders = paths.iter().filter_map(|path| Some(path.as_str().rsplit_once('/')?.0));
     let groups = BTreeSet::from_iter(folders).into_iter().take(PAGE_PATHS_MAX).map(str::to_owned).collect();
     let search = query.search();
@@ -249,7 +256,10 @@ impl From<ConfigError> for ViewerError {
 impl IntoResponse for ViewerError {
     fn into_response(self) -> Response {
         match self {
-            Self::Auth(error) => refusal(error),
+            Self::Auth(error) => {
+                audit::refuse(error);
+                refusal(error)
+            }
             Self::Other(response) => *response,
         }
     }

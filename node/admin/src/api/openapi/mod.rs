@@ -11,6 +11,7 @@ use axum::handler::Handler;
 use axum::http::Method;
 use axum::routing::{MethodFilter, on};
 use serde_json::{Map, Value, json};
+use weft_serve::audit::AuditAct;
 
 pub(super) use self::keys::KeyLevelSchema;
 pub(super) use self::schema::Schema;
@@ -39,6 +40,8 @@ pub(super) struct Operation {
     /// The body of a 503, if it is not an error message.
     unavailable: Option<Schema>,
     is_public: bool,
+    /// The act in the audit trail.
+    act: Option<AuditAct>,
 }
 
 impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
@@ -79,25 +82,41 @@ pub(super) fn get(path: &str, summary: &str) -> Operation {
         response: None,
         unavailable: None,
         is_public: false,
+        act: None,
     }
 }
 
 pub(super) fn post(path: &str, summary: &str) -> Operation {
-    Operation { method: Method::POST, ..get(path, summary) }
+    Operation { method: Method::POST, act: Some(AuditAct::Change), ..get(path, summary) }
 }
 
 pub(super) fn patch(path: &str, summary: &str) -> Operation {
-    Operation { method: Method::PATCH, ..get(path, summary) }
+    Operation { method: Method::PATCH, ..post(path, summary) }
 }
 
 pub(super) fn delete(path: &str, summary: &str) -> Operation {
-    Operation { method: Method::DELETE, ..get(path, summary) }
+    Operation { method: Method::DELETE, ..post(path, summary) }
 }
 
 impl Operation {
     /// Also serves the operation at the path to which MediaMTX has renamed it.
     pub(super) fn also(self, path: &str) -> Self {
         Self { alias: Some(path.to_owned()).filter(|alias| *alias != self.path), ..self }
+    }
+
+    /// Sets the act in the audit trail. By default, every method but GET is a change.
+    pub(super) fn audited_as(self, act: AuditAct) -> Self {
+        Self { act: Some(act), ..self }
+    }
+
+    /// Marks an operation that changes nothing, or whose backend records it.
+    pub(super) fn unaudited(self) -> Self {
+        Self { act: None, ..self }
+    }
+
+    /// The act, if this is the operation of a request.
+    pub(super) fn act_at(&self, method: &Method, route: &str) -> Option<AuditAct> {
+        if self.method == method && self.path == route { self.act } else { None }
     }
 
     pub(super) fn searchable(self) -> Self {

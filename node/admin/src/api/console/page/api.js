@@ -39,6 +39,15 @@ export function stored(place, key, text) {
 
 let authorization = stored('sessionStorage', CREDENTIALS);
 
+let isNewLogin = false;
+
+/** Whether credentials were entered since the last call. The audit trail has an entry for each login. */
+export function takeNewLogin() {
+  const wasNew = isNewLogin;
+  isNewLogin = false;
+  return wasNew;
+}
+
 export const hasCredentials = () => authorization !== '';
 
 /** For `<weft-player>`. */
@@ -55,6 +64,7 @@ export function setCredentials(user = '', secret = '') {
   const utf8 = (/** @type {string} */ text) => String.fromCharCode(...new TextEncoder().encode(text));
   const header = user ? `Basic ${btoa(utf8(`${user}:${secret}`))}` : secret && `Bearer ${utf8(secret.trim())}`;
   authorization = stored('sessionStorage', CREDENTIALS, header);
+  isNewLogin = header !== '';
 }
 
 /** The path name as part of a URL. */

@@ -2,7 +2,7 @@
 // Keeps the open view supplied: with the viewer's paths, and for administrators with the cluster's frames.
 
 /** @import { Frame, View, Viewer } from './types.js' */
-import { frames, get } from './api.js';
+import { frames, get, takeNewLogin } from './api.js';
 import { route, toQuery } from './route.js';
 
 /** Milliseconds between attempts to connect, and between two requests for the viewer's paths. */
@@ -21,8 +21,9 @@ export async function follow(view, signal, on) {
     const attempt = new AbortController();
     const both = AbortSignal.any([signal, attempt.signal]);
     const list = async () => {
+      const query = toQuery({ ...view.lists?.() ?? { itemsPerPage: 1 }, login: Number(takeNewLogin()) });
       /** @type {Viewer} */
-      const viewer = await get(`v3/viewer/paths${toQuery(view.lists?.() ?? { itemsPerPage: 1 })}`, both);
+      const viewer = await get(`v3/viewer/paths${query}`, both);
       both.throwIfAborted();
       on.viewer(viewer);
       return viewer;

@@ -4,6 +4,7 @@
 /** @import { Frame, View, Viewer } from './types.js' */
 import { toast } from './actions.js';
 import { ApiError, explain, hasCredentials, setCredentials, stored } from './api.js';
+import { auditView } from './audit.js';
 import { mountTimeline } from './camera.js';
 import { configurationView } from './configuration.js';
 import { follow } from './connection.js';
@@ -25,7 +26,7 @@ import { toggleFullScreen, wallView } from './wall.js';
 /** A page's position is its key. */
 const MENU = {
   wall: wallView, overview: overviewView, paths: pathsView, sessions: sessionsView, events: eventsView, config: configurationView, recordings: footageView,
-  users: usersView, links: linksView,
+  users: usersView, links: linksView, audit: auditView,
 };
 const VIEWS = new Map(Object.entries({ ...MENU, path: pathView, node: nodeView, setup: setupView }));
 

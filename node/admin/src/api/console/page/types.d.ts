@@ -65,6 +65,10 @@ export interface Viewer {
 
 export interface AccessLink { id: string; path: string; action: string; expires: string; user: string; note: string }
 
+export interface AuditEntry {
+  time: string; node: string; act: string; result: string; reason: string; address: string; user: string; object: string; detail: string; omitted: number;
+}
+
 export interface Permission { action: string; path: string }
 
 export interface InternalUser { id: string; user: string; pass: string; ips: string[]; permissions: Permission[] }
