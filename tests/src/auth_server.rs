@@ -32,6 +32,8 @@ pub enum AuthBehaviour {
     Status(u16),
     /// Responds to every request with 200 and this body.
     Body(&'static str),
+    /// Like `Normal`, and lists these paths to a client with the right password.
+    Paths(&'static [&'static str]),
     /// It never answers.
     Hang,
 }
@@ -112,11 +114,15 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<()> {
 impl State {
     fn answer(&mut self, route: &str, request: Value) -> Option<(u16, String)> {
         let is_allowed = request["user"] == request["action"] && request["password"] == PASSWORD;
+        let has_password = request["password"] == PASSWORD;
         self.requests.push(request);
         Some(match (self.behaviour, route) {
             (AuthBehaviour::Hang, _) => return None,
             (AuthBehaviour::Status(status), _) => (status, String::new()),
             (AuthBehaviour::Body(body), _) => (200, body.to_owned()),
+            (AuthBehaviour::Paths(paths), _) if !is_allowed => {
+                (401, json!({"paths": if has_password { paths } else { &[] }}).to_string())
+            }
             (_, "/jwks") => (200, self.jwks().to_string()),
             (_, "/moved") => (307, String::new()),
             _ => (if is_allowed { 200 } else { 401 }, String::new()),

@@ -105,9 +105,6 @@ pub(crate) const HTTP_IDLE: Duration = Duration::from_secs(30);
 /// Concurrent requests on one HTTP/2 connection.
 pub(crate) const HTTP2_STREAMS_MAX: u32 = 64;
 
-/// Paths about which an authentication endpoint is asked, to list those of a client that is no administrator.
-pub(crate) const AUTH_LISTED_PATHS_MAX: usize = 100;
-
 /// Audit entries of one class that a node keeps.
 pub(crate) const AUDIT_ENTRIES_MAX: usize = 1000;
 

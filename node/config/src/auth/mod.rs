@@ -83,6 +83,8 @@ pub struct EndpointConfig {
     pub cache_duration: Duration,
     /// `authHTTPRecheckInterval`.
     pub recheck_interval: Option<Duration>,
+    /// `authHTTPListedPaths`.
+    pub listed_paths: usize,
     /// `authHTTPStreamKeys`.
     pub has_stream_keys: bool,
     /// `authHTTPCameraActions`.

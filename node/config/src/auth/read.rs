@@ -209,6 +209,7 @@ impl AuthReader<'_> {
             server,
             cache_duration: self.keys.duration("authHTTPCacheDuration"),
             recheck_interval: Some(self.keys.duration("authHTTPRecheckInterval")).filter(|every| !every.is_zero()),
+            listed_paths: self.keys.int("authHTTPListedPaths") as usize,
             has_stream_keys: self.keys.bool("authHTTPStreamKeys"),
             decides_camera_actions: self.keys.bool("authHTTPCameraActions"),
         })

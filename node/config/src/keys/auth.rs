@@ -1,6 +1,6 @@
 //! The authentication keys.
 
-use super::Kind::{Bool, Choice, Duration, Records, Secret, Text, Texts};
+use super::Kind::{Bool, Choice, Duration, Int, Records, Secret, Text, Texts};
 use super::{DAY, Key, Kind, key};
 
 const OPEN_MEDIA: &str = "[{user: any, permissions: [{action: publish}, {action: read}, {action: playback}]}, \
@@ -44,6 +44,13 @@ pub(super) static AUTH: &[Key] = &[
     shared("authHTTPExclude", PERMISSIONS, "[]", "Actions that skip HTTP authentication."),
     shared("authHTTPCacheDuration", Duration(0, 600_000), "0s", "How long responses are cached; 0s disables caching."),
     shared("authHTTPRecheckInterval", Duration(0, DAY), "0s", "How often each session is rechecked; 0s is never."),
+    shared(
+        "authHTTPListedPaths",
+        Int(0, 1000),
+        "100",
+        "How many paths the server is asked about at a login to the console, unless its response lists `paths`.",
+    )
+    .since("0.4.0"),
     shared(
         "authHTTPStreamKeys",
         Bool,

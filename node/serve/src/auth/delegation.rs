@@ -15,6 +15,7 @@ use weft_proto::challenge::ChallengeProof;
 use weft_proto::id::PathName;
 
 use super::endpoint::{AuthEndpoint, EndpointRequest};
+use super::listed_paths::ListedPaths;
 use super::policy::Verifier;
 use super::users::UserLookup;
 use super::{Access, Action, AuthError, AuthManager, Credentials};
@@ -132,10 +133,14 @@ impl AuthManager {
             return bare(StatusCode::FORBIDDEN);
         }
         let _waiting = self.admission.wait(address_of(edge)).ok_or(AuthError::Busy)?;
+        let mut listed = None;
         let post = async {
             let response = endpoint.client.send(Method::POST, request.to_json().into()).await?;
             match response.status() {
-                StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(AuthError::Denied),
+                StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                    listed = ListedPaths::parse(response.body());
+                    Err(AuthError::Denied)
+                }
                 status if status.is_success() && is_stream_key => Ok(response),
                 status => bare(status),
             }
@@ -144,7 +149,11 @@ impl AuthManager {
             Some(credentials) => self.throttle.attempt(address_of(edge), &credentials, request.query()).run(post).await,
             None => post.await,
         };
-        if matches!(result, Err(AuthError::Denied)) { bare(StatusCode::UNAUTHORIZED) } else { result }
+        if !matches!(result, Err(AuthError::Denied)) {
+            return result;
+        }
+        let body = listed.map(|listed| listed.body_for(&edge.scope)).unwrap_or_default();
+        Ok(bare(StatusCode::UNAUTHORIZED)?.map(|_| body.into()))
     }
 }
 

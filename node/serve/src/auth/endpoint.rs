@@ -14,6 +14,7 @@ use weft_config::auth::{EndpointConfig, StoredSecret};
 use weft_proto::id::PathName;
 
 use super::client::AuthServerClient;
+use super::listed_paths::ListedPaths;
 use super::{Action, AuthDelegation, AuthError, AuthRequest, Credentials, RecentMap};
 use crate::io::worker::admission::Admission;
 use crate::limits::AUTH_RECHECKS_MAX;
@@ -46,7 +47,7 @@ pub(super) struct StreamKeyOwner {
 #[derive(Clone, Debug, PartialEq)]
 enum Verdict {
     Allow(StreamKeyOwner),
-    Deny,
+    Deny(Option<Arc<ListedPaths>>),
     /// The status reports a server problem, not a decision about the client.
     ServerError,
 }
@@ -55,13 +56,14 @@ enum Verdict {
 pub(super) struct AuthEndpoint {
     pub(super) recheck_interval: Option<Duration>,
     pub(super) client: AuthServerClient,
+    pub(super) listed_paths: usize,
     cache_duration: Duration,
     has_stream_keys: bool,
     /// Separate from `denied`, so that unauthenticated clients cannot evict these entries.
     allowed: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     denied: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     /// The decisions behind lists of paths, which pages request every few seconds.
-    listed: Mutex<RecentMap<[u8; 32], (Instant, bool)>>,
+    listed: Mutex<RecentMap<[u8; 32], (Instant, Verdict)>>,
     rechecks: Semaphore,
 }
 
@@ -135,6 +137,7 @@ impl AuthEndpoint {
         Self {
             recheck_interval: config.recheck_interval,
             client: AuthServerClient::new(&config.server, uplink),
+            listed_paths: config.listed_paths,
             cache_duration: config.cache_duration,
             has_stream_keys: config.has_stream_keys,
             allowed: Mutex::default(),
@@ -150,14 +153,16 @@ impl AuthEndpoint {
         request: &EndpointRequest,
         admission: &Arc<Admission>,
     ) -> Result<bool, AuthError> {
-        let key = request.cache_key();
-        let known = self.listed.lock().get(&key).copied().filter(|(at, _)| at.elapsed() < LISTED_DURATION);
-        if let Some((_, is_admitted)) = known {
-            return Ok(is_admitted);
-        }
-        let is_admitted = self.admit(request, admission).await?.is_some();
-        self.listed.lock().insert(key, (Instant::now(), is_admitted));
-        Ok(is_admitted)
+        Ok(matches!(self.recent_verdict(request, admission).await?, Verdict::Allow(_)))
+    }
+
+    /// The paths that the endpoint lists in its refusal of this request.
+    pub(super) async fn paths_of(
+        &self,
+        request: &EndpointRequest,
+        admission: &Arc<Admission>,
+    ) -> Result<Option<Arc<ListedPaths>>, AuthError> {
+        Ok(if let Verdict::Deny(paths) = self.recent_verdict(request, admission).await? { paths } else { None })
     }
 
     /// Authenticates a new client; `None` means refused.
@@ -166,6 +171,25 @@ impl AuthEndpoint {
         request: &EndpointRequest,
         admission: &Arc<Admission>,
     ) -> Result<Option<StreamKeyOwner>, AuthError> {
+        Ok(if let Verdict::Allow(owner) = self.verdict(request, admission).await? { Some(owner) } else { None })
+    }
+
+    async fn recent_verdict(
+        &self,
+        request: &EndpointRequest,
+        admission: &Arc<Admission>,
+    ) -> Result<Verdict, AuthError> {
+        let key = request.cache_key();
+        let known = self.listed.lock().get(&key).filter(|(at, _)| at.elapsed() < LISTED_DURATION).cloned();
+        if let Some((_, verdict)) = known {
+            return Ok(verdict);
+        }
+        let verdict = self.verdict(request, admission).await?;
+        self.listed.lock().insert(key, (Instant::now(), verdict.clone()));
+        Ok(verdict)
+    }
+
+    async fn verdict(&self, request: &EndpointRequest, admission: &Arc<Admission>) -> Result<Verdict, AuthError> {
         let verdict = match self.cached(request) {
             Some(verdict) => verdict,
             None => {
@@ -174,18 +198,19 @@ impl AuthEndpoint {
             }
         };
         match verdict {
-            Verdict::Allow(owner) => Ok(Some(owner)),
-            Verdict::Deny => Ok(None),
             // Simple endpoints crash on an empty user, and clients send credentials only after a refusal.
-            Verdict::ServerError if !request.has_credentials() && !self.is_stream_key(request) => Ok(None),
+            Verdict::ServerError if !request.has_credentials() && !self.is_stream_key(request) => {
+                Ok(Verdict::Deny(None))
+            }
             Verdict::ServerError => Err(AuthError::Unavailable),
+            verdict => Ok(verdict),
         }
     }
 
     /// Whether the endpoint now refuses a session that it accepted earlier. Errors and timeouts revoke nothing.
     pub(super) async fn revokes(&self, request: &EndpointRequest) -> bool {
         let _slot = self.rechecks.acquire().await;
-        self.post(request).await == Ok(Verdict::Deny)
+        matches!(self.post(request).await, Ok(Verdict::Deny(_)))
     }
 
     /// Whether the request's path is a secret.
@@ -210,7 +235,10 @@ impl AuthEndpoint {
         let path = (!is_stream_key).then_some(&request.path);
         tracing::debug!(%status, action = request.action, path, "the authentication server answered");
         let verdict = match (status.is_success(), is_stream_key) {
-            (false, _) => Verdict::Deny,
+            (false, _) if request.action == Action::Api.as_str() => {
+                Verdict::Deny(ListedPaths::parse(response.body()).map(Arc::new))
+            }
+            (false, _) => Verdict::Deny(None),
             (true, false) => Verdict::Allow(StreamKeyOwner::default()),
             (true, true) => {
                 Verdict::Allow(StreamKeyOwner::parse(response.body()).ok_or_else(|| self.client.failed(NO_PATH))?)

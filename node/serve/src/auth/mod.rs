@@ -16,6 +16,7 @@ mod jwk;
 mod jwks;
 mod jwt;
 mod lease;
+mod listed_paths;
 pub mod local_token;
 mod login;
 mod manager;

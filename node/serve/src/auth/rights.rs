@@ -14,7 +14,6 @@ use super::manager::link_user;
 use super::policy::{AuthPolicy, Verifier};
 use super::users::UserLookup;
 use super::{Access, Action, AuthError, AuthManager, AuthRequest, jwt, local_token};
-use crate::limits::AUTH_LISTED_PATHS_MAX;
 
 /// How many paths are matched before other tasks get a turn.
 const PATHS_PER_TURN: usize = 1000;
@@ -120,7 +119,15 @@ impl Rights {
             return Ok(paths.collect());
         }
         let asks_endpoint = matches!(self.basis, RightsBasis::Endpoint(_));
-        let paths: Vec<_> = paths.take(if asks_endpoint { AUTH_LISTED_PATHS_MAX } else { usize::MAX }).collect();
+        let mut paths: Vec<_> = paths.collect();
+        if let (RightsBasis::Endpoint(request), Verifier::Endpoint(endpoint)) = (&self.basis, &self.policy.verifier) {
+            if let Some(listed) = endpoint.paths_of(request, &self.manager.admission).await? {
+                paths.retain(|path| listed.contains(path));
+                let result = if listed.is_empty() { Err(AuthError::Denied) } else { Ok(paths) };
+                return self.throttled(std::future::ready(result), true).await;
+            }
+            paths.truncate(endpoint.listed_paths);
+        }
         let find = async {
             let mut found = Vec::new();
             for turn in paths.chunks(PATHS_PER_TURN) {

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use weft_tests::auth_server::AuthBehaviour;
 use weft_tests::clients::Client::Ffmpeg9;
 use weft_tests::clients::Transport::Tcp;
 use weft_tests::http;
 use weft_tests::server::Server;
 
-use super::setup::{MEDIA, Method, PATH, Protected};
+use super::link_lifetime::first_path;
+use super::setup::{MEDIA, Method, PATH, Protected, send_json};
 use crate::recording::footage::{Footage, RECORD_PATH};
 use crate::recording::playback_address;
 
@@ -117,4 +119,27 @@ fn each_method_lists_paths() {
         assert_eq!(summary("api"), json!([true, PATH, [], []]), "{method:?}");
         assert_eq!(list("read", "wrong").status, 401, "{method:?}");
     }
+}
+
+#[test]
+fn one_request_decides_a_login_at_an_endpoint() {
+    let node = Protected::start(Method::Http, "");
+    let paths: Value = (0..120).map(|number| (format!("cam{number}"), json!({}))).collect();
+    assert_eq!(
+        send_json(&node.server, "POST", "/v3/config/paths/batch", &json!({"add": paths}).to_string()).status,
+        200
+    );
+    let log_in = |password: &str| first_path(node.server.api_address(), &format!("read:{password}"));
+    let posts = |password: &str| node.auth.requests().iter().filter(|request| request["password"] == password).count();
+
+    node.auth.behave(AuthBehaviour::Paths(&["cam119*"]));
+    assert_eq!((log_in("wrong"), posts("wrong")), (None, 1));
+    assert_eq!(log_in(&node.secret("read")).unwrap(), "cam119");
+
+    node.auth.behave(AuthBehaviour::Normal);
+    assert_eq!(
+        send_json(&node.server, "PATCH", "/v3/config/global/patch", r#"{"authHTTPListedPaths": 0}"#).status,
+        200
+    );
+    assert_eq!((log_in("mistyped"), posts("mistyped")), (None, 1));
 }
