@@ -118,8 +118,9 @@ impl Draft {
     /// Like [`Self::accept`], and describes the consequences. `prepared` is made from `edit`.
     pub fn accept_with_plan(&mut self, prepared: DraftEdit, edit: &Edit) -> Result<AcceptedEdit, EditError> {
         let before = self.shared.clone();
+        let paths = self.paths.clone();
         let warnings = self.accept(prepared)?.into_iter().map(|warning| warning.message).collect();
-        Ok(AcceptedEdit { warnings, plan: plan(&before, &self.shared, Some(edit)) })
+        Ok(AcceptedEdit { warnings, plan: plan([&before, &self.shared], [&paths, &self.paths], Some(edit)) })
     }
 
     /// Bisects an edit of several paths for one that has a problem which is not `known`.

@@ -152,6 +152,15 @@ impl Edit {
         }
     }
 
+    /// The paths whose settings may change; `None` for all.
+    pub fn affected_paths(&self) -> Option<Vec<&str>> {
+        match self {
+            Self::Defaults(_) => None,
+            Self::Global(fields) if fields.contains_key("compatibility") => None,
+            _ => self.paths(),
+        }
+    }
+
     /// The old and the new name, if it is a rename.
     pub(super) fn renamed(&self) -> Option<(&str, &str)> {
         if let Self::RenamePath(from, to) = self { Some((from, to)) } else { None }

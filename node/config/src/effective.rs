@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
+use weft_proto::id::PathName;
 
 use super::auth::{AccessRule, Action, LINKS, UserConfig, delete_ended_links};
 use super::document::Document;
@@ -156,9 +157,20 @@ impl EffectiveConfig {
         changed
     }
 
+    /// The paths that this revision has deleted or renamed, as far as its note lists them.
+    pub fn removed_paths(&self, before: &Self) -> Vec<PathName> {
+        let names =
+            self.document.write.changed.iter().filter_map(|key| PathName::new(key.strip_prefix("paths.")?).ok());
+        names.filter(|name| before.config.paths.has_name(name) && self.config.paths.lacks_name(name)).collect()
+    }
+
     /// The consequences of a changed file. This compares all paths.
     pub fn plan_since(&self, before: &Self) -> Vec<ChangeEffect> {
-        plan(&before.without_ended_links(), &self.without_ended_links(), None)
+        plan(
+            [&before.without_ended_links(), &self.without_ended_links()],
+            [&before.config.paths, &self.config.paths],
+            None,
+        )
     }
 
     pub(super) fn without_ended_links(&self) -> SharedConfig {

@@ -10,6 +10,7 @@ use regex::Regex;
 use weft_cluster::ownership::{PathScope, SourceRule, State};
 use weft_proto::id::PathName;
 
+use super::auth::StoredSecret;
 use super::build::{self, PathDefaults};
 use super::hooks::HookKind;
 use super::model::PathConfig;
@@ -17,6 +18,8 @@ use super::record::RecordConfig;
 use super::renditions::RenditionEntry;
 use super::shared::KeyValues;
 use super::stored_keys::{self, PathMap, StoredKeys};
+use super::upload::UploadTarget;
+use super::url_secrets;
 
 /// The name of the catch-all entry.
 pub(crate) const ALL_OTHERS: &str = "all_others";
@@ -165,6 +168,15 @@ impl Paths {
         self.entry(name).map(|(name, entry)| (name, entry.record()))
     }
 
+    pub(super) fn record_of_entry(&self, entry: &str) -> Option<&RecordConfig> {
+        self.named.get(entry).map(PathEntry::record)
+    }
+
+    /// The named paths that have `sourceZone` or `sourceNodes`.
+    pub fn node_rules(&self) -> impl Iterator<Item = (PathName, &SourceRule)> {
+        self.node_rules.iter().filter_map(|(name, rule)| Some((plain_name(name)?, rule)))
+    }
+
     /// Whether any entry has `transcode`.
     pub fn has_transcoding(&self) -> bool {
         !self.transcoding.is_empty()
@@ -192,6 +204,18 @@ impl Paths {
     /// Whether `paths` has an entry of this name or pattern.
     pub fn has_entry(&self, entry: &str) -> bool {
         self.named.contains_key(entry)
+    }
+
+    /// Whether a path has no entry of its own. An edge cannot know that outside its scope.
+    pub fn lacks_name(&self, name: &PathName) -> bool {
+        !self.has_name(name) && self.scope.as_ref().is_none_or(|scope| scope.contains(name.as_str()))
+    }
+
+    /// Identifies the source of a named path, without its secrets.
+    pub fn source_id(&self, name: &PathName) -> Option<String> {
+        let source = self.named.get(name.as_str())?.config().pulled()?;
+        let hash = StoredSecret::sha256(&url_secrets::redacted(&source.url));
+        Some(format!("{:08x}", u32::from_be_bytes(*hash.first_chunk()?)))
     }
 
     fn entry(&self, name: &PathName) -> Option<(&str, &PathEntry)> {
@@ -232,6 +256,12 @@ impl Paths {
     /// The recording settings of all entries, sorted by name.
     pub fn records(&self) -> impl Iterator<Item = (&str, &RecordConfig)> {
         self.named.iter().map(|(name, entry)| (name.as_str(), entry.record()))
+    }
+
+    /// The second storages of `pathDefaults` and of all entries, with repeats.
+    pub fn storages(&self) -> impl Iterator<Item = &UploadTarget> {
+        let defaults = self.defaults.iter().map(|defaults| &*defaults.record);
+        defaults.chain(self.records().map(|(_, record)| record)).filter_map(RecordConfig::upload)
     }
 
     /// The named paths that always have an owner.

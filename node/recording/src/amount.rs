@@ -8,6 +8,7 @@ use std::ops::AddAssign;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_base::text::{count, size};
+use weft_config::{ChangeEffect, EffectKind};
 use weft_proto::id::PathName;
 
 /// The most paths that a message names.
@@ -63,6 +64,14 @@ impl PathAmounts {
 
     pub(crate) fn total(&self) -> Amount {
         self.0.values().copied().sum()
+    }
+
+    /// Describes an effect on this footage, unless there is none.
+    pub(crate) fn effect(&self, kind: EffectKind, text: String) -> Option<ChangeEffect> {
+        Some(ChangeEffect {
+            segments: Some(self.total().segments),
+            ..ChangeEffect::on_paths(kind, self.0.keys(), |_| text)?
+        })
     }
 
     pub(crate) fn is_empty(&self) -> bool {

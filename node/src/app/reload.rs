@@ -18,7 +18,7 @@ use weft_serve::server::{PreparedServer, ServerError, Sockets};
 
 use super::problems::settings;
 use super::reload_guard::{CONFIRM_AFTER, ReloadRisk};
-use super::{Node, access, configuration, control};
+use super::{Node, access, control};
 
 const CHECK_REMEDY: &str = "`weft config check` and the log show them";
 
@@ -86,7 +86,7 @@ impl Node {
                 self.report_shadowed(&effective);
                 let new_warnings = effective.warnings.drain(..).filter(|warning| !loaded.warnings.contains(warning));
                 loaded.warnings.iter().chain(&new_warnings.collect::<Vec<_>>()).for_each(|warning| warn!("{warning}"));
-                configuration::log_plan(&effective.plan_since(&self.effective));
+                self.configuration.clone().log_reload(&self.effective, &effective);
                 self.audit_reload(&effective);
                 let was = self.effective.file_differs();
                 self.take(effective, prepared, "configuration reloaded");
@@ -173,7 +173,7 @@ impl Node {
         self.policy.set(effective.config.clone());
         self.fabric.reconfigured();
         self.hooks.reconfigure();
-        self.recording.reconfigure(effective.revision);
+        self.recording.reconfigure(effective.revision, &effective.removed_paths(&self.effective));
         self.forwarder.reconfigure();
         self.sources.change(&effective.config);
         self.cluster.sources_changed();

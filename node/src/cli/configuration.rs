@@ -87,11 +87,12 @@ fn send_change(
         return Ok(Some(answer));
     }
     let summary = ChangeSummary::of(&answer["differences"]);
-    let warnings = answer["warnings"].as_array().into_iter().flatten().filter(|_| answer["expiresFootage"] == true);
+    let warnings = answer["warnings"].as_array().into_iter().flatten();
     let warnings: Vec<_> = warnings.map(|warning| format!("warning: {}\n", text(warning))).collect();
     let plan: String = plan(&answer).map(|effect| effect + "\n").collect();
     let question = format!("{}\n{plan}{}This {summary}.", differences(&answer["differences"]), warnings.concat());
-    if (summary.removes_something() || !warnings.is_empty() || !plan.is_empty()) && !confirm(&question) {
+    let has_effects = answer["expiresFootage"] == true || answer["plan"][0].is_object();
+    if (summary.removes_something() || has_effects) && !confirm(&question) {
         return Ok(None);
     }
     request["dryRun"] = false.into();
@@ -128,9 +129,11 @@ fn change(client: &ApiClient, path: &str, request: Value, args: ChangeArgs) -> E
     if is_dry && !is_same { Exit::Differs } else { Exit::Ok }
 }
 
-/// The sentences of a change's plan.
+/// The sentences of a change's plan, without those that are among its warnings.
 fn plan(answer: &Value) -> impl Iterator<Item = String> {
-    answer["plan"].as_array().into_iter().flatten().map(|effect| text(&effect["text"]))
+    let is_warning = |sentence: &Value| answer["warnings"].as_array().is_some_and(|all| all.contains(sentence));
+    let sentences = answer["plan"].as_array().into_iter().flatten().map(|effect| &effect["text"]);
+    sentences.filter(move |sentence| !is_warning(sentence)).map(text)
 }
 
 fn differences(differences: &Value) -> String {

@@ -92,10 +92,8 @@ pub struct WriteResponse {
     pub revision: u64,
     /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// The effects on users, access and links.
+    /// The consequences of the change.
     pub plan: Vec<ChangeEffect>,
-    /// Descriptions of the footage that is older than the new retention, and of paths that no node may serve.
-    pub consequences: Vec<String>,
 }
 
 /// The result of a dry run.
@@ -107,10 +105,8 @@ pub struct DryRunResponse {
     pub differences: Vec<Difference>,
     /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// The effects on users, access and links.
+    /// The consequences of the change.
     pub plan: Vec<ChangeEffect>,
-    /// Descriptions of the footage that is older than the new retention.
-    pub expiry: Vec<String>,
 }
 
 /// The answer to a change.
@@ -120,7 +116,7 @@ pub(super) struct ChangedBody {
     /// The footage that is older than the new retention and what becomes of it, and paths that no node may serve.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
-    /// The effects on users, access and links.
+    /// The consequences of the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     plan: Vec<ChangeEffect>,
 }
@@ -328,7 +324,7 @@ async fn patch_global(State(source): ConfigState, caller: Caller, head: ChangeHe
     if !own.is_empty() {
         source.write_own(set, unset).await?;
     }
-    Ok(tagged(revision, ChangedBody { status: OK.status, warnings: Vec::new(), plan }))
+    Ok(tagged(revision, ChangedBody { status: OK.status, warnings: warnings_of(&plan), plan }))
 }
 
 async fn patch_defaults(source: ConfigState, caller: Caller, head: ChangeHead, body: Bytes) -> ConfigResult {
@@ -376,7 +372,15 @@ pub(super) async fn change(State(source): ConfigState, edit: Edit, caller: Calle
     }
     audit::set_edit(&edit, &source.in_force());
     let written = source.write(edit, write_request(head, &caller)?).await?;
-    Ok(tagged(written.revision, ChangedBody { status: OK.status, warnings: written.consequences, plan: written.plan }))
+    Ok(tagged(
+        written.revision,
+        ChangedBody { status: OK.status, warnings: warnings_of(&written.plan), plan: written.plan },
+    ))
+}
+
+/// The sentences that a response repeats in `warnings`, for clients that do not read its plan.
+pub(super) fn warnings_of(plan: &[ChangeEffect]) -> Vec<String> {
+    plan.iter().filter(|effect| effect.kind.is_warning()).map(|effect| effect.text.clone()).collect()
 }
 
 /// Patches a path, or else `pathDefaults`.

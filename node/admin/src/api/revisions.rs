@@ -18,7 +18,7 @@ use super::OK;
 use super::audit;
 use super::config::{
     Caller, ChangeHead, ConfigError, ConfigResult, ConfigSource, ConfigState, Revision, WriteRequest, conditional,
-    tagged, write_request,
+    tagged, warnings_of, write_request,
 };
 use super::openapi::{Routes, Schema, get, post};
 use super::shapes::Timestamp;
@@ -204,7 +204,7 @@ struct ChangeResponse {
     warnings: Vec<String>,
     /// Whether some of the warnings are about footage that is older than the new retention.
     expires_footage: bool,
-    /// The effects on users, access and links.
+    /// The consequences of the change.
     plan: Vec<ChangeEffect>,
 }
 
@@ -263,8 +263,8 @@ pub(super) async fn apply_change(
             .filter(|warning| !warnings.iter().any(|known| known.contains(warning)))
             .collect::<Vec<_>>(),
     );
-    let expires_footage = !tried.expiry.is_empty();
-    warnings.extend(tried.expiry);
+    let expires_footage = tried.plan.iter().any(|effect| effect.kind.is_expiry());
+    warnings.extend(warnings_of(&tried.plan));
     let revision = if dry_run { tried.revision } else { source.write(edit, write_request).await?.revision };
     Ok(tagged(
         revision,

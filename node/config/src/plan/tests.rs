@@ -46,6 +46,17 @@ fn texts(effects: Vec<ChangeEffect>) -> Vec<String> {
     effects.into_iter().map(|effect| effect.text).collect()
 }
 
+fn assert_retentions(before: &EffectiveConfig, after: &EffectiveConfig, effects: &[ChangeEffect]) {
+    for path in PATHS.into_iter().flat_map(PathName::new) {
+        let [old, new] = [before, after].map(|it| it.config.path(&path));
+        let Some(((entry, old), (_, new))) = old.zip(new).filter(|(old, new)| old.0 == new.0) else { continue };
+        let [old, new] = [old, new].map(|it| it.record.delete_after.unwrap_or_default().as_secs());
+        let planned =
+            effects.iter().filter(|effect| effect.paths.iter().any(|it| it == entry)).find_map(|it| it.seconds);
+        assert_eq!(planned, (old != new).then_some(new), "{path}");
+    }
+}
+
 impl PlannedNode {
     fn new(file: &Json) -> Self {
         Self { config: effective(file, Document::default()), history: vec![Document::default()], is_whole: false }
@@ -58,7 +69,9 @@ impl PlannedNode {
         let text = draft.document(self.is_whole, RevisionInfo::default()).text();
         let document = Document::parse(&text).unwrap();
         assert_eq!(document.minor, text.starts_with(weft_cluster::ownership::State::MINOR_DOCUMENT));
-        self.config = Arc::new(self.config.followed_by(1, document.clone(), Some(draft.touched().clone())));
+        let next = Arc::new(self.config.followed_by(1, document.clone(), Some(draft.touched().clone())));
+        assert_retentions(&self.config, &next, &effects);
+        self.config = next;
         self.history.push(document);
         Some(effects)
     }
@@ -66,6 +79,7 @@ impl PlannedNode {
     fn reload(&mut self, file: &Json) -> Vec<ChangeEffect> {
         let next = effective(file, self.config.document.clone());
         let effects = next.plan_since(&self.config);
+        assert_retentions(&self.config, &next, &effects);
         self.config = next;
         self.apply(&Edit::Global(EditFields::new())).unwrap();
         effects
@@ -149,9 +163,9 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, max_shrink_iters: 200, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn access_changes_exactly_as_planned(
+    fn access_and_retention_change_exactly_as_planned(
         is_whole in prop::bool::weighted(0.25),
-        steps in prop::collection::vec((0..12_usize, 0..216_usize, [any_user(), any_user()]), 1..40),
+        steps in prop::collection::vec((0..15_usize, 0..216_usize, [any_user(), any_user()]), 1..40),
     ) {
         run_steps(is_whole, &steps);
     }
@@ -165,6 +179,8 @@ fn run_steps(is_whole: bool, steps: &[(usize, usize, [Json; 2])]) {
         let [path, other] = [number % 3, number / 3 % 3].map(|at| PATHS[at].to_owned());
         let name = NAMES[number / 9 % 3];
         let before = node.config.clone();
+        let days = [None, Some("3d"), Some("9d"), Some("0s")][number / 4 % 4];
+        let retention = fields(&json!({"recordDeleteAfter": days, "record": *number > 50}));
         let edit = match kind {
             0 => Edit::AddPath(path, EditFields::new()),
             1 => Edit::DeletePath(path),
@@ -173,12 +189,15 @@ fn run_steps(is_whole: bool, steps: &[(usize, usize, [Json; 2])]) {
             5 => Edit::User(UserEdit::Replace(node.id(name), fields(&users[0]))),
             6 => Edit::User(UserEdit::Delete(node.id(name))),
             7 => node.rollback(*number),
+            10 => Edit::Defaults(retention),
+            11 => Edit::PatchPath(path, retention),
+            12 => Edit::ReplacePath(PATTERNS[number % 4].to_owned(), retention),
             8 | 9 => node.share(name, ACTIONS[number / 27 % 2], &path),
             _ => {
                 match number / 54 {
                     0 => file.as_object_mut().unwrap().retain(|key, _| key == "paths"),
                     1 => file["authInternalUsers"] = json!(users),
-                    _ => file["paths"] = json!({path: {}}),
+                    _ => file["paths"] = json!({path: {"recordDeleteAfter": days.unwrap_or("1d")}}),
                 }
                 reader.read(node.reload(&file));
                 Edit::Global(EditFields::new())
@@ -256,7 +275,10 @@ fn new_default_names_its_exceptions() {
     let effects = node.apply(&Edit::Defaults(fields(&json!({"recordDeleteAfter": "30d"}))));
     assert_eq!(
         texts(effects.unwrap()),
-        ["the new `recordDeleteAfter` does not apply to 1 path with a setting for it: `door`"]
+        [
+            "the new `recordDeleteAfter` does not apply to 1 path with a setting for it: `door`",
+            "recordings of `yard` are now kept for 30 days"
+        ]
     );
 }
 
@@ -342,4 +364,12 @@ fn rollback_shows_no_other_camera_to_a_link() {
     node.apply(&Edit::AddPath("door".into(), fields(&json!({"source": "rtsp://public/"})))).unwrap();
     node.apply(&node.share("any", Action::Read, "door")).unwrap();
     assert_eq!(texts(node.apply(&node.rollback(0)).unwrap()), ["a read link to `door` ends"]);
+}
+
+#[test]
+fn new_path_names_existing_links() {
+    let mut node = PlannedNode::new(&json!({"paths": {"all_others": {}}}));
+    node.apply(&node.share("any", Action::Read, "door")).unwrap();
+    let effects = node.apply(&Edit::AddPath("door".into(), EditFields::new())).unwrap();
+    assert_eq!(texts(effects), ["a read link to `door` exists already, and opens the new path"]);
 }

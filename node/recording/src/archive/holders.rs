@@ -5,13 +5,15 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use tokio::time::{Instant, timeout_at};
 use weft_cluster::ownership::{MemberRecord, MemberState, NodeId, State};
 use weft_proto::id::PathName;
 
 use super::{Archive, ArchiveScope, Gathered};
 use crate::bucket::StorageHolder;
-use crate::holder::{Holder, HolderResult};
+use crate::holder::{ArchiveError, Holder, HolderResult};
 use crate::local::LocalHolder;
 use crate::remote::RemoteNode;
 
@@ -21,6 +23,8 @@ pub(crate) const STORAGE_LABEL: &str = "storage";
 /// A holder, and the name under which users know it.
 pub(crate) struct LabelledHolder {
     pub(crate) label: String,
+    /// `None` for a storage.
+    pub(crate) node: Option<NodeId>,
     pub(crate) kind: HolderKind,
 }
 
@@ -55,7 +59,7 @@ impl Archive {
 
     fn nodes_among(&self, path: Option<&PathName>, is_wanted: impl Fn(&State, NodeId) -> bool) -> Audience {
         let mut audience = Audience::default();
-        audience.add(self.fabric.node(), HolderKind::Here(self.local.clone()));
+        audience.add(self.fabric.node(), Some(self.cluster.id()), HolderKind::Here(self.local.clone()));
         // Without a quorum nobody is declared down, and each request would wait for its timeout.
         let is_alone = !self.cluster.is_edge() && !self.cluster.reaches_a_peer();
         let state = self.cluster.state().read();
@@ -67,7 +71,7 @@ impl Archive {
                 let matters = !state.is_edge(node) || path.is_none_or(|path| self.edge_may_hold(&state, node, path));
                 audience.missing.extend(matters.then(|| member.facts.name.clone()));
             } else {
-                audience.add(&member.facts.name, HolderKind::Node(RemoteNode::new(&self.fabric, node)));
+                audience.add(&member.facts.name, Some(node), HolderKind::Node(RemoteNode::new(&self.fabric, node)));
             }
         }
         // A reinstalled machine is a new node with the same label.
@@ -80,7 +84,7 @@ impl Archive {
         let config = self.config();
         let mut audience = Audience::default();
         for bucket in self.buckets.configured(&config).into_iter().filter(|_| scope == ArchiveScope::Cluster) {
-            audience.add(STORAGE_LABEL, HolderKind::Storage(StorageHolder { bucket, config: config.clone() }));
+            audience.add(STORAGE_LABEL, None, HolderKind::Storage(StorageHolder { bucket, config: config.clone() }));
         }
         audience
     }
@@ -113,8 +117,22 @@ impl Audience {
         Ok(gathered)
     }
 
-    fn add(&mut self, label: &str, kind: HolderKind) {
-        self.holders.push(Arc::new(LabelledHolder { label: label.to_owned(), kind }));
+    /// Like [`Self::ask`], but a holder that is late is missing, and all of them may be.
+    pub(crate) async fn ask_until<T, F: Future<Output = HolderResult<T>>>(
+        &self,
+        deadline: Instant,
+        ask: impl Fn(Arc<LabelledHolder>) -> F,
+    ) -> Answers<T> {
+        let timed =
+            |holder| timeout_at(deadline, ask(holder)).map(|answer| answer.unwrap_or(Err(ArchiveError::NoAnswer)));
+        self.ask(timed).await.unwrap_or_else(|_| {
+            let labels = self.holders.iter().map(|holder| &holder.label).chain(&self.missing);
+            Gathered { found: Vec::new(), missing: labels.cloned().collect() }
+        })
+    }
+
+    fn add(&mut self, label: &str, node: Option<NodeId>, kind: HolderKind) {
+        self.holders.push(Arc::new(LabelledHolder { label: label.to_owned(), node, kind }));
     }
 }
 

@@ -1,7 +1,7 @@
 //! The retention that footage remembers. Sans-IO; times are microseconds.
 //!
 //! A value that somebody states applies to all footage. If another merely takes over, because a key was dropped
-//! or a path was deleted, the existing footage is promised what it had.
+//! or a path was deleted, the existing footage is promised what it had. So is that of an earlier camera of the same name.
 
 use std::time::Duration;
 
@@ -50,9 +50,15 @@ pub(super) struct RetentionMemory {
     #[serde(flatten)]
     pub(super) setting: RetentionSetting,
     /// The revision of the configuration in which the setting was first seen.
-    revision: u64,
+    pub(super) revision: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     promises: Vec<Promise>,
+    /// The path has lost its own entry, so the next one belongs to another camera.
+    #[serde(default, rename = "isVacated", skip_serializing_if = "std::ops::Not::not")]
+    is_vacated: bool,
+    /// See [`Paths::source_id`]. It shows a new camera to a node that has missed the time without one.
+    #[serde(default, rename = "sourceId", skip_serializing_if = "Option::is_none")]
+    source_id: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +68,9 @@ struct Promise {
     before_micros: i64,
     /// The setting that has lapsed.
     setting: RetentionSetting,
+    /// No setting of the present camera ends it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_of_earlier_camera: bool,
 }
 
 impl Tier {
@@ -107,24 +116,32 @@ impl RetentionSetting {
         }
     }
 
-    fn has_same_key(&self, other: &Self) -> bool {
+    pub(super) fn has_same_key(&self, other: &Self) -> bool {
         self.source == other.source && (self.source != KeySource::Entry || self.entry == other.entry)
     }
 }
 
 impl RetentionMemory {
     pub(super) const fn new(setting: RetentionSetting, revision: u64) -> Self {
-        Self { setting, revision, promises: Vec::new() }
+        Self { setting, revision, promises: Vec::new(), is_vacated: false, source_id: None }
     }
 
     /// For footage whose memory is lost. It is held until somebody releases it or states a retention.
     pub(super) fn lost(setting: RetentionSetting, revision: u64) -> Self {
         let unknown = RetentionSetting { after_micros: FOREVER, ..setting.clone() };
-        Self { setting, revision, promises: vec![Promise { before_micros: FOREVER, setting: unknown }] }
+        let mut memory = Self::new(setting, revision);
+        memory.promise(unknown);
+        memory
+    }
+
+    /// Notes that the path has no entry of its own, or had none for a moment.
+    pub(super) fn vacate(&mut self, path: &PathName) {
+        self.is_vacated |= self.setting.entry == path.as_str();
     }
 
     /// Applies a setting. A new promise covers all dates until it is [settled](Self::settle).
     pub(super) fn update(&mut self, new: RetentionSetting, change: ChangeContext<'_>) {
+        self.notice_new_camera(&new, change);
         // The data folder has been lost or restored, or this node lags behind another that shares the files.
         let has_gone_back = change.revision < self.revision;
         if new == self.setting {
@@ -137,9 +154,22 @@ impl RetentionMemory {
         if has_gone_back || !old.is_replaced_on_purpose(new, change) {
             self.promise(old);
         } else if new.is_own(change.path) && (new.after_micros != old.after_micros || !new.has_same_key(&old)) {
-            self.promises.clear();
+            self.promises.retain(|promise| promise.is_of_earlier_camera);
         } else if new.source != KeySource::BuiltIn && !new.has_same_key(&old) {
-            self.promises.retain(|promise| !promise.setting.has_same_key(new));
+            self.promises.retain(|promise| promise.is_of_earlier_camera || !promise.setting.has_same_key(new));
+        }
+    }
+
+    fn notice_new_camera(&mut self, new: &RetentionSetting, ChangeContext { path, paths, .. }: ChangeContext<'_>) {
+        if !paths.has_name(path) {
+            return self.vacate(path);
+        }
+        let earlier = std::mem::replace(&mut self.source_id, paths.source_id(path));
+        let has_other_source = earlier.is_some() && earlier != self.source_id;
+        // A new address alone does not make it another camera.
+        if std::mem::take(&mut self.is_vacated) || has_other_source && *new != self.setting {
+            self.promise(self.setting.clone());
+            self.promises.iter_mut().for_each(|promise| promise.is_of_earlier_camera = true);
         }
     }
 
@@ -165,13 +195,20 @@ impl RetentionMemory {
         covering.map(|promise| promise.setting.effective_micros()).max().unwrap_or(0)
     }
 
+    /// Whether footage of this date is from an earlier camera.
+    pub(super) fn is_inherited(&self, date: i64) -> bool {
+        self.promises.iter().any(|promise| promise.is_of_earlier_camera && date < promise.before_micros)
+    }
+
     /// It is also made if the new retention is as long, because that may be shortened later.
     fn promise(&mut self, mut lapsed: RetentionSetting) {
         let is_full = self.promises.len() >= PROMISES_MAX;
+        let mut is_of_earlier_camera = false;
         if let Some(last) = self.promises.pop_if(|_| is_full) {
+            is_of_earlier_camera = last.is_of_earlier_camera;
             lapsed = std::cmp::max_by_key(lapsed, last.setting, RetentionSetting::effective_micros);
         }
-        self.promises.push(Promise { before_micros: FOREVER, setting: lapsed });
+        self.promises.push(Promise { before_micros: FOREVER, setting: lapsed, is_of_earlier_camera });
     }
 }
 
@@ -228,6 +265,16 @@ mod tests {
         assert_eq!(kept_after(&[OWN, BARE, &shorter(OWN)]), 2);
         assert_eq!(kept_after(&[DEFAULTS, BARE, &shorter(DEFAULTS)]), 2);
         assert_eq!(kept_after(&["paths: {cam: }", BARE]), 1);
+    }
+
+    #[test]
+    fn new_camera_shortens_nothing() {
+        let [three, two] = ["3d", "2d"].map(|days| OWN.replace("30d", days));
+        assert_eq!(kept_after(&[OWN, OTHERS, &three, &two]), 30);
+        let from = |yaml: &str, host: &str| yaml.replace("record:", &format!("source: 'rtsp://{host}/', record:"));
+        assert_eq!(kept_after(&[&from(OWN, "a"), &from(&three, "b")]), 30);
+        assert_eq!(kept_after(&[&from(OWN, "a"), &from(OWN, "b"), &from(&three, "b")]), 3);
+        assert_eq!(kept_after(&[&from(OWN, "me:1@a"), &from(&three, "me:2@a")]), 3);
     }
 
     #[test]

@@ -68,6 +68,8 @@ pub(crate) struct Retention {
     leftovers: Mutex<BTreeMap<String, Leftovers>>,
     /// The releases that the disks and the storages have yet to carry out.
     releases: Mutex<[Option<Release>; 2]>,
+    /// The removed paths that they have yet to note. A name can be used again before the next survey.
+    removed: Mutex<[BTreeSet<PathName>; 2]>,
 }
 
 /// The footage that a user has released from being held.
@@ -93,6 +95,7 @@ impl Retention {
             notes: ArcSwap::default(),
             leftovers: Mutex::default(),
             releases: Mutex::default(),
+            removed: Mutex::default(),
             files,
             buckets,
             metrics,
@@ -102,6 +105,11 @@ impl Retention {
     /// Reports the revision of the configuration.
     pub(crate) fn set_revision(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
+    }
+
+    /// Reports paths that have lost their entries.
+    pub(crate) fn note_removed(&self, paths: &[PathName]) {
+        self.removed.lock().iter_mut().for_each(|pending| pending.extend(paths.iter().cloned()));
     }
 
     /// Has the held footage of one path deleted, or that of all. The latter also makes this node believe its clock.
@@ -149,6 +157,10 @@ impl Retention {
     /// Identifies the root of a series among all nodes, which may share it.
     pub(crate) fn folder_id(&self, series: &Series) -> String {
         self.notes.load().get(&series.place.root).map(|notes| notes.id.clone()).unwrap_or_default()
+    }
+
+    fn take_removed(&self, tier: Tier) -> BTreeSet<PathName> {
+        std::mem::take(&mut self.removed.lock()[tier as usize])
     }
 
     fn take_release(&self, tier: Tier) -> Option<Release> {

@@ -2,7 +2,7 @@
 //!
 //! The model knows the true time and the user's intent. The rules see only what a node sees.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
@@ -59,6 +59,8 @@ struct Segment {
     is_confirmed: bool,
     /// The retention that it is owed whatever the settings say.
     owed: [i64; 2],
+    /// The same for footage of an earlier camera, which only a release ends.
+    inherited: [i64; 2],
 }
 
 struct World<'a> {
@@ -169,7 +171,9 @@ impl<'a> World<'a> {
         self.round(false)?;
         let own = self.settings.own.map_or(Some(1), |own| own[0]);
         self.state([own, Some(2)]);
-        self.round(false)?;
+        // An earlier camera may have kept its footage for ever.
+        let is_kept = self.rules(1).is_some_and(|rules| rules.retention.is_inherited(i64::MIN));
+        self.round(is_kept)?;
         for _ in 0..2 {
             self.pass(200 * DAY);
             self.round(false)?;
@@ -205,6 +209,13 @@ impl<'a> World<'a> {
 
     /// The user writes these values into the path's entry.
     fn state(&mut self, own: [Option<i64>; 2]) {
+        if self.settings.own.is_none() {
+            for segment in &mut self.segments {
+                for tier in (0..2).filter(|tier| segment.bytes[*tier].is_some()) {
+                    segment.inherited[tier] = segment.inherited[tier].max(self.in_force[tier]);
+                }
+            }
+        }
         let before = self.settings.own.replace(own).unwrap_or_default();
         for tier in 0..2 {
             if own[tier].is_some() && own[tier] != before[tier] {
@@ -305,7 +316,7 @@ impl<'a> World<'a> {
         if self.without == Some(Without::Memory) {
             *notes = RetentionNotes::default();
         }
-        let history = ConfigHistory { previous: config, config, revision: self.revision };
+        let history = ConfigHistory { previous: config, config, revision: self.revision, removed: &BTreeSet::new() };
         let applied = notes.apply((&cam(), ""), TIERS[tier], history, |config| config.path(&cam()).is_some());
         let dates = self.segments.iter().filter(|segment| segment.bytes[tier].is_some()).map(|segment| segment.date);
         let horizon = dates.clone().map(|date| date + 1).fold(self.now + self.clock_error, i64::max);
@@ -330,7 +341,10 @@ impl<'a> World<'a> {
         }
         if is_released {
             self.notes.iter_mut().for_each(|notes| notes.release(None));
-            self.segments.iter_mut().for_each(|segment| segment.owed = [0; 2]);
+            for segment in &mut self.segments {
+                segment.owed = [0; 2];
+                segment.inherited = [0; 2];
+            }
         }
         Ok(())
     }
@@ -383,7 +397,9 @@ impl<'a> World<'a> {
         let segment = &mut self.segments[index];
         segment.bytes[tier] = None;
         self.deleted[cause] += 1;
-        let has_expired = |tier: usize| self.now - segment.born >= self.in_force[tier].max(segment.owed[tier]);
+        let has_expired = |tier: usize| {
+            self.now - segment.born >= self.in_force[tier].max(segment.owed[tier]).max(segment.inherited[tier])
+        };
         if segment.is_protected {
             return Err("a protected file was deleted");
         }

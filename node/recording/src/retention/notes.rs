@@ -1,6 +1,6 @@
 //! The file in which footage remembers its rules: one at the root of each `recordPath`, and one in each second storage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -39,6 +39,8 @@ pub(super) struct ConfigHistory<'a> {
     pub(super) previous: &'a Config,
     pub(super) config: &'a Config,
     pub(super) revision: u64,
+    /// The paths that have lost their entries in between.
+    pub(super) removed: &'a BTreeSet<PathName>,
 }
 
 /// The rules for some footage in one survey.
@@ -60,13 +62,16 @@ impl RetentionNotes {
         &mut self,
         (path, pattern): (&PathName, &str),
         tier: Tier,
-        ConfigHistory { previous, config, revision }: ConfigHistory<'_>,
+        ConfigHistory { previous, config, revision, removed }: ConfigHistory<'_>,
         is_assigned: impl Fn(&Config) -> bool,
     ) -> Option<AppliedRules> {
         let change = |paths| ChangeContext { path, paths, revision };
         let noted = self.paths.get(path.as_str()).and_then(|series| series.get(pattern)).cloned();
-        let before =
+        let mut before =
             noted.or_else(|| is_assigned(previous).then(|| self.follow(None, tier, change(&previous.paths)))?);
+        if removed.contains(path) || config.paths.lacks_name(path) {
+            before.iter_mut().flat_map(SeriesRules::memories).for_each(|memory| memory.vacate(path));
+        }
         let old_setting = before.as_ref().map(|rules| rules.retention.setting.clone());
         let is_current = is_assigned(config);
         let mut rules = if is_current { self.follow(before, tier, change(&config.paths)) } else { before }?;

@@ -94,13 +94,15 @@ impl Retention {
         let mut schedule = Schedule::new();
         let mut previous = self.files.config.load_full();
         let mut unsaved = BTreeMap::<String, UnsavedNotes>::new();
+        let mut removed = BTreeSet::new();
         self.first_survey().await;
         loop {
             let revision = self.revision.load(Ordering::Relaxed);
             let config = self.files.config.load_full();
+            removed.extend(self.take_removed(Tier::Storage));
             let after = |record: &RecordConfig| record.upload().and(record.upload_delete_after);
             if schedule.follow(&config, after, STORAGE_ROUND_MAX, IDLE_STORAGE_ROUND) {
-                schedule.wants_survey |= !has_same_retention(&previous.paths, &config.paths);
+                schedule.wants_survey |= !removed.is_empty() || !has_same_retention(&previous.paths, &config.paths);
             }
             let buckets = if is_first_node(&cluster) { self.buckets.configured(&config) } else { Vec::new() };
             let places: Vec<String> = buckets.iter().map(|bucket| bucket.target.identity()).collect();
@@ -109,12 +111,13 @@ impl Retention {
             let deletes = release.is_some() || !buckets.is_empty() && schedule.is_due();
             if buckets.is_empty() {
                 previous = config;
+                removed.clear();
             } else if deletes || schedule.is_survey_due() {
                 let begun = Instant::now();
                 // A bucket tells its time with any response.
                 join_all(buckets.iter().map(|bucket| bucket.claim())).await;
                 let deletes = self.hear_clocks(&cluster, schedule.started).await && deletes;
-                let history = ConfigHistory { previous: &previous, config: &config, revision };
+                let history = ConfigHistory { previous: &previous, config: &config, revision, removed: &removed };
                 let clock = &self.timekeeper.read();
                 let mut notes: Vec<_> = places.iter().map(|place| unsaved.remove(place).unwrap_or_default()).collect();
                 let rounds = buckets.iter().zip(&mut notes).map(|(bucket, unsaved)| {
@@ -133,6 +136,7 @@ impl Retention {
                 // A storage that was down has not noted the earlier settings yet.
                 if outcomes.iter().all(Result::is_ok) {
                     previous = config;
+                    removed.clear();
                 }
             }
             sleep(ROUND_MIN).await;

@@ -81,7 +81,8 @@ impl Retention {
         let revision = self.revision.load(Ordering::Relaxed);
         let config = self.files.config.load_full();
         let previous = std::mem::replace(&mut state.previous, config.clone());
-        let history = ConfigHistory { previous: &previous, config: &config, revision };
+        let removed = &self.take_removed(Tier::Disk);
+        let history = ConfigHistory { previous: &previous, config: &config, revision, removed };
         let places = self.places_since(&previous, &config);
         let stored = self.read_notes(&places, &mut state);
         let mut notes: BTreeMap<_, _> =

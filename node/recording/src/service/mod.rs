@@ -13,8 +13,9 @@ use futures_util::future::join_all;
 use prometheus::proto::MetricFamily;
 use tokio::sync::watch;
 use weft_cluster::membership::Cluster;
-use weft_config::Paths;
+use weft_config::{ChangeEffect, Paths};
 use weft_proto::id::PathName;
+use weft_serve::server::PeerResponder;
 use weft_serve::session::Services;
 
 use self::responder::Responder;
@@ -99,8 +100,9 @@ impl Recording {
         &self.archive
     }
 
-    /// Applies the current configuration, which has this revision.
-    pub fn reconfigure(&self, revision: u64) {
+    /// Applies the current configuration, which has this revision and has removed these paths.
+    pub fn reconfigure(&self, revision: u64, removed: &[PathName]) {
+        self.retention.note_removed(removed);
         self.retention.set_revision(revision);
         self.archive.recorders.reconfigure();
         self.reconfigured.send_replace(());
@@ -111,9 +113,14 @@ impl Recording {
         self.archive.recorders.finish().await;
     }
 
-    /// Describes the footage that a change from `old` to `new` makes expire. `only` names the entries that may differ.
-    pub async fn forecast(&self, old: &Paths, new: &Paths, only: Option<&[&str]>) -> Vec<String> {
+    /// Lists the effects on footage of a change from `old` to `new`. `only` names the entries that may differ.
+    pub async fn forecast(&self, old: &Paths, new: &Paths, only: Option<&[&str]>) -> Vec<ChangeEffect> {
         self.retention.forecast(&self.archive, old, new, only).await
+    }
+
+    /// Responds to the forecasts of other nodes.
+    pub fn peer_responder(&self) -> PeerResponder {
+        self.retention.clone().peer_responder(self.archive.cluster.clone())
     }
 
     /// Makes all nodes delete the held footage of one path, or of all. Returns the labels of those that did not answer.

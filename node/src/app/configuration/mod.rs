@@ -155,17 +155,21 @@ impl ConfigManager {
         !self.is_whole() && self.in_force.load().document.whole.is_none()
     }
 
-    /// Describes the footage that an edit makes expire. A node waits for a moment before it deletes that.
-    async fn expiry(&self, edit: &Edit, before: &Paths, after: &Paths) -> Vec<String> {
-        let entries = edit.paths().filter(|_| !matches!(edit, Edit::Defaults(_)));
-        self.recording.forecast(before, after, entries.as_deref()).await
+    /// The part of a plan that needs facts from the nodes. A node waits for a moment before it deletes footage.
+    async fn gathered_effects(&self, only: Option<&[&str]>, before: &Paths, after: &Config) -> Vec<ChangeEffect> {
+        let mut effects = self.recording.forecast(before, &after.paths, only).await;
+        let entries = unplaceable(after, &self.cluster.state().read(), only);
+        let warning = sites::describe_unplaceable(&entries);
+        effects.extend(warning.and_then(|text| ChangeEffect::on_paths(EffectKind::SourceUnplaced, entries, |_| text)));
+        effects
     }
 
-    /// Warns if an edit names nodes that the cluster does not have.
-    fn placement_warning(&self, edit: &Edit, config: &Config) -> Option<String> {
-        let named = edit.paths().filter(|_| !matches!(edit, Edit::Defaults(_)));
-        let entries = unplaceable(config, &self.cluster.state().read(), named.as_deref());
-        sites::describe_unplaceable(&entries).inspect(|warning| warn!("{warning}"))
+    /// Logs the plan of a changed file.
+    pub(super) fn log_reload(self: Arc<Self>, before: &EffectiveConfig, after: &EffectiveConfig) {
+        log_plan(&after.plan_since(before));
+        let paths = before.config.paths.clone();
+        let config = after.config.clone();
+        actix_rt::spawn(async move { log_plan(&self.gathered_effects(None, &paths, &config).await) });
     }
 
     fn revision_zero(&self) -> Document {
@@ -175,10 +179,11 @@ impl ConfigManager {
 }
 
 /// Logs the consequences of a change that has been made.
-pub(super) fn log_plan(plan: &[ChangeEffect]) {
+fn log_plan(plan: &[ChangeEffect]) {
     for ChangeEffect { kind, text, .. } in plan {
         match kind {
             EffectKind::PasswordRemoved => warn!("{text}"),
+            kind if kind.is_warning() => warn!("{text}"),
             _ => info!("{text}"),
         }
     }
@@ -221,8 +226,9 @@ impl ConfigSource for ConfigManager {
             }
             log_plan(&response.plan);
             let after = self.in_force.load_full();
-            response.consequences = self.expiry(&change.edit, &before, &after.config.paths).await;
-            response.consequences.extend(self.placement_warning(&change.edit, &after.config));
+            let gathered = self.gathered_effects(change.edit.affected_paths().as_deref(), &before, &after.config).await;
+            log_plan(&gathered);
+            response.plan.extend(gathered);
             Ok(response)
         }
         .boxed()
@@ -242,20 +248,23 @@ impl ConfigSource for ConfigManager {
             // Without a quorum the local state may be stale, but it is the best available.
             let _ = self.cluster.catch_up(CATCH_UP_TIMEOUT).await;
             let now = self.newest().await?;
-            let before = now.config.paths.clone();
+            let before = now.clone();
             let tried = blocking(move || {
                 let (revision, mut draft) = (now.revision, Draft::new(now));
                 let AcceptedEdit { warnings, plan } = draft.accept_with_plan(draft.prepare(&edit)?, &edit)?;
-                let response =
-                    DryRunResponse { revision, warnings, plan, expiry: Vec::new(), differences: draft.differences() };
+                let response = DryRunResponse { revision, warnings, plan, differences: draft.differences() };
                 Ok::<_, ConfigError>((response, edit, draft))
             });
-            let (response, edit, draft) = tried.await??;
+            let (mut response, edit, draft) = tried.await??;
             if !is_privileged {
                 let is_guess = response.differences.iter().any(Difference::changes_secret);
                 self.guesses.lock().admit(is_guess, self.clock.now())?;
             }
-            Ok(DryRunResponse { expiry: self.expiry(&edit, &before, draft.paths()).await, ..response })
+            let after = Config { paths: draft.paths().clone(), ..before.config.clone() };
+            response
+                .plan
+                .extend(self.gathered_effects(edit.affected_paths().as_deref(), &before.config.paths, &after).await);
+            Ok(response)
         }
         .boxed()
     }

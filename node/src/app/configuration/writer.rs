@@ -258,7 +258,7 @@ impl ConfigManager {
             warn!(revision, "a configuration revision is committed, but not yet applied on this node");
         }
         let mut written = |AcceptedEdit { warnings, plan }| WrittenChange {
-            response: WriteResponse { revision, warnings, plan, consequences: Vec::new() },
+            response: WriteResponse { revision, warnings, plan },
             is_first: std::mem::take(&mut is_new),
         };
         outcomes.into_iter().map(|outcome| outcome.map(&mut written)).collect()

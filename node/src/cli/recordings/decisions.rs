@@ -7,12 +7,13 @@ use url::form_urlencoded;
 use weft_base::text::sanitize;
 use weft_proto::id::PathName;
 use weft_recording::Amount;
+use weft_recording::status::RecordingStatus;
 
 use super::{DISK_TIMEOUT, path_name, status};
 use crate::cli::client::{ApiClient, ApiClientError};
 use crate::cli::prompt::{confirm, is_terminal};
-use crate::cli::say;
 use crate::cli::table::text;
+use crate::cli::{complain, say};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ReleaseArgs {
@@ -38,7 +39,10 @@ pub(in crate::cli) struct AdoptArgs {
 
 pub(super) fn release(args: &ReleaseArgs, api: &ApiClient) -> Result<(), ApiClientError> {
     let name = args.path.as_ref().map(PathName::as_str);
-    let paths = status::fetch(api)?.paths;
+    let RecordingStatus { paths, missing_nodes, .. } = status::fetch(api)?;
+    if !missing_nodes.is_empty() {
+        complain(&sanitize(&format!("warning: {} could not be asked, and may hold more", missing_nodes.join(", "))));
+    }
     let mut held: Amount =
         paths.iter().filter(|path| name.is_none_or(|name| name == path.name)).map(|path| path.held).sum();
     if !args.dry_run {
@@ -48,7 +52,7 @@ pub(super) fn release(args: &ReleaseArgs, api: &ApiClient) -> Result<(), ApiClie
         held = api.send_within(Method::POST, &route("release", "path", name), DISK_TIMEOUT)?;
     }
     if api.json {
-        say(&json!({"segments": held.segments, "bytes": held.bytes, "dryRun": args.dry_run}).to_string());
+        say(&json!({"segments": held.segments, "bytes": held.bytes, "dryRun": args.dry_run, "missingNodes": missing_nodes}).to_string());
     } else {
         say(&format!("{} {held}.", if args.dry_run { "Would delete" } else { "The nodes are deleting" }));
     }

@@ -14,7 +14,7 @@ import { sentence } from './format.js';
 const NEVER = { 'If-Match': '"18446744073709551615"' };
 
 /** The effects in a plan that a form's user has not asked for. */
-const SURPRISES = ['passwordRemoved', 'pathCovered', 'pathUncovered', 'linkEnded', 'defaultOverridden'];
+const SURPRISES = ['passwordRemoved', 'pathCovered', 'pathUncovered', 'linkEnded', 'defaultOverridden', 'footageInherited'];
 
 /** How often a change is repeated while others change something else. */
 const ATTEMPTS = 5;
@@ -75,6 +75,7 @@ async function preview(/** @type {Plan} */ { steps: [{ method, path, body }], hi
   const trial = await send(method, `${path}?dryRun=true`, body, NEVER);
   const warnings = /** @type {string[]} */ (trial.warnings).map((text) => alert(/will be deleted/.test(text) ? 'error' : 'warning', sentence(text)));
   const effects = /** @type {{ kind: string, text: string }[]} */ (trial.plan ?? [])
+    .filter(({ text }) => !trial.warnings.includes(text))
     .map(({ kind, text }) => (SURPRISES.includes(kind) ? alert('warning', sentence(text)) : h('p', {}, sentence(text))));
   return [effects, warnings, !hidesKeys && trial.differences.length > 0 && differences(trial.differences)];
 }

@@ -1,0 +1,112 @@
+//! Gets the facts for a forecast that only a holder has. Releases before 0.4.0 do not respond.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use weft_cluster::membership::Cluster;
+use weft_proto::id::PathName;
+use weft_serve::server::PeerResponder;
+
+use super::Forecast;
+use crate::amount::Amount;
+use crate::archive::{HolderKind, LabelledHolder};
+use crate::files::json;
+use crate::local::{LocalFiles, Reach};
+use crate::retention::Retention;
+use crate::retention::memory::RetentionMemory;
+use crate::retention::notes::{NOTES_FILE, RetentionNotes};
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The identity of a storage for each path.
+pub(super) type PathStorages = BTreeMap<String, String>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum ForecastQuery {
+    RetentionMemoryOf(String),
+    UploadBacklogOf(PathStorages),
+}
+
+impl Forecast<'_> {
+    /// The retention that a holder remembers for a path.
+    pub(super) async fn memory_at(&self, holder: &LabelledHolder, path: &PathName) -> Option<RetentionMemory> {
+        match &holder.kind {
+            HolderKind::Here(_) => self.retention.newest_memory(path),
+            HolderKind::Node(_) => self.query(holder, ForecastQuery::RetentionMemoryOf(path.to_string())).await,
+            HolderKind::Storage(storage) => {
+                let mut notes: RetentionNotes = json::parse(&storage.bucket.get_small(NOTES_FILE).await.ok()?).ok()?;
+                Some(notes.paths.remove(path.as_str())?.into_values().next()?.retention)
+            }
+        }
+    }
+
+    /// The files of a node that these storages have not confirmed.
+    pub(super) async fn backlog_at(
+        &self,
+        holder: &LabelledHolder,
+        storages: PathStorages,
+    ) -> Option<BTreeMap<String, Amount>> {
+        if holder.is_here() {
+            backlog(self.retention.files.clone(), storages).await
+        } else {
+            self.query(holder, ForecastQuery::UploadBacklogOf(storages)).await
+        }
+    }
+
+    async fn query<T: DeserializeOwned>(&self, holder: &LabelledHolder, query: ForecastQuery) -> Option<T> {
+        let queries = vec![(holder.node?, serde_json::to_vec(&query).ok()?)];
+        let responses = self.archive.cluster.query_client().query_each(queries, QUERY_TIMEOUT).await;
+        serde_json::from_slice(&responses.parts.first()?.answer).ok()
+    }
+}
+
+impl Retention {
+    /// Responds to the forecasts of core nodes.
+    pub(crate) fn peer_responder(self: Arc<Self>, cluster: Cluster) -> PeerResponder {
+        Box::new(move |from, query| {
+            let query = serde_json::from_slice(query).ok()?;
+            let is_core = cluster.state().read().is_core(from);
+            is_core.then(|| self.clone().answer(query).boxed_local())
+        })
+    }
+
+    async fn answer(self: Arc<Self>, query: ForecastQuery) -> Vec<u8> {
+        let response = match query {
+            ForecastQuery::RetentionMemoryOf(path) => {
+                serde_json::to_vec(&PathName::new(&path).ok().and_then(|path| self.newest_memory(&path)))
+            }
+            ForecastQuery::UploadBacklogOf(storages) => {
+                serde_json::to_vec(&backlog(self.files.clone(), storages).await)
+            }
+        };
+        response.unwrap_or_default()
+    }
+
+    /// A change applies to the place that the path was last recorded to.
+    fn newest_memory(&self, path: &PathName) -> Option<RetentionMemory> {
+        self.remembered(path).into_iter().map(|rules| rules.retention).max_by_key(|memory| memory.revision)
+    }
+}
+
+async fn backlog(files: Arc<LocalFiles>, storages: PathStorages) -> Option<BTreeMap<String, Amount>> {
+    let count = move || {
+        let mut amounts = BTreeMap::<String, Amount>::new();
+        files.visit(&files.places(&files.config.load()), Reach::Nearby, |series, segment| {
+            if let Some(storage) = storages.get(series.path.as_str())
+                && !files.ledger.is_confirmed(storage, &segment.file)
+                && let Ok(metadata) = fs::metadata(&segment.file)
+            {
+                *amounts.entry(series.path.to_string()).or_default() += Amount::of(metadata.len());
+            }
+        });
+        amounts
+    };
+    spawn_blocking(count).await.ok()
+}
