@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::FutureExt;
 use weft_admin::api::{
     ClusterBackup, ClusterError, ClusterFuture, ClusterSource, ConfigSource as _, DetourView, LoadView, MoveTarget,
-    NamedNode, NodeView, PathView, RelayLinkView, StatusView, Timestamp, WhyView,
+    NamedNode, NodeChange, NodeView, PathView, RelayLinkView, StatusView, Timestamp, WhyView,
 };
 use weft_cluster::membership::{Cluster, Detour, MemberStatus, NodeStatus, OwnershipHistory, PathHistory};
 use weft_cluster::ownership::{
@@ -15,6 +15,7 @@ use weft_cluster::ownership::{
 };
 use weft_cluster::raft::ProposeError;
 use weft_cluster::relay::{LinkDirection, RelayLink, Relays};
+use weft_config::ChangeEffect;
 use weft_config::policy::unplaceable;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
@@ -33,7 +34,7 @@ pub(super) struct ClusterApi {
     /// `None` on a standalone node.
     relays: Option<Relays>,
     offers: Arc<SourceOffers>,
-    config: Arc<ConfigManager>,
+    pub(super) config: Arc<ConfigManager>,
 }
 
 /// How long a read waits to catch up with the leader before it falls back to local state.
@@ -197,9 +198,8 @@ const fn state_name(node: &NodeStatus) -> &'static str {
 fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[RelayLink]) -> NodeView {
     let mut reaches: Vec<String> = node.reaches.iter().map(|other| name_in(status, *other)).collect();
     reaches.sort_unstable();
-    let (scope, metered) = (node.edge.then(|| state.scope(node.id).patterns()), state.is_metered(node.id));
     // The last measurement says nothing about a node that is silent.
-    let link = node.link.filter(|_| !node.suspect && node.state != MemberState::Down);
+    let link = if node.suspect || node.state == MemberState::Down { None } else { node.link };
     NodeView {
         id: node.id.to_string(),
         name: node.facts.name.clone(),
@@ -207,9 +207,9 @@ fn node_view(state: &State, status: &MemberStatus, node: &NodeStatus, links: &[R
         state: state_name(node),
         has_stopped: node.has_stopped,
         role: node.role(),
-        scope,
+        scope: node.edge.then(|| state.scope(node.id).patterns()),
         remote_address: None,
-        metered,
+        metered: state.is_metered(node.id),
         version: node.facts.version.clone(),
         address: node.facts.address.clone(),
         incarnation: node.incarnation,
@@ -358,11 +358,7 @@ impl ClusterSource for ClusterApi {
             self.refuse_on_edge()?;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
-            if status.nodes.len() == 1 {
-                return Err(ClusterError::Conflict(format!(
-                    "{node} is the only node and cannot be removed: stop it instead"
-                )));
-            }
+            refuse_last_node(&status, known)?;
             if !force && !can_spare(&status, known) {
                 let message = format!("removing {node} would leave the cluster without a quorum");
                 return Err(ClusterError::Conflict(message + "; `--force` removes it anyway"));
@@ -379,6 +375,10 @@ impl ClusterSource for ClusterApi {
             }
         }
         .boxed()
+    }
+
+    fn plan(&self, node: String, change: NodeChange) -> ClusterFuture<'_, Vec<ChangeEffect>> {
+        self.plan_change(node, change).boxed()
     }
 
     fn named(&self, node: String) -> ClusterFuture<'_, NamedNode> {
@@ -440,12 +440,22 @@ pub(super) fn named<'a>(status: &'a MemberStatus, node: &str) -> Result<&'a Node
 }
 
 /// Whether a majority of the remaining voters works. The only voter hands its vote to another core node.
-fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
-    let works = |other: &&NodeStatus| other.state.is_running() && !other.suspect && !other.is_lagging;
+pub(super) fn can_spare(status: &MemberStatus, node: &NodeStatus) -> bool {
     let others = status.nodes.iter().filter(|other| other.id != node.id && !other.edge);
     let voters = others.clone().filter(|other| other.voter);
     match voters.clone().count() {
-        0 => others.clone().any(|other| works(&other)),
-        count => voters.filter(works).count() > count / 2,
+        0 => others.clone().any(is_working),
+        count => voters.filter(|voter| is_working(voter)).count() > count / 2,
     }
+}
+
+pub(super) fn is_working(node: &NodeStatus) -> bool {
+    node.state.is_running() && !node.suspect && !node.is_lagging
+}
+
+pub(super) fn refuse_last_node(status: &MemberStatus, node: &NodeStatus) -> Result<(), ClusterError> {
+    if status.nodes.len() > 1 {
+        return Ok(());
+    }
+    Err(ClusterError::Conflict(format!("{} is the only node and cannot be removed: stop it instead", node.facts.name)))
 }

@@ -8,7 +8,7 @@ use weft_admin::api::{
     ClusterError, ClusterFuture, EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView,
 };
 use weft_base::clock::unix_micros;
-use weft_cluster::membership::{FleetError, InviteError};
+use weft_cluster::membership::{FleetError, InviteError, NodeStatus};
 use weft_cluster::ownership::{FleetChange, NodeId, OpenToken, PathScope, ReturningEdge, TokenHash};
 use weft_proto::time::WallClock;
 use weft_proto::wire::check_in::{EdgeRefusal, RefusedBox};
@@ -106,9 +106,7 @@ impl FleetSource for ClusterApi {
             self.refresh().await;
             let status = self.member_status().await?;
             let known = named(&status, &node)?;
-            if !known.edge {
-                return Err(ClusterError::Conflict(format!("{node} is a core node, and has all paths")));
-            }
+            refuse_core_node(known)?;
             let change = FleetChange::SetScope { node: known.id, scope: scope.patterns() };
             self.cluster.change_fleet(change).await.map_err(not_changed)?;
             Ok(EdgeScopeView { id: known.id.to_string(), name: known.facts.name.clone(), paths: scope.patterns() })
@@ -128,6 +126,13 @@ impl FleetSource for ClusterApi {
         }
         .boxed()
     }
+}
+
+pub(super) fn refuse_core_node(node: &NodeStatus) -> Result<(), ClusterError> {
+    if node.edge {
+        return Ok(());
+    }
+    Err(ClusterError::Conflict(format!("{} is a core node, and has all paths", node.facts.name)))
 }
 
 /// The beginning of the hash, which is too short to use the token.

@@ -18,6 +18,7 @@ mod inspect_url;
 mod load;
 mod lone_node;
 mod moves;
+mod node_plan;
 mod offers;
 mod peer_queries;
 mod preflight;

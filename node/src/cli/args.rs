@@ -11,6 +11,7 @@ use weft_config::{LoadSource, Override, OverrideValue, suggestion};
 use super::cameras::CamerasCommand;
 use super::credentials::CredentialArgs;
 use super::inspect::InspectArgs;
+use super::node_plan::PlanArgs;
 use super::paths::PathFilter;
 use super::recordings::RecordingsCommand;
 use super::service::ServiceCommand;
@@ -160,6 +161,8 @@ pub(super) enum ClusterCommand {
         #[arg(long, conflicts_with = "paths")]
         none: bool,
         #[command(flatten)]
+        plan: PlanArgs,
+        #[command(flatten)]
         ask: ApiArgs,
     },
     /// Let an edge in again after `restore`
@@ -182,6 +185,8 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
+        plan: PlanArgs,
+        #[command(flatten)]
         ask: ApiArgs,
     },
     /// Empty a node before stopping it: refuse new clients, transfer leadership, ask clients to reconnect elsewhere
@@ -194,6 +199,9 @@ pub(super) enum ClusterCommand {
         /// Disconnect the remaining clients after this time
         #[arg(long, value_name = "TIME", value_parser = duration)]
         deadline: Option<Duration>,
+        /// Only show what would happen to the quorum, to cameras and to footage
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         ask: ApiArgs,
     },

@@ -12,7 +12,7 @@ use super::args::ClusterCommand;
 use super::client::{ApiClient, ApiClientError};
 use super::data_folder::{leave, offline, recover, restore};
 use super::table::{age, some, table, text};
-use super::{balance, complain, drain, fleet, problems, reach, say};
+use super::{balance, complain, drain, fleet, node_plan, problems, reach, say};
 
 /// Runs a `weft cluster` subcommand.
 pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
@@ -42,9 +42,12 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             let message = |token: &Value| format!("token {} is revoked", text(&token["id"]));
             change(&api(client), Method::DELETE, &format!("/cluster/tokens/{id}"), None, message)
         }
-        ClusterCommand::Scope { node, paths, ask: client, .. } => {
+        ClusterCommand::Scope { node, paths, plan, ask: client, .. } => {
             let request = json!({"paths": paths});
-            change(&api(client), Method::POST, &format!("/cluster/nodes/{node}/scope"), Some(request), fleet::scope)
+            let api = &api(client);
+            plan.run(api, &node_plan::route(&node, "scope", &paths), || {
+                change(api, Method::POST, &format!("/cluster/nodes/{node}/scope"), Some(request), fleet::scope)
+            })
         }
         ClusterCommand::Approve { node, paths, ask: client } => {
             let request = (!paths.is_empty()).then(|| json!({"paths": paths}));
@@ -56,12 +59,15 @@ pub(super) fn run(task: ClusterCommand, source: &LoadSource) -> Exit {
             };
             change(&api(client), Method::POST, "/cluster/rekey", None, message)
         }
-        ClusterCommand::Remove { node, force, ask: client } => {
+        ClusterCommand::Remove { node, force, plan, ask: client } => {
             let path = format!("/cluster/nodes/{node}{}", if force { "?force=true" } else { "" });
             let message = |node: &Value| format!("node {} ({}) is removed", text(&node["name"]), text(&node["id"]));
-            change(&api(client), Method::DELETE, &path, None, message)
+            let api = &api(client);
+            plan.run(api, &node_plan::route(&node, "remove", &[]), || change(api, Method::DELETE, &path, None, message))
         }
-        ClusterCommand::Drain { node, wait, deadline, ask: client } => drain::begin(&api(client), node, deadline, wait),
+        ClusterCommand::Drain { node, wait, deadline, dry_run, ask: client } => {
+            drain::begin(&api(client), node, deadline, wait, dry_run)
+        }
         ClusterCommand::Undrain { node, ask: client } => drain::end(&api(client), node),
         ClusterCommand::Backup { file, ask: client } if file == Path::new("-") => {
             backup_to_stdout(&api(client)).map_or_else(|error| finish(Err(error)), |()| Exit::Ok)

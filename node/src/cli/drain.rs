@@ -10,6 +10,7 @@ use weft_base::text::count;
 
 use super::client::ApiClient;
 use super::cluster::finish;
+use super::node_plan::{self, PlanArgs};
 use super::table::text;
 use super::{complain, say};
 
@@ -23,19 +24,33 @@ const GRACE: Duration = Duration::from_secs(10);
 const VOTE_HANDOVER: Duration = Duration::from_secs(2);
 
 /// Starts a drain. With `wait`, blocks until the node refuses clients and has no publishers or readers.
-pub(super) fn begin(client: &ApiClient, node: Option<String>, deadline: Option<Duration>, wait: bool) -> Exit {
-    finish(named(client, node).and_then(|node| {
-        let path = format!("/cluster/nodes/{node}/drain");
-        let request = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
-        let view = request_json(client, Method::POST, &path, request)?;
-        let view = if wait { until_empty(client, &path, deadline)? } else { view };
-        if stays_needed(client, &node) {
-            complain(&format!(
-                "warning: if node {node} stops now, the others have no quorum; `weft cluster status` shows the voters"
-            ));
-        }
-        Ok(if client.json { view.to_string() } else { sentence(&view) })
-    }))
+pub(super) fn begin(
+    client: &ApiClient,
+    node: Option<String>,
+    deadline: Option<Duration>,
+    wait: bool,
+    dry_run: bool,
+) -> Exit {
+    let node = match named(client, node) {
+        Ok(node) => node,
+        Err(error) => return finish(Err(error)),
+    };
+    // A drain can be undone, so nobody is asked.
+    let plan = PlanArgs { dry_run, yes: true };
+    plan.run(client, &node_plan::route(&node, "drain", &[]), || finish(drain(client, &node, deadline, wait)))
+}
+
+fn drain(client: &ApiClient, node: &str, deadline: Option<Duration>, wait: bool) -> Result<String, String> {
+    let path = format!("/cluster/nodes/{node}/drain");
+    let request = deadline.map(|deadline| json!({"deadlineSeconds": deadline.as_secs_f64()}));
+    let view = request_json(client, Method::POST, &path, request)?;
+    let view = if wait { until_empty(client, &path, deadline)? } else { view };
+    if stays_needed(client, node) {
+        complain(&format!(
+            "warning: if node {node} stops now, the others have no quorum; `weft cluster status` shows the voters"
+        ));
+    }
+    Ok(if client.json { view.to_string() } else { sentence(&view) })
 }
 
 /// Whether the cluster needs a node's vote. The only voter hands it on when it drains, which takes a moment.

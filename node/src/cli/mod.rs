@@ -19,6 +19,7 @@ mod health;
 mod inspect;
 mod list;
 mod local_node;
+mod node_plan;
 mod paths;
 mod problems;
 mod progress;

@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
+use weft_config::ChangeEffect;
 use weft_proto::id::PathName;
 use weft_serve::audit::AuditAct;
 
@@ -20,6 +21,7 @@ use super::config::ConfigSource;
 use super::drain::{self, NamedNode};
 use super::fleet::{self, FleetSource, RefusedBoxView};
 use super::move_path::MoveTarget;
+use super::node_plan::{self, NodeChange};
 use super::openapi::{Routes, Schema, delete, get, post};
 use super::revisions::ConfigStatus;
 use super::rows::PATHS;
@@ -66,6 +68,9 @@ pub trait ClusterSource: FleetSource {
 
     /// Removes a node by id or label. Without `force`, the remaining nodes must still have a quorum.
     fn remove(&self, node: String, force: bool) -> ClusterFuture<'_, NodeView>;
+
+    /// Lists the consequences of changing a node.
+    fn plan(&self, node: String, change: NodeChange) -> ClusterFuture<'_, Vec<ChangeEffect>>;
 
     /// Looks up a node by id or label, in order to drain it.
     fn named(&self, node: String) -> ClusterFuture<'_, NamedNode>;
@@ -259,6 +264,7 @@ pub(super) fn routes(
         .route(get("/cluster/nodes", "List the members").returns(Schema::list_of::<NodeView>()), nodes)
         .route(removal.returns(Schema::of::<NodeView>()), remove)
         .merge(drain::routes(&aggregator))
+        .merge(node_plan::routes())
         .route(get("/cluster/paths", "List the owners of paths").returns(Schema::list_of::<PathView>()), paths)
         .merge(move_path::routes(aggregator.clone()))
         .route(

@@ -11,7 +11,7 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Extension, FromRequestParts, Path, Query, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -175,16 +175,20 @@ impl<S: Sync> FromRequestParts<S> for ChangeHead {
     type Rejection = ConfigError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ConfigError> {
-        // A misspelled value must not make the change.
-        let is_dry_run = match parameter(parts.uri.query().unwrap_or_default(), "dryRun") {
-            None | Some("0" | "false" | "no") => false,
-            value if is_set(value) => true,
-            _ => return Err(EditError::Invalid("`dryRun` expects true or false".into()).into()),
-        };
+        let is_dry_run =
+            is_dry_run(&parts.uri).ok_or_else(|| EditError::Invalid("`dryRun` expects true or false".into()))?;
         if is_dry_run {
             audit::skip();
         }
         Ok(Self { headers: parts.headers.clone(), is_dry_run })
+    }
+}
+
+/// Returns `None` for a misspelled value, which must not make the change.
+pub(super) fn is_dry_run(uri: &Uri) -> Option<bool> {
+    match parameter(uri.query().unwrap_or_default(), "dryRun") {
+        None | Some("0" | "false" | "no") => Some(false),
+        value => is_set(value).then_some(true),
     }
 }
 

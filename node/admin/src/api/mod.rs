@@ -30,6 +30,7 @@ mod inspect;
 mod links;
 mod list;
 mod move_path;
+mod node_plan;
 mod openapi;
 mod paths;
 mod problems;
@@ -92,6 +93,7 @@ pub use faults::{
 };
 pub use fleet::{EdgeScopeView, FleetSource, InviteKind, OpenTokenView, RefusedBoxView, TokenView};
 pub use move_path::{MoveTarget, take_source};
+pub use node_plan::NodeChange;
 pub use rows::{PeerRequest, answer};
 pub use setup::{SETUP_LINK_LIFETIME, SetupLink};
 pub use shapes::{
@@ -351,6 +353,16 @@ async fn run_buffered(parts: Parts, whole: impl Future<Output = Result<Bytes, ax
         Ok(Err(_)) => failure(StatusCode::PAYLOAD_TOO_LARGE, "the request's body is too long, or ended early"),
         Err(_) => failure(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
     }
+}
+
+/// Keeps a route that has no dry run from making the change when one is requested.
+async fn refuse_dry_run(request: Request, next: Next) -> Response {
+    if config::is_dry_run(request.uri()) == Some(false) {
+        return next.run(request).await;
+    }
+    let advice =
+        if request.uri().path().starts_with("/cluster/nodes/") { ": use /cluster/nodes/NODE/plan" } else { "" };
+    failure(StatusCode::BAD_REQUEST, &format!("this route has no `dryRun`, so nothing was done{advice}"))
 }
 
 /// Responses contain client-supplied strings, so browsers must not interpret them as HTML.

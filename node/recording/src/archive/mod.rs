@@ -20,6 +20,7 @@ mod lists;
 mod locate;
 mod paging;
 mod read_ahead;
+mod sole;
 mod twins;
 
 use std::collections::BTreeSet;

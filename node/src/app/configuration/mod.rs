@@ -76,7 +76,7 @@ pub(super) struct ConfigManager {
     /// A new cluster's import has a writer of its own, because the other one may be waiting for it.
     first_imports: mpsc::Sender<QueuedChange>,
     guesses: parking_lot::Mutex<GuessThrottle>,
-    recording: Arc<Recording>,
+    pub(super) recording: Arc<Recording>,
 }
 
 /// A request to change node-local keys.

@@ -9,13 +9,14 @@ mod schema;
 use axum::Router;
 use axum::handler::Handler;
 use axum::http::Method;
+use axum::middleware::from_fn;
 use axum::routing::{MethodFilter, on};
 use serde_json::{Map, Value, json};
 use weft_serve::audit::AuditAct;
 
 pub(super) use self::keys::KeyLevelSchema;
 pub(super) use self::schema::Schema;
-use super::ErrorBody;
+use super::{ErrorBody, refuse_dry_run};
 
 /// A router with a description of each route.
 pub(super) struct Routes<S> {
@@ -56,7 +57,11 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
             self = self.route(Operation { path, ..operation.clone() }, handler.clone());
         }
         let method = MethodFilter::try_from(operation.method.clone()).expect("a standard method");
-        self.router = self.router.route(&operation.path, on(method, handler));
+        let mut route = on(method, handler);
+        if operation.method != Method::GET && operation.parameters.iter().all(|known| known["name"] != "dryRun") {
+            route = route.route_layer(from_fn(refuse_dry_run));
+        }
+        self.router = self.router.route(&operation.path, route);
         self.operations.push(operation);
         self
     }

@@ -1,11 +1,11 @@
 // @ts-check
 // Actions that change the cluster. Each one describes its effect and asks for confirmation.
 
-/** @import { Child, Member, Path, Session } from './types.js' */
-import { ApiError, explain, post } from './api.js';
+/** @import { Child, Effect, Member, Path, Session } from './types.js' */
+import { ApiError, explain, get, post } from './api.js';
 import { byId, h } from './dom.js';
 import { choice } from './fields.js';
-import { protocol } from './format.js';
+import { protocol, sentence } from './format.js';
 
 /** How long a toast is shown, in milliseconds. */
 const TOAST = 5000;
@@ -81,9 +81,13 @@ export function kick(/** @type {Session} */ { list, id, state, path, remoteAddr,
 
 /** @type {(node: Member, members: Member[]) => void} */
 export function drain({ id, name }, members) {
+  const effects = h('div.stack', {}, h('p.soft', {}, 'Checking the consequences…'));
+  const show = (/** @type {Effect} */ { kind, text }) => h(['quorumKept', 'sourceMoved'].includes(kind) ? 'p' : 'p.problem', {}, sentence(text));
+  get(`cluster/nodes/${id}/plan?change=drain`).then(({ plan }) => effects.replaceChildren(...plan.map(show)), (error) => effects.replaceChildren(explain(error)));
   const content = [
     h('p', {}, 'It refuses new clients, hands its sources to other nodes, and asks its clients to move.'),
     !alternatives(name, members).length && h('p.problem', {}, 'No other node can take them.'),
+    effects,
     choice('Disconnect remaining clients', 'deadline', [['', 'Never'], ['600', 'After 10 minutes'], ['60', 'After 1 minute'], ['0', 'Now']]),
   ];
   confirmAction(`Drain node ${name}?`, 'Drain', content, async (form) => {

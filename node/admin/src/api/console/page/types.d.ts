@@ -69,6 +69,9 @@ export interface AuditEntry {
   time: string; node: string; act: string; result: string; reason: string; address: string; user: string; object: string; detail: string; omitted: number;
 }
 
+/** An entry of the plan that a node makes for a change. */
+export interface Effect { kind: string; text: string; key?: string; paths?: string[] }
+
 export interface Permission { action: string; path: string }
 
 export interface InternalUser { id: string; user: string; pass: string; ips: string[]; permissions: Permission[] }

@@ -1,0 +1,122 @@
+//! Works out what a removal, a drain or a scope does to the quorum, to cameras and to footage.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weft_admin::api::{ClusterError, ConfigSource as _, NodeChange};
+use weft_base::text::count;
+use weft_cluster::membership::{MemberStatus, NodeStatus};
+use weft_cluster::ownership::PublisherKind;
+use weft_config::{ChangeEffect, EffectKind};
+use weft_proto::id::PathName;
+
+use super::cluster_api::{ClusterApi, can_spare, is_working, named, refuse_last_node};
+use super::fleet_api::refuse_core_node;
+
+impl ClusterApi {
+    pub(super) async fn plan_change(
+        &self,
+        node: String,
+        change: NodeChange,
+    ) -> Result<Vec<ChangeEffect>, ClusterError> {
+        self.refuse_on_edge()?;
+        self.refresh().await;
+        let status = self.member_status().await?;
+        let node = named(&status, &node)?;
+        let old_scope = self.cluster.state().read().scope(node.id).clone();
+        let mut may_lose_footage = !node.facts.witness;
+        match &change {
+            NodeChange::Remove => refuse_last_node(&status, node)?,
+            NodeChange::Scope(scope) => {
+                refuse_core_node(node)?;
+                may_lose_footage = old_scope.patterns().iter().any(|old| !scope.patterns().contains(old));
+            }
+            NodeChange::Drain => {}
+        }
+        let is_lost = |path: &PathName| match &change {
+            NodeChange::Scope(scope) => old_scope.contains(path.as_str()) && !scope.contains(path.as_str()),
+            _ => true,
+        };
+        let mut effects = vec![quorum_effect(&status, node, &change)];
+        effects.extend(self.camera_effects(node, is_lost));
+        if may_lose_footage {
+            let mut sole = self.config.recording.archive().sole_segments(node.id).await;
+            sole.iter_mut().for_each(|sole| sole.retain(|path, _| is_lost(path)));
+            effects.extend(footage_effect(&node.facts.name, sole, &change));
+        }
+        Ok(effects)
+    }
+
+    fn camera_effects(&self, node: &NodeStatus, is_lost: impl Fn(&PathName) -> bool) -> Vec<ChangeEffect> {
+        let config = &self.config.in_force().config;
+        let state = self.cluster.state().read();
+        let has_other_node = |path: &PathName| {
+            let rule = self.cluster.source_rule(path);
+            rule.candidates_for(&state, path).any(|other| other != node.id)
+        };
+        let [mut stopped, mut moved, mut pushed] = [const { BTreeSet::new() }; 3];
+        for (path, _) in state.paths().owned_by(node.id).filter(|(path, _)| !path.is_companion() && is_lost(path)) {
+            let owner = state.paths().get(path).and_then(|record| record.owner);
+            let group = match owner.map(|owner| owner.kind) {
+                Some(PublisherKind::Pushed) => &mut pushed,
+                _ if has_other_node(path) => &mut moved,
+                _ => &mut stopped,
+            };
+            group.insert(path.clone());
+        }
+        // A source has no owner while its node is down, or nobody demands it.
+        for (path, rule) in config.paths.node_rules() {
+            if rule.permits_path(&state, node.id, &path) && is_lost(&path) && !has_other_node(&path) {
+                stopped.insert(path);
+            }
+        }
+        let effects = [
+            ChangeEffect::on_paths(EffectKind::SourceUnplaced, stopped, |names| {
+                format!("no other running node may pull {names}")
+            }),
+            ChangeEffect::on_paths(EffectKind::SourceMoved, moved, |names| format!("other nodes take over {names}")),
+            ChangeEffect::on_paths(EffectKind::PublisherDisconnected, pushed, |names| {
+                format!("the publishers of {names} must connect to another node")
+            }),
+        ];
+        effects.into_iter().flatten().collect()
+    }
+}
+
+fn quorum_effect(status: &MemberStatus, node: &NodeStatus, change: &NodeChange) -> ChangeEffect {
+    let name = &node.facts.name;
+    let others = || status.nodes.iter().filter(|other| other.id != node.id && !other.edge);
+    let working = count(others().filter(|other| is_working(other)).count(), "working core node");
+    let is_only_voter = others().all(|other| !other.voter);
+    let (is_kept, text) = match change {
+        _ if !status.quorum => (false, "the cluster has no quorum, and can make no change".to_owned()),
+        _ if !node.voter => (true, format!("the quorum does not depend on {name}")),
+        NodeChange::Drain if !can_spare(status, node) || !is_only_voter && status.needs_vote_of(node.id) => {
+            (false, format!("there is no quorum while {name} is stopped"))
+        }
+        _ if !can_spare(status, node) => {
+            (false, format!("without {name} there is no quorum, so removing it needs `--force`"))
+        }
+        _ => (true, format!("without {name}, the cluster keeps its quorum with {working}")),
+    };
+    ChangeEffect::new(if is_kept { EffectKind::QuorumKept } else { EffectKind::QuorumLost }, text)
+}
+
+/// `sole` counts the segments that only this node has, if it has responded.
+fn footage_effect(name: &str, sole: Option<BTreeMap<PathName, usize>>, change: &NodeChange) -> Option<ChangeEffect> {
+    let fate = match change {
+        NodeChange::Remove => "can no longer be played, unless you copy its folders to another node",
+        NodeChange::Drain => "cannot be played while it is stopped",
+        NodeChange::Scope(_) => "can be neither played nor uploaded outside its scope",
+    };
+    let Some(sole) = sole else {
+        let text = format!("{name} could not be asked; footage that only it has {fate}");
+        return Some(ChangeEffect {
+            nodes: vec![name.to_owned()],
+            ..ChangeEffect::new(EffectKind::FootageUnknown, text)
+        });
+    };
+    let segments = sole.values().sum();
+    let sentence = |names: &str| format!("only {name} has {} of {names}, which {fate}", count(segments, "segment"));
+    let effect = ChangeEffect::on_paths(EffectKind::FootageUnreachable, sole.keys(), sentence)?;
+    Some(ChangeEffect { segments: Some(segments as u64), ..effect })
+}

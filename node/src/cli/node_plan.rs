@@ -1,0 +1,68 @@
+//! Shows the plan of `weft cluster remove`, `drain` and `scope`.
+
+use clap::Args;
+use serde_json::Value;
+use url::form_urlencoded;
+use weft_base::exit::Exit;
+
+use super::client::ApiClient;
+use super::cluster::finish;
+use super::complain;
+use super::prompt::{confirm, is_terminal};
+use super::table::text;
+
+/// A person is asked before these effects.
+const LOSSES: [&str; 3] = ["footageUnreachable", "footageUnknown", "sourceUnplaced"];
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct PlanArgs {
+    /// Only show what would happen to the quorum, to cameras and to footage
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Do not ask on a terminal
+    #[arg(long, short)]
+    pub(super) yes: bool,
+}
+
+/// The route of a plan. `paths` are the patterns of a scope.
+pub(super) fn route(node: &str, change: &str, paths: &[String]) -> String {
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.append_pair("change", change).extend_pairs(paths.iter().map(|pattern| ("paths", pattern)));
+    format!("/cluster/nodes/{node}/plan?{}", query.finish())
+}
+
+impl PlanArgs {
+    /// Shows a plan, and then makes the change if it is wanted.
+    pub(super) fn run(self, client: &ApiClient, route: &str, change: impl FnOnce() -> Exit) -> Exit {
+        let response = client.get::<Value>(route).map_err(|error| error.to_string());
+        if self.dry_run {
+            let show = |response: Value| {
+                if client.json {
+                    response.to_string()
+                } else {
+                    format!("{}\nnothing was changed", sentences(&response))
+                }
+            };
+            return finish(response.map(show));
+        }
+        // An older node has no plan. Any other error is reported by the change itself.
+        let Ok(response) = response else { return change() };
+        let has_loss = effects(&response).any(|effect| LOSSES.iter().any(|kind| effect["kind"] == *kind));
+        let asks = has_loss && !self.yes && is_terminal();
+        if asks && !confirm(&format!("{}.", sentences(&response))) {
+            return finish(Err("nothing was changed".to_owned()));
+        }
+        if !asks && !client.json {
+            complain(&sentences(&response));
+        }
+        change()
+    }
+}
+
+fn effects(response: &Value) -> impl Iterator<Item = &Value> {
+    response["plan"].as_array().into_iter().flatten()
+}
+
+fn sentences(response: &Value) -> String {
+    effects(response).map(|effect| text(&effect["text"])).collect::<Vec<_>>().join("\n")
+}
