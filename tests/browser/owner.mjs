@@ -196,4 +196,39 @@ await run({
     await confirm('Remove');
     assert.equal((await api(ADMIN, 'GET', 'v3/config/paths/get/back-office')).status, 404);
   },
+  async 'a title gets a path without old footage'() {
+    for (const [title, path] of [['Óffice', 'office-2'], ['收银台', 'camera']]) {
+      await go('paths');
+      await press('button', 'Add camera');
+      await fill({ title: `${title}\n` });
+      await sees('dialog p', `Its path is ${path}.`);
+      await confirm('Add');
+      await sees('h1', title);
+    }
+    await press('button', 'Settings');
+    await fill({ title: `${HOSTILE}\n` });
+    await confirm('Save');
+    await sees('h1', HOSTILE);
+  },
+  async 'a default can include all cameras'() {
+    await go('recordings');
+    await sees('[data-key="shop/door"] td', '30 days');
+    await press('button', 'Defaults');
+    await fill({ keep: '45\n' });
+    await sees('dialog [data-state=warning]', 'shop/door');
+    await press('dialog button', 'Back');
+    await press('[name=include]', '', 'Space');
+    await page.keyboard.press('Enter');
+    await sees('dialog del', '30d');
+    await shots('defaults');
+    await confirm('Save');
+    await sees('[data-key="shop/door"] td', '45 days');
+  },
+  async 'the audit trail names the employee'() {
+    await go('audit?search=guard');
+    await sees('td', 'export');
+    const acts = await page.$$eval('[data-title=Act]', (all) => all.map((one) => one.textContent));
+    assert.deepEqual(acts.reverse(), ['change', 'login', 'playback', 'export', 'link', 'link']);
+    await shots('audit');
+  },
 });

@@ -229,6 +229,12 @@ impl EffectiveConfig {
         Some(shown)
     }
 
+    /// A path's `title`; empty if it has none.
+    pub fn title(&self, path: &PathName) -> String {
+        let keys = self.shared.paths.get(path.as_str()).filter(|keys| keys.text().contains("title"));
+        keys.and_then(|keys| Some(keys.values().get("title")?.as_str()?.to_owned())).unwrap_or_default()
+    }
+
     fn shown_path_keys(&self, own: &KeyValues, secrets: Secrets) -> Map<String, Json> {
         let defaults = &compatibility::expanded(&self.shared).path_defaults;
         let mut shown = edit::all(&keys::PATH, &[own, defaults], |_| None, secrets);

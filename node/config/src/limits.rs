@@ -26,3 +26,6 @@ pub(crate) const LINKS_PER_USER_MAX: usize = 100;
 
 /// The name or password of a user that the API adds or changes. A hash takes about 100 bytes.
 pub(crate) const LOGIN_BYTES_MAX: usize = 1024;
+
+/// The length of a path's title.
+pub(crate) const TITLE_CHARS_MAX: usize = 100;

@@ -3,6 +3,7 @@
 use super::auth;
 use super::error::{Origin, Problem};
 use super::layers::{Layers, Setting};
+use super::limits::TITLE_CHARS_MAX;
 use super::listeners;
 use super::model::{Config, Mode, PathSource};
 use super::paths::is_catch_all;
@@ -21,6 +22,7 @@ pub(crate) fn check(layers: &mut Layers, config: &Config) {
     super::acme::check(config).into_iter().for_each(|violation| report(layers, None, violation));
     auth::check(layers, config);
     catch_alls(layers);
+    titles(layers, config);
     sources(layers, config);
     passphrases(layers, config);
     super::filler::check(layers, config);
@@ -113,6 +115,17 @@ fn client_addresses(layers: &mut Layers, config: &Config) {
         if ranges.is_none() {
             let message = format!("`{key}` expects addresses like `10.0.0.1` or blocks like `10.0.0.0/8`");
             layers.problem(&origin(layers, key), message);
+        }
+    }
+}
+
+fn titles(layers: &mut Layers, config: &Config) {
+    for (name, _) in config.paths.records() {
+        if let Some(Value::Text(title)) = path_setting(layers, name, "title").map(|setting| &setting.value)
+            && (title.chars().count() > TITLE_CHARS_MAX || title.contains(char::is_control))
+        {
+            let message = format!("path `{name}`: `title` expects one line of at most {TITLE_CHARS_MAX} characters");
+            report(layers, Some(name), Violation::error(&["title"], message));
         }
     }
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use utoipa::ToSchema;
-use weft_config::Config;
+use weft_config::EffectiveConfig;
 use weft_proto::id::PathName;
 use weft_recording::Recording;
 use weft_recording::archive::ArchiveScope;
@@ -75,6 +75,8 @@ struct ViewerView {
 #[serde(rename_all = "camelCase")]
 struct ViewerPathView {
     name: String,
+    /// Empty if it has none.
+    title: String,
     /// Those of `read`, `playback` and `publish` that the caller is allowed.
     actions: Vec<&'static str>,
     /// Those for which the caller can make a link.
@@ -184,17 +186,19 @@ async fn list(
     }
     let folders = paths.iter().filter_map(|path| Some(path.as_str().rsplit_once('/')?.0));
     let groups = BTreeSet::from_iter(folders).into_iter().take(PAGE_PATHS_MAX).map(str::to_owned).collect();
+    let in_force = catalog.config.in_force();
     let search = query.search();
     let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
-    paths.retain(|path| path.as_str().starts_with(&folder) && search.matches(path.as_str()));
+    paths.retain(|path| {
+        path.as_str().starts_with(&folder) && (search.matches(path.as_str()) || search.matches(&in_force.title(path)))
+    });
     paths.retain(|path| selection.names.is_none() || named.contains(*path));
 
     let page: Vec<&PathName> = paths.iter().copied().skip(skip).take(take).collect();
     let states = catalog.aggregator.paths(page.iter().map(ToString::to_string).collect()).await?;
-    let in_force = catalog.config.in_force();
     let mut items = Vec::new();
     for path in page {
-        items.push(describe(path, states.get(path.as_str()).unwrap_or(&Value::Null), &rights, &in_force.config).await?);
+        items.push(describe(path, states.get(path.as_str()).unwrap_or(&Value::Null), &rights, &in_force).await?);
     }
     Ok(Json(ViewerView {
         user: rights.user.as_deref().map(str::to_owned),
@@ -211,7 +215,7 @@ async fn describe(
     path: &PathName,
     state: &Value,
     rights: &Rights,
-    config: &Config,
+    in_force: &EffectiveConfig,
 ) -> Result<ViewerPathView, AuthError> {
     let mut actions = Vec::new();
     let mut link_actions = Vec::new();
@@ -223,9 +227,10 @@ async fn describe(
             link_actions.push(action.as_str());
         }
     }
-    let smaller = config.renditions(path).into_iter().skip(1).rfind(|rendition| rendition.profile.is_none());
+    let smaller = in_force.config.renditions(path).into_iter().skip(1).rfind(|rendition| rendition.profile.is_none());
     Ok(ViewerPathView {
         name: path.to_string(),
+        title: in_force.title(path),
         actions,
         link_actions,
         ready: state["ready"] == true,

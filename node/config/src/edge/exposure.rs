@@ -60,6 +60,7 @@ const PUBLIC: &[&str] = &[
     "sourceNodes",
     "sourceRedirect",
     "sourceZone",
+    "title",
     "transcode",
     "transcodeNodes",
 ];

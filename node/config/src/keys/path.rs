@@ -87,6 +87,7 @@ pub(super) static SOURCE: &[Key] = &[
 ];
 
 pub(super) static WEFT: &[Key] = &[
+key("title", Text, "", "The name that the console shows for a named path, in any script.").shared().since("0.4.0"),
     key("disabled", Bool, "no", "Keep the path's settings and recordings, but end its stream and refuse its clients.")
         .shared()
         .since("0.2.0"),

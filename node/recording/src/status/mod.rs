@@ -60,6 +60,8 @@ pub struct PathFootage {
     /// The start of its oldest segment in any place.
     #[schema(format = DateTime)]
     pub oldest: Option<String>,
+    /// How long its new recordings stay on the disks; 0 is for ever. Null if it is not configured.
+    pub retention_seconds: Option<u64>,
     /// On the disks of all nodes.
     pub local: Amount,
     /// In second storages; null while they have not been counted.

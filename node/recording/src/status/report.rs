@@ -189,8 +189,9 @@ impl StatusReporter {
 
     fn finish(&self, config: &Config, name: String, merged: MergedFootage, is_counted: bool) -> Option<PathFootage> {
         let MergedFootage { mut view, folders, held, stored } = merged;
+        let path = PathName::new(&name).ok()?;
         if view.node.is_none() {
-            view.recorder = self.recorder(config, &PathName::new(&name).ok()?);
+            view.recorder = self.recorder(config, &path);
         }
         let mut local = FootageCount::default();
         folders.into_values().for_each(|count| local.add(count));
@@ -199,6 +200,7 @@ impl StatusReporter {
         Some(PathFootage {
             name,
             oldest: oldest.map(|micros| rfc3339(from_unix_micros(micros))),
+            retention_seconds: config.paths.record(&path).map(|(_, it)| it.delete_after.unwrap_or_default().as_secs()),
             local: local.all,
             stored: (is_counted || stored.all.segments > 0).then_some(stored.all),
             upload_backlog: local.upload_backlog,

@@ -5,7 +5,7 @@
 /** @import { Camera, Child, Viewer } from './types.js' */
 import { confirmAction, reporting } from './actions.js';
 import { credentials, explain, get, inUrl, nodeUrl, post } from './api.js';
-import { livePlayer, recordingMark } from './cameras.js';
+import { livePlayer, recordingMark, titles } from './cameras.js';
 import { alert, h, redraw } from './dom.js';
 import { count } from './format.js';
 import { editForwards } from './forwards.js';
@@ -40,8 +40,9 @@ export function cameraPage(viewer, state, moreActions) {
   const action = (label, edit) => h('button', { onclick: reporting(() => edit(name)) }, `${label}…`);
   return [
     h('div.title', {},
-      h('h1', {}, name), state || h('span.badge', { 'data-state': camera.ready ? 'live' : 'idle' }, camera.ready ? 'live' : 'offline'), recordingMark(camera),
-      h('div.buttons.end', {}, cameraChoice(name), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'))),
+      h('h1', { dir: 'auto' }, camera.title || name), camera.title && h('span.soft', {}, name),
+      state || h('span.badge', { 'data-state': camera.ready ? 'live' : 'idle' }, camera.ready ? 'live' : 'offline'), recordingMark(camera),
+      h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'))),
     h('section.panel.camera', {}, timeline?.replay.isActive ? slot('replay') : picture(camera, timeline), timeline && !timeline.root.hidden && slot('timeline')),
     viewer.isAdministrator && h('div.buttons.manage', {},
       action('Settings', editCamera), action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
@@ -55,10 +56,10 @@ function picture(camera, timeline) {
 }
 
 /** Changing the camera keeps the time. */
-function cameraChoice(/** @type {string} */ name) {
-  const names = new Set([...others.use('all', () => get('v3/viewer/paths')).value?.items.map((one) => one.name) ?? [], name]);
+function cameraChoice(/** @type {Camera} */ camera) {
+  const names = titles([...others.use('all', () => get('v3/viewer/paths')).value?.items ?? [], camera]);
   const change = (/** @type {string} */ path) => { location.hash = href('path', { path, at: moment() }); };
-  return names.size > 1 && menu('Camera', [...names].map((one) => [one, one]), name, change);
+  return names.size > 1 && menu('Camera', [...names], camera.name, change);
 }
 
 /** The time of the recording that plays, or nothing while live. */

@@ -17,3 +17,6 @@ export function recordingMark(/** @type {Camera} */ { recording }) {
   const text = { recording: 'Recording', stopped: 'Not being recorded' }[recording];
   return text && h('span.recording', { 'data-recording': recording }, text);
 }
+
+/** The name to show for each path. */
+export const titles = (/** @type {Camera[]} */ cameras) => new Map(cameras.map(({ name, title }) => [name, title || name]));

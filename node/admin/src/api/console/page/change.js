@@ -3,7 +3,7 @@
 //
 // A form sends only what its user has changed, and only if the thing that it edits is still as the form has loaded it.
 
-/** @import { Child, Plan, Step } from './types.js' */
+/** @import { Child, Effect, Plan, Step } from './types.js' */
 import { footer, openDialog, toast } from './actions.js';
 import { ApiError, getTagged, send } from './api.js';
 import { differences } from './configuration.js';
@@ -61,7 +61,7 @@ export function openChange({ title, verb, fields, edits, plan }) {
       const next = await plan(form, (text) => status.replaceChildren(text));
       if (!next.steps.length) throw invalid('Nothing has been changed');
       await assertUnchanged(edits);
-      review.replaceChildren(h('div.stack', {}, next.effects, await preview(next)));
+      review.replaceChildren(h('div.stack', {}, next.effects, await Promise.all(next.steps.map((step) => preview(step, next)))));
       show(next);
     } finally {
       status.replaceChildren();
@@ -70,12 +70,18 @@ export function openChange({ title, verb, fields, edits, plan }) {
   if (!fields) submit.click();
 }
 
-/** What the node says that the first step would do. */
-async function preview(/** @type {Plan} */ { steps: [{ method, path, body }], hidesKeys }) {
-  const trial = await send(method, `${path}?dryRun=true`, body, NEVER);
-  const warnings = /** @type {string[]} */ (trial.warnings).map((text) => alert(/will be deleted/.test(text) ? 'error' : 'warning', sentence(text)));
-  const effects = /** @type {{ kind: string, text: string }[]} */ (trial.plan ?? [])
-    .filter(({ text }) => !trial.warnings.includes(text))
+/** @type {(step: Step) => Promise<{ plan?: Effect[], warnings: string[], differences: any[] }>} */
+export const dryRun = ({ method, path, body }) => send(method, `${path}?dryRun=true`, body, NEVER);
+
+/**
+ * Shows the node's plan for a step.
+ * @type {(step: Step, plan: Plan) => Promise<Child>}
+ */
+async function preview(step, { hidesKeys, undoes }) {
+  const trial = await dryRun(step);
+  const warnings = trial.warnings.map((text) => alert(/will be deleted/.test(text) ? 'error' : 'warning', sentence(text)));
+  const effects = (trial.plan ?? [])
+    .filter((effect) => !trial.warnings.includes(effect.text) && !undoes?.(effect))
     .map(({ kind, text }) => (SURPRISES.includes(kind) ? alert('warning', sentence(text)) : h('p', {}, sentence(text))));
   return [effects, warnings, !hidesKeys && trial.differences.length > 0 && differences(trial.differences)];
 }

@@ -27,9 +27,9 @@ export function cameraSearch() {
   /** @type {(name: string) => HTMLInputElement | null} */
   const input = (name) => results.closest('form')?.querySelector(`[name=${name}]`) ?? null;
   const choose = (/** @type {FoundCamera} */ { source, name }) => {
-    const [address, path] = [input('address'), input('name')];
+    const [address, title] = ['address', 'title'].map(input);
     if (address) address.value = source;
-    if (path) path.value ||= name.toLowerCase().replace(/[^a-z\d]+/g, '-').replace(/^-|-$/g, '');
+    if (title) title.value ||= name;
     results.replaceChildren();
     input('user')?.focus();
   };

@@ -7,7 +7,7 @@ import { explain, get, post } from './api.js';
 import { badge, empty, h, panel, redraw } from './dom.js';
 import { age, bytes, count, number, sentence } from './format.js';
 import { PAGE_ROWS, nothing, pager, searchBox, table } from './lists.js';
-import { editRecordingDefaults } from './retention.js';
+import { editRecordingDefaults, keptFor } from './retention.js';
 import { nodeLink, pathLink, route, toQuery } from './route.js';
 
 /** Milliseconds between two requests. The nodes count their files for each. */
@@ -34,9 +34,9 @@ export const footageView = {
   },
 };
 
-/** Requests the status now and then, and at once when a problem begins or ends. */
-async function refresh(/** @type {Frame} */ { unrecorded, recordingProblems }) {
-  const key = `${Math.floor(performance.now() / REFRESH)} ${unrecorded} ${recordingProblems.length}`;
+/** Requests the status now and then, and at once when the configuration changes or a problem begins or ends. */
+async function refresh(/** @type {Frame} */ { revision, unrecorded, recordingProblems }) {
+  const key = `${Math.floor(performance.now() / REFRESH)} ${revision} ${unrecorded} ${recordingProblems.length}`;
   if (key === state.key) return;
   const current = Object.assign(state, { key });
   try {
@@ -82,6 +82,7 @@ function footageTable(paths, frame) {
   return table(paths, ({ name }) => name, [
     { title: 'Path', kind: 'wide', cell: (path) => [pathLink(path.name), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },
+    { title: 'Kept for', kind: 'number', cell: ({ retentionSeconds }) => (retentionSeconds === null ? '–' : keptFor(retentionSeconds)) },
     { title: 'Oldest', kind: 'number', cell: ({ oldest }) => (oldest ? age(oldest, frame.time) : '–') },
     { title: 'On disks', kind: 'number', cell: ({ local }) => size(local) },
     { title: 'Stored', kind: 'number', cell: ({ stored }) => size(stored) },

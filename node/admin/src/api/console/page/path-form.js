@@ -8,7 +8,8 @@ import { cameraSearch, nodeChoice } from './discovery.js';
 import { alert, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
 import { sentence } from './format.js';
-import { retentionChanges, retentionFields } from './retention.js';
+import { unusedPath } from './path-name.js';
+import { retentionChanges, retentionFields, retentionOfNew } from './retention.js';
 import { href } from './route.js';
 
 const REDACTED = '<redacted>';
@@ -70,7 +71,9 @@ export async function editCamera(name = '') {
   const fields = [
     await nodeChoice(keys.sourceNodes),
     !name && cameraSearch(),
-    !name && field('Name', 'name', { ...NAME, placeholder: 'shop/door' }, 'It is part of its URLs. A folder makes a group on the wall.'),
+    field('Name', 'title', { value: keys.title, maxlength: 100, autocomplete: 'off', placeholder: name || 'Front door' }),
+    !name && field('Path', 'name', { ...NAME, required: false, placeholder: 'Made from the name' },
+      'It is part of its URLs. A folder, as in shop/door, makes a group on the wall.'),
     field('Address', 'address', { ...VERBATIM, value: address, inputmode: 'url', placeholder: '192.168.1.20' },
       'That of an ONVIF camera, or a URL: RTSP, RTMP, SRT, HLS or M-JPEG. Leave it empty if the camera or encoder sends its stream here.'),
     pair(field('User', 'user', { ...VERBATIM, value: user }),
@@ -80,19 +83,21 @@ export async function editCamera(name = '') {
     retentionFields(keys),
   ];
   openChange({
-    title: name ? `Settings of ${name}` : 'Add a camera',
+    title: name ? `Settings of ${keys.title || name}` : 'Add a camera',
     verb: name ? 'Save' : 'Add',
     fields,
     edits,
     async plan(form, progress) {
-      const path = name || textOf(form, 'name');
+      const title = textOf(form, 'title');
+      const path = name || textOf(form, 'name') || (title && await unusedPath(title));
+      if (!path) throw invalid('Enter a name');
       if (!name && await entryOf(path)) throw invalid(`There is a path named ${path} already`);
       const source = sourceOf(form, keys.source);
       const isPulled = source.includes('://');
       const recording = await retentionChanges(form, keys);
       const sourceNodes = form.has('node') ? textOf(form, 'node').split(',').filter(Boolean) : keys.sourceNodes;
       const recordPreRoll = form.has('clips') === hasClips ? keys.recordPreRoll : hasClips ? '0s' : PRE_ROLL;
-      const wanted = { source, sourceOnDemand: isPulled && form.has('sourceOnDemand'), sourceNodes, recordPreRoll };
+      const wanted = { title, source, sourceOnDemand: isPulled && form.has('sourceOnDemand'), sourceNodes, recordPreRoll };
       const sourceKeys = Object.entries(wanted).filter(([key, value]) => String(value) !== String(keys[key]));
       const body = { ...Object.fromEntries(sourceKeys), ...recording.changes };
       if (name && !Object.keys(body).length) throw invalid('Nothing has been changed');
@@ -105,16 +110,18 @@ export async function editCamera(name = '') {
         hidesKeys: !name,
         effects: [
           trial && trialResult(trial),
+          !name && title && h('p', {}, `Its path is ${path}.`),
           !isPulled && !name && h('p', {}, `Publish to it over any protocol, such as rtsp://${location.hostname}:8554/${path} with the default port.`),
           name && !edits && alert('warning', `${name} gets an entry of its own, and no longer takes the settings of a pattern such as all_others.`),
           source.startsWith('onvif') && !name && h('p', {}, 'To move it or talk through it, give a user the permissions PTZ and Talk.'),
           form.has('clips') && !hasClips && !source.startsWith('onvif') && alert('warning', 'Only an ONVIF camera starts clips by itself.'),
           (form.has('record') || form.has('clips')) && form.has('sourceOnDemand') && isPulled && alert('warning', 'It is recorded only while somebody watches.'),
           recording.effects,
+          !edits && retentionOfNew('Recordings', recording.changes),
         ],
         done() {
           if (!name) location.hash = href('path', { path });
-          return name ? 'Saved.' : `Added ${path}.`;
+          return name ? 'Saved.' : `Added ${title || path}.`;
         },
       };
     },
@@ -151,17 +158,14 @@ export async function renameCamera(/** @type {string} */ name) {
   openChange({
     title: `Rename ${name}`,
     verb: 'Rename',
-    fields: field('New name', 'name', { ...NAME, value: name }),
+    fields: field('New path', 'name', { ...NAME, value: name }, 'To change only the name that is shown, use Settings.'),
     edits,
     async plan(form) {
       const to = textOf(form, 'name');
       if (to === name) throw invalid('Nothing has been changed');
       return {
         steps: [{ method: 'POST', path: route('rename', name), body: { name: to } }],
-        effects: [
-          h('p', {}, 'Its URLs change. Viewers and publishers that use the old name stop working.'),
-          h('p', {}, `What has been recorded stays under ${name} until it expires.`),
-        ],
+        effects: h('p', {}, 'Its URLs change. Viewers and publishers that use the old name stop working.'),
         done() {
           location.replace(href('path', { path: to }));
           return `Renamed ${name} to ${to}.`;
@@ -174,7 +178,7 @@ export async function renameCamera(/** @type {string} */ name) {
 export async function removeCamera(/** @type {string} */ name) {
   const [edits, users] = await Promise.all([ownEntry(name), usersOf(name)]);
   const effects = [
-    h('p', {}, 'Its viewers are disconnected, and its settings are removed. What has been recorded stays until it expires.'),
+    h('p', {}, 'Its viewers are disconnected, and its settings are removed.'),
     users.length > 0 && h('p', {}, `These users keep their permissions for the name: ${users.map(({ user }) => user).join(', ')}.`),
   ];
   const done = () => {

@@ -1,9 +1,9 @@
 // @ts-check
 // The fields for recording and retention, and the form that sets them for all paths.
 
-/** @import { Child, Keys, Step } from './types.js' */
+/** @import { Child, Effect, Keys, Step } from './types.js' */
 import { get } from './api.js';
-import { invalid, openChange, original } from './change.js';
+import { dryRun, openChange, original } from './change.js';
 import { h } from './dom.js';
 import { checkbox, choice, field, pair } from './fields.js';
 import { count } from './format.js';
@@ -23,6 +23,12 @@ function inLargestUnit(/** @type {number} */ seconds) {
 }
 
 const UNIT_NAMES = { d: 'day', h: 'hour', m: 'minute', s: 'second' };
+
+/** A retention in words. */
+export function keptFor(/** @type {number} */ seconds) {
+  const [amount, unit] = inLargestUnit(seconds);
+  return seconds ? count(amount, UNIT_NAMES[unit]) : 'ever';
+}
 
 export function retentionFields(/** @type {Keys} */ { record, recordDeleteAfter }) {
   const seconds = secondsOf(recordDeleteAfter);
@@ -50,27 +56,62 @@ export async function retentionChanges(form, keys) {
     ...((starts || startsClips || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
   };
   const needsPlayback = (record || startsClips) && Object.keys(changes).length > 0 && !(await get('v3/config/global/get')).playback;
-  const kept = unit === 'forever' ? 'are never deleted' : `are deleted after ${count(amount, UNIT_NAMES[unit])}`;
   const effects = [
     starts && h('p', {}, 'Recording starts.'),
     keys.record && !record && h('p', {}, 'Recording stops. What has been recorded stays until it expires.'),
-    'recordDeleteAfter' in changes && h('p', {}, `Recordings ${kept}.`),
     needsPlayback && h('p', {}, 'This node starts its playback server, so that the timeline can play recordings. They are open to whoever has the permission playback.'),
   ];
   return { changes, effects, steps: needsPlayback ? [{ method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } }] : [] };
 }
 
+/** Describes the retention of paths that do not exist yet. The node's plan has that of the others. */
+export function retentionOfNew(/** @type {string} */ subject, /** @type {Keys} */ { recordDeleteAfter }) {
+  if (!recordDeleteAfter) return null;
+  const seconds = secondsOf(recordDeleteAfter);
+  return h('p', {}, seconds ? `${subject} are deleted after ${keptFor(seconds)}.` : `${subject} are never deleted.`);
+}
+
+const INCLUDE = 'Include cameras that have their own retention';
+
+const isOwnRetention = (/** @type {Effect} */ { kind, key }) => kind === 'defaultOverridden' && key === 'recordDeleteAfter';
+
+/**
+ * The paths that will not follow the default retention.
+ * @type {(step: Step, present: string) => Promise<string[]>}
+ */
+async function exceptions(step, present) {
+  if (step.body && 'recordDeleteAfter' in step.body) return (await dryRun(step)).plan?.find(isOwnRetention)?.paths ?? [];
+  /** @type {Keys[]} */
+  const paths = (await get('v3/config/paths/list?itemsPerPage=1000')).items;
+  return paths.filter(({ recordDeleteAfter }) => recordDeleteAfter !== present).map(({ name }) => name);
+}
+
 export async function editRecordingDefaults() {
   const edits = await original('v3/config/path-defaults/get');
   openChange({
-    title: 'Recording of all paths',
+    title: 'Defaults for recording',
     verb: 'Save',
-    fields: [h('p.soft', {}, 'These settings apply to every path that has none of its own.'), retentionFields(edits.body)],
+    fields: [h('p.soft', {}, 'These settings apply to every path that has none of its own.'), retentionFields(edits.body), checkbox(INCLUDE, 'include', false)],
     edits,
     async plan(form) {
       const { changes, effects, steps } = await retentionChanges(form, edits.body);
-      if (!Object.keys(changes).length) throw invalid('Nothing has been changed');
-      return { steps: [{ method: 'PATCH', path: 'v3/config/path-defaults/patch', body: changes }, ...steps], effects, done: () => 'Saved.' };
+      const defaults = { method: 'PATCH', path: 'v3/config/path-defaults/patch', body: changes };
+      const { recordDeleteAfter } = { ...edits.body, ...changes };
+      const others = await exceptions(defaults, recordDeleteAfter);
+      const includes = form.has('include') && others.length > 0;
+      const patch = Object.fromEntries(others.map((name) => [name, { recordDeleteAfter }]));
+      const batch = { method: 'POST', path: 'v3/config/paths/batch', body: { patch } };
+      return {
+        steps: [...(Object.keys(changes).length ? [defaults] : []), ...(includes ? [batch] : []), ...steps],
+        effects: [
+          effects,
+          retentionOfNew('By default, recordings', changes),
+          !includes && others.length > 0 && h('p', {}, `For all cameras, go back and choose “${INCLUDE}”.`),
+        ],
+        // A plan lists 1,000 paths at most.
+        undoes: (effect) => includes && others.length < 1000 && isOwnRetention(effect),
+        done: () => 'Saved.',
+      };
     },
   });
 }

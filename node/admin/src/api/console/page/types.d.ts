@@ -35,7 +35,7 @@ export interface RecordingProblem { kind: string; severity: string; subject: str
 export interface Amount { segments: number; bytes: number }
 
 export interface PathFootage {
-  name: string; state: string; reason: string | null; oldest: string | null; missingCopies: number;
+  name: string; state: string; reason: string | null; oldest: string | null; missingCopies: number; retentionSeconds: number | null;
   local: Amount; stored: Amount | null; uploadBacklog: Amount; held: Amount;
 }
 
@@ -56,7 +56,7 @@ export interface Frame {
 
 /** A path as its viewer may know it. */
 export interface Camera {
-  name: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
+  name: string; title: string; actions: string[]; linkActions: string[]; ready: boolean; tracks: string[]; recording: string; smallRendition: string | null;
 }
 
 export interface Viewer {
@@ -91,6 +91,8 @@ export interface Plan {
   verb?: string;
   /** Hides the changed keys, if the effects say it better. */
   hidesKeys?: boolean;
+  /** Hides the effects that a later step undoes. */
+  undoes?(effect: Effect): boolean;
   /** Called afterwards; returns the message. */
   done(): string;
 }

@@ -4,7 +4,7 @@
 /** @import { Camera, Child, View, Viewer } from './types.js' */
 import { footer, openDialog, reporting } from './actions.js';
 import { get, stored } from './api.js';
-import { hasVideo, livePlayer, recordingMark } from './cameras.js';
+import { hasVideo, livePlayer, recordingMark, titles } from './cameras.js';
 import { invalid } from './change.js';
 import { empty, h } from './dom.js';
 import { checkbox, field, textOf } from './fields.js';
@@ -69,7 +69,7 @@ function tile(/** @type {Camera} */ camera) {
   const note = !actions.includes('read') ? actions.includes('playback') ? 'Recordings only' : 'You lack the permission to watch' : tracks.length > 0 && !hasVideo(tracks) && 'Audio only';
   return h('a.cell', { 'data-key': name, href: href('path', { path: name }) },
     note ? h('div.screen', {}, note) : livePlayer(camera, { transports: TILE_TRANSPORTS, 'no-audio': true }),
-    h('div.caption', {}, h('strong', {}, name), recordingMark(camera)));
+    h('div.caption', {}, h('strong', { dir: 'auto' }, camera.title || name), recordingMark(camera)));
 }
 
 /** @type {(label: string, options: string[][], current: string, change: (value: string) => void) => HTMLElement} */
@@ -99,7 +99,8 @@ async function choose(/** @type {Viewer} */ viewer) {
   const groups = savedGroups(viewer);
   const [known = ''] = [...groups].find(([, all]) => all === paths) || [];
   const chosen = paths ? paths.split(',') : [];
-  const names = new Set([...chosen, ...viewer.items.map(({ name }) => name), .../** @type {Viewer} */ (await get('v3/viewer/paths')).items.map(({ name }) => name)]);
+  const labels = titles([...viewer.items, ...(await get('v3/viewer/paths')).items]);
+  const names = new Set([...chosen, ...labels.keys()]);
   const show = (/** @type {string} */ selection, /** @type {() => void} */ close) => {
     savedGroups(viewer, groups);
     close();
@@ -107,7 +108,7 @@ async function choose(/** @type {Viewer} */ viewer) {
     window.dispatchEvent(new Event('changed'));
   };
   const content = (/** @type {() => void} */ close) => [
-    h('div.choices', {}, [...names].map((name) => checkbox(name, 'path', chosen.includes(name), name))),
+    h('div.choices', {}, [...names].map((name) => checkbox(labels.get(name) ?? name, 'path', chosen.includes(name), name))),
     field('Save as a group', 'group', { value: known, maxlength: 40, placeholder: 'Name' }, 'Groups are kept in this browser. The wall’s address holds the choice too.'),
     footer(known && h('button', { type: 'button', onclick: () => groups.delete(known) && show('', close) }, 'Remove group'),
       h('button', { type: 'button', onclick: close }, 'Cancel'), h('button.primary', {}, 'Show')),
