@@ -163,6 +163,8 @@ authHTTPExclude: []
 authHTTPCacheDuration: 0s
 # How often each session is rechecked; 0s is never.
 authHTTPRecheckInterval: 0s
+# How many paths the server is asked about at a login to the console, unless its response lists `paths`.
+authHTTPListedPaths: 100
 # Treat a publisher's path as a secret stream key. The server's response gives the public `path` and `user`.
 authHTTPStreamKeys: no
 # Ask the server about `ptz` and `talk`, instead of refusing them.
@@ -458,7 +460,7 @@ acmeEABKey: ''
 ###############################################
 # Webhooks
 
-# Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all of them.
+# Endpoints that receive hook events as signed JSON. Without `events`, an endpoint receives all but `audit`.
 webhooks: []
 
 ###############################################
@@ -511,6 +513,8 @@ pathDefaults:
   ###############################################
   # Weft
 
+  # The name that the console shows for a named path, in any script.
+  title: ''
   # Keep the path's settings and recordings, but end its stream and refuse its clients.
   disabled: no
   # Only nodes of this `cluster.zone` pull the source, or run the path's `runOnInit`, `runOnDemand` or filler.

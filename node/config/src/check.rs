@@ -129,7 +129,7 @@ fn check_list(node: &YamlNode, name: &str, kind: &Kind, problems: &mut Vec<Probl
         }
         YamlValue::Scalar(text, style) => {
             let found = found(text, *style, &Kind::Choice(&[]));
-            let is_off = super::value::parse_bool(text) == Some(false) || text.eq_ignore_ascii_case("none");
+            let is_off = parse_bool(text) == Some(false) || text.eq_ignore_ascii_case("none");
             let way = if is_off {
                 "; an empty list is `[]`"
             } else if text.is_empty() || text.contains(['`', ',']) {

@@ -1,6 +1,7 @@
 //! Users, endpoints and JWTs.
 
 mod admission;
+pub(crate) mod audit;
 mod bound_addresses;
 mod browser_login;
 mod brute_force;

@@ -23,6 +23,9 @@ fn camera_moves_through_another_node() {
     assert!(camera.reports("stops").is_empty());
     assert_eq!(player("PUT /door/.camera/stop").status, 204);
     camera.wait("stops", 1);
+    cluster.wait("the audit entry", |_| {
+        other.log().contains("act=ptz result=ok address=127.0.0.1 user=guard object=door")
+    });
 
     assert_eq!(api("POST /v3/cameras/save/door?name=%3CYard%26").status, 200);
     let presets = json!([{"token": "1", "name": "<i>Gate"}, {"token": "2", "name": "<Yard&"}]);

@@ -9,6 +9,7 @@ use weft_tests::tools;
 use weft_tests::urls::Urls as _;
 
 use super::{USERS, pulled_by_first, talk};
+use crate::auth::audit::summaries;
 
 const TALK: &str = "door/.talk?user=guard&pass=secret";
 
@@ -52,6 +53,7 @@ fn message_is_played_from_its_start() {
         let samples: u64 = camera.reports("played").iter().filter_map(|packet| packet["samples"].as_u64()).sum();
         assert!((23_900..24_400).contains(&(samples / count as u64)), "{samples} samples in {count} messages");
     }
+    assert_eq!(summaries(&server.api("/cluster/audit").json(), &["act", "user", "object"]), ["talk guard door"; 2]);
     assert!(camera.reports("incomplete").is_empty());
 }
 

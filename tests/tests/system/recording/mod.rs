@@ -19,6 +19,7 @@ mod outages;
 mod owners;
 mod ownership;
 mod pages;
+mod plans;
 mod playback;
 pub(crate) mod playlists;
 mod recovery;
