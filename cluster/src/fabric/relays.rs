@@ -69,4 +69,9 @@ impl Fabric {
     pub async fn ask(&self, node: NodeId, question: Vec<u8>, within: Duration, bytes_max: usize) -> Option<Bytes> {
         self.relays()?.ask(node, question, within, bytes_max).await
     }
+
+    /// Like [`Self::ask`], for a response that is wanted however slow the link is. It fails after `stall` without progress.
+    pub async fn transfer(&self, node: NodeId, question: Vec<u8>, stall: Duration, bytes_max: usize) -> Option<Bytes> {
+        self.relays()?.transfer(node, question, stall, bytes_max).await
+    }
 }

@@ -14,6 +14,7 @@ mod parent;
 mod payloads;
 mod peer;
 mod port;
+mod progress;
 mod receiver;
 mod reorder;
 mod request;
@@ -106,6 +107,7 @@ struct Shared {
     awaited_parents: AwaitedParents,
     /// Handlers for requests from other nodes.
     answers: Mutex<Vec<Arc<dyn RequestHandler>>>,
+    progress: progress::ResponseProgress,
     shards: Mutex<Shards>,
     /// Resolved addresses of other nodes.
     names: DnsCache,
@@ -165,6 +167,7 @@ impl Relays {
             is_closed: AtomicBool::new(false),
             awaited_parents: AwaitedParents::default(),
             answers: Mutex::default(),
+            progress: progress::ResponseProgress::default(),
             shards: Mutex::default(),
             names: DnsCache::new(address_book),
             unreachable_nodes: UnreachableNodes::default(),
@@ -206,14 +209,29 @@ impl Relays {
         within: Duration,
         bytes_max: usize,
     ) -> Option<Bytes> {
-        let (answer, answered) = oneshot::channel();
-        {
-            let shards = self.0.shards.lock();
-            let question = PendingRequest { node, question, bytes_max, answer };
-            shards.tell(shards.assignment.choose_from(node), Job::Ask(question));
-        }
+        let answered = self.send_request(node, question, bytes_max);
         // The connection may have to be opened first.
         tokio::time::timeout(within + self.allowance(node) * 2, answered).await.ok()?.ok()?
+    }
+
+    /// Like [`Self::ask`], but `within` starts again whenever a part of a response arrives from that node.
+    pub(crate) async fn transfer(
+        &self,
+        node: NodeId,
+        question: Vec<u8>,
+        within: Duration,
+        bytes_max: usize,
+    ) -> Option<Bytes> {
+        let answered = self.send_request(node, question, bytes_max);
+        self.0.progress.unless_stalled(node, within + self.allowance(node) * 2, answered).await?.ok()?
+    }
+
+    fn send_request(&self, node: NodeId, question: Vec<u8>, bytes_max: usize) -> oneshot::Receiver<Option<Bytes>> {
+        let (answer, answered) = oneshot::channel();
+        let shards = self.0.shards.lock();
+        shards
+            .tell(shards.assignment.choose_from(node), Job::Ask(PendingRequest { node, question, bytes_max, answer }));
+        answered
     }
 
     /// Dials a child that has asked for it. All its connections leave from one shard, like those of a child that dials.

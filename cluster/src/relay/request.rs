@@ -15,6 +15,7 @@ use weft_proto::wire::links::ForwardedCall;
 use weft_proto::wire::relay::{ToChild, ToParent};
 
 use super::framing;
+use super::progress::TRANSFER_TIME_MAX;
 use super::shard::Shard;
 use crate::limits::{RELAY_DEADLINE, RELAY_FORWARDED_BYTES_MAX};
 use crate::ownership::{PathScope, State};
@@ -68,8 +69,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Stream priority of responses. Media goes first, because the requested data is stored and can wait.
 const RESPONSE_PRIORITY: i32 = 0;
 
-/// Time limit for transferring a response, regardless of the requester's timeout.
-const ANSWER_DEADLINE: Duration = Duration::from_secs(30);
+/// A forwarded request fails after this long without progress.
+const FORWARD_STALL: Duration = Duration::from_secs(30);
 
 impl PendingRequest {
     /// Sends the request, unless the caller has given up.
@@ -91,25 +92,27 @@ async fn answer(shard: &Rc<Shard>, node: NodeId, question: Vec<u8>, bytes_max: u
 }
 
 async fn exchange(shard: &Rc<Shard>, node: NodeId, request: ToParent, bytes_max: usize) -> Option<Bytes> {
+    let origin = if let ToParent::Forward(call) = &request { call.node } else { node };
     let _place = shard.asking.acquire().await.ok()?;
     let peer = shard.peer(node).await?;
     let (mut send, mut recv) = peer.connection()?.open_bi().await.ok()?;
     framing::write(&mut send, request.encode()).await.ok()?;
     send.finish().ok()?;
-    let message = framing::read(&mut recv, ANSWER_DEADLINE).await.ok()?;
+    let message = framing::read(&mut recv, TRANSFER_TIME_MAX).await.ok()?;
     match ToChild::decode(&message) {
-        Ok(Some(ToChild::Answered(()))) => read(&mut recv, bytes_max).await,
+        Ok(Some(ToChild::Answered(()))) => read(&mut recv, bytes_max, || shard.relays.0.progress.note(origin)).await,
         _ => None,
     }
 }
 
 /// Reads the rest of the stream, or returns `None` if it exceeds `bytes_max`.
-async fn read(recv: &mut RecvStream, bytes_max: usize) -> Option<Bytes> {
+async fn read(recv: &mut RecvStream, bytes_max: usize, on_progress: impl Fn()) -> Option<Bytes> {
     let mut answer = BytesMut::new();
     while let Some(chunk) = recv.read_chunk(CHUNK_BYTES, true).await.ok()? {
         if answer.len() + chunk.bytes.len() > bytes_max {
             return None;
         }
+        on_progress();
         answer.extend_from_slice(&chunk.bytes);
     }
     crate::message_log::received(&answer);
@@ -142,7 +145,8 @@ pub(super) async fn reply(shard: &Rc<Shard>, child: NodeId, request: ToParent, s
         }
         ToParent::Forward(ForwardedCall { node, frame }) => {
             let request = ToParent::Forwarded(ForwardedCall { node: child, frame });
-            vec![timeout(ANSWER_DEADLINE, exchange(shard, node, request, RELAY_FORWARDED_BYTES_MAX)).await.ok()??]
+            let response = exchange(shard, node, request, RELAY_FORWARDED_BYTES_MAX);
+            vec![shard.relays.0.progress.unless_stalled(node, FORWARD_STALL, response).await??]
         }
         _ => return None,
     };
@@ -154,5 +158,5 @@ pub(super) async fn reply(shard: &Rc<Shard>, child: NodeId, request: ToParent, s
         }
         send.finish().ok()
     };
-    timeout(ANSWER_DEADLINE, written).await.ok()?
+    timeout(TRANSFER_TIME_MAX, written).await.ok()?
 }

@@ -22,7 +22,7 @@ use weft_proto::wire::storage::{StorageRequest, StorageResponse};
 use crate::holder::{ArchiveError, Deletion, Holder, HolderResult, OverlapQuery, Paged, PathStarts};
 use crate::limits::RECORDING_ANSWER_BYTES_MAX;
 
-/// The timeout of a request. It is longer than for other API lists because the node searches its disk.
+/// A request fails after this long without progress. It is longer than for other API lists because the node searches its disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node that does not renew a lease within this time is replaced.
@@ -54,7 +54,7 @@ impl RemoteNode {
         Self::over(move |request, within| {
             let fabric = fabric.clone();
             async move {
-                let answer = fabric.ask(node, request.encode(), within, RECORDING_ANSWER_BYTES_MAX).await?;
+                let answer = fabric.transfer(node, request.encode(), within, RECORDING_ANSWER_BYTES_MAX).await?;
                 Response::decode(&WireFrame::read(answer, RECORDING_ANSWER_BYTES_MAX).ok()?).ok()?
             }
             .boxed()

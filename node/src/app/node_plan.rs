@@ -54,7 +54,8 @@ impl ClusterApi {
             rule.candidates_for(&state, path).any(|other| other != node.id)
         };
         let [mut stopped, mut moved, mut pushed] = [const { BTreeSet::new() }; 3];
-        for (path, record) in state.paths().owned_by(node.id).filter(|(path, _)| !path.is_companion() && is_lost(path)) {
+        for (path, record) in state.paths().owned_by(node.id).filter(|(path, _)| !path.is_companion() && is_lost(path))
+        {
             let group = match record.owner.map(|owner| owner.kind) {
                 Some(PublisherKind::Pushed) => &mut pushed,
                 _ if has_other_node(path) => &mut moved,

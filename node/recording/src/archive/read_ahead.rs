@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared, try_join};
 use parking_lot::Mutex;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use weft_proto::wire::recording::{BLOCK_BYTES, SegmentFile, StoredFragment};
 
@@ -28,8 +29,12 @@ const BLOCKS_BEHIND_MAX: usize = 2;
 /// The most blocks that are kept, which is enough for three reads at once. Beyond it the oldest is dropped.
 const BLOCKS_KEPT_MAX: usize = 24;
 
-/// A block that takes longer than this halves the window, so that requests do not time out in the link's queue.
+/// A block that takes longer than this halves the window, so that little is fetched in vain.
 const SLOW_BLOCK: Duration = Duration::from_secs(1);
+
+/// The blocks in transit at once. On a slow link, more of them only delay the first.
+const IN_TRANSIT_MIN: usize = 2;
+const IN_TRANSIT_MAX: usize = 12;
 
 /// A segment with more fragments takes long enough to read that one more round trip does not matter.
 const SHORT_SEGMENT_FRAGMENTS_MAX: usize = 256;
@@ -45,6 +50,13 @@ pub(super) struct ReadAhead {
     holder: SharedHolder,
     files: Vec<SegmentFile>,
     window: Mutex<ReadWindow>,
+    transit: Arc<TransitLimit>,
+}
+
+/// Admits requests for blocks in order, and as many as the link carries in time.
+struct TransitLimit {
+    places: Semaphore,
+    size: Mutex<usize>,
 }
 
 #[derive(Default)]
@@ -78,7 +90,8 @@ struct SegmentOutline {
 
 impl ReadAhead {
     pub(super) fn new(holder: SharedHolder, files: Vec<SegmentFile>) -> Self {
-        Self { holder, files, window: Mutex::default() }
+        let transit = TransitLimit { places: Semaphore::new(IN_TRANSIT_MIN), size: Mutex::new(IN_TRANSIT_MIN) };
+        Self { holder, files, window: Mutex::default(), transit: Arc::new(transit) }
     }
 
     /// Returns a segment's header if it was requested ahead, and requests those of the next segments.
@@ -163,10 +176,13 @@ impl ReadAhead {
         }
         let holder = self.holder.clone();
         let file = self.files[id.0].clone();
-        let begun = Instant::now();
+        let transit = self.transit.clone();
         let block = spawn(async move {
+            let place = transit.places.acquire().await.ok()?;
+            let begun = Instant::now();
             let (bytes, file_length) = holder.block(file, id.1 * BLOCK_BYTES).await.ok()?;
             let is_slow = begun.elapsed() > SLOW_BLOCK;
+            transit.adapt(place, is_slow);
             (bytes.len() as u64 <= BLOCK_BYTES).then_some(FetchedBlock { bytes, file_length, is_slow })
         });
         if window.blocks.len() >= BLOCKS_KEPT_MAX {
@@ -174,6 +190,25 @@ impl ReadAhead {
         }
         window.blocks.push_back((id, block.clone()));
         block
+    }
+}
+
+impl TransitLimit {
+    fn adapt(&self, place: SemaphorePermit<'_>, is_slow: bool) {
+        let mut size = self.size.lock();
+        if is_slow && *size > IN_TRANSIT_MIN {
+            *size -= 1;
+            place.forget();
+        } else if !is_slow && *size < IN_TRANSIT_MAX {
+            *size += 1;
+            self.places.add_permits(1);
+        }
+    }
+}
+
+impl Drop for ReadAhead {
+    fn drop(&mut self) {
+        self.transit.places.close();
     }
 }
 

@@ -73,6 +73,10 @@ impl Installation for ThisInstallation {
 
     fn cores(&self) -> Option<CoreAccess> {
         let follows_view = self.cluster.state().read().follows_view(self.cluster.id());
-        follows_view.then(|| CoreAccess { fabric: self.fabric.clone(), cluster: self.cluster.clone() })
+        follows_view.then(|| CoreAccess {
+            fabric: self.fabric.clone(),
+            cluster: self.cluster.clone(),
+            served_at: self.files.served_at.clone(),
+        })
     }
 }

@@ -2,10 +2,12 @@
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use weft_cluster::Fabric;
 use weft_cluster::membership::Cluster;
@@ -28,6 +30,10 @@ const CHUNK_TIME: Duration = Duration::from_secs(1);
 const CHUNK_BYTES_MIN: u64 = 2 << 10;
 const CHUNK_BYTES_FIRST: u64 = 32 << 10;
 
+/// For this long after a block was played, an upload pauses for this multiple of each chunk's time.
+const PLAYBACK_LINGER: Duration = Duration::from_secs(10);
+const YIELD_FACTOR: u32 = 8;
+
 /// The pause before an interrupted upload is continued.
 const RESUME_PAUSE: Duration = Duration::from_secs(1);
 
@@ -35,6 +41,8 @@ const RESUME_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct CoreAccess {
     pub(crate) fabric: Fabric,
     pub(crate) cluster: Cluster,
+    /// When another node last played from this one.
+    pub(crate) served_at: Arc<Mutex<Option<std::time::Instant>>>,
 }
 
 pub(super) struct RelayedStore {
@@ -114,6 +122,10 @@ impl Store for RelayedStore {
             let (bytes, sent) = (content.read(offset..length.min(offset + size)).await?, Instant::now());
             let result = self.ask_core(core, chunk(offset, bytes)).await;
             size = next_chunk_size(size, result.is_ok().then(|| sent.elapsed()));
+            let is_playing = self.cores.served_at.lock().is_some_and(|at| at.elapsed() < PLAYBACK_LINGER);
+            if is_playing {
+                sleep(sent.elapsed().min(2 * CHUNK_TIME) * YIELD_FACTOR).await;
+            }
             match result {
                 Ok(next) => (response, answered) = (next, Instant::now()),
                 // The core node keeps what it has while the line flaps. If another takes over, the upload starts again.

@@ -64,6 +64,8 @@ pub(crate) struct LocalFiles {
     pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
     /// Set when a path gets its first file in a place.
     pub(crate) has_unnoted: AtomicBool,
+    /// When another node last read media from here.
+    pub(crate) served_at: Arc<Mutex<Option<Instant>>>,
     /// The last places, and when they were made.
     places: Mutex<Option<(Arc<Places>, Instant)>>,
 }
@@ -89,6 +91,7 @@ impl LocalFiles {
             open: Mutex::default(),
             noted: Mutex::default(),
             has_unnoted: AtomicBool::new(false),
+            served_at: Arc::default(),
             places: Mutex::default(),
         }
     }

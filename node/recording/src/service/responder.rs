@@ -82,7 +82,10 @@ pub(super) async fn respond(recording: &Recording, request: Request) -> HolderRe
         Request::Header(file) => Response::Bytes(local.header(file).await?),
         Request::Fragments((file, offset)) => Response::Fragments(local.fragments(file, offset).await?),
         Request::Bytes((file, range)) => Response::Bytes(local.read(file, range).await?),
-        Request::Block((file, offset)) => Response::Block(local.block(file, offset).await?),
+        Request::Block((file, offset)) => {
+            *archive.local.files.served_at.lock() = Some(std::time::Instant::now());
+            Response::Block(local.block(file, offset).await?)
+        }
         Request::Event((path, command)) => Response::Event(archive.local_event(&path, command).await?),
         Request::Copies(leases) => {
             let refused = leases.into_iter().filter(|lease| !archive.recorders.lease_copy(lease));

@@ -3,11 +3,13 @@
 use std::fs;
 
 use serde_json::json;
+use weft_proto::recording::RecordingFormat;
 use weft_tests::camera::Cameras;
 use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::{http, tools};
 
+use super::footage::{Footage, RECORD_PATH, date};
 use super::minio::S3Service;
 use super::playback_address;
 use crate::cluster::edges::{add_path, join_scoped};
@@ -86,4 +88,24 @@ fn first_upload_after_an_outage_is_marked_if_the_clock_is_slow() {
         Some(service.mc("ls --recursive nas/video/")).filter(|listing| listing.matches(".mp4\n").count() >= 2)
     });
     assert!(listing.matches(".misdated").count() >= listing.matches(".mp4\n").count(), "{listing}");
+}
+
+#[test]
+fn export_arrives_over_a_slow_uplink() {
+    let _limit = Deadline::seconds(180);
+    let (playback, keys) = playback_address();
+    let keys = format!("{keys}pathDefaults: {{recordPath: '{RECORD_PATH}'}}");
+    let mut cluster = Cluster::with_real_timers(&[Setup::new("a").with(&keys)]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    Footage::encoded(2, "-s 320x240 -qp 0").record_as(
+        cluster.nodes[shop].data().parent().unwrap(),
+        "shop/door",
+        RecordingFormat::Fmp4,
+    );
+    let target = format!("/get?path=shop/door&start={}&duration=2&format=mp4", date(0));
+    let export = || http::fetch(playback, "GET", &target, "", 120).unwrap();
+    let whole = cluster.wait_for("the footage", |_| Some(export()).filter(|clip| clip.status == 200)).body;
+    // The export then takes three times the timeout of a request.
+    cluster.nodes[0].limit_bandwidth("shop", whole.len() as u64 * 8 / 15);
+    assert!(export().body == whole);
 }
