@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 
 const SECOND: i64 = 1_000_000;
 
+/// The start of 2025. A clock that shows an earlier time has not been set, whatever others say.
+pub(super) const EARLIEST_MICROS: i64 = 1_735_689_600_000_000;
+
 /// A smaller step of the running clock is ignored.
 const STEP_MIN: i64 = 5 * SECOND;
 
@@ -137,6 +140,13 @@ impl ClockLog {
         intervals.filter(|interval| interval.behind_micros > JUMP_MIN)
     }
 
+    /// Returns a log that believes all dates, except those of a clock that was not set.
+    pub(super) fn released(&self) -> Self {
+        let mut log = Self::new(self.present.end);
+        self.slow_intervals().filter(|interval| interval.end_micros < EARLIEST_MICROS).for_each(|it| log.restore(it));
+        log
+    }
+
     /// Takes in an interval from a log that has been lost.
     pub(super) fn restore(&mut self, SlowInterval { start_micros, end_micros, behind_micros }: SlowInterval) {
         let skew = self.present.skew.saturating_sub(behind_micros);
@@ -220,6 +230,23 @@ impl ClockView {
         let by_others =
             if let Opinion::Differs(offset) = self.opinion { apparent.saturating_add(offset) } else { apparent };
         self.log.running_age(date).unwrap_or(apparent).min(apparent).min(by_others)
+    }
+
+    /// The likely age, which orders footage on a full disk. Unlike [`Self::age`], it does not err on the young side.
+    pub(super) fn likely_age(&self, date: i64) -> i64 {
+        match self.log.running_age(date) {
+            Some(age) => age,
+            // The log knows nothing of the time before this clock was reset.
+            None if self.now() < EARLIEST_MICROS && date >= EARLIEST_MICROS && self.log.earlier.is_empty() => {
+                i64::MAX - date
+            }
+            None => self.apparent_age(date),
+        }
+    }
+
+    /// Whether a date is from a clock that was not set. There is no doubt then that it is wrong.
+    pub(super) fn is_unset(&self, date: i64) -> bool {
+        date < EARLIEST_MICROS && self.is_misdated(date)
     }
 
     /// Whether a date may be from a time when this clock was behind, so that other nodes would take it for older.

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, stream};
 use tokio::task::spawn_blocking;
@@ -18,6 +19,7 @@ use super::clock::ClockView;
 use super::findings::Deletions;
 use super::memory::{RetentionSetting, Tier};
 use super::rules::{EvictionRank, choose_evictions, may_replace};
+use super::shortlist::FILES_MIN;
 use super::survey::{Candidate, SurveyGoal};
 use super::{Release, Retention};
 use crate::amount::{Amount, PathAmounts};
@@ -34,6 +36,16 @@ const EVICTION_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a request for space chooses again after the storage has lost chosen files.
 const EVICTION_ATTEMPTS: usize = 4;
+
+/// How long the result of a search serves further requests.
+const SPARES_LIFETIME: Duration = Duration::from_secs(300);
+
+/// The segments that a search for space has found, and not needed.
+pub(super) struct SpareCandidates {
+    candidates: Vec<Candidate>,
+    config: Arc<Config>,
+    found_at: Instant,
+}
 
 impl Retention {
     /// Surveys the disks, and with `deletes`, deletes what has expired. Returns `false` if a change of the configuration
@@ -114,10 +126,37 @@ impl Retention {
     fn choose(&self, request: &SpaceRequest) -> io::Result<(Vec<Candidate>, u64, Arc<Config>)> {
         let need = &request.need;
         let highest = if need.deletes_oldest { EvictionRank::NotUploaded } else { EvictionRank::Held };
-        let (candidates, _, config) = self.survey(&self.timekeeper.read(), SurveyGoal::Space(request.device, highest));
-        let free = sys::resources::volume(&need.folder)?.free_bytes;
-        let [missing, wanted] = [need.needed, need.wanted].map(|bytes| bytes.saturating_sub(free));
-        Ok((choose_evictions(candidates, |it| (it.rank, it.date, it.bytes), missing, wanted), missing, config))
+        let take = |candidates: &mut Vec<Candidate>| {
+            let free = sys::resources::volume(&need.folder)?.free_bytes;
+            let [missing, wanted] = [need.needed, need.wanted].map(|bytes| bytes.saturating_sub(free));
+            io::Result::Ok((choose_evictions(candidates, |it| (it.rank, it.age, it.bytes), missing, wanted), missing))
+        };
+        let key = (request.device, highest);
+        let config = self.files.config.load_full();
+        let earlier = self.spares.lock().remove(&key);
+        if let Some(mut spares) =
+            earlier.filter(|it| Arc::ptr_eq(&it.config, &config) && it.found_at.elapsed() < SPARES_LIFETIME)
+        {
+            let (chosen, missing) = take(&mut spares.candidates)?;
+            let is_unchanged = |it: &Candidate| Path::new(&it.file).exists() && !self.is_pinned(&it.file);
+            if !chosen.is_empty() && chosen.iter().all(is_unchanged) {
+                self.spares.lock().insert(key, spares);
+                return Ok((chosen, missing, config));
+            }
+        }
+        let goal = SurveyGoal::Space(request.device, highest, need.wanted);
+        let (mut candidates, _, config) = self.survey(&self.timekeeper.read(), goal);
+        // A small archive is searched quickly.
+        let is_large = candidates.len() >= FILES_MIN;
+        let (chosen, missing) = take(&mut candidates)?;
+        if is_large {
+            // These may be uploaded meanwhile, and others then go first.
+            candidates.retain(|candidate| candidate.rank < EvictionRank::NotUploaded);
+            self.spares
+                .lock()
+                .insert(key, SpareCandidates { candidates, config: config.clone(), found_at: Instant::now() });
+        }
+        Ok((chosen, missing, config))
     }
 
     /// Returns the bytes that have been freed.

@@ -8,6 +8,7 @@
 //! | `memory`, `clock` | The retention that footage had; its age under a doubtful clock |
 //! | `notes`, `timekeeper` | Store those two |
 //! | `survey`, `disk` | Judge the files of this node; delete them |
+//! | `shortlist` | Limits a search for space to the oldest files |
 //! | `storage` | Does both in a second storage |
 //! | `schedule` | Decides when |
 //! | `findings`, `forecast` | Report what a round found; what a change of the configuration will do |
@@ -22,6 +23,7 @@ mod model_test;
 mod notes;
 mod rules;
 mod schedule;
+mod shortlist;
 mod storage;
 mod survey;
 #[cfg(test)]
@@ -40,11 +42,12 @@ use tracing::info;
 use weft_base::clock::unix_micros;
 use weft_proto::id::PathName;
 
+use self::disk::SpareCandidates;
 use self::findings::Leftovers;
 use self::memory::Tier;
 use self::notes::RetentionNotes;
-use self::rules::SeriesRules;
 pub(crate) use self::rules::may_replace;
+use self::rules::{EvictionRank, SeriesRules};
 use self::survey::SurveyState;
 use self::timekeeper::Timekeeper;
 use crate::bucket::Buckets;
@@ -62,6 +65,8 @@ pub(crate) struct Retention {
     /// Held during a survey of the disks.
     surveys: Mutex<SurveyState>,
     has_surveyed: watch::Sender<bool>,
+    /// By device and highest rank.
+    spares: Mutex<BTreeMap<(u64, EvictionRank), SpareCandidates>>,
     /// The notes of each root after the last survey.
     notes: ArcSwap<BTreeMap<PathBuf, RetentionNotes>>,
     /// For the disks, and for each storage that this node cleans.
@@ -92,6 +97,7 @@ impl Retention {
             revision: AtomicU64::new(0),
             surveys: Mutex::new(SurveyState::new(files.config.load_full())),
             has_surveyed: watch::Sender::new(false),
+            spares: Mutex::default(),
             notes: ArcSwap::default(),
             leftovers: Mutex::default(),
             releases: Mutex::default(),

@@ -373,11 +373,14 @@ impl<'a> World<'a> {
         let Some(rules) = self.rules(0) else { return Ok(()) };
         let candidate = |index| {
             let facts = self.facts(index, 0, &rules, &clock)?;
-            Some((index, (rules.eviction_rank(&facts, &clock)?, facts.date, self.segments[index].bytes[0]?)))
+            Some((
+                index,
+                (rules.eviction_rank(&facts, &clock)?, clock.likely_age(facts.date), self.segments[index].bytes[0]?),
+            ))
         };
-        let candidates = (0..self.segments.len()).filter_map(candidate).collect();
+        let mut candidates = (0..self.segments.len()).filter_map(candidate).collect();
         let missing = self.rng.random_range(1..300);
-        let chosen = choose_evictions(candidates, |(_, description)| *description, missing, missing + 50);
+        let chosen = choose_evictions(&mut candidates, |(_, description)| *description, missing, missing + 50);
         chosen.into_iter().try_for_each(|(index, (rank, ..))| self.delete(index, 0, rank, 1))
     }
 
@@ -443,4 +446,32 @@ fn model_finds_each_missing_safeguard() {
     assert_eq!(first_failure(Without::Memory, true, false), Some(EARLY));
     assert_eq!(first_failure(Without::DoubtAboutClocks, false, true), Some(EARLY));
     assert_eq!(first_failure(Without::KeepingLongerObjects, false, false), Some(SHORTENED));
+}
+
+#[test]
+fn footage_of_1970_is_evicted_by_its_true_age() {
+    let config = weft_config::testing::config(
+        "paths: {cam: {record: yes, recordDeleteAfter: 30d, recordWhenFull: deleteOldest}}",
+    );
+    let rules = SeriesRules::fresh(&config, &cam()).unwrap();
+    let now = 21_000 * DAY;
+    let dates = [now - 9 * DAY, now - DAY, HOUR, 2 * HOUR];
+    let check = |log: &ClockLog| {
+        let clock = ClockView { log: log.clone(), opinion: Opinion::None };
+        for facts in dates.map(|date| SegmentFacts { date, ..SegmentFacts::default() }) {
+            assert_eq!(rules.judge(&facts, &clock), SegmentFate::Keep);
+            assert_eq!(rules.eviction_rank(&facts, &clock), Some(EvictionRank::Oldest));
+        }
+        assert!(dates.is_sorted_by_key(|date| -clock.likely_age(*date)), "{log:?}");
+    };
+    check(&ClockLog::new(3 * HOUR));
+    let mut log = ClockLog::new(now);
+    log.resume(0);
+    log.advance(3 * HOUR, 3 * HOUR);
+    check(&log);
+    log.advance(now + 3 * HOUR, 0);
+    check(&log);
+    log.hear(Opinion::Confirms);
+    check(&log);
+    check(&log.released());
 }

@@ -1,5 +1,7 @@
 //! Decides every deletion by a rule, on a disk and in a second storage. Pure functions; times are microseconds.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 
 use super::clock::ClockView;
@@ -99,9 +101,11 @@ impl SeriesRules {
     /// Returns `None` for a segment that stays even if recording stops for it.
     pub(super) fn eviction_rank(&self, segment: &SegmentFacts, clock: &ClockView) -> Option<EvictionRank> {
         let DeletionOptions { deletes_oldest, deletes_before_upload, deletes_through_links, .. } = self.options;
+        // Such footage is held although nobody doubts that it is within its retention.
+        let is_ordinary = || clock.is_misdated(segment.date) || self.retention.is_inherited(segment.date);
         match self.judge(segment, clock) {
             SegmentFate::Delete => Some(EvictionRank::Expired),
-            SegmentFate::Held(_) => Some(EvictionRank::Held),
+            SegmentFate::Held(_) if !is_ordinary() => Some(EvictionRank::Held),
             _ if segment.is_pinned || !deletes_oldest || segment.is_linked && !deletes_through_links => None,
             _ if self.awaits_upload(segment, clock) => deletes_before_upload.then_some(EvictionRank::NotUploaded),
             _ => Some(EvictionRank::Oldest),
@@ -135,24 +139,27 @@ pub(crate) const fn may_replace(existing_bytes: u64, new_bytes: u64) -> bool {
     new_bytes > existing_bytes
 }
 
-/// Chooses the segments to give up: at least `missing` bytes, and `wanted` if that takes no segment that awaits its
-/// upload. Chooses none if all are too few. Each candidate has its rank, date and size.
+/// Takes the segments to give up: at least `missing` bytes, and `wanted` if that takes no segment that awaits its
+/// upload. Chooses none if all are too few. Each candidate has its rank, age and size.
 pub(super) fn choose_evictions<T>(
-    mut candidates: Vec<T>,
+    candidates: &mut Vec<T>,
     describe: impl Fn(&T) -> (EvictionRank, i64, u64),
     missing: u64,
     wanted: u64,
 ) -> Vec<T> {
-    candidates.sort_by_key(&describe);
+    candidates.sort_by_key(|candidate| {
+        let (rank, age, _) = describe(candidate);
+        (rank, Reverse(age))
+    });
     let mut freed = 0;
-    let is_needed = |candidate: &T| {
+    let is_needed = |candidate: &&T| {
         let (rank, _, bytes) = describe(candidate);
         let is_needed = freed < missing || freed < wanted && rank < EvictionRank::NotUploaded;
         freed += if is_needed { bytes } else { 0 };
         is_needed
     };
-    let chosen = candidates.into_iter().take_while(is_needed).collect();
-    if freed >= missing { chosen } else { Vec::new() }
+    let count = candidates.iter().take_while(is_needed).count();
+    if freed >= missing { candidates.drain(..count).collect() } else { Vec::new() }
 }
 
 fn by_age(retention: &RetentionMemory, segment: &SegmentFacts, clock: &ClockView) -> SegmentFate {
@@ -163,6 +170,7 @@ fn by_age(retention: &RetentionMemory, segment: &SegmentFacts, clock: &ClockView
     let promised = retention.promised_micros(date.min(segment.misdated_as.unwrap_or(date)));
     match clock.age(date) {
         age if age >= after.max(promised) => SegmentFate::Delete,
+        age if age < after && clock.is_unset(date) => SegmentFate::Keep,
         _ if clock.apparent_age(date) < promised => SegmentFate::Held(HoldCause::EarlierRetention),
         _ => SegmentFate::Held(HoldCause::Clock),
     }

@@ -18,6 +18,7 @@ use super::findings::RoundFindings;
 use super::memory::Tier;
 use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
 use super::rules::{EvictionRank, SegmentFacts, SegmentFate, SeriesRules};
+use super::shortlist::Shortlist;
 use super::{Release, Retention};
 use crate::amount::Amount;
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
@@ -30,8 +31,8 @@ use crate::problems::{DISKS, ProblemKind};
 pub(super) enum SurveyGoal<'a> {
     /// The expired segments, and the held ones that a release covers.
     Expired(Option<&'a Release>),
-    /// The segments that may be given up on a device, up to this rank.
-    Space(u64, EvictionRank),
+    /// The segments that may be given up on a device, up to this rank. Of many, the oldest that have this many bytes.
+    Space(u64, EvictionRank, u64),
 }
 
 /// A segment that may be deleted.
@@ -39,7 +40,8 @@ pub(super) enum SurveyGoal<'a> {
 pub(super) struct Candidate {
     pub(super) series: Arc<Series>,
     pub(super) file: String,
-    pub(super) date: i64,
+    /// See [`ClockView::likely_age`].
+    pub(super) age: i64,
     pub(super) bytes: u64,
     pub(super) rank: EvictionRank,
     /// The storage whose confirmation allows the deletion.
@@ -93,6 +95,7 @@ impl Retention {
 
         let mut all = BTreeMap::<(usize, PathName, &str), SurveyedSeries>::new();
         let mut candidates = Vec::new();
+        let mut shortlist = Shortlist::new(if let SurveyGoal::Space(.., bytes) = goal { bytes } else { 0 });
         let mut findings = RoundFindings::default();
         self.files.visit(&places, Reach::Known, |series, segment| {
             let key = (Arc::as_ptr(&series.place).addr(), series.path.clone(), series.format.extension());
@@ -107,7 +110,18 @@ impl Retention {
             if let Some(bytes) = self.stranded_bytes(surveyed, &segment, clock) {
                 findings.stranded.add(&series.path, Amount::of(bytes));
             }
-            candidates.extend(self.judge_file(surveyed, segment, clock, goal, &mut findings));
+            let Some(candidate) = self.judge_file(surveyed, segment, clock, goal, &shortlist, &mut findings) else {
+                return;
+            };
+            if candidate.rank == EvictionRank::Oldest {
+                shortlist.add(candidate.age, candidate.bytes);
+            }
+            candidates.push(candidate);
+        });
+        candidates.retain(|candidate| match candidate.rank {
+            EvictionRank::Expired | EvictionRank::Held => true,
+            EvictionRank::Oldest => !shortlist.excludes(candidate.age),
+            EvictionRank::NotUploaded => !shortlist.is_full(),
         });
 
         for SurveyedSeries { series, oldest, newest, .. } in all.values() {
@@ -164,6 +178,7 @@ impl Retention {
         mut segment: FoundSegment,
         clock: &ClockView,
         goal: SurveyGoal<'_>,
+        shortlist: &Shortlist,
         findings: &mut RoundFindings,
     ) -> Option<Candidate> {
         let AppliedRules { rules, is_changed } = surveyed.applied.as_ref()?;
@@ -174,8 +189,9 @@ impl Retention {
         let named = segment.start.unix_micros();
         surveyed.oldest = surveyed.oldest.min(named);
         surveyed.newest = surveyed.newest.max(named);
-        let takes_young =
-            matches!(goal, SurveyGoal::Space(_, rank) if rank >= EvictionRank::Oldest) && rules.options.deletes_oldest;
+        let takes_young = matches!(goal, SurveyGoal::Space(_, rank, _) if rank >= EvictionRank::Oldest)
+            && rules.options.deletes_oldest
+            && !shortlist.excludes(clock.likely_age(named));
         // No time zone can make a much younger segment expire.
         if !takes_young && rules.is_young(named.saturating_sub(ZONE_ERROR_MICROS_MAX), clock) {
             return None;
@@ -204,12 +220,12 @@ impl Retention {
         findings.add(&series.path, bytes, verdict, *is_changed);
         let rank = match goal {
             SurveyGoal::Expired(_) => (verdict == SegmentFate::Delete).then_some(EvictionRank::Expired)?,
-            SurveyGoal::Space(device, highest) => rules
+            SurveyGoal::Space(device, highest, _) => rules
                 .eviction_rank(&facts, clock)
                 .filter(|rank| *rank <= highest && sys::fs::device(Path::new(&file)) == Some(device))?,
         };
         let confirmed_by = storage.filter(|_| is_uploaded && !rules.is_past_storage(date, clock)).cloned();
-        Some(Candidate { series: series.clone(), file, date, bytes, rank, confirmed_by })
+        Some(Candidate { series: series.clone(), file, age: clock.likely_age(date), bytes, rank, confirmed_by })
     }
 
     pub(super) fn is_pinned(&self, file: &str) -> bool {

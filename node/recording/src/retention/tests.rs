@@ -66,8 +66,8 @@ impl Disk {
     fn evictable(&self, seconds: u64) -> Vec<(String, EvictionRank)> {
         let device = weft_base::sys::fs::device(self.folder.path()).unwrap();
         let (mut candidates, ..) =
-            self.retention().survey(&clock(seconds), SurveyGoal::Space(device, EvictionRank::NotUploaded));
-        candidates.sort_by_key(|file| (file.rank, file.date));
+            self.retention().survey(&clock(seconds), SurveyGoal::Space(device, EvictionRank::NotUploaded, 0));
+        candidates.sort_by_key(|file| (file.rank, -file.age));
         let prefix = format!("{}/", self.folder.path().display());
         candidates.into_iter().map(|file| (file.file.replace(&prefix, ""), file.rank)).collect()
     }

@@ -10,7 +10,7 @@ use weft_base::clock::unix_micros;
 use weft_base::sys::ReadAccess;
 use weft_base::text::length;
 
-use super::clock::{ClockLog, ClockView, Opinion, SAVE_EVERY_SECONDS, SlowInterval};
+use super::clock::{ClockLog, ClockView, EARLIEST_MICROS, Opinion, SAVE_EVERY_SECONDS, SlowInterval};
 use crate::files::json;
 use crate::problems::{ProblemKind, Problems};
 
@@ -21,9 +21,6 @@ const SAVE_EVERY: Duration = Duration::from_secs(SAVE_EVERY_SECONDS as u64);
 
 /// After a step of the clock, the offsets of peers are from before it for a moment.
 const PEERS_SETTLE_TIME: Duration = Duration::from_secs(10);
-
-/// The start of 2025. A clock that shows an earlier time has not been set, whatever others say.
-const EARLIEST_MICROS: i64 = 1_735_689_600_000_000;
 
 /// A smaller step is not logged.
 const LOGGED_STEP_MIN: Duration = Duration::from_secs(60);
@@ -102,11 +99,11 @@ impl Timekeeper {
         heard != Opinion::None
     }
 
-    /// Believes the present clock and all dates from now on.
+    /// Believes the present clock and all plausible dates from now on.
     pub(super) fn release(&self) {
         let mut state = self.state.lock();
         state.advance();
-        state.view.log = ClockLog::new(state.view.now());
+        state.view.log = state.view.log.released();
         state.saved_at = None;
     }
 

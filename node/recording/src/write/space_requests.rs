@@ -15,6 +15,9 @@ use weft_base::sys;
 /// A writer that has had no answer for this long stops, and tries again later.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A search that takes longer has a large archive, so writers borrow without waiting for its result.
+const SEARCH_WAIT: Duration = Duration::from_millis(250);
+
 /// After a search found too little to delete, the next one waits this many times its duration, and at least the minimum.
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -77,7 +80,9 @@ impl SpaceRequests {
             if !may_borrow {
                 request.is_urgent.notify_one();
             }
-            match request.wait(may_borrow, deadline) {
+            let is_hopeful = may_borrow && need.deletes_oldest;
+            match request.wait(may_borrow, if is_hopeful { request.made + SEARCH_WAIT } else { deadline }) {
+                SpaceProgress::Searching if is_hopeful => return true,
                 SpaceProgress::Promised => return may_borrow,
                 // A file system may take a moment to report the space of deleted files.
                 SpaceProgress::Freed if request.need.needed >= need.needed || has_space() => return true,
