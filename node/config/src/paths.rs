@@ -260,8 +260,14 @@ impl Paths {
 
     /// The second storages of `pathDefaults` and of all entries, with repeats.
     pub fn storages(&self) -> impl Iterator<Item = &UploadTarget> {
+        self.storages_in(PathScope::all())
+    }
+
+    /// The same for the entries that concern a scope.
+    pub fn storages_in<'a>(&'a self, scope: &'a PathScope) -> impl Iterator<Item = &'a UploadTarget> {
+        let entries = self.records().filter(|(entry, record)| record.upload().is_some() && may_concern(scope, entry));
         let defaults = self.defaults.iter().map(|defaults| &*defaults.record);
-        defaults.chain(self.records().map(|(_, record)| record)).filter_map(RecordConfig::upload)
+        defaults.chain(entries.map(|(_, record)| record)).filter_map(RecordConfig::upload)
     }
 
     /// The named paths that always have an owner.

@@ -105,9 +105,8 @@ impl Uploader {
     }
 
     fn add(&mut self, job: UploadJob) {
-        let config = self.worker.archive.config();
-        let Some(target) = config.paths.record(&job.path).and_then(|(_, record)| record.upload()) else { return };
-        let queue = self.queues.entry(target.clone()).or_default();
+        let Some(target) = self.worker.retention.upload_target(&job.path) else { return };
+        let queue = self.queues.entry(target).or_default();
         let is_new = queue.pending.insert(job.file.clone());
         // A survey may have found a finished file first, and would let it wait.
         if is_new || job.is_own && queue.waiting.extract_if(.., |(_, file), _| *file == job.file).count() > 0 {
@@ -176,8 +175,7 @@ impl UploadQueue {
 }
 
 async fn attempt(worker: UploadWorker, target: UploadTarget, job: UploadJob, pause: Duration) -> UploadAttempt {
-    let config = worker.archive.config();
-    let is_wanted = config.paths.record(&job.path).and_then(|(_, record)| record.upload()) == Some(&target);
+    let is_wanted = worker.retention.upload_target(&job.path).as_ref() == Some(&target);
     let outcome = if is_wanted { worker.attempt(&worker.archive.buckets.of(&target), &job).await } else { Ok(None) };
     UploadAttempt { target, job, pause, outcome }
 }
@@ -218,10 +216,12 @@ fn survey(retention: &Retention) -> Vec<UploadJob> {
     files.visit(&files.current_places(&config), Reach::Known, |series, segment| {
         let target = config.paths.record(&series.path).and_then(|(_, record)| record.upload());
         let id = target.map(|target| UploadLedger::id(&target.identity(), &segment.file));
-        let earlier = retention.earlier_storage(series).map(|storage| UploadLedger::id(&storage, &segment.file));
+        let earlier = retention
+            .earlier_storage(series, segment.start.unix_micros())
+            .map(|storage| UploadLedger::id(&storage, &segment.file));
         ids.extend(id.into_iter().chain(earlier));
         let is_unchecked = |id| files.ledger.confirmation(id).is_none_or(|known| known.at.is_none());
-        if id.is_some_and(is_unchecked) && !files.is_open(&segment.file) {
+        if id.or(earlier).is_some_and(is_unchecked) && !files.is_open(&segment.file) {
             jobs.push(UploadJob { path: series.path.clone(), file: segment.file, is_own: false });
         }
     });

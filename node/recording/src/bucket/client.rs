@@ -20,7 +20,7 @@ use weft_proto::wire::storage::RawListing;
 use super::BucketContext;
 use super::cache::ListingCache;
 use super::connect::connect;
-use super::marker::ClaimState;
+use super::marker::{ClaimState, MARKER_KEY};
 use super::relayed::RelayedStore;
 use super::responses::ServiceFacts;
 use super::store::Store;
@@ -173,8 +173,15 @@ impl Bucket {
         let target = self.target.clone();
         let facts = self.facts.clone();
         let cores = self.shared.installation.cores();
-        let may_ask_instance = cores.is_none();
-        let direct = tokio::task::spawn_blocking(move || connect(&target, facts, may_ask_instance)).await?;
+        let is_edge = cores.is_some();
+        let direct = move || match &target {
+            // On an edge, a folder without a marker is an empty mount point.
+            UploadTarget::Folder(folder) if is_edge && !folder.join(MARKER_KEY).exists() => {
+                Err(ErrorKind::NotFound.into())
+            }
+            _ => connect(&target, facts, !is_edge),
+        };
+        let direct = tokio::task::spawn_blocking(direct).await?;
         // An edge that has been given credentials, or has the folder, saves the detour.
         let client: Arc<dyn Store> = match (direct, cores) {
             (Err(_), Some(cores)) => Arc::new(RelayedStore::new(cores, self.target.identity())),

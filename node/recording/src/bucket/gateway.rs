@@ -52,9 +52,12 @@ impl Buckets {
                 read.map_or(StorageResponse::NotFound, |(bytes, length)| StorageResponse::Bytes(bytes.into(), length))
             }
             StorageRequest::Put(chunk) => {
-                let target = config.paths.record(&in_scope(&chunk.key)?).and_then(|(_, record)| record.upload());
-                let target = target.filter(|target| target.identity() == storage);
-                let bucket = self.of(target.ok_or_else(|| refusal("the path does not use this storage"))?);
+                let bucket = match config.paths.record(&in_scope(&chunk.key)?).and_then(|(_, record)| record.upload()) {
+                    Some(target) if target.identity() == storage => self.of(target),
+                    // The backlog of a path that was renamed or deleted, or has lost its storage.
+                    None if is_used_by(config, &edge.scope, &storage) => bucket,
+                    _ => return Err(refusal("the path does not use this storage")),
+                };
                 self.intake.take(edge.node, &bucket, chunk).await?
             }
         })
@@ -78,6 +81,11 @@ impl Bucket {
         }
         Ok(())
     }
+}
+
+/// Whether an edge may write to a storage for some path anyway.
+fn is_used_by(config: &Config, scope: &PathScope, storage: &str) -> bool {
+    config.paths.storages_in(scope).any(|target| target.identity() == storage)
 }
 
 fn refusal(why: &str) -> io::Error {

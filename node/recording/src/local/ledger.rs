@@ -95,6 +95,11 @@ impl UploadLedger {
     /// Reports a file that must be uploaded. Its name may have been that of an earlier file. Blocks.
     pub(crate) fn add_finished(&self, storage: &str, path: &PathName, file: &str) {
         self.set(Self::id(storage, file), None);
+        self.offer(path, file);
+    }
+
+    /// Passes a finished file to the uploader.
+    pub(crate) fn offer(&self, path: &PathName, file: &str) {
         self.finished.lock().push((path.clone(), file.to_owned()));
         self.has_finished.notify_one();
     }

@@ -69,6 +69,9 @@ impl Retention {
             HoldCause::Clock => format!(
                 "{amounts} are older than `{key}` only by their dates, which come from a clock that is in doubt or was wrong"
             ),
+            HoldCause::AbandonedUpload => {
+                format!("{amounts} were not uploaded before their `recordUploadPath` was dropped")
+            }
             HoldCause::EarlierRetention => format!("{amounts} keep the longer `{key}` that they had"),
         };
         let causes: Vec<_> = findings.held.iter().map(describe).collect();
@@ -83,7 +86,9 @@ impl Retention {
             problems.resolve_if(ProblemKind::Kept, |key| !findings.kept.contains_key(key));
             let stranded = &findings.stranded;
             let warning = (!stranded.is_empty()).then(|| {
-                format!("{stranded} are not uploaded, because their path is gone or no longer has a `recordUploadPath`")
+                format!(
+                    "{stranded} are not uploaded, because their path is gone and no other has its `recordUploadPath`"
+                )
             });
             problems.update(ProblemKind::Backlog, place, warning);
         }

@@ -40,6 +40,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::info;
 use weft_base::clock::unix_micros;
+use weft_config::upload::UploadTarget;
 use weft_proto::id::PathName;
 
 use self::disk::SpareCandidates;
@@ -154,10 +155,27 @@ impl Retention {
         self.timekeeper.read().is_misdated(local.listed_micros)
     }
 
-    /// The storage that a series remembers, if the configuration no longer records into it.
-    pub(crate) fn earlier_storage(&self, series: &Series) -> Option<String> {
-        let storage = |rules: &SeriesRules| Some(rules.upload.as_ref()?.storage.clone());
-        if series.is_current { None } else { self.rules_of(series, storage)? }
+    /// The storage that a series remembers for a file of this date.
+    pub(crate) fn earlier_storage(&self, series: &Series, date: i64) -> Option<String> {
+        self.rules_of(series, |rules| {
+            let upload = rules.upload.as_ref()?;
+            upload.until_micros.is_none_or(|until| date < until).then(|| upload.storage.clone())
+        })?
+    }
+
+    /// The storage for a path's backlog: its present one, or else one that its footage remembers and that is still in use.
+    pub(crate) fn upload_target(&self, path: &PathName) -> Option<UploadTarget> {
+        let config = self.files.config.load_full();
+        match config.paths.record(path).map(|(_, record)| record.upload()) {
+            Some(Some(target)) => return Some(target.clone()),
+            // A scope is also narrowed after a theft.
+            None if !config.paths.lacks_name(path) => return None,
+            _ => {}
+        }
+        let buckets = self.buckets.configured(&config);
+        let mut remembered = self.remembered(path).into_iter().filter_map(|rules| rules.upload);
+        remembered
+            .find_map(|upload| Some(buckets.iter().find(|it| it.target.identity() == upload.storage)?.target.clone()))
     }
 
     /// Identifies the root of a series among all nodes, which may share it.

@@ -9,7 +9,7 @@ use weft_config::{Config, Paths};
 use weft_proto::id::PathName;
 
 use super::clock::SlowInterval;
-use super::memory::{ChangeContext, RetentionMemory, RetentionSetting, Tier};
+use super::memory::{ChangeContext, FOREVER, RetentionMemory, RetentionSetting, Tier};
 use super::rules::{DeletionOptions, SeriesRules, UploadRules};
 
 pub(super) const NOTES_FILE: &str = ".weft-retention.json";
@@ -80,6 +80,9 @@ impl RetentionNotes {
         if !is_current {
             extend_to_present(&mut rules, tier, &config.paths, path);
         }
+        if let Some(upload) = rules.upload.as_mut().filter(|upload| upload.until_micros.is_some()) {
+            upload.is_abandoned = config.paths.storages().all(|storage| storage.identity() != upload.storage);
+        }
         Some(AppliedRules { rules, is_changed })
     }
 
@@ -87,6 +90,10 @@ impl RetentionNotes {
     pub(super) fn settle(&mut self, (path, pattern): (&PathName, &str), oldest: i64, horizon: i64) {
         if let Some(rules) = self.paths.get_mut(path.as_str()).and_then(|series| series.get_mut(pattern)) {
             rules.memories().for_each(|memory| memory.settle(oldest, horizon));
+            if let Some(UploadRules { until_micros: Some(until @ FOREVER), .. }) = &mut rules.upload {
+                *until = horizon;
+            }
+            rules.upload.take_if(|upload| upload.until_micros.is_some_and(|until| until <= oldest));
         }
     }
 
@@ -120,12 +127,14 @@ impl RetentionNotes {
         };
         let (retention, upload) = before.map(|rules| (rules.retention, rules.upload)).unzip();
         let storage = record.upload().filter(|_| tier == Tier::Disk).map(|target| target.identity());
-        let upload = storage.zip(follow(upload.flatten().map(|upload| upload.retention), Tier::Storage));
-        Some(SeriesRules {
-            retention: follow(retention, tier)?,
-            upload: upload.map(|(storage, retention)| UploadRules { storage, retention }),
-            options: options_of(record),
-        })
+        let upload = match (storage, upload.flatten()) {
+            (Some(storage), earlier) => {
+                Some(UploadRules::new(storage, follow(earlier.map(|it| it.retention), Tier::Storage)?))
+            }
+            // The bound covers all dates until it is settled.
+            (None, earlier) => earlier.map(|it| UploadRules { until_micros: it.until_micros.or(Some(FOREVER)), ..it }),
+        };
+        Some(SeriesRules { retention: follow(retention, tier)?, upload, options: options_of(record) })
     }
 }
 
@@ -147,7 +156,7 @@ fn extend_to_present(rules: &mut SeriesRules, tier: Tier, paths: &Paths, path: &
     setting.after_micros = setting.after_micros.max(present.after_micros);
     let target = paths.record(path).and_then(|(_, record)| record.upload()).filter(|_| tier == Tier::Disk);
     if let Some((target, setting)) = target.zip(RetentionSetting::of(paths, path, Tier::Storage)) {
-        rules.upload = Some(UploadRules { storage: target.identity(), retention: RetentionMemory::new(setting, 0) });
+        rules.upload = Some(UploadRules::new(target.identity(), RetentionMemory::new(setting, 0)));
     }
 }
 

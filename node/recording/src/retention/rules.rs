@@ -27,6 +27,12 @@ pub(super) struct SeriesRules {
 pub(super) struct UploadRules {
     /// The storage's identity.
     pub(super) storage: String,
+    /// Set if the path no longer has a storage. Only the footage before this date is still uploaded.
+    #[serde(default, rename = "untilMicros", skip_serializing_if = "Option::is_none")]
+    pub(super) until_micros: Option<i64>,
+    /// No other path names the storage either. The backlog is then held, so that it can be released.
+    #[serde(skip)]
+    pub(super) is_abandoned: bool,
     pub(super) retention: RetentionMemory,
 }
 
@@ -68,6 +74,7 @@ pub(super) enum SegmentFate {
 pub(super) enum HoldCause {
     Clock,
     EarlierRetention,
+    AbandonedUpload,
 }
 
 /// The order in which segments are given up at `recordMinFree`.
@@ -79,6 +86,12 @@ pub(super) enum EvictionRank {
     Oldest,
     /// By `recordDeleteBeforeUpload`.
     NotUploaded,
+}
+
+impl UploadRules {
+    pub(super) const fn new(storage: String, retention: RetentionMemory) -> Self {
+        Self { storage, until_micros: None, is_abandoned: false, retention }
+    }
 }
 
 impl SeriesRules {
@@ -93,6 +106,9 @@ impl SeriesRules {
             SegmentFate::Keep => SegmentFate::Keep,
             _ if !self.retention.setting.is_enforced => SegmentFate::NeedsKey(WHEN_OFF),
             _ if segment.is_linked && !self.options.deletes_through_links => SegmentFate::NeedsKey(THROUGH_LINKS),
+            _ if self.awaits_upload(segment, clock) && self.is_abandoned() => {
+                SegmentFate::Held(HoldCause::AbandonedUpload)
+            }
             _ if self.awaits_upload(segment, clock) => SegmentFate::Keep,
             verdict => verdict,
         }
@@ -107,7 +123,9 @@ impl SeriesRules {
             SegmentFate::Delete => Some(EvictionRank::Expired),
             SegmentFate::Held(_) if !is_ordinary() => Some(EvictionRank::Held),
             _ if segment.is_pinned || !deletes_oldest || segment.is_linked && !deletes_through_links => None,
-            _ if self.awaits_upload(segment, clock) => deletes_before_upload.then_some(EvictionRank::NotUploaded),
+            _ if self.awaits_upload(segment, clock) && !self.is_abandoned() => {
+                deletes_before_upload.then_some(EvictionRank::NotUploaded)
+            }
             _ => Some(EvictionRank::Oldest),
         }
     }
@@ -123,10 +141,17 @@ impl SeriesRules {
         SegmentFacts { date, misdated_as, ..SegmentFacts::default() }
     }
 
-    /// Whether a segment is too old for the second storage, so that it is not uploaded.
+    /// Whether a segment is too old for the second storage or was recorded without one, so that it is not uploaded.
     pub(super) fn is_past_storage(&self, date: i64, clock: &ClockView) -> bool {
         let segment = SegmentFacts { date, ..SegmentFacts::default() };
-        self.upload.as_ref().is_none_or(|upload| by_age(&upload.retention, &segment, clock) == SegmentFate::Delete)
+        self.upload.as_ref().is_none_or(|upload| {
+            upload.until_micros.is_some_and(|until| date >= until)
+                || by_age(&upload.retention, &segment, clock) == SegmentFate::Delete
+        })
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.upload.as_ref().is_some_and(|upload| upload.is_abandoned)
     }
 
     pub(super) fn awaits_upload(&self, segment: &SegmentFacts, clock: &ClockView) -> bool {

@@ -59,8 +59,8 @@ pub(super) struct SurveyState {
 struct SurveyedSeries {
     series: Arc<Series>,
     applied: Option<AppliedRules>,
-    /// Whether the configuration has a storage that the series is uploaded to.
-    has_storage: bool,
+    /// Whether its backlog is uploaded, or else can be released.
+    has_way_out: bool,
     oldest: i64,
     newest: i64,
 }
@@ -103,9 +103,10 @@ impl Retention {
                 let notes = notes.entry(series.place.root.clone()).or_default();
                 let applied =
                     notes.apply((&series.path, &series.pattern()), Tier::Disk, history, |it| series.is_current_in(it));
-                let has_storage = config.paths.record(&series.path).is_some_and(|(_, it)| it.upload().is_some());
+                let has_way_out =
+                    config.paths.record(&series.path).is_some() || self.upload_target(&series.path).is_some();
                 let series = Arc::new(series.clone());
-                SurveyedSeries { series, applied, has_storage, oldest: i64::MAX, newest: i64::MIN }
+                SurveyedSeries { series, applied, has_way_out, oldest: i64::MAX, newest: i64::MIN }
             });
             if let Some(bytes) = self.stranded_bytes(surveyed, &segment, clock) {
                 findings.stranded.add(&series.path, Amount::of(bytes));
@@ -160,7 +161,7 @@ impl Retention {
 
     /// The size of a segment that awaits an upload which nothing will make.
     fn stranded_bytes(&self, surveyed: &SurveyedSeries, segment: &FoundSegment, clock: &ClockView) -> Option<u64> {
-        if surveyed.has_storage {
+        if surveyed.has_way_out {
             return None;
         }
         let rules = &surveyed.applied.as_ref()?.rules;

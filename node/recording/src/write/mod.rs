@@ -56,6 +56,9 @@ impl WriteContext {
     fn announce_completed(&self, path: &PathName, file: &str, duration_micros: i64) {
         if let Some(target) = self.files.config.load().paths.record(path).and_then(|(_, record)| record.upload()) {
             self.files.ledger.add_finished(&target.identity(), path, file);
+        } else {
+            // The path may have had a storage when the segment began.
+            self.files.ledger.offer(path, file);
         }
         if !is_copy(file) {
             let duration = Duration::from_micros(duration_micros.max(0).cast_unsigned());

@@ -1,5 +1,6 @@
 //! Recording, its hooks and its API, and playback.
 
+mod backlogs;
 mod buckets;
 mod clocks;
 mod commands;

@@ -66,7 +66,7 @@ fn plan_names_stopped_uploads_and_hidden_storages() {
     write_days(&server.folder().join("r/door"), 0..5);
     wait_footage(server.api_address(), "door", |door| door["uploadBacklog"]["segments"] == 5);
     for (route, body, expected) in [
-        ("rename/door", json!({"name": "gate"}), &["footageLeft", "uploadStopped 5"][..]),
+        ("rename/door", json!({"name": "gate"}), &["footageLeft"][..]),
         ("replace/door", json!({}), &["footageUnreachable", "uploadStopped 5"]),
         ("add/till", json!({"recordUploadPath": "unmounted/shop"}), &["footageUnreachable"]),
     ] {

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use weft_cluster::ownership::PathScope;
 use weft_config::upload::UploadTarget;
 use weft_config::{ChangeEffect, EffectKind, Paths};
 use weft_proto::id::PathName;
 
 use super::Forecast;
+use super::query::PathStorages;
 use crate::amount::{PathAmounts, name_paths};
 use crate::archive::{ArchiveError, ArchiveScope};
 
@@ -34,10 +36,14 @@ impl Forecast<'_> {
         for some in storages.chunks(PATHS_PER_QUERY) {
             let nodes = self.archive.nodes(ArchiveScope::Cluster, only);
             let answers = nodes.ask_until(self.deadline, |holder| async move {
-                self.backlog_at(&holder, some.iter().cloned().collect()).await.ok_or(ArchiveError::NoAnswer)
+                let stopped = self.stopped_at(&holder.label, some);
+                if stopped.is_empty() {
+                    return Ok(BTreeMap::new());
+                }
+                self.backlog_at(&holder, stopped).await.ok_or(ArchiveError::NoAnswer)
             });
             let answers = answers.await;
-            missing.extend(answers.missing);
+            missing.extend(answers.missing.into_iter().filter(|label| !self.stopped_at(label, some).is_empty()));
             for (path, amount) in answers.found.into_iter().flat_map(|(_, amounts)| amounts) {
                 PathName::new(&path).iter().for_each(|path| backlog.add(path, amount));
             }
@@ -45,9 +51,7 @@ impl Forecast<'_> {
                 break;
             }
         }
-        let is_deleted = backlog.0.keys().any(|path| self.new.record(path).is_some());
-        let fate = if is_deleted { "; they will be deleted by `recordDeleteAfter`" } else { "" };
-        let text = format!("{backlog} await their upload, and are no longer uploaded{fate}");
+        let text = format!("{backlog} await their upload, and are no longer uploaded");
         let mut effects = Vec::from_iter(backlog.effect(EffectKind::UploadStopped, text));
         if !missing.is_empty() {
             let nodes = Vec::from_iter(missing);
@@ -59,6 +63,16 @@ impl Forecast<'_> {
             effects.push(ChangeEffect { nodes, ..ChangeEffect::new(EffectKind::UploadStopped, text) });
         }
         effects
+    }
+
+    /// A node finishes its uploads to a storage that it still has for another path.
+    fn stopped_at(&self, label: &str, storages: &[(String, String)]) -> PathStorages {
+        let state = self.archive.cluster.state().read();
+        let node = state.members().iter().find(|(_, member)| member.facts.name == label);
+        let scope = node.map_or(PathScope::all(), |(node, _)| state.scope(node)).clone();
+        drop(state);
+        let is_used = |storage: &str| self.new.storages_in(&scope).any(|it| it.identity() == storage);
+        storages.iter().filter(|(path, storage)| scope.contains(path) && !is_used(storage)).cloned().collect()
     }
 
     fn storage_effects(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {

@@ -1,0 +1,68 @@
+//! Footage that awaits its upload outlives a change of its path.
+
+use std::fs;
+
+use serde_json::json;
+use weft_tests::cluster::{Cluster, Setup};
+use weft_tests::deadline::Deadline;
+use weft_tests::server::Server;
+
+use super::files;
+use super::support::{
+    TICK, assert_says, count_existing, recordings, wait_footage, wait_problem, wait_round, write_days,
+};
+use crate::auth::setup::send_json;
+use crate::cluster::edges::join_scoped;
+
+const DEFAULTS: &str = "pathDefaults: {record: yes, recordPath: 'r/%path/%s'}";
+
+/// The storage has a relative name, so each node has its own folder for it. That of the edge is an empty mount point.
+#[test]
+fn backlog_of_an_edge_reaches_its_storage() {
+    let _limit = Deadline::seconds(180);
+    let paths = ["shop/renamed", "shop/deleted", "shop/replaced"];
+    let core =
+        paths.iter().fold(Setup::new("a").with(DEFAULTS), |core, path| core.with_path(path, "recordUploadPath: nas"));
+    let mut cluster = Cluster::with(&[core.with_path("shop/tick", TICK)]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    let [storage, mount_point] = [0, shop].map(|at| cluster.nodes[at].data().with_file_name("nas"));
+    fs::create_dir(&mount_point).unwrap();
+    let root = mount_point.with_file_name("r");
+    let backlog = paths.map(|path| write_days(&root.join(path), 2..5)).concat();
+    wait_round(&root.join("shop/tick"));
+
+    for (method, route, body) in [
+        ("POST", "rename/shop/renamed", json!({"name": "shop/till"})),
+        ("DELETE", "delete/shop/deleted", json!({})),
+        ("POST", "replace/shop/replaced", json!({})),
+    ] {
+        assert_eq!(cluster.nodes[0].send_as_owner(method, &format!("/v3/config/paths/{route}"), &body).status, 200);
+    }
+    cluster.wait("the last change", |_| {
+        cluster.nodes[shop].ask("/v3/config/paths/get/shop/replaced")["recordUploadPath"] == ""
+    });
+    wait_round(&root.join("shop/tick"));
+    assert_eq!(count_existing(&backlog), 9);
+
+    fs::create_dir(&storage).unwrap();
+    cluster.wait("the uploads", |_| paths.iter().all(|path| files(&storage.join(path)).len() == 3));
+    cluster.wait("the local files to expire", |_| count_existing(&backlog) == 0);
+    assert!(files(&mount_point).is_empty());
+}
+
+#[test]
+fn backlog_without_a_storage_is_held() {
+    let _limit = Deadline::seconds(120);
+    let server =
+        Server::with_paths(DEFAULTS, &format!("  tick: {{{TICK}}}\n  door: {{recordUploadPath: unmounted}}\n"));
+    let api = server.api_address();
+    let root = server.folder().join("r");
+    let backlog = write_days(&root.join("door"), 2..5);
+    wait_round(&root.join("tick"));
+    assert_eq!(send_json(&server, "POST", "/v3/config/paths/replace/door", "{}").status, 200);
+    assert!(wait_problem(api, "held").contains("were not uploaded"));
+    wait_round(&root.join("tick"));
+    assert_eq!(count_existing(&backlog), 3);
+    assert_says(recordings(api, "release door"), 0, &["3 segments"]);
+    wait_footage(api, "door", |door| door["local"]["segments"] == 0);
+}
