@@ -64,6 +64,7 @@ impl Draft {
                 .chain(document.edits.paths.keys().cloned())
                 .collect(),
         };
+        names::mark_new_paths(&self.shared, &mut wanted, edit, self.base.revision + 1);
         names::clear_reused_names(&mut wanted)?;
         if let Some((from, to)) = edit.renamed() {
             touched.extend(names::follow_rename(&mut wanted, from, to)?);

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use weft_proto::id::PathName;
 
 use super::auth::{Action, retain_links, stored_links};
-use super::edit::EditError;
+use super::edit::{Edit, EditError};
 use super::paths::plain_name;
 use super::shared::{KeyValues, SharedConfig};
 use super::stored_keys::StoredKeys;
@@ -17,6 +17,27 @@ use super::{renditions, url_secrets, users};
 
 /// The key.
 pub(super) const FORMER_PATHS: &str = "formerPaths";
+
+/// The key that tells the cameras of one name apart, also for a node that has missed the time between them.
+pub(super) const ADDED_IN: &str = "addedInRevision";
+
+/// Marks the new paths of an edit whose settings may delete footage. Renamed and replaced paths keep their mark.
+pub(super) fn mark_new_paths(before: &SharedConfig, after: &mut SharedConfig, edit: &Edit, revision: u64) {
+    let may_delete = |keys: &KeyValues| {
+        keys.iter().any(|(key, value)| key == "record" && value == true || key.ends_with("DeleteAfter"))
+    };
+    for name in edit.paths().unwrap_or_default() {
+        let Some(mut keys) = after.paths.get(name).map(StoredKeys::values) else { continue };
+        let earlier = before.paths.get(edit.renamed().map_or(name, |(from, _)| from));
+        let needs_mark = !before.paths.contains_key(name) && (may_delete(&keys) || may_delete(&after.path_defaults));
+        let mark =
+            earlier.and_then(|keys| keys.values().remove(ADDED_IN)).or_else(|| needs_mark.then(|| revision.into()));
+        if keys.remove(ADDED_IN) != mark {
+            keys.extend(mark.map(|mark| (ADDED_IN.to_owned(), mark)));
+            after.paths.insert_mut(name.to_owned(), StoredKeys::of(&keys));
+        }
+    }
+}
 
 /// Moves the permissions, links and references of a path that has been renamed. Returns the other paths that it changes.
 pub(super) fn follow_rename(config: &mut SharedConfig, from: &str, to: &str) -> Result<Vec<String>, EditError> {

@@ -14,6 +14,7 @@ use super::auth::StoredSecret;
 use super::build::{self, PathDefaults};
 use super::hooks::HookKind;
 use super::model::PathConfig;
+use super::names::ADDED_IN;
 use super::record::RecordConfig;
 use super::renditions::RenditionEntry;
 use super::shared::KeyValues;
@@ -211,10 +212,16 @@ impl Paths {
         !self.has_name(name) && self.scope.as_ref().is_none_or(|scope| scope.contains(name.as_str()))
     }
 
+    /// The revision in which the API has added a path, if it has marked it.
+    pub fn added_in(&self, name: &PathName) -> Option<u64> {
+        let PathEntry::Stored { keys, .. } = self.named.get(name.as_str())? else { return None };
+        keys.values().get(ADDED_IN)?.as_u64().filter(|revision| *revision > 0)
+    }
+
     /// Identifies the source of a named path, without its secrets.
     pub fn source_id(&self, name: &PathName) -> Option<String> {
-        let source = self.named.get(name.as_str())?.config().pulled()?;
-        let hash = StoredSecret::sha256(&url_secrets::redacted(&source.url));
+        let source = self.named.get(name.as_str())?.config().pulled();
+        let hash = StoredSecret::sha256(&url_secrets::redacted(source.map_or("", |source| &source.url)));
         Some(format!("{:08x}", u32::from_be_bytes(*hash.first_chunk()?)))
     }
 

@@ -11,6 +11,7 @@ use super::edge::EdgeProfile;
 use super::error::{Origin, Problem};
 use super::keys::{self, Key, KeyTable, Scope};
 use super::layers::{KeyLevel, Layers, Values};
+use super::names::ADDED_IN;
 use super::stored_keys::{self, PathMap, StoredKeys};
 use super::{json, paths};
 
@@ -109,7 +110,7 @@ impl SharedConfig {
 /// Appends the keys of one level whose values differ.
 fn compare(all: &mut Vec<Difference>, table: &KeyTable, prefix: &str, sides: [&KeyValues; 2]) {
     let names: BTreeSet<&String> = sides.into_iter().flat_map(KeyValues::keys).collect();
-    for name in names.into_iter().filter(|name| sides[0].get(*name) != sides[1].get(*name)) {
+    for name in names.into_iter().filter(|name| *name != ADDED_IN && sides[0].get(*name) != sides[1].get(*name)) {
         // A key that this version does not know may be a secret.
         let show = |value| table.find(name).map_or_else(|| json::REDACTED.into(), |key| json::shown(&key.kind, value));
         let [from, to] = sides.map(|values| values.get(name).map(show));

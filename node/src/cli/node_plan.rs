@@ -12,7 +12,7 @@ use super::prompt::{confirm, is_terminal};
 use super::table::text;
 
 /// A person is asked before these effects.
-const LOSSES: [&str; 3] = ["footageUnreachable", "footageUnknown", "sourceUnplaced"];
+const LOSSES: [&str; 4] = ["quorumLost", "footageUnreachable", "footageUnknown", "sourceUnplaced"];
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct PlanArgs {
@@ -52,7 +52,7 @@ impl PlanArgs {
         if asks && !confirm(&format!("{}.", sentences(&response))) {
             return finish(Err("nothing was changed".to_owned()));
         }
-        if !asks && !client.json {
+        if !asks {
             complain(&sentences(&response));
         }
         change()

@@ -88,6 +88,7 @@ pub(super) static SOURCE: &[Key] = &[
 
 pub(super) static WEFT: &[Key] = &[
 key("title", Text, "", "The name that the console shows for a named path, in any script.").shared().since("0.4.0"),
+key("addedInRevision", Int(0, i64::MAX), "0", "Maintained by the API: tells a recorded path from an earlier one of its name.").shared().since("0.4.0"),
     key("disabled", Bool, "no", "Keep the path's settings and recordings, but end its stream and refuse its clients.")
         .shared()
         .since("0.2.0"),

@@ -56,9 +56,12 @@ pub(super) struct RetentionMemory {
     /// The path has lost its own entry, so the next one belongs to another camera.
     #[serde(default, rename = "isVacated", skip_serializing_if = "std::ops::Not::not")]
     is_vacated: bool,
-    /// See [`Paths::source_id`]. It shows a new camera to a node that has missed the time without one.
+    /// See [`Paths::source_id`]. It shows a new camera that a file has brought.
     #[serde(default, rename = "sourceId", skip_serializing_if = "Option::is_none")]
     source_id: Option<String>,
+    /// See [`Paths::added_in`].
+    #[serde(default, rename = "addedIn", skip_serializing_if = "Option::is_none")]
+    added_in: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,7 +126,7 @@ impl RetentionSetting {
 
 impl RetentionMemory {
     pub(super) const fn new(setting: RetentionSetting, revision: u64) -> Self {
-        Self { setting, revision, promises: Vec::new(), is_vacated: false, source_id: None }
+        Self { setting, revision, promises: Vec::new(), is_vacated: false, source_id: None, added_in: None }
     }
 
     /// For footage whose memory is lost. It is held until somebody releases it or states a retention.
@@ -132,6 +135,11 @@ impl RetentionMemory {
         let mut memory = Self::new(setting, revision);
         memory.promise(unknown);
         memory
+    }
+
+    /// Makes a new memory that of the path's present camera.
+    pub(super) fn of_camera(self, path: &PathName, paths: &Paths) -> Self {
+        Self { added_in: paths.added_in(path), ..self }
     }
 
     /// Notes that the path has no entry of its own, or had none for a moment.
@@ -167,7 +175,15 @@ impl RetentionMemory {
         let earlier = std::mem::replace(&mut self.source_id, paths.source_id(path));
         let has_other_source = earlier.is_some() && earlier != self.source_id;
         // A new address alone does not make it another camera.
-        if std::mem::take(&mut self.is_vacated) || has_other_source && *new != self.setting {
+        let is_replaced = has_other_source && *new != self.setting;
+        let was_vacated = std::mem::take(&mut self.is_vacated);
+        let is_added = match paths.added_in(path) {
+            Some(mark) => {
+                self.added_in.replace(mark) != Some(mark) && (was_vacated || self.setting.entry == path.as_str())
+            }
+            None => was_vacated,
+        };
+        if is_added || is_replaced {
             self.promise(self.setting.clone());
             self.promises.iter_mut().for_each(|promise| promise.is_of_earlier_camera = true);
         }

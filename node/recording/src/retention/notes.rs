@@ -105,14 +105,11 @@ impl RetentionNotes {
         });
     }
 
-    /// Ends the promises of one path, or of all.
+    /// Ends the promises of one path, or of all. Those about uploads stay, because a backlog is not shown as held.
     pub(super) fn release(&mut self, only: Option<&PathName>) {
         self.slow_intervals.retain(|_| only.is_some());
         let released = self.paths.iter_mut().filter(|(path, _)| only.is_none_or(|only| only.as_str() == *path));
-        released
-            .flat_map(|(_, series)| series.values_mut())
-            .flat_map(SeriesRules::memories)
-            .for_each(RetentionMemory::release);
+        released.flat_map(|(_, series)| series.values_mut()).for_each(|rules| rules.retention.release());
     }
 
     /// Applies the configuration of a path to its earlier rules.
@@ -121,7 +118,8 @@ impl RetentionNotes {
         let follow = |before: Option<RetentionMemory>, tier| {
             let setting = RetentionSetting::of(change.paths, change.path, tier)?;
             let begin = if self.is_lost { RetentionMemory::lost } else { RetentionMemory::new };
-            let mut memory = before.unwrap_or_else(|| begin(setting.clone(), change.revision));
+            let mut memory =
+                before.unwrap_or_else(|| begin(setting.clone(), change.revision).of_camera(change.path, change.paths));
             memory.update(setting, change);
             Some(memory)
         };

@@ -65,6 +65,8 @@ fn plan_names_stopped_uploads_and_hidden_storages() {
     let server = Server::with_paths(DEFAULTS, "  door: {recordUploadPath: unmounted}\n");
     write_days(&server.folder().join("r/door"), 0..5);
     wait_footage(server.api_address(), "door", |door| door["uploadBacklog"]["segments"] == 5);
+    let shorter = change(&server, "PATCH paths/patch/door?dryRun=true", &json!({"recordUploadDeleteAfter": "3d"}));
+    assert_eq!(shorter, ["retentionChanged", "footageUnknown", "footageExpires 2"]);
     for (route, body, expected) in [
         ("rename/door", json!({"name": "gate"}), &["footageLeft"][..]),
         ("replace/door", json!({}), &["footageUnreachable", "uploadStopped 5"]),
@@ -105,4 +107,31 @@ fn node_changes_name_footage_without_a_copy() {
     cluster.wait("the edge to be down", |cluster| cluster.sees(0, shop, "down"));
     assert_says(recordings(api, "release --dry-run"), 0, &["shop could not be asked"]);
     assert_says(weft("remove shop", None), 0, &["shop could not be asked", "may pull `shop/door`", "is removed"]);
+}
+
+#[test]
+fn absent_edge_tells_cameras_apart() {
+    let _limit = Deadline::seconds(180);
+    let mut cluster = Cluster::with(&[Setup::new("a").with(DEFAULTS).with_path("shop/tick", TICK)]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    let root = cluster.nodes[shop].data().with_file_name("r").join("shop");
+    let [door, yard] = ["door", "yard"].map(|path| {
+        add_path(&cluster, &format!("shop/{path}"), &json!({}));
+        cluster.wait("the path", |_| cluster.nodes[shop].get(&format!("/v3/config/paths/get/shop/{path}")).is_some());
+        write_days(&root.join(path), 0..10)
+    });
+    wait_round(&root.join("tick"));
+    cluster.nodes[shop].terminate();
+    for (route, body) in [
+        ("rename/shop/door", json!({"name": "shop/gate"})),
+        ("add/shop/door", json!({"recordDeleteAfter": "3d"})),
+        ("rename/shop/yard", json!({"name": "shop/typo"})),
+        ("rename/shop/typo", json!({"name": "shop/yard"})),
+        ("replace/shop/yard", json!({"recordDeleteAfter": "3d"})),
+    ] {
+        assert_eq!(cluster.nodes[0].send("POST", &format!("/v3/config/paths/{route}"), &body).status, 200);
+    }
+    cluster.nodes[shop].start();
+    cluster.wait("the same camera's footage to expire", |_| count_existing(&yard) == 3);
+    assert_eq!(count_existing(&door), 10);
 }

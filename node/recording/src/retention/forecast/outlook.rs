@@ -43,18 +43,21 @@ impl<'a> RetentionChange<'a> {
 
     /// Whether a holder that cannot be asked should be expected to delete footage.
     pub(super) fn is_risky(&self) -> bool {
-        self.is_shorter() && self.outlook(None).after.promised_micros(0) <= self.new.after_micros
+        self.old.is_some() && self.is_shorter() && self.outlook(None).after.promised_micros(0) <= self.new.after_micros
     }
 
     /// `memory` may have seen the change already, or not even the old setting.
     pub(super) fn outlook(&self, memory: Option<RetentionMemory>) -> Outlook {
         let follow = |memory: Option<RetentionMemory>, setting: &RetentionSetting, paths| {
-            let mut memory = memory.unwrap_or_else(|| RetentionMemory::new(setting.clone(), 0));
+            let mut memory =
+                memory.unwrap_or_else(|| RetentionMemory::new(setting.clone(), 0).of_camera(self.path, paths));
             memory.update(setting.clone(), ChangeContext { path: self.path, paths, revision: u64::MAX });
             memory
         };
         let mut before = match (memory, &self.old) {
-            (Some(after), _) if after.setting == self.new => return Outlook { before: None, after },
+            (Some(after), _) if after.setting == self.new => {
+                return Outlook { before: None, after: follow(Some(after), &self.new, self.paths[1]) };
+            }
             (memory, Some(old)) => Some(follow(memory, old, self.paths[0])),
             (memory, None) => memory,
         };

@@ -24,8 +24,8 @@ use crate::retention::notes::{NOTES_FILE, RetentionNotes};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The identity of a storage for each path.
-pub(super) type PathStorages = BTreeMap<String, String>;
+/// The identity of a storage for each path, and the date before which files count.
+pub(super) type PathStorages = BTreeMap<String, (String, i64)>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -99,7 +99,8 @@ async fn backlog(files: Arc<LocalFiles>, storages: PathStorages) -> Option<BTree
     let count = move || {
         let mut amounts = BTreeMap::<String, Amount>::new();
         files.visit(&files.places(&files.config.load()), Reach::Nearby, |series, segment| {
-            if let Some(storage) = storages.get(series.path.as_str())
+            if let Some((storage, before)) = storages.get(series.path.as_str())
+                && segment.start.unix_micros() < *before
                 && !files.ledger.is_confirmed(storage, &segment.file)
                 && let Ok(metadata) = fs::metadata(&segment.file)
             {

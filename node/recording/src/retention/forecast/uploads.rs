@@ -1,26 +1,28 @@
 //! Finds the uploads that a change stops, and the storages that it hides.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
+use futures_util::future::join;
 use weft_cluster::ownership::PathScope;
 use weft_config::upload::UploadTarget;
 use weft_config::{ChangeEffect, EffectKind, Paths};
 use weft_proto::id::PathName;
 
 use super::Forecast;
+use super::outlook::RetentionChange;
 use super::query::PathStorages;
-use crate::amount::{PathAmounts, name_paths};
-use crate::archive::{ArchiveError, ArchiveScope};
+use crate::amount::PathAmounts;
+use crate::archive::{ArchiveError, ArchiveScope, Gathered};
+use crate::retention::memory::Tier;
 
 /// This many fit into one query.
 const PATHS_PER_QUERY: usize = 100;
 
 impl Forecast<'_> {
     pub(super) async fn upload_effects(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
-        let stopped =
-            paths.iter().filter_map(|path| Some((path.clone(), self.lost_storage(path)?.identity()))).collect();
-        [self.storage_effects(paths), self.backlog_effects(stopped).await].concat()
+        let (stopped, expiring) = join(self.stopped_uploads(paths), self.expiring_backlog(paths)).await;
+        [self.storage_effects(paths), stopped, expiring].concat()
     }
 
     /// The storage of a path that will have none.
@@ -28,51 +30,74 @@ impl Forecast<'_> {
         if storage_of(self.new, path).is_some() { None } else { storage_of(self.old, path) }
     }
 
-    async fn backlog_effects(&self, stopped: BTreeMap<PathName, String>) -> Vec<ChangeEffect> {
-        let storages: Vec<_> = stopped.iter().map(|(path, storage)| (path.to_string(), storage.clone())).collect();
-        let only = if stopped.len() == 1 { stopped.keys().next() } else { None };
-        let mut backlog = PathAmounts::default();
-        let mut missing = BTreeSet::new();
-        for some in storages.chunks(PATHS_PER_QUERY) {
-            let nodes = self.archive.nodes(ArchiveScope::Cluster, only);
-            let answers = nodes.ask_until(self.deadline, |holder| async move {
-                let stopped = self.stopped_at(&holder.label, some);
-                if stopped.is_empty() {
-                    return Ok(BTreeMap::new());
-                }
-                self.backlog_at(&holder, stopped).await.ok_or(ArchiveError::NoAnswer)
-            });
-            let answers = answers.await;
-            missing.extend(answers.missing.into_iter().filter(|label| !self.stopped_at(label, some).is_empty()));
-            for (path, amount) in answers.found.into_iter().flat_map(|(_, amounts)| amounts) {
-                PathName::new(&path).iter().for_each(|path| backlog.add(path, amount));
-            }
-            if tokio::time::Instant::now() >= self.deadline {
-                break;
-            }
+    async fn stopped_uploads(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
+        let lost =
+            paths.iter().filter_map(|path| Some((path.to_string(), (self.lost_storage(path)?.identity(), i64::MAX))));
+        // A node finishes its uploads to a storage that it still has for another path.
+        let stops = |scope: &PathScope, storage: &str| self.new.storages_in(scope).all(|it| it.identity() != storage);
+        self.backlog_effects(lost.collect(), stops, EffectKind::UploadStopped, "will no longer be uploaded").await
+    }
+
+    async fn expiring_backlog(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
+        let now = self.retention.timekeeper.read().now();
+        let expiring = paths.iter().filter_map(|path| {
+            let change =
+                RetentionChange::of(path, Tier::Storage, [self.old, self.new]).filter(RetentionChange::is_risky)?;
+            Some((path.to_string(), (storage_of(self.new, path)?.identity(), now - change.new.after_micros)))
+        });
+        let fate = "will be deleted without one if older than the new `recordUploadDeleteAfter`";
+        self.backlog_effects(expiring.collect(), |_, _| true, EffectKind::FootageExpires, fate).await
+    }
+
+    /// Counts the files that await an upload, on the nodes whose scope `is_affected` for a storage.
+    async fn backlog_effects(
+        &self,
+        storages: PathStorages,
+        is_affected: impl Fn(&PathScope, &str) -> bool,
+        kind: EffectKind,
+        fate: &str,
+    ) -> Vec<ChangeEffect> {
+        if storages.is_empty() {
+            return Vec::new();
         }
-        let text = format!("{backlog} await their upload, and are no longer uploaded");
-        let mut effects = Vec::from_iter(backlog.effect(EffectKind::UploadStopped, text));
-        if !missing.is_empty() {
-            let nodes = Vec::from_iter(missing);
-            let text = format!(
-                "{} could not be asked; footage of {} that awaits its upload there is no longer uploaded",
-                nodes.join(", "),
-                name_paths(stopped.keys())
-            );
-            effects.push(ChangeEffect { nodes, ..ChangeEffect::new(EffectKind::UploadStopped, text) });
+        let part_of = &|label: &str| -> Vec<_> {
+            let scope = self.scope_of(label);
+            let mut affected: BTreeSet<_> = storages.values().map(|(storage, _)| storage).collect();
+            affected.retain(|storage| is_affected(&scope, storage));
+            storages
+                .clone()
+                .into_iter()
+                .filter(|(path, (storage, _))| scope.contains(path) && affected.contains(storage))
+                .collect()
+        };
+        let nodes = self.archive.nodes(ArchiveScope::Cluster, None);
+        let answers = nodes.ask_until(self.deadline, |holder| async move {
+            let mut amounts = Vec::new();
+            for some in part_of(&holder.label).chunks(PATHS_PER_QUERY) {
+                amounts.extend(
+                    self.backlog_at(&holder, some.iter().cloned().collect()).await.ok_or(ArchiveError::NoAnswer)?,
+                );
+            }
+            Ok(amounts)
+        });
+        let Gathered { found, missing } = answers.await;
+        let mut backlog = PathAmounts::default();
+        for (path, amount) in found.into_iter().flat_map(|(_, amounts)| amounts) {
+            PathName::new(&path).iter().for_each(|path| backlog.add(path, amount));
+        }
+        let mut effects = Vec::from_iter(backlog.effect(kind, format!("{backlog} await an upload, and {fate}")));
+        let nodes: Vec<_> = missing.into_iter().filter(|label| !part_of(label).is_empty()).collect();
+        if !nodes.is_empty() {
+            let text = format!("{} could not be asked; footage there that awaits an upload {fate}", nodes.join(", "));
+            effects.push(ChangeEffect { nodes, ..ChangeEffect::new(kind, text) });
         }
         effects
     }
 
-    /// A node finishes its uploads to a storage that it still has for another path.
-    fn stopped_at(&self, label: &str, storages: &[(String, String)]) -> PathStorages {
+    fn scope_of(&self, label: &str) -> PathScope {
         let state = self.archive.cluster.state().read();
         let node = state.members().iter().find(|(_, member)| member.facts.name == label);
-        let scope = node.map_or(PathScope::all(), |(node, _)| state.scope(node)).clone();
-        drop(state);
-        let is_used = |storage: &str| self.new.storages_in(&scope).any(|it| it.identity() == storage);
-        storages.iter().filter(|(path, storage)| scope.contains(path) && !is_used(storage)).cloned().collect()
+        node.map_or(PathScope::all(), |(node, _)| state.scope(node)).clone()
     }
 
     fn storage_effects(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
