@@ -209,6 +209,8 @@ await run({
     await fill({ title: `${HOSTILE}\n` });
     await confirm('Save');
     await sees('h1', HOSTILE);
+    await go('paths?search=óff');
+    await sees('main a', 'Óffice');
   },
   async 'a default can include all cameras'() {
     await go('recordings');

@@ -133,6 +133,9 @@ impl Edit {
     pub fn subject(&self, before: &SharedConfig) -> String {
         let keys = |fields: &EditFields| fields.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         match self {
+            Self::User(edit @ UserEdit::Patch(_, fields)) => {
+                format!("{} ({})", edit.subject(&before.global), keys(fields))
+            }
             Self::User(edit) => edit.subject(&before.global),
             Self::Global(fields) | Self::Defaults(fields) => keys(fields),
             Self::PatchPath(name, fields) => format!("{name} ({})", keys(fields)),

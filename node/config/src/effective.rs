@@ -230,8 +230,8 @@ impl EffectiveConfig {
     }
 
     /// A path's `title`; empty if it has none.
-    pub fn title(&self, path: &PathName) -> String {
-        let keys = self.shared.paths.get(path.as_str()).filter(|keys| keys.text().contains("title"));
+    pub fn title(&self, path: &str) -> String {
+        let keys = self.shared.paths.get(path).filter(|keys| keys.text().contains("title"));
         keys.and_then(|keys| Some(keys.values().get("title")?.as_str()?.to_owned())).unwrap_or_default()
     }
 

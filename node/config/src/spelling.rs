@@ -80,10 +80,4 @@ mod tests {
             assert!(message.contains(cause), "{message}");
         }
     }
-
-    #[test]
-    fn list_that_is_off_gets_advice() {
-        let errors = import("weft.yml", "rtspTransports: off").err().unwrap();
-        assert!(errors.to_string().contains("an empty list is `[]`"), "{errors}");
-    }
 }

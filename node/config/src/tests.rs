@@ -152,7 +152,7 @@ weft.yml:5:1: duplicate key `rtsp`; it is already set on line 4
 weft.yml:6:14: `readTimeout` expects a duration like `10s`, `1h30m` or `2d`, found `10`
   6 | readTimeout: 10
     |              ^^
-weft.yml:7:17: `rtspTransports` expects a list of udp, multicast, tcp, found `off`; write it in brackets
+weft.yml:7:17: `rtspTransports` expects a list of udp, multicast, tcp, found `off`; an empty list is `[]`
   7 | rtspTransports: off
     |                 ^^^
 weft.yml:8:1: unknown key `maxReaders`; it belongs to a path or to `pathDefaults`

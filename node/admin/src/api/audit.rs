@@ -10,6 +10,8 @@ use axum::extract::{FromRequestParts as _, MatchedPath, RawPathParams, Request, 
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
+use serde_json::Value;
+use weft_base::text::redact_query;
 use weft_config::{Edit, EffectiveConfig};
 use weft_proto::query::query_value;
 use weft_serve::audit::{AuditAct, AuditEvent, AuditResult, AuditTrail};
@@ -102,6 +104,13 @@ pub(super) fn read_secrets() {
         request.event.act = AuditAct::Secrets;
         request.event.set_series(request.event.detail.clone());
     });
+}
+
+/// Notes a row of a response, whose query may have a client's password.
+pub(super) fn show_session(row: &Value) {
+    if row["query"].as_str().is_some_and(|query| redact_query(query) != query) {
+        read_secrets();
+    }
 }
 
 /// Records a login. The console repeats its request, and marks the one that follows its form as `is_new`.

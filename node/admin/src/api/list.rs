@@ -26,7 +26,7 @@ pub(super) struct NameSearch(String);
 pub(super) struct Page {
     item_count: usize,
     page_count: usize,
-    items: Vec<Value>,
+    pub(super) items: Vec<Value>,
     #[serde(skip_serializing_if = "MissingNodes::is_empty")]
     missing_nodes: MissingNodes,
 }

@@ -22,7 +22,7 @@ use super::openapi::{Operation, Routes, Schema, get, post};
 use super::rows::PATHS;
 use super::shapes::{PathBody, Timestamp};
 use super::source::{ApiError, ApiSource};
-use super::{OK, OkBody, RouterOptions, paths, recordings};
+use super::{OK, OkBody, RouterOptions, audit, paths, recordings};
 
 type AggregatorState = State<Aggregator>;
 type ApiResult = Result<Response, ApiError>;
@@ -117,7 +117,9 @@ async fn list(
     let window = query.window()?;
     let listed = aggregator.for_caller(&caller).list(kind, window.range(), query.is_local()).await?;
     let missing = listed.missing.clone();
-    Ok(with_missing_nodes(&missing, Json(window.page(listed)).into_response()))
+    let page = window.page(listed);
+    page.items.iter().for_each(audit::show_session);
+    Ok(with_missing_nodes(&missing, Json(page).into_response()))
 }
 
 #[derive(Deserialize)]
@@ -165,6 +167,7 @@ async fn one(
 ) -> ApiResult {
     let name = named(kind, name)?;
     let (value, missing) = aggregator.for_caller(&caller).get(kind, &name, scope.is_local()).await?;
+    audit::show_session(&value);
     Ok(with_missing_nodes(&missing, Json(value).into_response()))
 }
 

@@ -190,7 +190,8 @@ async fn list(
     let search = query.search();
     let folder = selection.group.map(|group| format!("{group}/")).unwrap_or_default();
     paths.retain(|path| {
-        path.as_str().starts_with(&folder) && (search.matches(path.as_str()) || search.matches(&in_force.title(path)))
+        path.as_str().starts_with(&folder)
+            && (search.matches(path.as_str()) || search.matches(&in_force.title(path.as_str())))
     });
     paths.retain(|path| selection.names.is_none() || named.contains(*path));
 
@@ -230,7 +231,7 @@ async fn describe(
     let smaller = in_force.config.renditions(path).into_iter().skip(1).rfind(|rendition| rendition.profile.is_none());
     Ok(ViewerPathView {
         name: path.to_string(),
-        title: in_force.title(path),
+        title: in_force.title(path.as_str()),
         actions,
         link_actions,
         ready: state["ready"] == true,

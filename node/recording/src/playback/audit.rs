@@ -11,6 +11,18 @@ use super::timeline::date;
 /// The timeline's previews are clips of this length. They count as playback.
 const PREVIEW_MICROS: i64 = 200_000;
 
+/// A playlist's URLs can be passed on, or reach another node.
+pub(super) fn chunk_event(request: &PlaybackRequest, permit: &Permit) -> AuditEvent {
+    let mut event = AuditEvent::new(
+        AuditAct::Use(Action::Playback),
+        &permit.user,
+        Some(request.client().ip()),
+        permit.path.as_str(),
+    );
+    event.set_series(());
+    event
+}
+
 /// Returns `None` for a request of `/get` that can return no footage.
 pub(super) fn event(request: &PlaybackRequest, permit: &Permit) -> Option<AuditEvent> {
     if request.is_head() {
@@ -20,11 +32,13 @@ pub(super) fn event(request: &PlaybackRequest, permit: &Permit) -> Option<AuditE
     let micros = interval.end.saturating_sub(interval.start);
     let is_export =
         query::download_format(request.query()).ok()? != DownloadFormat::Playlist && micros > PREVIEW_MICROS;
-    let act = if is_export { AuditAct::Export } else { AuditAct::Use(Action::Playback) };
-    let mut event = AuditEvent::new(act, &permit.user, Some(request.client().ip()), permit.path.as_str());
-    let start = date(interval.start);
-    event.detail = if is_export { format!("{} s from {start}", micros as f64 / 1e6) } else { format!("from {start}") };
-    // A player requests many intervals, and a download may request many ranges of one.
-    event.set_series(is_export.then_some(interval));
+    let mut event = chunk_event(request, permit);
+    event.detail = format!("from {}", date(interval.start));
+    if is_export {
+        event.act = AuditAct::Export;
+        event.detail = format!("{} s {}", micros as f64 / 1e6, event.detail);
+        // A download may request many ranges.
+        event.set_series(interval);
+    }
     Some(event)
 }

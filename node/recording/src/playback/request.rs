@@ -190,7 +190,9 @@ impl PlaybackHandler {
     async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
         let session = self.session(request).await?;
         let chunk = session.chunk(request.query())?;
-        chunk::respond(&self.state, &chunk, content, session.permit).await
+        let event = audit::chunk_event(request, &session.permit);
+        let outcome = chunk::respond(&self.state, &chunk, content, session.permit).await;
+        self.services.audit.begin(event).finish(outcome)
     }
 
     pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {

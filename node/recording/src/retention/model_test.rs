@@ -143,6 +143,7 @@ impl<'a> World<'a> {
     }
 
     fn run(&mut self, with_settings: bool, with_clocks: bool) -> Outcome {
+        self.round(false)?;
         for _ in 0..STEPS {
             let mut is_released = false;
             match self.rng.random_range(0..20) {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_base::text::sanitize;
 
-use crate::auth::{Action, AuthError, AuthRequest, Credentials};
+use crate::auth::{Action, AuthError, AuthRequest, Credentials, link_user};
 use crate::limits::AUDIT_TEXT_BYTES_MAX;
 
 /// One entry, as the API and webhooks show it.
@@ -138,7 +138,10 @@ impl AuditEvent {
     /// Describes an attempt to get access. Attempts with the same secret form a series, so each guess has its own entry.
     pub fn attempt(request: &AuthRequest<'_>, object: &str) -> Self {
         let credentials = request.credentials.as_ref();
-        let user = credentials.map_or("", Credentials::user);
+        // In a mistyped URL, the name runs on into the password.
+        let user = credentials.and_then(|it| it.user().split(['?', '&', ';', ':', '=']).next()).unwrap_or_default();
+        let link = request.link().map(link_user);
+        let user = link.as_deref().unwrap_or(user);
         let mut event = Self::new(AuditAct::Use(request.action), user, Some(request.peer.ip()), object);
         event.detail = request.protocol.to_owned();
         if !matches!(credentials, Some(Credentials::Proof { .. })) {

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use super::{AuditAct, AuditEntry, AuditEvent, AuditResult};
-use crate::auth::{Action, RecentMap};
+use crate::auth::{Action, AuthError, RecentMap};
 use crate::limits::{AUDIT_ENTRIES_MAX, AUDIT_LISTED_MAX, AUDIT_REFUSALS_ADDRESS_MAX, AUDIT_REFUSALS_MAX};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -105,7 +105,13 @@ impl AuditJournal {
             (_, AuditAct::Export | AuditAct::Secrets) => (MINUTE, 60 * MINUTE),
             _ => return None,
         };
-        Some((self.hasher.hash_one((act.as_str(), result, address, user, object, (*series)?)), pause, length))
+        // A wall with an old password is one guess, however many paths it has.
+        let is_guess = matches!(
+            result,
+            AuditResult::Refused(AuthError::WrongCredentials | AuthError::Denied | AuthError::Throttled)
+        );
+        let target = (!is_guess).then_some((act.as_str(), object));
+        Some((self.hasher.hash_one((target, result, address, user, (*series)?)), pause, length))
     }
 }
 
@@ -128,7 +134,6 @@ impl RefusalBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::AuthError;
 
     fn guess(host: u8, password: u32) -> AuditEvent {
         let mut event = AuditEvent::new(AuditAct::Login, "ann", Some([10, 0, 0, host].into()), "");
@@ -156,6 +161,7 @@ mod tests {
         let mut journal = AuditJournal::default();
         let recorded = [1, 1, 2].map(|password| record(&mut journal, &guess(1, password), Instant::now()));
         assert_eq!(recorded, [true, false, true]);
+        assert!(!record(&mut journal, &AuditEvent { object: "yard".into(), ..guess(1, 2) }, Instant::now()));
     }
 
     #[test]

@@ -240,7 +240,7 @@ impl AuthManager {
 }
 
 /// The user that lists and hooks show for a link's sessions.
-pub(super) fn link_user(id: uuid::Uuid) -> Arc<str> {
+pub(crate) fn link_user(id: uuid::Uuid) -> Arc<str> {
     format!("link-{:08x}", id.as_fields().0).into()
 }
 

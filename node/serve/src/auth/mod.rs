@@ -41,6 +41,7 @@ use weft_proto::id::PathName;
 pub use self::delegation::AuthDelegation;
 pub use self::error::AuthError;
 pub use self::lease::{Grant, Lease};
+pub(crate) use self::manager::link_user;
 pub use self::manager::{AuthCounters, AuthManager};
 pub use self::recent::RecentMap;
 pub use self::rights::Rights;
@@ -78,7 +79,7 @@ impl AuthRequest<'_> {
     }
 
     /// The id of the link whose token the client presents.
-    fn link(&self) -> Option<Uuid> {
+    pub(crate) fn link(&self) -> Option<Uuid> {
         weft_config::auth::AccessLink::id_of(&self.token()?)
     }
 

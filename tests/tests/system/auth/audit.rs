@@ -118,14 +118,19 @@ fn fail2ban_finds_wrong_passwords() {
     let _limit = Deadline::seconds(120);
     let node = Protected::start(Method::Internal, "");
     let server = &node.server;
-    let forged = "x%20address=192.0.2.1%20user=";
+    let forged = "x%20192.0.2.1?pass=s3cret";
     for (host, user, password) in
         [(2, "read", "a"), (2, "read", "a"), (2, "read", "b"), (3, forged, "a"), (4, "api", PASSWORD)]
     {
         assert_eq!(node.open_page(host, &node.query(user, password)).0, 401);
     }
     assert_eq!(node.open_page(4, "").0, 401);
-    assert_eq!(get_from(5, server.api_address(), "/v3/viewer/paths", "Authorization: Bearer api:a\r\n").0, 401);
+    for guess in 0..9 {
+        assert_eq!(
+            get_from(5, server.api_address(), "/v3/info", &format!("Authorization: Bearer api:{guess}\r\n")).0,
+            401
+        );
+    }
     drop(Publisher::start(server.rtsp_address(), &format!("cam?{}", node.query("publish", PASSWORD))).unwrap());
     server.wait_log(&["publisher joined", "user=publish"]);
     server.wait_log(&["publisher left", "user=publish"]);
@@ -136,7 +141,8 @@ fn fail2ban_finds_wrong_passwords() {
     std::fs::write(&log_file, server.process.log()).unwrap();
     std::fs::write(&filter_file, filter).unwrap();
     let found = tools::run(Command::new("fail2ban-regex").args(["--out", "ip"]).args([log_file, filter_file]));
-    assert_eq!(found.lines().collect::<Vec<_>>(), ["127.0.0.2", "127.0.0.2", "127.0.0.3", "127.0.0.5"]);
+    assert_eq!(found.lines().collect::<Vec<_>>(), [&["127.0.0.2"; 2][..], &["127.0.0.3"], &["127.0.0.5"; 9]].concat());
+    assert!(!server.process.log().contains(PASSWORD));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! number of paths or sessions.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,8 @@ pub(super) struct LiveFrame<'a> {
     history: Vec<MediaLoad>,
     links: &'a [LinkSummary],
     paths: Vec<&'a PathSummary>,
+    /// The titles of those that have one.
+    titles: BTreeMap<String, String>,
     path_count: usize,
     sessions: Vec<&'a SessionSummary>,
     session_count: usize,
@@ -79,7 +82,8 @@ impl<'a> LiveFrame<'a> {
         config: &EffectiveConfig,
     ) -> Option<Self> {
         let inventory = live.inventory.as_deref().filter(|inventory| inventory.has_sessions || query.sessions == 0)?;
-        let (paths, path_count) = query.page(query.paths, || query.find_paths(inventory));
+        let (paths, path_count) = query.page(query.paths, || query.find_paths(inventory, |path| config.title(path)));
+        let titles = paths.iter().map(|path| (path.name.clone(), config.title(&path.name)));
         let (sessions, session_count) = query.page(query.sessions, || query.find_sessions(inventory));
         let (events, event_count) = query.page(query.events, || query.find_events(&live.events));
         let total =
@@ -93,6 +97,7 @@ impl<'a> LiveFrame<'a> {
             loads: &inventory.loads,
             history: inventory.history.iter().map(total).collect(),
             links: &inventory.links,
+            titles: titles.filter(|(_, title)| !title.is_empty()).collect(),
             paths,
             path_count,
             sessions,
@@ -120,11 +125,16 @@ impl LiveQuery {
         (all.into_iter().skip(self.offset).take(rows.min(CONSOLE_ROWS_MAX)).collect(), count)
     }
 
-    pub(super) fn find_paths<'a>(&self, inventory: &'a Inventory) -> Vec<&'a PathSummary> {
+    pub(super) fn find_paths<'a>(
+        &self,
+        inventory: &'a Inventory,
+        title: impl Fn(&str) -> String,
+    ) -> Vec<&'a PathSummary> {
+        let search = self.search.to_lowercase();
         let is_found = |path: &&PathSummary| {
             passes(&self.path, &path.name)
                 && (self.node.is_empty() || path.is_on(&self.node))
-                && path.matches(&self.search)
+                && (path.matches(&self.search) || title(&path.name).to_lowercase().contains(&search))
         };
         let mut found: Vec<_> = inventory.paths.iter().filter(is_found).collect();
         match self.sort.as_str() {

@@ -139,7 +139,7 @@ fn lists_are_searched_and_bounded() {
     let all = ReportCache::default().merge(&FakePaths(1000, "berlin", 0).owners(), Vec::new());
     let found = |search: &str, offset| {
         let query = LiveQuery { search: search.into(), offset, ..LiveQuery::default() };
-        let (rows, count) = query.page(usize::MAX, || query.find_paths(&all));
+        let (rows, count) = query.page(usize::MAX, || query.find_paths(&all, |_| String::new()));
         (rows.len(), count)
     };
     assert_eq!(found("", 0), (CONSOLE_ROWS_MAX, 1000));

@@ -52,6 +52,11 @@ impl LogFields {
         self.set("node", node.into());
     }
 
+    /// Whether the line is an entry of the audit trail, which has its own limits.
+    pub(super) fn is_audit(&self) -> bool {
+        self.message == "audit"
+    }
+
     /// Iterates over all fields except the message.
     pub(super) fn iter(&self) -> impl Iterator<Item = &(&'static str, Value)> {
         self.others.iter()

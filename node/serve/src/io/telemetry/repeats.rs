@@ -25,7 +25,7 @@ impl RepeatFolder {
     /// Returns the record unless it is suppressed.
     pub(super) fn pass(&mut self, record: LogRecord) -> Option<LogRecord> {
         let key = self.hasher.hash_one((record.level, &record.fields));
-        if self.seen.len() >= DISTINCT_MAX && !self.seen.contains_key(&key) {
+        if record.fields.is_audit() || self.seen.len() >= DISTINCT_MAX && !self.seen.contains_key(&key) {
             return Some(record);
         }
         let count = self.seen.entry(key).or_default();

@@ -202,10 +202,10 @@ impl<D: ?Sized> SessionRecord<D> {
         let (SessionStatus { role, path, .. }, peer, protocol) = (self.status(), self.peer, self.kind.protocol);
         match role {
             Some(Role::Reader) => {
-                info!(%path, session = %self.id, %peer, protocol, user = self.user(), "reader left: {end}")
+                info!(%path, session = %self.id, %peer, protocol, user = self.user(), "reader left: {end}");
             }
             Some(Role::Publisher) => {
-                info!(%path, session = %self.id, %peer, protocol, user = self.user(), "publisher left: {end}")
+                info!(%path, session = %self.id, %peer, protocol, user = self.user(), "publisher left: {end}");
             }
             None => debug!(session = %self.id, %peer, "{protocol} connection ended: {end}"),
         }

@@ -41,14 +41,14 @@ function entryTable(/** @type {AuditEntry[]} */ entries) {
   if (!entries.length) return nothing('There are no entries yet.');
   const outcome = (/** @type {AuditEntry} */ { result, reason, omitted }) => [
     h(result === 'ok' ? 'span' : 'span.problem', {}, result),
-    h('small', {}, reason, omitted > 0 && `; ${count(omitted, 'other')} not listed`),
+    h('small', {}, reason, omitted > 0 && `; ${count(omitted, 'earlier refusal')} of any client not listed`),
   ];
   return table(entries, (entry) => entry.time + entry.node, [
     { title: 'Time', cell: (entry) => time(entry.time) },
     { title: 'User', kind: 'wide', cell: ({ user, address }) => [user || '–', h('small', {}, address)] },
     { title: 'Act', cell: ({ act }) => act },
     { title: 'Object', kind: 'wide', cell: ({ object, detail }) => [object || '–', h('small', {}, detail)] },
-    { title: 'Node', kind: 'minor', cell: ({ node }) => nodeLink(node) },
+    { title: 'Node', cell: ({ node }) => nodeLink(node) },
     { title: 'Result', cell: outcome },
   ]);
 }

@@ -42,3 +42,6 @@ export const protocol = (/** @type {string} */ kind) => kind.replace(/(session|c
 
 /** Formats an API message as a sentence. */
 export const sentence = (/** @type {string} */ text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/([^.])$/, '$1.');
+
+/** @type {(titles: Record<string, string>, path: string) => string} */
+export const titleOf = (titles, path) => (Object.hasOwn(titles, path) ? titles[path] : path);

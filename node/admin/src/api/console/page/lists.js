@@ -4,7 +4,7 @@
 /** @import { Child, ClusterEvent, Frame, Path, View } from './types.js' */
 import { kick } from './actions.js';
 import { badge, empty, h } from './dom.js';
-import { age, bitrate, bytes, number, protocol, time } from './format.js';
+import { age, bitrate, bytes, number, protocol, time, titleOf } from './format.js';
 import { nodeLink, pathLink, refine, route } from './route.js';
 import { addCameraButton } from './setup.js';
 import { hasTiles, layoutControls, tiles } from './tiles.js';
@@ -36,14 +36,14 @@ export function table(rows, key, columns) {
 }
 
 /** @type {(frame: Frame, isSortable: boolean) => Child} */
-export function pathTable({ paths }, isSortable) {
+export function pathTable({ paths, titles }, isSortable) {
   if (!paths.length) return nothing('No paths. They appear when a client publishes or a source is configured.');
   /** @type {(key: 'inbound' | 'outbound') => (path: Path) => string} */
   const rate = (key) => ({ load }) => (load[key] ? bitrate(load[key]) : '–');
   const note = (/** @type {Path} */ { error, record, tracks }) => (
     error || record === 'stopped' ? h('small.problem', {}, error || 'Not being recorded') : h('small', {}, tracks.join(' · ')));
   return table(paths, ({ name }) => name, [
-    { title: 'Path', kind: 'wide', cell: (path) => [pathLink(path.name), note(path)] },
+    { title: 'Path', kind: 'wide', cell: (path) => [pathLink(path.name, titleOf(titles, path.name)), note(path)] },
     { title: 'State', kind: 'corner', cell: ({ state }) => badge(state) },
     { title: 'Source', kind: 'minor', cell: sourceOf },
     { title: 'Owner', cell: ({ node }) => nodeLink(node) },
@@ -55,7 +55,7 @@ export function pathTable({ paths }, isSortable) {
 }
 
 function pathList(/** @type {Frame} */ frame) {
-  return hasTiles() && frame.paths.length > 0 ? tiles(frame.paths) : pathTable(frame, true);
+  return hasTiles() && frame.paths.length > 0 ? tiles(frame) : pathTable(frame, true);
 }
 
 export function sourceOf(/** @type {Path} */ { source, pulled, state }) {

@@ -6,11 +6,14 @@ import { ApiError, get, inUrl } from './api.js';
 /** Entries with these names match every path. */
 const RESERVED = ['all', 'all_others'];
 
-/** Reduces a title to the characters of a path. A slash makes a folder. */
+/** The letters that have no accent to remove. */
+const SPELLINGS = new Map(Object.entries({ ß: 'ss', æ: 'ae', œ: 'oe', ø: 'o', ł: 'l', đ: 'd', ı: 'i' }));
+
+/** Reduces a title to the characters of a path. */
 function simplified(/** @type {string} */ title) {
-  const letters = title.toLowerCase().replaceAll('ß', 'ss').normalize('NFKD').replace(/\p{M}/gu, '');
-  const parts = letters.split('/').map((part) => part.replace(/\W+/g, '-').replace(/^-|-$/g, ''));
-  return [...parts.slice(0, -1).filter(Boolean), parts.at(-1) || 'camera'].join('/');
+  const letters = [...title.toLowerCase().normalize('NFKD').replace(/\p{M}/gu, '')].map((letter) => SPELLINGS.get(letter) ?? letter);
+  const words = letters.join('').split(/\W+/).filter(Boolean);
+  return (words.some((word) => /[a-z]/.test(word)) ? words : ['camera', ...words]).join('-');
 }
 
 /** Resolves to null if the node does not know the path, or cannot ask a node that is down. */
@@ -26,7 +29,7 @@ export async function unusedPath(/** @type {string} */ title) {
     const path = number > 1 ? `${base}-${number}` : base;
     const name = inUrl(path);
     const isUsed = await find(`v3/config/paths/get/${name}`) || await find(`v3/paths/get/${name}`)
-      || (await find(`v3/recordings/segments/${name}?limit=1`))?.segments.length;
+      || (await find(`v3/recordings/segments/${name}?limit=1`))?.items.length;
     if (!isUsed) return path;
   }
 }

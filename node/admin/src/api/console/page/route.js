@@ -24,5 +24,5 @@ export function refine(/** @type {Parameters} */ changes) {
   location.replace(href(page, { ...parameters, offset: 0, ...changes }));
 }
 
-export const pathLink = (/** @type {string} */ path) => (path ? h('a', { href: href('path', { path }) }, path) : '–');
+export const pathLink = (/** @type {string} */ path, title = path) => (path ? h('a', { href: href('path', { path }) }, title) : '–');
 export const nodeLink = (/** @type {string} */ node) => (node ? h('a', { href: href('node', { node }) }, node) : '–');

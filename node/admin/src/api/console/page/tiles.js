@@ -1,10 +1,10 @@
 // @ts-check
 // The list of paths as tiles with thumbnails.
 
-/** @import { Child, Path } from './types.js' */
+/** @import { Child, Frame, Path } from './types.js' */
 import { hasVideo } from './cameras.js';
 import { badge, h } from './dom.js';
-import { bitrate, count } from './format.js';
+import { bitrate, count, titleOf } from './format.js';
 import { href, refine, route } from './route.js';
 import { thumbnailOf } from './thumbnails.js';
 
@@ -15,7 +15,7 @@ const REASONS = new Map([['idle', 'Not started'], ['waiting', 'No publisher'], [
 
 export const hasTiles = () => route().parameters.layout !== 'table';
 
-export const tiles = (/** @type {Path[]} */ paths) => h('div.wall', {}, paths.map(tile));
+export const tiles = (/** @type {Frame} */ { paths, titles }) => h('div.wall', {}, paths.map((path) => tile(path, titleOf(titles, path.name))));
 
 /** The choice between tiles and table. The table is sorted by its headings. */
 export function layoutControls() {
@@ -29,13 +29,13 @@ export function layoutControls() {
     h('div.switch', {}, choice('Tiles', ''), choice('Table', 'table')));
 }
 
-function tile(/** @type {Path} */ path) {
+function tile(/** @type {Path} */ path, /** @type {string} */ title) {
   const { name, state, node, tracks, error, load, record } = path;
   const figures = [node && `Node ${node}`, record === 'recording' && 'Recording', (state === 'live' || load.readers > 0) && count(load.readers, 'reader'), load.inbound > 0 && bitrate(load.inbound)];
   return h('a.tile.panel', { 'data-key': name, href: href('path', { path: name }) },
     preview(path),
     h('div.about', {},
-      h('strong', { title: name }, name),
+      h('strong', { title: name }, title),
       badge(state),
       error ? h('small.problem', { title: error }, error) : h('small', {}, tracks.join(' · ')),
       record === 'stopped' && h('small.problem', {}, 'Not being recorded'),

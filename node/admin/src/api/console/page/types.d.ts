@@ -51,7 +51,7 @@ export interface Frame {
   status: { node: string; leader: string | null; quorum: boolean; term: number; nodes: Member[]; detours?: Detour[] };
   players: { name: string; scheme: string; port: number }[];
   loads: Record<string, Load>; history: Load[]; links: Link[];
-  paths: Path[]; pathCount: number; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
+  paths: Path[]; pathCount: number; titles: Record<string, string>; sessions: Session[]; sessionCount: number; events: ClusterEvent[]; eventCount: number;
 }
 
 /** A path as its viewer may know it. */

@@ -4,6 +4,7 @@
 /** @import { Child, InternalUser, Permission, View, Viewer } from './types.js' */
 import { reporting } from './actions.js';
 import { get, setCredentials } from './api.js';
+import { titles } from './cameras.js';
 import { invalid, openChange, original } from './change.js';
 import { alert, empty, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
@@ -78,16 +79,16 @@ function userTable(users, viewer) {
 /** @type {(permissions: Permission[], action: string, path: string) => boolean} */
 const has = (permissions, action, path) => permissions.some((one) => one.action === action && (one.path === path || !PATH_ACTIONS.has(action)));
 
-/** @type {(permissions: Permission[], names: string[]) => Child} */
+/** @type {(permissions: Permission[], names: Map<string, string>) => Child} */
 function permissionFields(permissions, names) {
-  const paths = [...new Set(['', ...permissions.filter(({ action }) => PATH_ACTIONS.has(action)).map(({ path }) => path), ...names])];
+  const paths = [...new Set(['', ...permissions.filter(({ action }) => PATH_ACTIONS.has(action)).map(({ path }) => path), ...names.keys()])];
   /** @type {(label: string, value: (action: string) => string, isChecked: (action: string) => boolean) => Child} */
   const boxes = (label, value, isChecked) => [...PATH_ACTIONS].map(([action, [title]]) => (
     h('input', { type: 'checkbox', name: 'permission', value: value(action), checked: isChecked(action), 'aria-label': `${title}: ${label}` })));
   return [
     h('div.matrix', {},
       h('div', {}, h('b', {}, 'Path'), [...PATH_ACTIONS.values()].map(([title]) => h('small', {}, title))),
-      paths.map((path) => h('div', {}, h('span', {}, path || 'All paths'), boxes(path || 'all paths', (action) => `${action} ${path}`, (action) => has(permissions, action, path)))),
+      paths.map((path) => h('div', {}, h('span', { title: path }, names.get(path) || path || 'All paths'), boxes(path || 'all paths', (action) => `${action} ${path}`, (action) => has(permissions, action, path)))),
       h('div', {}, h('input', { name: 'other', ...VERBATIM, placeholder: 'Other path', 'aria-label': 'Another path', title: 'A name, or ~ and a regular expression' }),
         boxes('the other path', (action) => action, () => false))),
     h('div.checks', {}, checkbox('Administrator', 'permission', has(permissions, 'api', ''), 'api '),
@@ -118,7 +119,7 @@ async function editUser(id, viewer) {
   const fields = [
     !isAnybody && pair(field('Name', 'user', { ...VERBATIM, value: old.user, required: true }),
       field('Password', 'pass', { type: 'password', autocomplete: 'new-password', required: !id, placeholder: old.pass && 'Unchanged' })),
-    permissionFields(old.permissions, /** @type {Viewer} */ (cameras).items.map(({ name }) => name)),
+    permissionFields(old.permissions, titles(cameras.items)),
     field('Only from these addresses', 'ips', { ...VERBATIM, value: old.ips.join(', '), placeholder: 'Anywhere' }, 'Such as 192.168.1.0/24, separated by commas.'),
   ];
   openChange({
