@@ -515,6 +515,8 @@ pathDefaults:
 
   # The name that the console shows for a named path, in any script.
   title: ''
+  # Maintained by the API: tells a recorded path from an earlier one of its name.
+  addedInRevision: 0
   # Keep the path's settings and recordings, but end its stream and refuse its clients.
   disabled: no
   # Only nodes of this `cluster.zone` pull the source, or run the path's `runOnInit`, `runOnDemand` or filler.

@@ -7,7 +7,6 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::server::Server;
 
-use super::files;
 use super::support::{
     TICK, assert_says, count_existing, recordings, wait_footage, wait_problem, wait_round, write_days,
 };
@@ -45,9 +44,11 @@ fn backlog_of_an_edge_reaches_its_storage() {
     assert_eq!(count_existing(&backlog), 9);
 
     fs::create_dir(&storage).unwrap();
-    cluster.wait("the uploads", |_| paths.iter().all(|path| files(&storage.join(path)).len() == 3));
+    cluster.wait("the uploads", |_| {
+        paths.iter().all(|path| fs::read_dir(storage.join(path)).is_ok_and(|days| days.count() == 3))
+    });
     cluster.wait("the local files to expire", |_| count_existing(&backlog) == 0);
-    assert!(files(&mount_point).is_empty());
+    assert_eq!(fs::read_dir(mount_point).unwrap().count(), 0);
 }
 
 #[test]

@@ -79,7 +79,7 @@ fn plan_names_stopped_uploads_and_hidden_storages() {
 #[test]
 fn node_changes_name_footage_without_a_copy() {
     let _limit = Deadline::seconds(180);
-    let mut cluster = Cluster::with(&[Setup::new("a").with(DEFAULTS)]);
+    let mut cluster = Cluster::with_real_timers(&[Setup::new("a").with(DEFAULTS)]);
     let shop = join_scoped(&mut cluster, &Setup::new("shop"));
     add_path(&cluster, "shop/door", &json!({"source": "rtsp://127.0.0.1:1/", "sourceNodes": ["shop"]}));
     let [at_core, at_shop] = [0, shop].map(|at| cluster.nodes[at].data().with_file_name("r").join("shop/door"));
@@ -101,7 +101,7 @@ fn node_changes_name_footage_without_a_copy() {
     }
     assert_says(weft("remove shop", Some("n\n")), 1, &words);
     assert_eq!(call(api, "DELETE", "/cluster/nodes/shop?dryRun=true", &Value::Null).status, 400);
-    assert!(cluster.sees(0, shop, "up"));
+    cluster.wait("the edge to be in service", |cluster| cluster.sees(0, shop, "up"));
 
     cluster.nodes[shop].terminate();
     cluster.wait("the edge to be down", |cluster| cluster.sees(0, shop, "down"));
