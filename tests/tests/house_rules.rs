@@ -201,6 +201,7 @@ fn node_modules_use_only_lower_layers() {
         "io::telemetry io::worker",
         "auth",
         "hooks camera",
+        "audit",
         "http",
         "session",
         "pull",
