@@ -23,7 +23,11 @@ fn guesses_limited_to_one_per_second() {
         assert_answer(node.open_page(3, "user=read&pass=s3cret"), 200, "");
         let other_user = get_from(2, node.server.api_address(), "/v3/info", "Authorization: Bearer api:s3cret\r\n");
         assert_answer(other_user, 200, "");
-        assert!(node.server.process.log().matches("refused").count() < 10, "repeated log lines are suppressed");
+        let log = node.server.process.log();
+        let audited = log.matches(" result=refused ").count();
+        assert!(log.matches("refused").count() - audited < 10, "repeated log lines are suppressed");
+        let minutes_touched = began.elapsed().as_secs() / 60 + 2;
+        assert!(audited as u64 <= 30 * minutes_touched, "{audited} refusals are in the audit trail");
     }
 }
 
