@@ -40,7 +40,7 @@ pub(super) fn connect(
     match target {
         // Creating it could hide a share that is not mounted, and local files would then be deleted.
         UploadTarget::Folder(folder) if !folder.is_dir() => {
-            Err(io::Error::other("the folder does not exist: create it, or mount it"))
+            Err(io::Error::other("the folder does not exist: create it, or mount it, on a node that is not an edge"))
         }
         UploadTarget::Folder(folder) => {
             let objects = LocalFileSystem::new_with_prefix(folder)?.with_fsync(true).with_automatic_cleanup(true);

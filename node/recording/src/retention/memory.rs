@@ -179,7 +179,10 @@ impl RetentionMemory {
         let was_vacated = std::mem::take(&mut self.is_vacated);
         let is_added = match paths.added_in(path) {
             Some(mark) => {
-                self.added_in.replace(mark) != Some(mark) && (was_vacated || self.setting.entry == path.as_str())
+                // An older release drops the mark, but keeps the revision.
+                let is_newer = was_vacated || mark > self.revision;
+                let is_other = self.added_in.replace(mark).map_or(is_newer, |known| known != mark);
+                is_other && (was_vacated || self.setting.entry == path.as_str())
             }
             None => was_vacated,
         };
@@ -230,18 +233,26 @@ impl RetentionMemory {
 
 #[cfg(test)]
 mod tests {
-    use weft_config::testing::config;
+    use weft_config::{Config, Document, EffectiveConfig, LoadSource, LocalConfig};
     use weft_media::testing::cam;
 
     use super::*;
 
     const DAY: i64 = 86_400_000_000;
 
+    /// The paths as a running node has them, with their marks.
+    fn running_paths(yaml: &str) -> Paths {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, yaml).unwrap();
+        let loaded = Config::load(&LoadSource { file: Some(file.path().into()), ..LoadSource::default() }).unwrap();
+        EffectiveConfig::of(LocalConfig::of(&loaded).into(), 0, Document::default()).config.paths
+    }
+
     /// The days for which old footage of `cam` is kept after these configurations, which have these revisions.
     fn kept_days(history: &[(&str, u64)]) -> i64 {
         let mut memory = None;
         for (yaml, revision) in history {
-            let paths = &config(yaml).paths;
+            let paths = &running_paths(yaml);
             let Some(setting) = RetentionSetting::of(paths, &cam(), Tier::Disk) else { continue };
             let memory = memory.get_or_insert_with(|| RetentionMemory::new(setting.clone(), *revision));
             memory.update(setting, ChangeContext { path: &cam(), paths, revision: *revision });
@@ -291,6 +302,13 @@ mod tests {
         assert_eq!(kept_after(&[&from(OWN, "a"), &from(&three, "b")]), 30);
         assert_eq!(kept_after(&[&from(OWN, "a"), &from(OWN, "b"), &from(&three, "b")]), 3);
         assert_eq!(kept_after(&[&from(OWN, "me:1@a"), &from(&three, "me:2@a")]), 3);
+    }
+
+    #[test]
+    fn memory_without_a_mark_is_judged_by_its_revision() {
+        let marked = OWN.replace("30d", "3d, addedInRevision: 5");
+        assert_eq!(kept_days(&[(OWN, 4), (&marked, 9)]), 30);
+        assert_eq!(kept_days(&[(OWN, 5), (&marked, 9)]), 3);
     }
 
     #[test]
