@@ -101,7 +101,7 @@ pub use load::{LoadSource, LoadedConfig, Override, OverrideValue};
 pub use model::{
     BootstrapConfig, ClusterTimings, Config, Encryption, LogConfig, LogLevel, LogRotation, Mode, PathConfig, PathSource,
 };
-pub use paths::{PathSet, Paths};
+pub use paths::{PathSet, Paths, may_concern};
 pub use plan::{ChangeEffect, EffectKind};
 pub use settings::ChangedKey;
 pub use shared::{Difference, KeyValues, SharedConfig};

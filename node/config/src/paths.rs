@@ -169,7 +169,8 @@ impl Paths {
         self.entry(name).map(|(name, entry)| (name, entry.record()))
     }
 
-    pub(super) fn record_of_entry(&self, entry: &str) -> Option<&RecordConfig> {
+    /// The recording settings of the entry with this name or pattern.
+    pub fn record_of_entry(&self, entry: &str) -> Option<&RecordConfig> {
         self.named.get(entry).map(PathEntry::record)
     }
 
@@ -318,6 +319,6 @@ pub(crate) fn is_catch_all(name: &str) -> bool {
 }
 
 /// Whether an entry may apply to a path in a scope.
-pub(crate) fn may_concern(scope: &PathScope, entry: &str) -> bool {
+pub fn may_concern(scope: &PathScope, entry: &str) -> bool {
     scope.may_overlap(if is_catch_all(entry) { "*" } else { entry })
 }

@@ -1,13 +1,15 @@
 //! Parses `recordUploadPath`.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
+use serde::{Deserialize, Serialize};
 use url::Url;
 
-/// The second storage of a path's recordings.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// The second storage of a path's recordings. Data folders store it as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum UploadTarget {
     /// A folder that exists.
     Folder(PathBuf),
@@ -16,7 +18,8 @@ pub enum UploadTarget {
 }
 
 /// `s3://BUCKET/PREFIX?endpoint=&region=&profile=&checksum=`. The parameters override the environment.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct BucketLocation {
     /// The bucket's name.
     pub bucket: String,
@@ -78,6 +81,40 @@ impl UploadTarget {
             _ => self.to_string(),
         }
     }
+
+    /// Whether a user means this storage by `location`.
+    pub fn is_called(&self, location: &str) -> bool {
+        [self.identity(), self.to_string()]
+            .iter()
+            .any(|name| name.trim_end_matches('/') == location.trim_end_matches('/'))
+    }
+
+    /// The folder of `outer` that is this storage's root. It is empty if both are the same place.
+    pub fn folder_in(&self, outer: &Self) -> Option<String> {
+        let below = match (self, outer) {
+            (Self::Folder(inner), Self::Folder(outer)) => inner.strip_prefix(outer),
+            (Self::Bucket(inner), Self::Bucket(outer))
+                if inner.endpoint == outer.endpoint && inner.bucket == outer.bucket =>
+            {
+                Path::new(&inner.prefix).strip_prefix(&outer.prefix)
+            }
+            _ => return None,
+        };
+        let names: Vec<_> = below.ok()?.iter().map(|name| name.to_string_lossy()).collect();
+        Some(names.join("/"))
+    }
+
+    /// The storage whose root is a folder of this one.
+    #[must_use]
+    pub fn join(&self, folder: &str) -> Self {
+        match self {
+            Self::Folder(root) => Self::Folder(root.join(folder)),
+            Self::Bucket(root) => {
+                let prefix = format!("{}/{folder}", root.prefix).trim_matches('/').to_owned();
+                Self::Bucket(BucketLocation { prefix, ..root.clone() })
+            }
+        }
+    }
 }
 
 impl fmt::Display for UploadTarget {
@@ -116,6 +153,16 @@ mod tests {
         };
         let parsed = UploadTarget::parse("S3://video/site 1/a/?endpoint=http://nas:9000&region=eu&checksum=sha256");
         assert_eq!(parsed, Ok(Some(UploadTarget::Bucket(expected))));
+    }
+
+    #[test]
+    fn nested_storages_are_recognized() {
+        let parse = |text| UploadTarget::parse(text).unwrap().unwrap();
+        for outer in ["s3://video", "s3://video/all?region=eu", "/nas/"].map(parse) {
+            assert_eq!(outer.join("a/b").folder_in(&outer).as_deref(), Some("a/b"));
+            assert_eq!(outer.join("ab").folder_in(&outer.join("a")), None);
+        }
+        assert_eq!(parse("s3://other/a").folder_in(&parse("s3://video")), None);
     }
 
     #[test]

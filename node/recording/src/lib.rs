@@ -8,6 +8,7 @@
 //! | Module | Job |
 //! |---|---|
 //! | [`problems`] | The conditions that users should know about |
+//! | `peers` | Queries in JSON to other nodes |
 //! | `holder` | The interface of a place that has segments |
 //! | `files` | Reads and checks one file |
 //! | `local` | This node's segments: index, marks, confirmed uploads |
@@ -30,6 +31,7 @@ mod holder;
 pub mod limits;
 mod local;
 mod metrics;
+mod peers;
 pub mod playback;
 pub mod problems;
 mod remote;
@@ -45,4 +47,4 @@ mod write;
 pub use self::amount::Amount;
 pub use self::backup::RepairOutcome;
 pub use self::local::has_footage;
-pub use self::service::{AdoptError, Recording};
+pub use self::service::{Recording, StorageCommandError};

@@ -46,6 +46,8 @@ pub enum ProblemKind {
     Bookkeeping,
     /// The segments that await their upload do not become fewer.
     Backlog,
+    /// A folder of recordings is no longer on its disk.
+    DiskMissing,
 }
 
 /// How urgent a problem is.
@@ -66,7 +68,7 @@ pub enum ProblemSeverity {
 #[serde(default)]
 pub struct RecordingProblem {
     /// `stopped`, `copyMissing`, `storageDown`, `uploadFails`, `foreignStorage`, `versioned`, `unreadable`,
-    /// `undeletable`, `held`, `clock`, `kept`, `unconfigured`, `bookkeeping` or `backlog`. Later releases may add others.
+    /// `undeletable`, `held`, `clock`, `kept`, `unconfigured`, `bookkeeping`, `backlog` or `diskMissing`. Later releases may add others.
     pub kind: String,
     /// How urgent it is.
     pub severity: ProblemSeverity,
@@ -118,7 +120,7 @@ impl ProblemSeverity {
 }
 
 impl ProblemKind {
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Stopped,
         Self::CopyMissing,
         Self::StorageDown,
@@ -133,6 +135,7 @@ impl ProblemKind {
         Self::Unconfigured,
         Self::Bookkeeping,
         Self::Backlog,
+        Self::DiskMissing,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -151,6 +154,7 @@ impl ProblemKind {
             Self::Unconfigured => "unconfigured",
             Self::Bookkeeping => "bookkeeping",
             Self::Backlog => "backlog",
+            Self::DiskMissing => "diskMissing",
         }
     }
 

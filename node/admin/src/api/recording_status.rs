@@ -1,4 +1,4 @@
-//! `/v3/recordings/status`, `release` and `adopt`: the state of recordings, and the two decisions that it may call for.
+//! `/v3/recordings/status`, `release`, `adopt` and `forget`: the state of recordings, and the decisions that it may call for.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use weft_recording::archive::ArchiveScope;
 use weft_recording::status::RecordingStatus;
-use weft_recording::{AdoptError, Amount, Recording};
+use weft_recording::{Amount, Recording, StorageCommandError};
 use weft_serve::audit::AuditAct;
 
 use super::openapi::{Routes, Schema, get, post};
@@ -30,7 +30,15 @@ pub(super) fn routes(recording: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
     let adopts = post("/v3/recordings/adopt", "Make a second storage this installation's")
         .query("storage", "string", "Its location; needed if several are foreign or down")
         .returns(Schema::of::<AdoptionView>());
-    Routes::default().route(reports, status).route(releases, release).route(adopts, adopt).with_state(recording)
+    let forgets = post("/v3/recordings/forget", "Forget an earlier second storage, or a missing disk")
+        .required_query("location", "string")
+        .returns(Schema::of::<ForgottenPlace>());
+    Routes::default()
+        .route(reports, status)
+        .route(releases, release)
+        .route(adopts, adopt)
+        .route(forgets, forget)
+        .with_state(recording)
 }
 
 /// A misspelled parameter must not release the footage of all paths.
@@ -49,6 +57,13 @@ struct AdoptionQuery {
 struct AdoptionView {
     /// The storage's location.
     storage: String,
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ForgottenPlace {
+    /// The storage or the folder.
+    location: String,
 }
 
 async fn status(State(recording): RecordingState, Query(query): Query<ScopeQuery>) -> Result<Response, ApiError> {
@@ -81,9 +96,21 @@ async fn adopt(
     State(recording): RecordingState,
     Query(query): Query<AdoptionQuery>,
 ) -> Result<Json<AdoptionView>, ApiError> {
-    match recording.adopt(query.storage.as_deref()).await {
-        Ok(storage) => Ok(Json(AdoptionView { storage })),
-        Err(error @ AdoptError::Refused(_)) => Err(ApiError::BadRequest(error.to_string())),
-        Err(error @ AdoptError::Failed(_)) => Err(ApiError::Unavailable(error.to_string())),
+    Ok(Json(AdoptionView { storage: recording.adopt(query.storage.as_deref()).await? }))
+}
+
+async fn forget(
+    State(recording): RecordingState,
+    Query(query): Query<ForgottenPlace>,
+) -> Result<Json<ForgottenPlace>, ApiError> {
+    Ok(Json(ForgottenPlace { location: recording.forget(&query.location).await? }))
+}
+
+impl From<StorageCommandError> for ApiError {
+    fn from(error: StorageCommandError) -> Self {
+        match error {
+            StorageCommandError::Refused(why) => Self::BadRequest(why),
+            StorageCommandError::Failed(_) => Self::Unavailable(error.to_string()),
+        }
     }
 }

@@ -94,6 +94,7 @@ codes! {
     StorageVersioned = "storageVersioned", Note, Local, 0, "Second storage keeps deleted footage";
     UploadFailing = "uploadFailing", Warning, Local, 2, "Uploads failing";
     UploadBacklog = "uploadBacklog", Warning, Local, 0, "Upload backlog does not shrink";
+    DiskMissing = "diskMissing", Warning, Local, 0, "Disk of recordings is missing";
     FolderUnreadable = "folderUnreadable", Warning, Local, 0, "Recordings cannot be read";
     FootageUndeletable = "footageUndeletable", Warning, Local, 0, "Recordings cannot be deleted";
     FootageHeld = "footageHeld", Warning, Local, 0, "Footage is held";

@@ -87,8 +87,6 @@ pub enum EffectKind {
     FootageInherited,
     /// Footage can no longer be played.
     FootageUnreachable,
-    /// Footage that awaits its upload is no longer uploaded.
-    UploadStopped,
     /// No node may pull a source.
     SourceUnplaced,
     /// Another node pulls a source.
@@ -111,7 +109,7 @@ impl EffectKind {
 
     /// Whether the API repeats it in `warnings`.
     pub const fn is_warning(self) -> bool {
-        self.is_expiry() || matches!(self, Self::FootageUnreachable | Self::UploadStopped | Self::SourceUnplaced)
+        self.is_expiry() || matches!(self, Self::FootageUnreachable | Self::SourceUnplaced)
     }
 }
 

@@ -17,6 +17,7 @@ use weft_config::upload::UploadTarget;
 
 use crate::bucket::{CoreAccess, Installation, StorageMarker};
 use crate::local::LocalFiles;
+use crate::peers::serving_cores;
 use crate::remote::RemoteNode;
 
 pub(crate) struct ThisInstallation {
@@ -61,12 +62,8 @@ impl Installation for ThisInstallation {
         if self.files.memory.read(|known| known.uploaded_to.contains(&identity)) {
             return true;
         }
-        let others: Vec<RemoteNode> = {
-            let state = self.cluster.state().read();
-            let is_peer = |node: &NodeId| *node != self.cluster.id() && state.is_core(*node);
-            let serving = state.members().iter().filter(|(_, member)| member.is_serving()).map(|(node, _)| node);
-            serving.filter(is_peer).map(|node| RemoteNode::new(&self.fabric, node)).collect()
-        };
+        let others = serving_cores(&self.cluster).into_iter().filter(|node| *node != self.cluster.id());
+        let others: Vec<_> = others.map(|node| RemoteNode::new(&self.fabric, node)).collect();
         let answers = join_all(others.iter().map(|node| node.has_uploaded(identity.clone()))).await;
         answers.into_iter().any(|answer| answer.unwrap_or(false))
     }

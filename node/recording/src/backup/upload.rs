@@ -12,7 +12,7 @@ use weft_proto::id::PathName;
 use weft_proto::recording::{Coverage, is_copy};
 
 use crate::archive::{Archive, Gathered};
-use crate::bucket::{Bucket, Claim, Lookup, found};
+use crate::bucket::{Bucket, Lookup, found};
 use crate::files::verify::is_damaged;
 use crate::holder::OverlapQuery;
 use crate::local::{LocalSegment, Safety, UploadLedger, is_protected};
@@ -66,17 +66,10 @@ impl UploadWorker {
             UploadOutcome::Later(wait) => return Ok(Some(wait)),
             UploadOutcome::Void => return Ok(None),
         };
-        let has_marker = bucket.claim().await? != Claim::Unmarked;
+        bucket.note_upload().await?;
         let files = self.archive.local.files.clone();
         let id = UploadLedger::id(&bucket.target.identity(), &job.file);
-        let identity = bucket.target.identity();
-        let confirm = move || {
-            files.ledger.set(id, Some(safety));
-            if has_marker && !files.memory.read(|known| known.uploaded_to.contains(&identity)) {
-                files.memory.change(|known| known.uploaded_to.insert(identity));
-            }
-        };
-        spawn_blocking(confirm).await?;
+        spawn_blocking(move || files.ledger.set(id, Some(safety))).await?;
         Ok(None)
     }
 
@@ -88,7 +81,7 @@ impl UploadWorker {
         if self.retention.is_past_storage(&local) {
             return Ok(UploadOutcome::Void);
         }
-        if bucket.is_below_marker(&job.path).await? {
+        if bucket.is_taken(&job.path).await? {
             let why = format!("the folder of path {} lies inside another installation's storage", job.path);
             return Err(io::Error::other(format!("{}: {why}: rename the path", bucket.target)));
         }

@@ -188,8 +188,7 @@ async fn keep_surveying(
 ) {
     retention.first_survey().await;
     loop {
-        let buckets = retention.buckets.configured(&retention.files.config.load());
-        if !buckets.is_empty() {
+        if retention.buckets.registry().remembered().next().is_some() {
             let retention = retention.clone();
             // A panic has been logged.
             let jobs = spawn_blocking(move || survey(&retention)).await.unwrap_or_default();
@@ -198,7 +197,7 @@ async fn keep_surveying(
             }
         }
         // This finds the problems and the clock of a storage that is not used otherwise.
-        for bucket in buckets {
+        for bucket in retention.buckets.searched() {
             actix_rt::spawn(async move { bucket.claim().await });
         }
         sleep(SURVEY_MIN).await;
@@ -214,14 +213,10 @@ fn survey(retention: &Retention) -> Vec<UploadJob> {
     let mut ids = HashSet::new();
     let mut jobs = Vec::new();
     files.visit(&files.current_places(&config), Reach::Known, |series, segment| {
-        let target = config.paths.record(&series.path).and_then(|(_, record)| record.upload());
-        let id = target.map(|target| UploadLedger::id(&target.identity(), &segment.file));
-        let earlier = retention
-            .earlier_storage(series, segment.start.unix_micros())
-            .map(|storage| UploadLedger::id(&storage, &segment.file));
-        ids.extend(id.into_iter().chain(earlier));
-        let is_unchecked = |id| files.ledger.confirmation(id).is_none_or(|known| known.at.is_none());
-        if id.or(earlier).is_some_and(is_unchecked) && !files.is_open(&segment.file) {
+        let Some(storage) = retention.storage_of(series, segment.start.unix_micros()) else { return };
+        let id = UploadLedger::id(&storage, &segment.file);
+        ids.insert(id);
+        if files.ledger.confirmation(id).is_none_or(|known| known.at.is_none()) && !files.is_open(&segment.file) {
             jobs.push(UploadJob { path: series.path.clone(), file: segment.file, is_own: false });
         }
     });

@@ -1,7 +1,7 @@
 //! Finds paths and segments in the second storage. Each path has a folder for each day, and a query lists only the days
 //! that it needs.
 //!
-//! A folder that cannot be listed is skipped. So is whatever lies below the marker of another storage.
+//! A folder that cannot be listed is skipped. So is one that [belongs to another storage](super::nesting).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -45,13 +45,18 @@ impl Bucket {
                     Err(_) if !folder.is_empty() => continue,
                     listing => listing?,
                 };
+                let is_foreign = listing.has_marker
+                    && !folder.is_empty()
+                    && !self.inner_root(&folder).await.is_ok_and(|root| root.is_own);
                 for below in &listing.folders {
                     match StoredSegment::day_start(below).and(PathName::new(&folder).ok()) {
                         Some(path) => {
                             seen.insert(self.describe_folder(&as_start(below)));
-                            paths.insert(path);
+                            if !self.is_taken(&path).await? {
+                                paths.insert(path);
+                            }
                         }
-                        None if listing.has_marker && !folder.is_empty() => {}
+                        None if is_foreign => {}
                         None => level.extend(PathName::new(below).is_ok().then(|| below.clone())),
                     }
                 }
@@ -67,16 +72,6 @@ impl Bucket {
     pub(super) async fn may_have(self: &Arc<Self>, path: &PathName, freshness: Freshness) -> io::Result<bool> {
         let first = path.as_str().split('/').next().unwrap_or_default();
         Ok(self.listing("", freshness).await?.folders.iter().any(|folder| folder == first))
-    }
-
-    /// Whether a path's folder lies inside another storage.
-    pub(crate) async fn is_below_marker(self: &Arc<Self>, path: &PathName) -> io::Result<bool> {
-        for (slash, _) in path.as_str().match_indices('/') {
-            if self.listing(&path.as_str()[..slash], LAYOUT_FRESHNESS).await?.has_marker {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// Returns about `limit` of a path's segments that start in an interval, or fewer if listing them takes long.
@@ -151,6 +146,6 @@ impl Bucket {
 }
 
 /// The beginning of the keys in a folder.
-fn as_start(folder: &str) -> String {
+pub(super) fn as_start(folder: &str) -> String {
     if folder.is_empty() { String::new() } else { format!("{folder}/") }
 }

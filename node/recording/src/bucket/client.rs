@@ -19,8 +19,10 @@ use weft_proto::wire::storage::RawListing;
 
 use super::BucketContext;
 use super::cache::ListingCache;
-use super::connect::connect;
-use super::marker::{ClaimState, MARKER_KEY};
+use super::connect::{connect, connect_edge};
+use super::marker::ClaimState;
+use super::nesting::InnerRoots;
+use super::registry::configured_targets;
 use super::relayed::RelayedStore;
 use super::responses::ServiceFacts;
 use super::store::Store;
@@ -45,6 +47,7 @@ pub(crate) struct Bucket {
     outage: Mutex<Option<String>>,
     pub(super) claim: ClaimState,
     pub(super) listings: ListingCache,
+    pub(super) inner_roots: InnerRoots,
 }
 
 impl StorageThread {
@@ -70,12 +73,18 @@ impl Bucket {
             outage: Mutex::default(),
             claim: ClaimState::default(),
             listings: ListingCache::default(),
+            inner_roots: InnerRoots::default(),
         }
     }
 
     /// The present time by the clock of a bucket's service. A folder has no clock of its own.
     pub(crate) fn now(&self) -> Option<SystemTime> {
         self.facts.now()
+    }
+
+    /// Whether any path names it today.
+    pub(crate) fn is_configured(&self) -> bool {
+        configured_targets(&self.shared.files.config.load()).contains(&self.target)
     }
 
     /// Fails during an outage.
@@ -136,7 +145,13 @@ impl Bucket {
 
     /// Makes queries fail at once until the marker can be read again.
     pub(super) fn begin_outage(self: &Arc<Self>, cause: &io::Error) {
-        let message = format!("cannot use the second storage: {cause}; segments stay on this node, and it is retried");
+        let message = if self.is_configured() {
+            format!("cannot use the second storage: {cause}; segments stay on this node, and it is retried")
+        } else {
+            format!(
+                "cannot use an earlier second storage: {cause}; if it is gone for good, run `weft recordings forget`"
+            )
+        };
         let is_new = self.outage.lock().replace(cause.to_string()).is_none();
         if is_new && let Ok(thread) = self.shared.thread.handle() {
             error!("{message}");
@@ -174,13 +189,10 @@ impl Bucket {
         let facts = self.facts.clone();
         let cores = self.shared.installation.cores();
         let is_edge = cores.is_some();
-        let direct = move || match &target {
-            // On an edge, a folder without a marker is an empty mount point.
-            UploadTarget::Folder(folder) if is_edge && !folder.join(MARKER_KEY).exists() => {
-                Err(ErrorKind::NotFound.into())
-            }
-            _ => connect(&target, facts, !is_edge),
-        };
+        let core_marker =
+            self.shared.registry.load().get(&target.identity()).and_then(|known| known.core_marker.clone());
+        let direct =
+            move || if is_edge { connect_edge(&target, facts, core_marker) } else { connect(&target, facts, true) };
         let direct = tokio::task::spawn_blocking(direct).await?;
         // An edge that has been given credentials, or has the folder, saves the detour.
         let client: Arc<dyn Store> = match (direct, cores) {
@@ -192,7 +204,7 @@ impl Bucket {
 }
 
 impl Drop for Bucket {
-    /// The storage is no longer configured, or has other options. Its successor finds any lasting fault again.
+    /// The storage is closed, or has other options. Its successor finds any lasting fault again.
     fn drop(&mut self) {
         let identity = self.target.identity();
         let root = self.describe_folder("");
@@ -203,7 +215,7 @@ impl Drop for Bucket {
     }
 }
 
-/// Runs until the outage is over, or the storage is no longer configured.
+/// Runs until the outage is over, or the storage is closed.
 async fn probe(bucket: Weak<Bucket>) {
     loop {
         sleep(PROBE_EVERY).await;

@@ -13,9 +13,11 @@ use object_store::{ClientConfigKey, RetryConfig};
 use weft_config::upload::{BucketLocation, UploadTarget};
 
 use super::listing::Lister;
+use super::marker::{MARKER_KEY, StorageMarker};
 use super::profile;
 use super::responses::{ObservingConnector, ServiceFacts};
 use super::store::DirectStore;
+use crate::files::json;
 
 /// The client repeats a request only briefly. The uploader retries for ever, and a player should not wait.
 const RETRIES_MAX: usize = 2;
@@ -54,6 +56,19 @@ pub(super) fn connect(
             Ok(DirectStore { objects, lister: Lister::Bucket(client, root) })
         }
     }
+}
+
+/// An edge uses a folder only if it has the marker that the core nodes see. Otherwise it is a mount point without its share.
+pub(super) fn connect_edge(
+    target: &UploadTarget,
+    facts: Arc<ServiceFacts>,
+    core_marker: Option<String>,
+) -> io::Result<DirectStore> {
+    if let UploadTarget::Folder(folder) = target {
+        let marker = json::read::<StorageMarker>(&folder.join(MARKER_KEY))?;
+        marker.filter(|marker| core_marker.is_none_or(|id| id == marker.id)).ok_or(io::ErrorKind::NotFound)?;
+    }
+    connect(target, facts, false)
 }
 
 /// The location overrides the variables, and those the profile. A profile in the location overrides the variables too.

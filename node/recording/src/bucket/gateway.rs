@@ -28,9 +28,7 @@ impl Buckets {
         edge: &CallingEdge,
         (storage, request): (String, StorageRequest),
     ) -> io::Result<StorageResponse> {
-        let bucket = self.configured(config).into_iter().find(|bucket| bucket.target.identity() == storage);
-        let bucket =
-            bucket.filter(|_| !edge.scope.is_empty()).ok_or_else(|| refusal("the storage is not configured"))?;
+        let bucket = self.find(&storage).ok_or_else(|| refusal("the storage is not configured"))?;
         let in_scope = |key: &str| {
             let path = segment_of(key).map(|(path, _)| path).filter(|path| edge.scope.contains(path.as_str()));
             path.ok_or_else(|| refusal("the object does not belong to a path of this edge"))
@@ -38,7 +36,15 @@ impl Buckets {
         Ok(match request {
             StorageRequest::Claim => StorageResponse::Claim(bucket.claim().await?),
             StorageRequest::List(start) if may_list(&edge.scope, &start) => {
-                StorageResponse::Listing(visible(&edge.scope, bucket.list(&start).await?))
+                let mut listing = visible(&edge.scope, bucket.list(&start).await?);
+                let marker = format!("{start}{MARKER_KEY}");
+                if let Some(folder) = start.strip_suffix('/')
+                    && let Some(at) = listing.objects.iter().position(|object| object.key == marker)
+                    && bucket.inner_root(folder).await?.is_own
+                {
+                    listing.objects.remove(at);
+                }
+                StorageResponse::Listing(listing)
             }
             StorageRequest::List(_) => StorageResponse::Listing(RawListing::default()),
             StorageRequest::Length(key) => {
@@ -55,10 +61,16 @@ impl Buckets {
                 let bucket = match config.paths.record(&in_scope(&chunk.key)?).and_then(|(_, record)| record.upload()) {
                     Some(target) if target.identity() == storage => self.of(target),
                     // The backlog of a path that was renamed or deleted, or has lost its storage.
-                    None if is_used_by(config, &edge.scope, &storage) => bucket,
+                    None if self.registry().get(&storage).is_some_and(|known| known.serves(config, &edge.scope)) => {
+                        bucket
+                    }
                     _ => return Err(refusal("the path does not use this storage")),
                 };
-                self.intake.take(edge.node, &bucket, chunk).await?
+                let response = self.intake.take(edge.node, &bucket, chunk).await?;
+                if matches!(response, StorageResponse::Stored) {
+                    bucket.note_upload().await?;
+                }
+                response
             }
         })
     }
@@ -72,7 +84,7 @@ impl Bucket {
     ) -> io::Result<()> {
         self.claim().await?;
         let (path, segment) = segment_of(key).ok_or(ErrorKind::InvalidInput)?;
-        if self.is_below_marker(&path).await? {
+        if self.is_taken(&path).await? {
             return Err(refusal("the path's folder lies inside another installation's storage"));
         }
         let is_protection = *key == mark_of(segment) && *length == 0;
@@ -81,11 +93,6 @@ impl Bucket {
         }
         Ok(())
     }
-}
-
-/// Whether an edge may write to a storage for some path anyway.
-fn is_used_by(config: &Config, scope: &PathScope, storage: &str) -> bool {
-    config.paths.storages_in(scope).any(|target| target.identity() == storage)
 }
 
 fn refusal(why: &str) -> io::Error {

@@ -47,7 +47,7 @@ impl StorageHolder {
         let bucket = self.bucket.clone();
         let path = path.clone();
         match self.config.paths.record(&path) {
-            Some((_, record)) if record.upload() == Some(&bucket.target) => Ok(!bucket.is_below_marker(&path).await?),
+            Some((_, record)) if record.upload() == Some(&bucket.target) => Ok(!bucket.is_taken(&path).await?),
             Some(_) => {
                 let search = tokio::spawn(async move { has_stray(&bucket, &path, LAYOUT_FRESHNESS).await });
                 Ok(matches!(timeout(STRAY_TIMEOUT, search).await, Ok(Ok(Ok(true)))))
@@ -199,7 +199,7 @@ impl Holder for StorageHolder {
 async fn has_stray(bucket: &Arc<Bucket>, path: &PathName, freshness: Freshness) -> io::Result<bool> {
     Ok(bucket.claim().await? != Claim::Foreign
         && bucket.may_have(path, freshness).await?
-        && !bucket.is_below_marker(path).await?)
+        && !bucket.is_taken(path).await?)
 }
 
 fn listed(entry: &CatalogEntry) -> ListedSegment {

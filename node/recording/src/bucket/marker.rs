@@ -99,6 +99,17 @@ impl Bucket {
         Ok(())
     }
 
+    /// Remembers that the storage has footage, so that a missing marker means a missing mount from now on.
+    pub(crate) async fn note_upload(self: &Arc<Self>) -> io::Result<()> {
+        let files = self.shared.files.clone();
+        let identity = self.target.identity();
+        if self.claim().await? != Claim::Unmarked && !files.memory.read(|known| known.uploaded_to.contains(&identity)) {
+            tokio::task::spawn_blocking(move || files.memory.change(|known| known.uploaded_to.insert(identity)))
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Makes the storage this installation's, whatever marker it has or lacks.
     pub(crate) async fn adopt(self: &Arc<Self>) -> io::Result<()> {
         self.write_marker().await?;

@@ -28,6 +28,9 @@ use weft_proto::time::WallClock;
 pub(crate) use self::held::HeldFiles;
 pub(crate) use self::reader::{SegmentBytes, SegmentReader};
 
+/// The file at the root of each `recordPath` and second storage in which footage remembers its rules.
+pub(crate) const NOTES_FILE: &str = ".weft-retention.json";
+
 /// The number of names to try. If a name is taken, its time is advanced by one step, so no file is ever overwritten.
 pub(crate) const NAME_ATTEMPTS: i64 = 10;
 

@@ -31,6 +31,8 @@ pub(crate) struct KnownPlaces {
     pub(crate) uploaded_to: BTreeSet<String>,
     /// The id in the marker of each storage that belongs to this installation.
     pub(crate) markers: BTreeMap<String, String>,
+    /// The mount point above each folder of recordings.
+    pub(crate) mounts: BTreeMap<String, PathBuf>,
 }
 
 impl NodeMemory {

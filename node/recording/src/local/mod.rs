@@ -3,6 +3,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `places` | The present and earlier values of `recordPath` |
+//! | `disks` | Notices that one has lost its disk |
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
 //! | `protection` | Marks that keep segments from being deleted |
@@ -12,6 +13,7 @@
 //! | `segment` | Describes a file as the second storage would know it |
 //! | `holder` | Serves the archive and other nodes |
 
+mod disks;
 mod event_log;
 mod holder;
 mod index;
@@ -62,7 +64,7 @@ pub(crate) struct LocalFiles {
     pub(crate) open: Mutex<BTreeSet<String>>,
     /// The paths in each place whose retention is remembered.
     pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
-    /// Set when a path gets its first file in a place.
+    /// Set when the retention has something new to note, such as the first file of a path.
     pub(crate) has_unnoted: AtomicBool,
     /// When another node last read media from here.
     pub(crate) served_at: Arc<Mutex<Option<Instant>>>,
@@ -101,13 +103,17 @@ impl LocalFiles {
         self.open.lock().insert(file.to_owned());
         let place = template.for_search();
         if self.noted.lock().get(&place).is_none_or(|paths| !paths.contains(path)) {
-            self.has_unnoted.store(true, Ordering::Relaxed);
+            self.request_survey();
         }
         // The configuration may change again before the next survey.
         if !self.memory.read(|known| known.record_paths.contains(&place.to_string())) {
             self.memory.change(|known| known.record_paths.insert(place.to_string()));
             *self.places.lock() = None;
         }
+    }
+
+    pub(crate) fn request_survey(&self) {
+        self.has_unnoted.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn is_open(&self, file: &str) -> bool {

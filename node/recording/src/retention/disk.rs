@@ -183,7 +183,9 @@ impl Retention {
             EvictionRank::Expired => "which had expired",
             EvictionRank::Held => "which were held",
             EvictionRank::Oldest => "by `deleteOldest`",
-            EvictionRank::NotUploaded => "which were never uploaded, by `recordDeleteBeforeUpload`",
+            EvictionRank::NotUploaded => {
+                "which were never uploaded, by `recordDeleteBeforeUpload` or for lack of a storage"
+            }
         };
         if segments > 0 {
             self.metrics.evicted.inc_by(segments);
@@ -195,8 +197,8 @@ impl Retention {
     async fn is_still_stored(&self, file: &Candidate) -> io::Result<bool> {
         let Some(storage) = file.confirmed_by.clone() else { return Ok(true) };
         let config = self.files.config.load_full();
-        let bucket = self.buckets.configured(&config).into_iter().find(|bucket| bucket.target.identity() == storage);
-        // The storage of a deleted path may be out of reach, and a copy has no object.
+        let bucket = self.buckets.find(&storage);
+        // A forgotten storage cannot be asked, and a copy has no object.
         let confirmation = self.files.ledger.confirmation(UploadLedger::id(&storage, &file.file));
         let Some(bucket) = bucket.filter(|_| confirmation.is_none_or(|known| known.safety != Safety::Redundant)) else {
             return Ok(true);

@@ -19,7 +19,7 @@ pub(super) struct RoundFindings {
     pub(super) kept: BTreeMap<&'static str, PathAmounts>,
     /// Those that a change of the configuration has just made expire.
     pub(super) announced: PathAmounts,
-    /// Segments of any age that await their upload to a storage that their path no longer has.
+    /// Segments of any age that await their upload in vain.
     pub(super) stranded: PathAmounts,
 }
 
@@ -70,7 +70,7 @@ impl Retention {
                 "{amounts} are older than `{key}` only by their dates, which come from a clock that is in doubt or was wrong"
             ),
             HoldCause::AbandonedUpload => {
-                format!("{amounts} were not uploaded before their `recordUploadPath` was dropped")
+                format!("{amounts} were not uploaded, and no longer can be")
             }
             HoldCause::EarlierRetention => format!("{amounts} keep the longer `{key}` that they had"),
         };
@@ -87,7 +87,7 @@ impl Retention {
             let stranded = &findings.stranded;
             let warning = (!stranded.is_empty()).then(|| {
                 format!(
-                    "{stranded} are not uploaded, because their path is gone and no other has its `recordUploadPath`"
+                    "{stranded} are not uploaded, because their storage is forgotten or their path has left this node's scope"
                 )
             });
             problems.update(ProblemKind::Backlog, place, warning);

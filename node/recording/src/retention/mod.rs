@@ -155,27 +155,26 @@ impl Retention {
         self.timekeeper.read().is_misdated(local.listed_micros)
     }
 
-    /// The storage that a series remembers for a file of this date.
-    pub(crate) fn earlier_storage(&self, series: &Series, date: i64) -> Option<String> {
-        self.rules_of(series, |rules| {
-            let upload = rules.upload.as_ref()?;
-            upload.until_micros.is_none_or(|until| date < until).then(|| upload.storage.clone())
-        })?
+    /// The identity of the storage that a file of this date belongs in, even if that is forgotten.
+    pub(crate) fn storage_of(&self, series: &Series, date: i64) -> Option<String> {
+        if let Some(target) =
+            self.files.config.load().paths.record(&series.path).and_then(|(_, record)| record.upload())
+        {
+            return Some(target.identity());
+        }
+        let noted =
+            self.rules_of(series, |rules| Some(rules.upload.as_ref().filter(|it| it.covers(date))?.storage.clone()))??;
+        Some(self.upload_target(&series.path).map_or(noted, |target| target.identity()))
     }
 
-    /// The storage for a path's backlog: its present one, or else one that its footage remembers and that is still in use.
+    /// See [`SeriesRules::destination`].
     pub(crate) fn upload_target(&self, path: &PathName) -> Option<UploadTarget> {
-        let config = self.files.config.load_full();
-        match config.paths.record(path).map(|(_, record)| record.upload()) {
-            Some(Some(target)) => return Some(target.clone()),
-            // A scope is also narrowed after a theft.
-            None if !config.paths.lacks_name(path) => return None,
-            _ => {}
-        }
-        let buckets = self.buckets.configured(&config);
-        let mut remembered = self.remembered(path).into_iter().filter_map(|rules| rules.upload);
-        remembered
-            .find_map(|upload| Some(buckets.iter().find(|it| it.target.identity() == upload.storage)?.target.clone()))
+        SeriesRules::destination(
+            &self.remembered(path),
+            path,
+            &self.files.config.load().paths,
+            &self.buckets.registry(),
+        )
     }
 
     /// Identifies the root of a series among all nodes, which may share it.

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use weft_config::record::RecordConfig;
+use weft_config::upload::UploadTarget;
 use weft_config::{Config, Paths};
 use weft_proto::id::PathName;
 
 use super::clock::SlowInterval;
 use super::memory::{ChangeContext, FOREVER, RetentionMemory, RetentionSetting, Tier};
 use super::rules::{DeletionOptions, SeriesRules, UploadRules};
-
-pub(super) const NOTES_FILE: &str = ".weft-retention.json";
+use crate::bucket::StorageRegistry;
 
 /// The content of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,9 +80,6 @@ impl RetentionNotes {
         if !is_current {
             extend_to_present(&mut rules, tier, &config.paths, path);
         }
-        if let Some(upload) = rules.upload.as_mut().filter(|upload| upload.until_micros.is_some()) {
-            upload.is_abandoned = config.paths.storages().all(|storage| storage.identity() != upload.storage);
-        }
         Some(AppliedRules { rules, is_changed })
     }
 
@@ -90,8 +87,9 @@ impl RetentionNotes {
     pub(super) fn settle(&mut self, (path, pattern): (&PathName, &str), oldest: i64, horizon: i64) {
         if let Some(rules) = self.paths.get_mut(path.as_str()).and_then(|series| series.get_mut(pattern)) {
             rules.memories().for_each(|memory| memory.settle(oldest, horizon));
-            if let Some(UploadRules { until_micros: Some(until @ FOREVER), .. }) = &mut rules.upload {
+            if let Some(UploadRules { until_micros: Some(until @ FOREVER), since_micros, .. }) = &mut rules.upload {
                 *until = horizon;
+                *since_micros = Some(oldest);
             }
             rules.upload.take_if(|upload| upload.until_micros.is_some_and(|until| until <= oldest));
         }
@@ -140,6 +138,35 @@ impl SeriesRules {
     /// The rules that a path's new footage gets.
     pub(super) fn fresh(config: &Config, path: &PathName) -> Option<Self> {
         RetentionNotes::default().follow(None, Tier::Disk, ChangeContext { path, paths: &config.paths, revision: 0 })
+    }
+
+    /// The storage for the backlog: the path's present one, or else the remembered one. `None` if nothing uploads it.
+    pub(super) fn destination(
+        rules: &[Self],
+        path: &PathName,
+        paths: &Paths,
+        storages: &StorageRegistry,
+    ) -> Option<UploadTarget> {
+        match paths.record(path).map(|(_, record)| record.upload()) {
+            Some(Some(target)) => Some(target.clone()),
+            // A scope is also narrowed after a theft.
+            None if !paths.lacks_name(path) => None,
+            _ => {
+                let uploads = rules.iter().filter_map(|rules| rules.upload.as_ref());
+                let known =
+                    uploads.filter_map(|upload| Some((upload.retention.revision, storages.get(&upload.storage)?)));
+                known.max_by_key(|(revision, _)| *revision).map(|(_, storage)| storage.target.clone())
+            }
+        }
+    }
+
+    /// Makes the footage wait for the storage that its backlog really goes to.
+    pub(super) fn direct_to(&mut self, destination: Option<&UploadTarget>) {
+        match (&mut self.upload, destination) {
+            (Some(upload), Some(target)) => upload.storage = target.identity(),
+            (Some(upload), None) => upload.is_abandoned = true,
+            (None, _) => {}
+        }
     }
 
     fn memories(&mut self) -> impl Iterator<Item = &mut RetentionMemory> {

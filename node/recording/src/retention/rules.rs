@@ -30,7 +30,10 @@ pub(super) struct UploadRules {
     /// Set if the path no longer has a storage. Only the footage before this date is still uploaded.
     #[serde(default, rename = "untilMicros", skip_serializing_if = "Option::is_none")]
     pub(super) until_micros: Option<i64>,
-    /// No other path names the storage either. The backlog is then held, so that it can be released.
+    /// The other bound, which leaves out what a slow clock records later.
+    #[serde(default, rename = "sinceMicros", skip_serializing_if = "Option::is_none")]
+    pub(super) since_micros: Option<i64>,
+    /// The storage is forgotten, or the path has left this edge's scope. The backlog is then held, so that it can be released.
     #[serde(skip)]
     pub(super) is_abandoned: bool,
     pub(super) retention: RetentionMemory,
@@ -84,13 +87,18 @@ pub(super) enum EvictionRank {
     Held,
     /// By `deleteOldest`.
     Oldest,
-    /// By `recordDeleteBeforeUpload`.
+    /// By `recordDeleteBeforeUpload`, or because nothing will upload it.
     NotUploaded,
 }
 
 impl UploadRules {
     pub(super) const fn new(storage: String, retention: RetentionMemory) -> Self {
-        Self { storage, until_micros: None, is_abandoned: false, retention }
+        Self { storage, until_micros: None, since_micros: None, is_abandoned: false, retention }
+    }
+
+    /// Whether footage of this date was recorded for the storage.
+    pub(super) fn covers(&self, date: i64) -> bool {
+        self.since_micros.is_none_or(|since| since <= date) && self.until_micros.is_none_or(|until| date < until)
     }
 }
 
@@ -121,10 +129,12 @@ impl SeriesRules {
         let is_ordinary = || clock.is_misdated(segment.date) || self.retention.is_inherited(segment.date);
         match self.judge(segment, clock) {
             SegmentFate::Delete => Some(EvictionRank::Expired),
-            SegmentFate::Held(_) if !is_ordinary() => Some(EvictionRank::Held),
+            SegmentFate::Held(HoldCause::Clock | HoldCause::EarlierRetention) if !is_ordinary() => {
+                Some(EvictionRank::Held)
+            }
             _ if segment.is_pinned || !deletes_oldest || segment.is_linked && !deletes_through_links => None,
-            _ if self.awaits_upload(segment, clock) && !self.is_abandoned() => {
-                deletes_before_upload.then_some(EvictionRank::NotUploaded)
+            _ if self.awaits_upload(segment, clock) => {
+                (deletes_before_upload || self.is_abandoned()).then_some(EvictionRank::NotUploaded)
             }
             _ => Some(EvictionRank::Oldest),
         }
@@ -145,8 +155,7 @@ impl SeriesRules {
     pub(super) fn is_past_storage(&self, date: i64, clock: &ClockView) -> bool {
         let segment = SegmentFacts { date, ..SegmentFacts::default() };
         self.upload.as_ref().is_none_or(|upload| {
-            upload.until_micros.is_some_and(|until| date >= until)
-                || by_age(&upload.retention, &segment, clock) == SegmentFate::Delete
+            !upload.covers(date) || by_age(&upload.retention, &segment, clock) == SegmentFate::Delete
         })
     }
 

@@ -17,8 +17,7 @@ use weft_config::record::RecordConfig;
 use super::Retention;
 use super::forecast::has_same_retention;
 use super::memory::{FOREVER, Tier};
-use super::notes::ConfigHistory;
-use super::storage::{StorageRound, UnsavedNotes};
+use super::storage::{StorageRound, StorageState};
 use crate::amount::name_paths;
 use crate::local::Reach;
 use crate::problems::{DISKS, ProblemKind};
@@ -93,52 +92,52 @@ impl Retention {
     pub(crate) async fn keep_storages(self: Arc<Self>, cluster: Cluster) {
         let mut schedule = Schedule::new();
         let mut previous = self.files.config.load_full();
-        let mut unsaved = BTreeMap::<String, UnsavedNotes>::new();
-        let mut removed = BTreeSet::new();
+        let mut states = BTreeMap::<String, StorageState>::new();
         self.first_survey().await;
         loop {
             let revision = self.revision.load(Ordering::Relaxed);
             let config = self.files.config.load_full();
-            removed.extend(self.take_removed(Tier::Storage));
+            let removed = self.take_removed(Tier::Storage);
+            let buckets = self.buckets.cleaned_here(&cluster);
+            let buckets: BTreeMap<_, _> =
+                buckets.into_iter().map(|bucket| (bucket.target.identity(), bucket)).collect();
             let after = |record: &RecordConfig| record.upload().and(record.upload_delete_after);
             if schedule.follow(&config, after, STORAGE_ROUND_MAX, IDLE_STORAGE_ROUND) {
                 schedule.wants_survey |= !removed.is_empty() || !has_same_retention(&previous.paths, &config.paths);
             }
-            let buckets = if is_first_node(&cluster) { self.buckets.configured(&config) } else { Vec::new() };
-            let places: Vec<String> = buckets.iter().map(|bucket| bucket.target.identity()).collect();
-            self.retain_storages(|place| places.iter().any(|cleaned| cleaned == place));
+            self.retain_storages(|place| buckets.contains_key(place));
+            states.retain(|place, _| buckets.contains_key(place));
+            for place in buckets.keys() {
+                let state = states.entry(place.clone()).or_insert_with(|| StorageState::new(previous.clone()));
+                state.removed.extend(removed.iter().cloned());
+            }
             let release = self.take_release(Tier::Storage);
-            let deletes = release.is_some() || !buckets.is_empty() && schedule.is_due();
-            if buckets.is_empty() {
-                previous = config;
-                removed.clear();
-            } else if deletes || schedule.is_survey_due() {
+            let deletes = release.is_some() || schedule.is_due();
+            if !buckets.is_empty() && (deletes || schedule.is_survey_due()) {
                 let begun = Instant::now();
                 // A bucket tells its time with any response.
-                join_all(buckets.iter().map(|bucket| bucket.claim())).await;
+                join_all(buckets.values().map(|bucket| bucket.claim())).await;
                 let deletes = self.hear_clocks(&cluster, schedule.started).await && deletes;
-                let history = ConfigHistory { previous: &previous, config: &config, revision, removed: &removed };
                 let clock = &self.timekeeper.read();
-                let mut notes: Vec<_> = places.iter().map(|place| unsaved.remove(place).unwrap_or_default()).collect();
-                let rounds = buckets.iter().zip(&mut notes).map(|(bucket, unsaved)| {
-                    let round =
-                        StorageRound { retention: &self, bucket, history, clock, release: release.as_ref(), deletes };
-                    async move {
-                        round
-                            .run(unsaved)
-                            .await
-                            .inspect_err(|error| debug!("a round in the second storage failed: {error}"))
+                let rounds = buckets.values().zip(states.values_mut()).map(|(bucket, state)| {
+                    StorageRound {
+                        retention: &self,
+                        bucket,
+                        config: &config,
+                        revision,
+                        clock,
+                        release: release.as_ref(),
+                        deletes,
                     }
+                    .run(state)
                 });
                 let outcomes = join_all(rounds).await;
-                unsaved = places.into_iter().zip(notes).collect();
-                schedule.conclude(begun, deletes, outcomes.iter().flatten().all(|is_settled| *is_settled));
-                // A storage that was down has not noted the earlier settings yet.
-                if outcomes.iter().all(Result::is_ok) {
-                    previous = config;
-                    removed.clear();
+                for error in outcomes.iter().filter_map(|outcome| outcome.as_ref().err()) {
+                    debug!("a round in the second storage failed: {error}");
                 }
+                schedule.conclude(begun, deletes, outcomes.iter().flatten().all(|is_settled| *is_settled));
             }
+            previous = config;
             sleep(ROUND_MIN).await;
         }
     }
@@ -181,7 +180,7 @@ impl Retention {
     }
 
     fn hear(&self, offsets: &[i64], peers: usize) -> bool {
-        let buckets = self.buckets.configured(&self.files.config.load());
+        let buckets = self.buckets.configured();
         let times: Vec<_> = buckets.iter().filter_map(|bucket| bucket.now()).collect();
         self.timekeeper.hear(offsets, peers + 1, &times)
     }
@@ -256,11 +255,6 @@ impl Schedule {
             self.last_round = Some(now);
         }
     }
-}
-
-/// One node applies the retention in the storages for all. If two do for a moment, they delete the same objects.
-fn is_first_node(cluster: &Cluster) -> bool {
-    cluster.state().read().first_serving_core() == Some(cluster.id())
 }
 
 /// Returns how far the clocks of the responding core nodes are ahead, and the number of all other core nodes.

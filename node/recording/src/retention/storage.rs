@@ -1,20 +1,22 @@
 //! Deletes the expired segments in one second storage. One node does so for all.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use weft_config::Config;
+use weft_config::record::KeySource;
 use weft_proto::id::PathName;
 
 use super::clock::ClockView;
 use super::findings::{Deletions, RoundFindings};
-use super::memory::{FOREVER, RetentionSetting, Tier};
-use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
-use super::rules::{SegmentFacts, SegmentFate, SeriesRules};
+use super::memory::{FOREVER, RetentionMemory, RetentionSetting, Tier};
+use super::notes::{AppliedRules, ConfigHistory, RetentionNotes};
+use super::rules::{DeletionOptions, SegmentFacts, SegmentFate, SeriesRules};
 use super::{Release, Retention};
 use crate::amount::{Amount, name_paths};
 use crate::bucket::{Bucket, CatalogEntry, Claim, Freshness, found};
-use crate::files::json;
+use crate::files::{NOTES_FILE, json};
 use crate::limits::RECORDING_PAGE_SEGMENTS_MAX;
 use crate::problems::ProblemKind;
 
@@ -27,26 +29,38 @@ const DAY_MICROS: i64 = 86_400_000_000;
 pub(super) struct StorageRound<'a> {
     pub(super) retention: &'a Retention,
     pub(super) bucket: &'a Arc<Bucket>,
-    pub(super) history: ConfigHistory<'a>,
+    pub(super) config: &'a Arc<Config>,
+    pub(super) revision: u64,
     pub(super) clock: &'a ClockView,
     pub(super) release: Option<&'a Release>,
     /// Otherwise the round only updates the notes and the findings.
     pub(super) deletes: bool,
 }
 
-/// The notes of a storage while its own file lacks them.
-#[derive(Default)]
-pub(super) struct UnsavedNotes(Option<RetentionNotes>);
+/// What one round in a storage hands to the next.
+pub(super) struct StorageState {
+    /// The configuration of the last round that succeeded, and the paths that have lost their entries since.
+    previous: Arc<Config>,
+    pub(super) removed: BTreeSet<PathName>,
+    /// The notes, while the storage's own file lacks them.
+    unsaved: Option<RetentionNotes>,
+}
+
+impl StorageState {
+    pub(super) const fn new(previous: Arc<Config>) -> Self {
+        Self { previous, removed: BTreeSet::new(), unsaved: None }
+    }
+}
 
 impl StorageRound<'_> {
     /// Returns `false` if a change of the configuration has just made footage expire, which is not deleted yet. A path or
     /// an object that fails does not affect the others.
-    pub(super) async fn run(&self, unsaved: &mut UnsavedNotes) -> io::Result<bool> {
+    pub(super) async fn run(self, state: &mut StorageState) -> io::Result<bool> {
         let place = self.bucket.target.identity();
         let mut findings = RoundFindings::default();
         let mut deletions = Deletions::default();
         if self.bucket.current_claim().await? != Claim::Foreign {
-            for (path, applied) in self.update_notes(unsaved).await? {
+            for (path, applied) in self.update_notes(state).await? {
                 if self.clean_path(&path, &applied, &mut findings, &mut deletions).await.is_err()
                     && self.bucket.check_up().is_err()
                 {
@@ -59,11 +73,13 @@ impl StorageRound<'_> {
         }
         self.bucket.check_up()?;
         self.retention.report_findings(&place, Tier::Storage, &findings);
+        state.previous = self.config.clone();
+        state.removed.clear();
         Ok(findings.announced.is_empty())
     }
 
     /// Returns the paths that have rules.
-    async fn update_notes(&self, unsaved: &mut UnsavedNotes) -> io::Result<Vec<(PathName, AppliedRules)>> {
+    async fn update_notes(&self, state: &mut StorageState) -> io::Result<Vec<(PathName, AppliedRules)>> {
         let paths = self.bucket.paths().await?;
         let stored = match found(self.bucket.get_small(NOTES_FILE).await)?.map(|bytes| json::parse(&bytes)).transpose()
         {
@@ -71,20 +87,28 @@ impl StorageRound<'_> {
             stored => Ok(stored?),
         };
         let mut notes =
-            unsaved.0.clone().unwrap_or_else(|| RetentionNotes::of(stored.clone().ok().flatten(), stored.is_err()));
+            state.unsaved.clone().unwrap_or_else(|| RetentionNotes::of(stored.clone().ok().flatten(), stored.is_err()));
+        let history = ConfigHistory {
+            previous: &state.previous,
+            config: self.config,
+            revision: self.revision,
+            removed: &state.removed,
+        };
         let mut all = Vec::new();
         let mut strays = Vec::new();
         for path in paths {
             self.retention.timekeeper.mark_used();
             let is_assigned = |config: &Config| {
-                config.paths.record(&path).and_then(|(_, it)| it.upload()) == Some(&self.bucket.target)
+                let target = config.paths.record(&path).and_then(|(_, it)| it.upload());
+                target.is_some_and(|target| target.identity() == self.bucket.target.identity())
             };
             if !notes.paths.contains_key(path.as_str())
-                && let Some(rules) = self.rules_from_disk(&path).filter(|_| !is_assigned(self.history.config))
+                && !is_assigned(self.config)
+                && let Some(rules) = self.rules_from_disk(&path).or_else(|| self.rules_from_registry(&path))
             {
                 notes.paths.insert(path.to_string(), [(PATTERN.to_owned(), rules)].into());
             }
-            let Some(applied) = notes.apply((&path, PATTERN), Tier::Storage, self.history, is_assigned) else {
+            let Some(applied) = notes.apply((&path, PATTERN), Tier::Storage, history, is_assigned) else {
                 strays.push(path);
                 continue;
             };
@@ -102,14 +126,16 @@ impl StorageRound<'_> {
         }
         self.release.inspect(|release| release.apply(&mut notes));
         // Without a retention nothing is at stake, and the storage may be read-only.
-        let has_retention =
-            || self.history.config.paths.records().any(|(_, record)| record.upload_delete_after.is_some());
+        let has_retention = || {
+            all.iter().any(|(_, applied)| applied.rules.retention.setting.after_micros != FOREVER)
+                || self.config.paths.records().any(|(_, record)| record.upload_delete_after.is_some())
+        };
         let is_saved = match &stored {
             Ok(Some(stored)) if *stored == notes => true,
             Ok(None) if notes.paths.is_empty() || !has_retention() => false,
             _ => self.save(&notes).await,
         };
-        unsaved.0 = (!is_saved && !notes.paths.is_empty()).then_some(notes);
+        state.unsaved = (!is_saved && !notes.paths.is_empty()).then_some(notes);
         Ok(all)
     }
 
@@ -119,6 +145,22 @@ impl StorageRound<'_> {
             let upload = rules.upload.filter(|upload| upload.storage == self.bucket.target.identity())?;
             Some(SeriesRules { retention: upload.retention, upload: None, options: rules.options })
         })
+    }
+
+    /// The rules for the backlog of an edge that has arrived after its path was gone.
+    fn rules_from_registry(&self, path: &PathName) -> Option<SeriesRules> {
+        let registry = self.retention.buckets.registry();
+        let former = &registry.get(&self.bucket.target.identity())?.former_entries;
+        let (entry, former) =
+            former.get_key_value(path.as_str()).or_else(|| former.get_key_value(self.config.paths.record(path)?.0))?;
+        let setting = RetentionSetting {
+            after_micros: former.after_micros,
+            is_enforced: true,
+            entry: entry.clone(),
+            source: KeySource::Entry,
+        };
+        let options = DeletionOptions { uses_capture_time: former.uses_capture_time, ..DeletionOptions::default() };
+        Some(SeriesRules { retention: RetentionMemory::new(setting, self.revision), upload: None, options })
     }
 
     fn report_strays(&self, paths: &[PathName]) {
@@ -193,7 +235,7 @@ impl StorageRound<'_> {
     /// Fails if the storage is down, or the path's retention has changed since the round began.
     async fn delete(&self, path: &PathName, entry: &CatalogEntry, deletions: &mut Deletions) -> io::Result<()> {
         let setting = |config: &Config| RetentionSetting::of(&config.paths, path, Tier::Storage);
-        if setting(&self.retention.files.config.load()) != setting(self.history.config) {
+        if setting(&self.retention.files.config.load()) != setting(self.config) {
             return Err(ErrorKind::Interrupted.into());
         }
         match self.bucket.delete_unprotected(entry).await {

@@ -16,13 +16,13 @@ use weft_proto::recording::RecordingFormat;
 use super::clock::ClockView;
 use super::findings::RoundFindings;
 use super::memory::Tier;
-use super::notes::{AppliedRules, ConfigHistory, NOTES_FILE, RetentionNotes};
+use super::notes::{AppliedRules, ConfigHistory, RetentionNotes};
 use super::rules::{EvictionRank, SegmentFacts, SegmentFate, SeriesRules};
 use super::shortlist::Shortlist;
 use super::{Release, Retention};
 use crate::amount::Amount;
 use crate::files::zone::{self, ZONE_ERROR_MICROS_MAX};
-use crate::files::{FoundSegment, json};
+use crate::files::{FoundSegment, NOTES_FILE, json};
 use crate::local::{PlaceUsers, Places, Reach, Series, UploadLedger, is_protected};
 use crate::problems::{DISKS, ProblemKind};
 
@@ -59,8 +59,6 @@ pub(super) struct SurveyState {
 struct SurveyedSeries {
     series: Arc<Series>,
     applied: Option<AppliedRules>,
-    /// Whether its backlog is uploaded, or else can be released.
-    has_way_out: bool,
     oldest: i64,
     newest: i64,
 }
@@ -94,6 +92,7 @@ impl Retention {
         let slow_intervals: Vec<_> = self.timekeeper.read().log.slow_intervals().collect();
 
         let mut all = BTreeMap::<(usize, PathName, &str), SurveyedSeries>::new();
+        let storages = self.buckets.registry();
         let mut candidates = Vec::new();
         let mut shortlist = Shortlist::new(if let SurveyGoal::Space(.., bytes) = goal { bytes } else { 0 });
         let mut findings = RoundFindings::default();
@@ -101,12 +100,15 @@ impl Retention {
             let key = (Arc::as_ptr(&series.place).addr(), series.path.clone(), series.format.extension());
             let surveyed = all.entry(key).or_insert_with(|| {
                 let notes = notes.entry(series.place.root.clone()).or_default();
-                let applied =
+                let mut applied =
                     notes.apply((&series.path, &series.pattern()), Tier::Disk, history, |it| series.is_current_in(it));
-                let has_way_out =
-                    config.paths.record(&series.path).is_some() || self.upload_target(&series.path).is_some();
+                if let Some(AppliedRules { rules, .. }) = &mut applied {
+                    let mut known = self.remembered(&series.path);
+                    known.push(rules.clone());
+                    rules.direct_to(SeriesRules::destination(&known, &series.path, &config.paths, &storages).as_ref());
+                }
                 let series = Arc::new(series.clone());
-                SurveyedSeries { series, applied, has_way_out, oldest: i64::MAX, newest: i64::MIN }
+                SurveyedSeries { series, applied, oldest: i64::MAX, newest: i64::MIN }
             });
             if let Some(bytes) = self.stranded_bytes(surveyed, &segment, clock) {
                 findings.stranded.add(&series.path, Amount::of(bytes));
@@ -161,11 +163,8 @@ impl Retention {
 
     /// The size of a segment that awaits an upload which nothing will make.
     fn stranded_bytes(&self, surveyed: &SurveyedSeries, segment: &FoundSegment, clock: &ClockView) -> Option<u64> {
-        if surveyed.has_way_out {
-            return None;
-        }
         let rules = &surveyed.applied.as_ref()?.rules;
-        let storage = &rules.upload.as_ref()?.storage;
+        let storage = &rules.upload.as_ref().filter(|upload| upload.is_abandoned)?.storage;
         let is_uploaded = self.files.ledger.confirmation(UploadLedger::id(storage, &segment.file)).is_some();
         if is_uploaded || rules.is_past_storage(segment.start.unix_micros(), clock) {
             return None;
@@ -342,8 +341,12 @@ impl Retention {
             .into_iter()
             .map(ToString::to_string)
             .collect();
-        let unused =
-            places.all.iter().filter(|place| is_complete && place.users == PlaceUsers::None && place.root.is_dir());
+        let unused = places.all.iter().filter(|place| {
+            is_complete
+                && place.users == PlaceUsers::None
+                && place.root.is_dir()
+                && self.files.lost_disk(place).is_none()
+        });
         // The survey has not visited footage without rules.
         let emptied = unused.filter_map(|place| {
             let text = place.template.to_string();

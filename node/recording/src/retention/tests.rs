@@ -9,11 +9,11 @@ use weft_config::upload::UploadTarget;
 use weft_media::testing::cam;
 
 use super::clock::{ClockLog, ClockView, Opinion};
-use super::notes::NOTES_FILE;
 use super::rules::EvictionRank;
 use super::survey::SurveyGoal;
 use super::*;
 use crate::bucket::{Installation, StorageMarker};
+use crate::files::NOTES_FILE;
 use crate::holder::{Deletion, OverlapQuery};
 use crate::problems::ProblemKind;
 use crate::testing::{Disk, START};
@@ -49,7 +49,7 @@ impl Disk {
     /// The retention of a process that has just started.
     fn retention(&self) -> Arc<Retention> {
         let files = self.context.files.clone();
-        let buckets = Arc::new(Buckets::new(Arc::new(Alone), files.problems.clone()));
+        let buckets = Arc::new(Buckets::load(Arc::new(Alone), files.clone(), self.folder.path()));
         Arc::new(Retention::load(files, buckets, self.context.metrics.clone(), self.folder.path()))
     }
 

@@ -1,15 +1,14 @@
 //! Owns the recording state of a node, and starts its tasks.
 
+mod commands;
 mod edge_requests;
 mod responder;
 
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_rt::Arbiter;
-use futures_util::future::join_all;
 use prometheus::proto::MetricFamily;
 use tokio::sync::watch;
 use weft_cluster::membership::Cluster;
@@ -18,10 +17,11 @@ use weft_proto::id::PathName;
 use weft_serve::server::PeerResponder;
 use weft_serve::session::Services;
 
+pub use self::commands::StorageCommandError;
 use self::responder::Responder;
 use crate::archive::{Archive, ArchiveError, ArchiveScope, HolderKind};
 use crate::backup::{CopyPlacer, ThisInstallation, Uploader};
-use crate::bucket::{Bucket, Buckets, Claim};
+use crate::bucket::Buckets;
 use crate::local::{LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
 use crate::problems::{ProblemChange, ProblemKind, Problems, RecordingProblem};
@@ -32,6 +32,8 @@ use crate::write::{Recorders, WriteContext};
 /// The pause between two audits of the index.
 const AUDIT_EVERY: Duration = Duration::from_secs(60);
 
+const CHECK_DISKS_EVERY: Duration = Duration::from_secs(5);
+
 /// Records this node's publishers, and keeps, uploads and serves its files.
 pub struct Recording {
     archive: Archive,
@@ -39,17 +41,6 @@ pub struct Recording {
     status: StatusReporter,
     /// Makes the uploader survey the disks.
     reconfigured: watch::Sender<()>,
-}
-
-/// The reason why a second storage was not adopted.
-#[derive(Debug, thiserror::Error)]
-pub enum AdoptError {
-    /// The request does not name one storage, or this node is an edge.
-    #[error("{0}")]
-    Refused(String),
-    /// The storage cannot be written.
-    #[error("cannot adopt the storage: {0}")]
-    Failed(#[from] io::Error),
 }
 
 impl Recording {
@@ -61,9 +52,9 @@ impl Recording {
         let thread = Arbiter::new().handle();
         let metrics = Arc::new(RecordMetrics::new());
         let problems = Arc::new(Problems::new(fabric.node()));
-        let files = Arc::new(LocalFiles::load(config.clone(), &data_dir, problems.clone()));
+        let files = Arc::new(LocalFiles::load(config.clone(), &data_dir, problems));
         let installation = ThisInstallation { files: files.clone(), fabric: fabric.clone(), cluster: cluster.clone() };
-        let buckets = Arc::new(Buckets::new(Arc::new(installation), problems));
+        let buckets = Arc::new(Buckets::load(Arc::new(installation), files.clone(), &data_dir));
         let context = Arc::new(WriteContext::new(files.clone(), metrics.clone(), hooks.clone()));
         let archive = Archive {
             local: LocalHolder::new(files.clone()),
@@ -83,6 +74,7 @@ impl Recording {
         fabric.set_answers(Arc::new(Responder(recording.clone())));
         let cluster = cluster.clone();
         thread.spawn_fn(move || {
+            actix_rt::spawn(archive.buckets.clone().keep_registry(cluster.clone()));
             actix_rt::spawn(retention.clone().keep_time(cluster.clone()));
             actix_rt::spawn(retention.clone().keep_disks(cluster.clone()));
             actix_rt::spawn(retention.clone().keep_storages(cluster));
@@ -90,7 +82,8 @@ impl Recording {
             actix_rt::spawn(archive.clone().observe_edges());
             actix_rt::spawn(CopyPlacer::new(archive.clone()).run());
             actix_rt::spawn(Uploader::new(archive, retention).run(changes));
-            actix_rt::spawn(audit_index(files));
+            actix_rt::spawn(repeat(files.clone(), AUDIT_EVERY, |files| files.index.audit()));
+            actix_rt::spawn(repeat(files, CHECK_DISKS_EVERY, LocalFiles::check_disks));
         });
         recording
     }
@@ -102,6 +95,8 @@ impl Recording {
 
     /// Applies the current configuration, which has this revision and has removed these paths.
     pub fn reconfigure(&self, revision: u64, removed: &[PathName]) {
+        // This registers the storages, even if the next change follows at once.
+        self.archive.buckets.registry();
         self.retention.note_removed(removed);
         self.retention.set_revision(revision);
         self.archive.recorders.reconfigure();
@@ -118,9 +113,16 @@ impl Recording {
         self.retention.forecast(&self.archive, old, new, only).await
     }
 
-    /// Responds to the forecasts of other nodes.
-    pub fn peer_responder(&self) -> PeerResponder {
-        self.retention.clone().peer_responder(self.archive.cluster.clone())
+    /// Responds to the queries of other nodes.
+    pub fn peer_responder(self: &Arc<Self>) -> PeerResponder {
+        let recording = self.clone();
+        Box::new(move |from, query| {
+            let Archive { buckets, cluster, .. } = &recording.archive;
+            buckets.respond(cluster, from, query).or_else(|| {
+                cluster.state().read().is_core(from).then_some(())?;
+                recording.retention.respond(query).or_else(|| recording.clone().respond_to_command(query))
+            })
+        })
     }
 
     /// Makes all nodes delete the held footage of one path, or of all. Returns the labels of those that did not answer.
@@ -134,34 +136,6 @@ impl Recording {
             Ok(())
         });
         Ok(answers.await?.missing)
-    }
-
-    /// Makes a second storage this installation's, and returns its location. Without one, it takes the only storage
-    /// that is foreign or down.
-    pub async fn adopt(&self, location: Option<&str>) -> Result<String, AdoptError> {
-        if self.archive.cluster.is_edge() {
-            return Err(AdoptError::Refused("this node is an edge: adopt the storage through a core node".into()));
-        }
-        let buckets = self.archive.buckets.configured(&self.archive.config());
-        let claims = join_all(buckets.iter().map(|bucket| bucket.current_claim())).await;
-        let is_meant = |(bucket, claim): &(&Arc<Bucket>, io::Result<Claim>)| match location {
-            Some(location) => [bucket.target.identity(), bucket.target.to_string()]
-                .iter()
-                .any(|name| name.trim_end_matches('/') == location.trim_end_matches('/')),
-            None => !matches!(claim, Ok(Claim::Own)),
-        };
-        let meant: Vec<_> = buckets.iter().zip(claims).filter(is_meant).map(|(bucket, _)| bucket).collect();
-        let [bucket] = meant[..] else {
-            let all: Vec<_> = buckets.iter().map(|bucket| bucket.target.identity()).collect();
-            return Err(AdoptError::Refused(match location {
-                _ if all.is_empty() => "no path has a `recordUploadPath`".to_owned(),
-                None if meant.is_empty() => "every second storage already belongs to this installation".to_owned(),
-                _ => format!("name one of the second storages: {}", all.join(", ")),
-            }));
-        };
-        bucket.adopt().await?;
-        self.reconfigured.send_replace(());
-        Ok(bucket.target.identity())
     }
 
     /// The state of all recordings.
@@ -202,11 +176,12 @@ impl Recording {
     }
 }
 
-async fn audit_index(files: Arc<LocalFiles>) {
+/// Runs a blocking job until the node stops.
+async fn repeat(files: Arc<LocalFiles>, pause: Duration, job: fn(&LocalFiles)) {
     loop {
-        tokio::time::sleep(AUDIT_EVERY).await;
+        tokio::time::sleep(pause).await;
         let files = files.clone();
         // A panic has been logged.
-        let _ = tokio::task::spawn_blocking(move || files.index.audit()).await;
+        let _ = tokio::task::spawn_blocking(move || job(&files)).await;
     }
 }

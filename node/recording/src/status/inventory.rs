@@ -97,8 +97,7 @@ impl DiskInventory {
             }
             let record = config.paths.record(&series.path).map(|(_, record)| record);
             let is_confirmed = |storage: String| files.ledger.is_confirmed(&storage, &segment.file);
-            let storage = record.and_then(|record| record.upload()).map(|target| target.identity());
-            let storage = storage.or_else(|| retention.earlier_storage(series, segment.start.unix_micros()));
+            let storage = retention.storage_of(series, segment.start.unix_micros());
             let awaits_upload = !storage.is_none_or(is_confirmed) && !files.is_open(&segment.file);
             let start = segment.start.unix_micros();
             let written = metadata.modified().map_or(start, unix_micros);

@@ -104,6 +104,8 @@ pub struct StorageStatus {
     pub location: String,
     /// `ok`, `down`, or `foreign` if it belongs to another installation.
     pub state: String,
+    /// No path names it any more. Its footage is listed and expires until it is forgotten.
+    pub earlier: bool,
     /// Why it is down.
     pub error: Option<String>,
     /// Its segments; null while they have not been counted.

@@ -138,8 +138,7 @@ impl StatusReporter {
                 _ => Ok(self.local().await),
             }
         });
-        let buckets =
-            if scope == ArchiveScope::Cluster { self.archive.buckets.configured(&config) } else { Vec::new() };
+        let buckets = if scope == ArchiveScope::Cluster { self.archive.buckets.searched() } else { Vec::new() };
         let (reports, storages) = join(reports, join_all(buckets.iter().map(|bucket| self.storage(bucket)))).await;
         let mut reports = reports?;
         let mut status = RecordingStatus::default();
@@ -184,7 +183,10 @@ impl StatusReporter {
             Ok(()) => (if bucket.last_claim() == Some(Claim::Foreign) { "foreign" } else { "ok" }, None),
         };
         let stored = inventory.as_ref().map(|inventory| inventory.paths.values().map(|count| count.all).sum());
-        (StorageStatus { location, state: state.to_owned(), error, stored }, inventory)
+        (
+            StorageStatus { location, state: state.to_owned(), earlier: !bucket.is_configured(), error, stored },
+            inventory,
+        )
     }
 
     fn finish(&self, config: &Config, name: String, merged: MergedFootage, is_counted: bool) -> Option<PathFootage> {

@@ -32,6 +32,9 @@ fn finding(node: &str, kind: ProblemKind, subject: &str, message: &str) -> Probl
             (ProblemCode::StorageVersioned, Storage, "this note stays as long as the bucket keeps versions")
         }
         ProblemKind::Unreadable => (ProblemCode::FolderUnreadable, File, "check its permissions and its disk"),
+        ProblemKind::DiskMissing => {
+            (ProblemCode::DiskMissing, File, "mount it, or run `weft recordings forget` with this folder")
+        }
         ProblemKind::Undeletable => {
             (ProblemCode::FootageUndeletable, place, "check the permissions; deleting is retried")
         }
@@ -45,7 +48,7 @@ fn finding(node: &str, kind: ProblemKind, subject: &str, message: &str) -> Probl
             (ProblemCode::BookkeepingFailing, File, "check the file's permissions and its disk")
         }
         ProblemKind::Backlog if is_on_disks => {
-            (ProblemCode::UploadBacklog, Node, "restore the path with its `recordUploadPath` until they are uploaded")
+            (ProblemCode::UploadBacklog, Node, "restore the `recordUploadPath` or the scope until they are uploaded")
         }
         ProblemKind::Backlog => (ProblemCode::UploadBacklog, Storage, "lower the bitrates, or use a faster line"),
     };

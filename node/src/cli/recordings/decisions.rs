@@ -1,4 +1,4 @@
-//! `weft recordings release` and `adopt`: the two deletions that a node leaves to a person.
+//! `weft recordings release`, `adopt` and `forget`: the decisions that a node leaves to a person.
 
 use axum::http::Method;
 use clap::Args;
@@ -37,6 +37,15 @@ pub(in crate::cli) struct AdoptArgs {
     yes: bool,
 }
 
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ForgetArgs {
+    /// The storage or folder, as `weft recordings status` shows it
+    location: String,
+    /// Do not ask on a terminal
+    #[arg(long, short)]
+    yes: bool,
+}
+
 pub(super) fn release(args: &ReleaseArgs, api: &ApiClient) -> Result<(), ApiClientError> {
     let name = args.path.as_ref().map(PathName::as_str);
     let RecordingStatus { paths, missing_nodes, .. } = status::fetch(api)?;
@@ -68,6 +77,17 @@ pub(super) fn adopt(args: &AdoptArgs, api: &ApiClient) -> Result<(), ApiClientEr
     let answer: Value =
         api.send_within(Method::POST, &route("adopt", "storage", args.storage.as_deref()), DISK_TIMEOUT)?;
     say(&if api.json { answer.to_string() } else { sanitize(&format!("Adopted {}.", text(&answer["storage"]))) });
+    Ok(())
+}
+
+pub(super) fn forget(args: &ForgetArgs, api: &ApiClient) -> Result<(), ApiClientError> {
+    let effect = "The recordings there will be neither listed nor deleted, and no backlog will be uploaded there.";
+    if !args.yes && is_terminal() && !confirm(effect) {
+        return Err(ApiClientError::Refused("Nothing was forgotten.".into()));
+    }
+    let answer: Value =
+        api.send_within(Method::POST, &route("forget", "location", Some(&args.location)), DISK_TIMEOUT)?;
+    say(&if api.json { answer.to_string() } else { sanitize(&format!("Forgot {}.", text(&answer["location"]))) });
     Ok(())
 }
 

@@ -80,6 +80,13 @@ pub(super) enum RecordingsCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// Stop listing an earlier second storage, or waiting for a missing disk
+    Forget {
+        #[command(flatten)]
+        args: decisions::ForgetArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
 }
 
 /// The segments of one path or of all that start in an interval.
@@ -134,6 +141,7 @@ pub(super) fn run(command: RecordingsCommand, source: &LoadSource) -> Exit {
         RecordingsCommand::Verify { selection, repair, ask } => verify::run(&selection, repair, &api(ask)),
         RecordingsCommand::Status { ask } => status::run(&api(ask)),
         RecordingsCommand::Release { args, ask } => decisions::release(&args, &api(ask)),
+        RecordingsCommand::Forget { args, ask } => decisions::forget(&args, &api(ask)),
         RecordingsCommand::Adopt { args, ask } => decisions::adopt(&args, &api(ask)),
     })
 }

@@ -38,8 +38,10 @@ pub(in crate::cli) fn render(status: &RecordingStatus) -> String {
         blocks.push(table(&heads, status.disks.iter().map(disk_row)));
     }
     if !status.storages.is_empty() {
-        let row =
-            |it: &StorageStatus| vec![it.location.clone(), it.state.clone(), amount(it.stored.unwrap_or_default())];
+        let row = |it: &StorageStatus| {
+            let state = format!("{}{}", it.state, if it.earlier { ", earlier" } else { "" });
+            vec![it.location.clone(), state, amount(it.stored.unwrap_or_default())]
+        };
         blocks.push(table(&["STORAGE", "STATE", "STORED"], status.storages.iter().map(row)));
     }
     let line = |problem: &RecordingProblem| {

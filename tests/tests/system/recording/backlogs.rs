@@ -32,6 +32,7 @@ fn backlog_of_an_edge_reaches_its_storage() {
 
     for (method, route, body) in [
         ("POST", "rename/shop/renamed", json!({"name": "shop/till"})),
+        ("DELETE", "delete/shop/till", json!({})),
         ("DELETE", "delete/shop/deleted", json!({})),
         ("POST", "replace/shop/replaced", json!({})),
     ] {
@@ -52,7 +53,7 @@ fn backlog_of_an_edge_reaches_its_storage() {
 }
 
 #[test]
-fn backlog_without_a_storage_is_held() {
+fn backlog_of_a_forgotten_storage_is_held() {
     let _limit = Deadline::seconds(120);
     let server =
         Server::with_paths(DEFAULTS, &format!("  tick: {{{TICK}}}\n  door: {{recordUploadPath: unmounted}}\n"));
@@ -60,7 +61,10 @@ fn backlog_without_a_storage_is_held() {
     let root = server.folder().join("r");
     let backlog = write_days(&root.join("door"), 2..5);
     wait_round(&root.join("tick"));
-    assert_eq!(send_json(&server, "POST", "/v3/config/paths/replace/door", "{}").status, 200);
+    assert_says(recordings(api, "forget unmounted"), 1, &["in use"]);
+    assert_eq!(send_json(&server, "DELETE", "/v3/config/paths/delete/door", "{}").status, 200);
+    assert_says(recordings(api, "forget other"), 1, &["earlier storages: unmounted"]);
+    assert_says(recordings(api, "forget unmounted"), 0, &["Forgot unmounted"]);
     assert!(wait_problem(api, "held").contains("were not uploaded"));
     wait_round(&root.join("tick"));
     assert_eq!(count_existing(&backlog), 3);

@@ -8,6 +8,7 @@ mod copies;
 mod damage;
 mod dates;
 mod disk_reserves;
+mod earlier_storages;
 mod edge_uploads;
 mod events;
 mod files;

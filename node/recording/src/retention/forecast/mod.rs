@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `outlook` | Applies a change to the retention that some footage remembers. Pure |
 //! | `expiry` | Counts the footage that expires or is held |
-//! | `uploads` | Finds the uploads that stop, and the storages that are given up |
+//! | `uploads` | Finds the backlog that expires, and the storages that are given up |
 //! | `query` | Gets the facts that only a holder has |
 
 mod expiry;
@@ -60,9 +60,7 @@ impl Retention {
             named => {
                 let mut recorded = forecast.recorded_paths().await;
                 recorded.retain(|path| named.as_ref().is_none_or(|named| named.contains(path)));
-                // A node that is down may have footage of any path.
-                let loses_storage = old.names().filter(|path| forecast.lost_storage(path).is_some());
-                (recorded.iter().cloned().chain(loses_storage).collect(), Some(recorded))
+                (recorded.clone(), Some(recorded))
             }
         };
         let names = async {

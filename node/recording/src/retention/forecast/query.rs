@@ -2,25 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
-use weft_cluster::membership::Cluster;
 use weft_proto::id::PathName;
-use weft_serve::server::PeerResponder;
 
 use super::Forecast;
 use crate::amount::Amount;
 use crate::archive::{HolderKind, LabelledHolder};
-use crate::files::json;
+use crate::files::{NOTES_FILE, json};
 use crate::local::{LocalFiles, Reach};
+use crate::peers::{self, PendingResponse};
 use crate::retention::Retention;
 use crate::retention::memory::RetentionMemory;
-use crate::retention::notes::{NOTES_FILE, RetentionNotes};
+use crate::retention::notes::RetentionNotes;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -61,32 +60,19 @@ impl Forecast<'_> {
     }
 
     async fn query<T: DeserializeOwned>(&self, holder: &LabelledHolder, query: ForecastQuery) -> Option<T> {
-        let queries = vec![(holder.node?, serde_json::to_vec(&query).ok()?)];
-        let responses = self.archive.cluster.query_client().query_each(queries, QUERY_TIMEOUT).await;
-        serde_json::from_slice(&responses.parts.first()?.answer).ok()
+        peers::query(&self.archive.cluster, holder.node?, query, QUERY_TIMEOUT).await
     }
 }
 
 impl Retention {
-    /// Responds to the forecasts of core nodes.
-    pub(crate) fn peer_responder(self: Arc<Self>, cluster: Cluster) -> PeerResponder {
-        Box::new(move |from, query| {
-            let query = serde_json::from_slice(query).ok()?;
-            let is_core = cluster.state().read().is_core(from);
-            is_core.then(|| self.clone().answer(query).boxed_local())
-        })
-    }
-
-    async fn answer(self: Arc<Self>, query: ForecastQuery) -> Vec<u8> {
-        let response = match query {
+    /// Responds to the forecast of a core node. Returns `None` for any other query.
+    pub(crate) fn respond(&self, query: &[u8]) -> Option<PendingResponse> {
+        Some(match serde_json::from_slice(query).ok()? {
             ForecastQuery::RetentionMemoryOf(path) => {
-                serde_json::to_vec(&PathName::new(&path).ok().and_then(|path| self.newest_memory(&path)))
+                peers::respond(ready(self.newest_memory(&PathName::new(&path).ok()?)))
             }
-            ForecastQuery::UploadBacklogOf(storages) => {
-                serde_json::to_vec(&backlog(self.files.clone(), storages).await)
-            }
-        };
-        response.unwrap_or_default()
+            ForecastQuery::UploadBacklogOf(storages) => peers::respond(backlog(self.files.clone(), storages)),
+        })
     }
 
     /// A change applies to the place that the path was last recorded to.

@@ -1,9 +1,7 @@
-//! Finds the uploads that a change stops, and the storages that it hides.
+//! Finds the backlog that a change makes expire, and the storages that it gives up or nests.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
-use futures_util::future::join;
 use weft_cluster::ownership::PathScope;
 use weft_config::upload::UploadTarget;
 use weft_config::{ChangeEffect, EffectKind, Paths};
@@ -21,21 +19,7 @@ const PATHS_PER_QUERY: usize = 100;
 
 impl Forecast<'_> {
     pub(super) async fn upload_effects(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
-        let (stopped, expiring) = join(self.stopped_uploads(paths), self.expiring_backlog(paths)).await;
-        [self.storage_effects(paths), stopped, expiring].concat()
-    }
-
-    /// The storage of a path that will have none.
-    pub(super) fn lost_storage(&self, path: &PathName) -> Option<&UploadTarget> {
-        if storage_of(self.new, path).is_some() { None } else { storage_of(self.old, path) }
-    }
-
-    async fn stopped_uploads(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
-        let lost =
-            paths.iter().filter_map(|path| Some((path.to_string(), (self.lost_storage(path)?.identity(), i64::MAX))));
-        // A node finishes its uploads to a storage that it still has for another path.
-        let stops = |scope: &PathScope, storage: &str| self.new.storages_in(scope).all(|it| it.identity() != storage);
-        self.backlog_effects(lost.collect(), stops, EffectKind::UploadStopped, "will no longer be uploaded").await
+        [self.storage_effects(paths), self.expiring_backlog(paths).await].concat()
     }
 
     async fn expiring_backlog(&self, paths: &BTreeSet<PathName>) -> Vec<ChangeEffect> {
@@ -46,29 +30,14 @@ impl Forecast<'_> {
             Some((path.to_string(), (storage_of(self.new, path)?.identity(), now - change.new.after_micros)))
         });
         let fate = "will be deleted without one if older than the new `recordUploadDeleteAfter`";
-        self.backlog_effects(expiring.collect(), |_, _| true, EffectKind::FootageExpires, fate).await
-    }
-
-    /// Counts the files that await an upload, on the nodes whose scope `is_affected` for a storage.
-    async fn backlog_effects(
-        &self,
-        storages: PathStorages,
-        is_affected: impl Fn(&PathScope, &str) -> bool,
-        kind: EffectKind,
-        fate: &str,
-    ) -> Vec<ChangeEffect> {
+        let kind = EffectKind::FootageExpires;
+        let storages: PathStorages = expiring.collect();
         if storages.is_empty() {
             return Vec::new();
         }
         let part_of = &|label: &str| -> Vec<_> {
             let scope = self.scope_of(label);
-            let mut affected: BTreeSet<_> = storages.values().map(|(storage, _)| storage).collect();
-            affected.retain(|storage| is_affected(&scope, storage));
-            storages
-                .clone()
-                .into_iter()
-                .filter(|(path, (storage, _))| scope.contains(path) && affected.contains(storage))
-                .collect()
+            storages.clone().into_iter().filter(|(path, _)| scope.contains(path)).collect()
         };
         let nodes = self.archive.nodes(ArchiveScope::Cluster, None);
         let answers = nodes.ask_until(self.deadline, |holder| async move {
@@ -107,34 +76,32 @@ impl Forecast<'_> {
             storages.retain(|storage| !Paths::storages(other).any(|known| known.identity() == storage.identity()));
             storages
         };
-        let mut texts = Vec::new();
+        let registry = self.retention.buckets.registry();
+        let mut effects = Vec::new();
         for storage in only_in(self.old, self.new) {
-            texts.push(format!(
-                "no path names the storage {storage} any more, so its recordings are neither listed nor deleted"
-            ));
-        }
-        for storage in only_in(self.new, self.old) {
-            if let Some(outer) = self.new.storages().find(|outer| is_inside(storage, outer)) {
-                texts.push(format!("{storage} is inside the storage {outer}, whose recordings in that folder would be hidden: choose a place beside it"));
+            if registry.get(&storage.identity()).is_some_and(|known| known.was_reached) {
+                let fate = "its recordings are listed and expire as before, until you run `weft recordings forget`";
+                effects.push(ChangeEffect::new(
+                    EffectKind::FootageLeft,
+                    format!("no path names the storage {storage} any more; {fate}"),
+                ));
             }
         }
-        texts.into_iter().map(|text| ChangeEffect::new(EffectKind::FootageUnreachable, text)).collect()
+        for storage in only_in(self.new, self.old) {
+            if let Some(outer) =
+                self.new.storages().find(|outer| storage.folder_in(outer).is_some_and(|it| !it.is_empty()))
+            {
+                let risk = "a path of one can hide a path of the other: choose a place beside it";
+                effects.push(ChangeEffect::new(
+                    EffectKind::FootageUnreachable,
+                    format!("{storage} is inside the storage {outer}, so {risk}"),
+                ));
+            }
+        }
+        effects
     }
 }
 
 fn storage_of<'a>(paths: &'a Paths, path: &PathName) -> Option<&'a UploadTarget> {
     paths.record(path)?.1.upload()
-}
-
-fn is_inside(inner: &UploadTarget, outer: &UploadTarget) -> bool {
-    let is_below = |inner: &Path, outer: &Path| inner != outer && inner.starts_with(outer);
-    match (inner, outer) {
-        (UploadTarget::Folder(inner), UploadTarget::Folder(outer)) => is_below(inner, outer),
-        (UploadTarget::Bucket(inner), UploadTarget::Bucket(outer)) => {
-            inner.endpoint == outer.endpoint
-                && inner.bucket == outer.bucket
-                && is_below(inner.prefix.as_ref(), outer.prefix.as_ref())
-        }
-        _ => false,
-    }
 }

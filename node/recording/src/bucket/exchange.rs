@@ -1,0 +1,119 @@
+//! Shares the [registry](super::registry) between nodes, so that one that was absent or has joined later knows the earlier
+//! storages. Only core nodes are believed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+use weft_cluster::membership::Cluster;
+use weft_cluster::ownership::NodeId;
+use weft_cluster::relay::CallingEdge;
+
+use super::{Bucket, Buckets, StorageRegistry};
+use crate::peers::{self, PendingResponse};
+
+const TICK: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause between exchanges doubles up to this. An edge may pay for its traffic.
+const CORE_PAUSE_MAX: Duration = Duration::from_secs(30);
+const EDGE_PAUSE_MAX: Duration = Duration::from_secs(1800);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum RegistryQuery {
+    KnownStorages,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RegistryResponse {
+    registry: StorageRegistry,
+    /// The storages that the node cannot use now.
+    down: BTreeSet<String>,
+}
+
+impl Buckets {
+    /// Keeps the registry and its file up to date until the node stops.
+    pub(crate) async fn keep_registry(self: Arc<Self>, cluster: Cluster) {
+        let save = async {
+            loop {
+                self.register_reached();
+                self.save_registry().await;
+                sleep(TICK).await;
+            }
+        };
+        let exchange = async {
+            let mut pause = TICK;
+            loop {
+                let cores = cores_to_ask(&cluster);
+                self.exchange(&cluster, &cores).await;
+                let due = Instant::now() + pause;
+                pause = (pause * 2).min(if cluster.is_edge() { EDGE_PAUSE_MAX } else { CORE_PAUSE_MAX });
+                while Instant::now() < due && cores_to_ask(&cluster).len() == cores.len() {
+                    sleep(TICK).await;
+                }
+            }
+        };
+        tokio::join!(save, exchange);
+    }
+
+    pub(crate) async fn save_registry(self: &Arc<Self>) {
+        if !self.is_saved() {
+            let buckets = self.clone();
+            // A panic has been logged.
+            let _ = spawn_blocking(move || buckets.save()).await;
+        }
+    }
+
+    /// The storages in which this node applies the retention for all. That is the job of the first core node that can use
+    /// one. If two do it for a moment, they delete the same objects.
+    pub(crate) fn cleaned_here(&self, cluster: &Cluster) -> Vec<Arc<Bucket>> {
+        let is_first = cluster.state().read().first_serving_core() == Some(cluster.id());
+        let mut buckets = self.searched();
+        buckets.retain(|bucket| is_first || self.left_to_us.lock().contains(&bucket.target.identity()));
+        buckets
+    }
+
+    /// Returns `None` for any other query.
+    pub(crate) fn respond(&self, cluster: &Cluster, from: NodeId, query: &[u8]) -> Option<PendingResponse> {
+        let RegistryQuery::KnownStorages = serde_json::from_slice(query).ok()?;
+        let files = &self.shared.files;
+        let mut response = RegistryResponse { registry: self.registry().for_core(), down: BTreeSet::new() };
+        let edge = CallingEdge::of(&cluster.state().read(), from);
+        if let Some(edge) = edge {
+            let markers = files.memory.read(|known| known.markers.clone());
+            response.registry = response.registry.for_edge(&files.config.load(), &edge.scope, &markers);
+        } else {
+            let down = self.searched().into_iter().filter(|bucket| bucket.check_up().is_err());
+            response.down.extend(down.map(|bucket| bucket.target.identity()));
+        }
+        Some(peers::respond(async { response }))
+    }
+
+    async fn exchange(&self, cluster: &Cluster, cores: &[NodeId]) {
+        let ask = |node: &NodeId| {
+            peers::query::<RegistryResponse>(cluster, *node, RegistryQuery::KnownStorages, QUERY_TIMEOUT)
+        };
+        let responses = join_all(cores.iter().map(ask)).await;
+        let position = peers::serving_cores(cluster).iter().position(|node| *node == cluster.id());
+        let before_us = responses.iter().take(position.unwrap_or(0));
+        let down = before_us.map(|response| response.as_ref().map(|it| it.down.clone()).unwrap_or_default());
+        *self.left_to_us.lock() = down.reduce(|all, next| &all & &next).unwrap_or_default();
+        for RegistryResponse { registry: theirs, .. } in responses.into_iter().flatten() {
+            if !theirs.0.is_empty() {
+                self.change_registry(|registry| registry.merge(theirs));
+            }
+        }
+    }
+}
+
+fn cores_to_ask(cluster: &Cluster) -> Vec<NodeId> {
+    if cluster.is_edge() {
+        return cluster.query_client().nearest_cores().into_iter().take(1).collect();
+    }
+    peers::serving_cores(cluster).into_iter().filter(|node| *node != cluster.id()).collect()
+}
