@@ -302,6 +302,11 @@ impl Node {
         self.variables.push(("LD_PRELOAD".to_owned(), library.display().to_string()));
     }
 
+    /// Ends the shift of a running node's clock, as NTP would.
+    pub fn set_clock(&self) {
+        std::fs::remove_file(self.folder.join(super::shifted_clock::SOURCE_FILE)).expect("a shifted clock");
+    }
+
     /// Starts the node without waiting. It is killed when the calling thread exits.
     pub fn start(&mut self) {
         self.start_with(&[]);

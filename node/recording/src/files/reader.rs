@@ -97,6 +97,13 @@ impl SegmentReader {
         Some(Movie::parse(&self.header().ok()?).ok()?.link?.wall_micros)
     }
 
+    /// The offset of the fields of the [link](weft_proto::mp4::SegmentLink), if this is an MP4 file that has one.
+    pub(crate) fn link_offset(&mut self) -> Option<u64> {
+        let enter = |offset, kind| Some(self.find(kind, offset).ok()??.content.start);
+        // The fields follow a version and flags.
+        Some([b"moov", b"udta", b"mtxi"].into_iter().try_fold(0, enter)? + 4)
+    }
+
     /// The content of `moov`, or the tables of a transport stream.
     pub(crate) fn header(&mut self) -> io::Result<Vec<u8>> {
         if self.is_transport_stream()? {

@@ -6,6 +6,7 @@
 //! | `disks` | Notices that one has lost its disk |
 //! | `index`, `search` | Find segments by their names, in one place and in all |
 //! | `lists` | Lists them in pages |
+//! | `placing` | Gives an existing file its name as a segment |
 //! | `protection` | Marks that keep segments from being deleted |
 //! | `event_log` | The times of past events |
 //! | `ledger` | The files that are finished, being uploaded, or safe in the second storage |
@@ -23,6 +24,7 @@ mod memory;
 mod places;
 #[cfg(test)]
 mod places_test;
+mod placing;
 mod protection;
 mod search;
 mod segment;
@@ -48,6 +50,7 @@ use self::index::SegmentIndex;
 pub(crate) use self::ledger::{Safety, UploadLedger};
 use self::memory::NodeMemory;
 pub(crate) use self::places::{PlaceUsers, Places, Series, template_of};
+pub(crate) use self::placing::{free_name, segment_names};
 pub(crate) use self::protection::is_protected;
 pub(crate) use self::search::Reach;
 pub(crate) use self::segment::LocalSegment;
@@ -62,6 +65,8 @@ pub(crate) struct LocalFiles {
     pub(crate) problems: Arc<Problems>,
     /// The names of the files that are being written.
     pub(crate) open: Mutex<BTreeSet<String>>,
+    /// The files that have been begun since the retention last looked.
+    pub(crate) begun: Mutex<Vec<BegunFile>>,
     /// The paths in each place whose retention is remembered.
     pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
     /// Set when the retention has something new to note, such as the first file of a path.
@@ -70,6 +75,13 @@ pub(crate) struct LocalFiles {
     pub(crate) served_at: Arc<Mutex<Option<Instant>>>,
     /// The last places, and when they were made.
     places: Mutex<Option<(Arc<Places>, Instant)>>,
+}
+
+/// A segment of this process.
+pub(crate) struct BegunFile {
+    pub(crate) path: PathName,
+    pub(crate) name: String,
+    pub(crate) start_micros: i64,
 }
 
 /// Whether a node that has not started yet has recordings, on its disks or in a second storage. Blocks.
@@ -91,6 +103,7 @@ impl LocalFiles {
             memory: NodeMemory::load(data_dir, problems.clone()),
             problems,
             open: Mutex::default(),
+            begun: Mutex::default(),
             noted: Mutex::default(),
             has_unnoted: AtomicBool::new(false),
             served_at: Arc::default(),
@@ -99,8 +112,13 @@ impl LocalFiles {
     }
 
     /// Reports a file that this node has begun to write.
-    pub(crate) fn add_open(&self, template: &FileTemplate, path: &PathName, file: &str) {
+    pub(crate) fn add_open(&self, template: &FileTemplate, path: &PathName, file: &str, start_micros: i64) {
         self.open.lock().insert(file.to_owned());
+        self.begun.lock().push(BegunFile { path: path.clone(), name: file.to_owned(), start_micros });
+        self.note_place(template, path);
+    }
+
+    fn note_place(&self, template: &FileTemplate, path: &PathName) {
         let place = template.for_search();
         if self.noted.lock().get(&place).is_none_or(|paths| !paths.contains(path)) {
             self.request_survey();
@@ -123,11 +141,15 @@ impl LocalFiles {
     /// Deletes a segment and any folders below the template's root that become empty.
     pub(crate) fn remove(&self, template: &FileTemplate, file: &str) -> io::Result<()> {
         self.index.change(template, file, FileChange::Remove, || fs::remove_file(file))?;
-        let root = template.root(None).folder;
-        let mut folders =
-            Path::new(file).ancestors().skip(1).take_while(|folder| folder.as_os_str().len() > root.len());
-        // Stops at the first folder that is not empty.
-        let _ = folders.try_for_each(fs::remove_dir);
+        remove_empty_folders(template, file);
         Ok(())
     }
+}
+
+/// Removes the folders above a file that is gone, as far as they are below the template's root.
+pub(crate) fn remove_empty_folders(template: &FileTemplate, file: &str) {
+    let root = template.root(None).folder;
+    let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| folder.as_os_str().len() > root.len());
+    // Stops at the first folder that is not empty.
+    let _ = folders.try_for_each(fs::remove_dir);
 }

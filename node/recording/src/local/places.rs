@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -99,8 +100,18 @@ impl Places {
 
     /// Returns the template by which a file is a segment of a path, if it is one.
     pub(crate) fn template_of_file(&self, path: &PathName, file: &str) -> Option<&FileTemplate> {
+        self.place_of_file(path, file).map(|place| &place.template)
+    }
+
+    pub(crate) fn series_of_file(&self, path: &PathName, file: &str) -> io::Result<Series> {
+        let series =
+            self.place_of_file(path, file).and_then(|place| self.series(place, path, RecordingFormat::of_name(file)));
+        series.ok_or_else(|| io::Error::other(format!("{file} would not count as a recording of {path}")))
+    }
+
+    fn place_of_file(&self, path: &PathName, file: &str) -> Option<&Arc<Place>> {
         let has_file = |place: &&Arc<Place>| place.template.parse(file, Some(path), |_| 0).is_some();
-        self.all.iter().filter(has_file).find(|place| self.owns(place, path)).map(|place| &place.template)
+        self.all.iter().filter(has_file).find(|place| self.owns(place, path))
     }
 
     pub(super) fn series(&self, place: &Arc<Place>, path: &PathName, format: RecordingFormat) -> Option<Series> {

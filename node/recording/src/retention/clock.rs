@@ -79,6 +79,15 @@ pub(super) enum Opinion {
     Differs(i64),
 }
 
+/// What is known about a date that this process has given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DateVerdict {
+    Unknown,
+    Right,
+    /// Adding this gives the true date.
+    OffBy(i64),
+}
+
 /// The clocks at one moment.
 #[derive(Clone, Debug)]
 pub(super) struct ClockView {
@@ -140,9 +149,27 @@ impl ClockLog {
         intervals.filter(|interval| interval.behind_micros > JUMP_MIN)
     }
 
+    /// The skew of the clock that has just given a date. It may have made a step since.
+    pub(super) fn skew_near(&self, date: i64) -> i64 {
+        let previous = self.earlier.last().filter(|it| it.end.abs_diff(date) < self.present.end.abs_diff(date));
+        previous.unwrap_or(&self.present).skew
+    }
+
+    /// Judges a date from a clock with this skew. Without other clocks, only the step from an unset clock is believed.
+    pub(super) fn check_date(&self, date: i64, skew: i64) -> DateVerdict {
+        let shift = self.present.skew.saturating_sub(skew);
+        let has_been_set = date < EARLIEST_MICROS && self.present.end >= EARLIEST_MICROS;
+        match self.present.trust == ClockTrust::Confirmed || has_been_set {
+            false => DateVerdict::Unknown,
+            true if shift.saturating_abs() <= AGREEMENT => DateVerdict::Right,
+            true => DateVerdict::OffBy(shift),
+        }
+    }
+
     /// Returns a log that believes all dates, except those of a clock that was not set.
     pub(super) fn released(&self) -> Self {
         let mut log = Self::new(self.present.end);
+        log.present.skew = self.present.skew;
         self.slow_intervals().filter(|interval| interval.end_micros < EARLIEST_MICROS).for_each(|it| log.restore(it));
         log
     }
@@ -175,8 +202,8 @@ impl ClockLog {
             Stretch { start: wall, end: wall, skew: last.skew.saturating_add(jump), trust, covers_past: false };
     }
 
-    /// The least running time that may have passed since a date.
-    fn running_age(&self, date: i64) -> Option<i64> {
+    /// The least running time that may have passed since a date, and the likely one.
+    fn running_age(&self, date: i64) -> Option<[i64; 2]> {
         let stretches = || self.earlier.iter().chain([&self.present]);
         let since = |date: i64, stretch: &Stretch| {
             self.present.end.saturating_sub(date).saturating_sub(self.present.skew.saturating_sub(stretch.skew))
@@ -184,7 +211,9 @@ impl ClockLog {
         let inside = stretches().filter(|stretch| stretch.has(date)).map(|stretch| since(date, stretch)).min();
         // The clock has jumped over the date, so the footage was there when it landed.
         let next = || stretches().filter(|stretch| stretch.start > date).min_by_key(|stretch| stretch.start);
-        inside.or_else(|| next().map(|stretch| since(stretch.start, stretch)))
+        inside
+            .map(|age| [age; 2])
+            .or_else(|| next().map(|stretch| [stretch.start, date].map(|date| since(date, stretch))))
     }
 }
 
@@ -229,13 +258,13 @@ impl ClockView {
         let apparent = self.apparent_age(date);
         let by_others =
             if let Opinion::Differs(offset) = self.opinion { apparent.saturating_add(offset) } else { apparent };
-        self.log.running_age(date).unwrap_or(apparent).min(apparent).min(by_others)
+        self.log.running_age(date).map_or(apparent, |[least, _]| least).min(apparent).min(by_others)
     }
 
     /// The likely age, which orders footage on a full disk. Unlike [`Self::age`], it does not err on the young side.
     pub(super) fn likely_age(&self, date: i64) -> i64 {
         match self.log.running_age(date) {
-            Some(age) => age,
+            Some([_, likely]) => likely,
             // The log knows nothing of the time before this clock was reset.
             None if self.now() < EARLIEST_MICROS && date >= EARLIEST_MICROS && self.log.earlier.is_empty() => {
                 i64::MAX - date
@@ -304,6 +333,21 @@ mod tests {
         log.hear(Opinion::Confirms);
         let (view, last) = (ClockView { log, opinion: Opinion::Confirms }, SAVE_EVERY_SECONDS * SECOND);
         assert!(view.age(last) <= DAY && view.is_misdated(last));
+    }
+
+    #[test]
+    fn plausible_date_is_corrected_only_when_confirmed() {
+        let now = 21_000 * DAY;
+        for (date, alone) in [(0, DateVerdict::OffBy(now)), (now - DAY, DateVerdict::Unknown)] {
+            let mut log = ClockLog::new(date);
+            assert_eq!(log.check_date(date, 0), DateVerdict::Unknown);
+            log.advance(now + SECOND, SECOND);
+            let [before, after] = [date, now].map(|date| log.skew_near(date));
+            assert_eq!(log.released().check_date(date, before), alone);
+            log.hear(Opinion::Confirms);
+            assert_eq!(log.check_date(date, before), DateVerdict::OffBy(now - date));
+            assert_eq!(log.check_date(now, after), DateVerdict::Right);
+        }
     }
 
     #[test]

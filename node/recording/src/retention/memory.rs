@@ -220,14 +220,37 @@ impl RetentionMemory {
     }
 
     /// It is also made if the new retention is as long, because that may be shortened later.
-    fn promise(&mut self, mut lapsed: RetentionSetting) {
+    fn promise(&mut self, lapsed: RetentionSetting) {
+        self.add(Promise { before_micros: FOREVER, setting: lapsed, is_of_earlier_camera: false });
+    }
+
+    fn add(&mut self, mut promise: Promise) {
         let is_full = self.promises.len() >= PROMISES_MAX;
-        let mut is_of_earlier_camera = false;
         if let Some(last) = self.promises.pop_if(|_| is_full) {
-            is_of_earlier_camera = last.is_of_earlier_camera;
-            lapsed = std::cmp::max_by_key(lapsed, last.setting, RetentionSetting::effective_micros);
+            promise.is_of_earlier_camera |= last.is_of_earlier_camera;
+            promise.before_micros = promise.before_micros.max(last.before_micros);
+            promise.setting = std::cmp::max_by_key(promise.setting, last.setting, RetentionSetting::effective_micros);
         }
-        self.promises.push(Promise { before_micros: FOREVER, setting: lapsed, is_of_earlier_camera });
+        self.promises.push(promise);
+    }
+
+    /// Promises a segment at `date` what `other` owes it at `old_date`, and `extra` on top. Without a memory, that is for ever.
+    pub(super) fn take_over(&mut self, other: Option<&Self>, old_date: i64, date: i64, extra: i64) {
+        let endless = || RetentionSetting { after_micros: FOREVER, ..self.setting.clone() };
+        let setting = other.map_or_else(endless, |other| other.setting.clone());
+        let is_longer = setting.effective_micros().saturating_add(extra) > self.setting.effective_micros();
+        let present = is_longer.then_some(Promise { before_micros: FOREVER, setting, is_of_earlier_camera: false });
+        let earlier = other.iter().flat_map(|other| &other.promises).filter(|promise| old_date < promise.before_micros);
+        for mut owed in earlier.cloned().chain(present) {
+            owed.before_micros = date.saturating_add(1);
+            owed.setting.after_micros = owed.setting.after_micros.saturating_add(extra);
+            let is_same =
+                |it: &&mut Promise| it.setting == owed.setting && it.is_of_earlier_camera == owed.is_of_earlier_camera;
+            match self.promises.iter_mut().find(is_same) {
+                Some(same) => same.before_micros = same.before_micros.max(owed.before_micros),
+                None => self.add(owed),
+            }
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The only code that decides to delete footage.
 //!
-//! Start with `rules`. It and the two files that it uses are pure, and `model_test` tests them against random histories.
+//! Start with `rules`. It and the two files that it uses are pure, and `model_test` and `upload_model_test` test them against random histories.
 //!
 //! | File | Job |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! | `survey`, `disk` | Judge the files of this node; delete them |
 //! | `shortlist` | Limits a search for space to the oldest files |
 //! | `storage` | Does both in a second storage |
+//! | `redating`, `handover` | Correct the dates of a wrong clock; let a segment that moves keep its rules |
 //! | `schedule` | Decides when |
 //! | `findings`, `forecast` | Report what a round found; what a change of the configuration will do |
 
@@ -17,10 +18,12 @@ mod clock;
 mod disk;
 mod findings;
 mod forecast;
+mod handover;
 mod memory;
 #[cfg(test)]
 mod model_test;
 mod notes;
+mod redating;
 mod rules;
 mod schedule;
 mod shortlist;
@@ -29,6 +32,8 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod timekeeper;
+#[cfg(test)]
+mod upload_model_test;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -45,6 +50,7 @@ use weft_proto::id::PathName;
 
 use self::disk::SpareCandidates;
 use self::findings::Leftovers;
+pub(crate) use self::handover::SegmentTerms;
 use self::memory::Tier;
 use self::notes::RetentionNotes;
 pub(crate) use self::rules::may_replace;

@@ -17,6 +17,7 @@ use weft_config::record::RecordConfig;
 use super::Retention;
 use super::forecast::has_same_retention;
 use super::memory::{FOREVER, Tier};
+use super::redating::UnconfirmedFiles;
 use super::storage::{StorageRound, StorageState};
 use crate::amount::name_paths;
 use crate::local::Reach;
@@ -142,10 +143,11 @@ impl Retention {
         }
     }
 
-    /// Notices steps of the clock, and saves its log. Runs until the node stops.
+    /// Notices steps of the clock, saves its log, and corrects dates. Runs until the node stops.
     pub(crate) async fn keep_time(self: Arc<Self>, cluster: Cluster) {
         let started = Instant::now();
         let mut heard_at = started;
+        let mut unconfirmed = UnconfirmedFiles::default();
         loop {
             sleep(ROUND_MIN).await;
             if heard_at.elapsed() >= HEAR_CLOCKS_EVERY {
@@ -156,6 +158,12 @@ impl Retention {
                 let retention = self.clone();
                 // A panic has been logged.
                 let _ = spawn_blocking(move || retention.timekeeper.save()).await;
+            }
+            let misdated = self.take_misdated(&mut unconfirmed);
+            if !misdated.is_empty() {
+                let retention = self.clone();
+                // A panic has been logged.
+                let _ = spawn_blocking(move || retention.redate_all(misdated)).await;
             }
         }
     }

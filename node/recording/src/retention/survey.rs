@@ -67,6 +67,10 @@ impl SurveyState {
     pub(super) const fn new(config: Arc<Config>) -> Self {
         Self { previous: config, roots: BTreeMap::new() }
     }
+
+    fn notes(&self) -> BTreeMap<PathBuf, RetentionNotes> {
+        self.roots.iter().map(|(root, (notes, _))| (root.clone(), notes.clone())).collect()
+    }
 }
 
 impl Retention {
@@ -85,8 +89,7 @@ impl Retention {
         let history = ConfigHistory { previous: &previous, config: &config, revision, removed };
         let places = self.places_since(&previous, &config);
         let stored = self.read_notes(&places, &mut state);
-        let mut notes: BTreeMap<_, _> =
-            state.roots.iter().map(|(root, (notes, _))| (root.clone(), notes.clone())).collect();
+        let mut notes = state.notes();
         self.publish_noted(&places, &notes, Some(&previous));
         self.timekeeper.restore(notes.values().flat_map(|notes| &notes.slow_intervals));
         let slow_intervals: Vec<_> = self.timekeeper.read().log.slow_intervals().collect();
@@ -151,7 +154,7 @@ impl Retention {
             notes.is_lost &= !is_saved;
             state.roots.insert(root, (notes, !is_saved));
         }
-        let notes = state.roots.iter().map(|(root, (notes, _))| (root.clone(), notes.clone())).collect();
+        let notes = state.notes();
         self.publish_noted(&places, &notes, None);
         self.notes.store(Arc::new(notes));
         self.remember_places(&places, &found, is_complete);
@@ -279,6 +282,26 @@ impl Retention {
             state.roots.insert(root.clone(), (notes, true));
         }
         stored
+    }
+
+    /// Changes the notes of a root between two surveys.
+    pub(super) fn change_notes(
+        &self,
+        state: &mut SurveyState,
+        root: &Path,
+        change: impl FnOnce(&mut RetentionNotes),
+    ) -> io::Result<()> {
+        let file = root.join(NOTES_FILE);
+        let stored = json::read::<RetentionNotes>(&file)?;
+        let unsaved = state.roots.get(root).filter(|(_, is_unsaved)| *is_unsaved).map(|(notes, _)| notes.clone());
+        let mut notes = RetentionNotes::of(unsaved.or_else(|| stored.clone()), false);
+        change(&mut notes);
+        if stored.as_ref() != Some(&notes) {
+            json::write(&file, &notes, ReadAccess::All)?;
+            state.roots.insert(root.to_owned(), (notes, false));
+            self.notes.store(Arc::new(state.notes()));
+        }
+        Ok(())
     }
 
     /// Returns whether the file is up to date.

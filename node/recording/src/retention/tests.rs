@@ -319,3 +319,24 @@ async fn file_that_awaits_its_upload_needs_a_key() {
         assert!(disk.has(AGES[0]) && disk.evictable(0).iter().map(|(_, rank)| rank).eq(ranks));
     }
 }
+
+#[test]
+fn dropped_storage_gets_no_later_footage() {
+    let [previous, config] =
+        ["{recordUploadPath: /nas}", ""].map(|keys| weft_config::testing::config(&format!("paths: {{cam: {keys}}}")));
+    let history = notes::ConfigHistory { previous: &previous, config: &config, revision: 0, removed: &BTreeSet::new() };
+    let mut notes = RetentionNotes::default();
+    notes.apply((&cam(), ""), Tier::Disk, history, |_| true);
+    notes.settle((&cam(), ""), START - HOUR, START);
+    let upload = notes.paths["cam"][""].upload.as_ref().unwrap();
+    assert_eq!([HOUR, START - HOUR, START].map(|date| upload.covers(date)), [false, true, false]);
+}
+
+#[test]
+fn moved_footage_of_1970_keeps_its_true_age() {
+    let mut rules = SeriesRules::fresh(&weft_config::testing::config("paths: {cam: {record: yes}}"), &cam()).unwrap();
+    SegmentTerms { rules: Some(rules.clone()), date: 0, age: HOUR }.impose(&mut rules, 0, &clock(0));
+    let is_deleted =
+        |hours: u64| rules.judge(&rules::SegmentFacts::default(), &clock(hours * 3600)) == rules::SegmentFate::Delete;
+    assert_eq!([22, 48].map(is_deleted), [false, true]);
+}

@@ -122,7 +122,7 @@ impl SegmentWriter {
                 Err(error) => return Err(WriteError::Io { file: name, error }),
             }
         };
-        self.context.files.add_open(template, &self.path, &name);
+        self.context.files.add_open(template, &self.path, &name, start.unix_micros());
         self.context.metrics.open_segments.inc();
         let open = OpenSegment {
             name,

@@ -91,3 +91,28 @@ fn footage_of_a_slow_clock_outlives_the_data_folder() {
     }
     assert_eq!(count_existing(&recorded), 1);
 }
+
+#[test]
+fn footage_of_1970_gets_its_true_time() {
+    let (playback, keys) = super::playback_address();
+    let defaults = "pathDefaults: {record: yes, recordSegmentDuration: 1s, recordPath: 'r/%path/%Y-%m-%d_%H-%M-%S-%f'}";
+    let mut cluster = Cluster::with(&[Setup::new("a").with(defaults).with(&keys)]);
+    let folder = cluster.nodes[0].data().with_file_name("r/cam");
+    let begun = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed();
+    cluster.nodes[0].shift_clock(1 - begun / 86_400);
+    cluster.nodes[0].start();
+    cluster.wait("the node", |cluster| cluster.nodes[0].ready() == Some(200));
+    let _publisher = cluster.publish_numbered(0, "cam", 1);
+    let first = wait_files(&folder, 3).remove(0);
+    fs::write(first.with_extension("mp4.protected"), "").unwrap();
+
+    cluster.nodes[0].set_clock();
+    cluster
+        .wait("the new names", |_| super::files(&folder).iter().all(|file| !file.to_string_lossy().contains("/1970-")));
+    let segments = cluster.nodes[0].ask("/v3/recordings/segments/cam");
+    assert_eq!(segments["items"][0]["protected"], true);
+    let start = weft_proto::time::parse_iso8601(segments["items"][0]["start"].as_str().unwrap()).unwrap();
+    assert!(start.unix_micros() / 1_000_000 >= begun - 2, "{segments}");
+    let spans = super::support::call(playback, "GET", "/list?path=cam", &serde_json::Value::Null).json();
+    assert_eq!(spans.as_array().unwrap().len(), 1, "{spans}");
+}
