@@ -212,7 +212,7 @@ fn node_modules_use_only_lower_layers() {
     assert_layers(
         "node/recording/src",
         &[
-            "limits amount",
+            "limits amount peers",
             "problems holder",
             "metrics files",
             "local",
@@ -221,7 +221,7 @@ fn node_modules_use_only_lower_layers() {
             "write",
             "archive",
             "retention",
-            "backup status",
+            "backup evacuation status",
             "service playback",
         ],
     );

@@ -18,6 +18,7 @@
 //! | [`archive`] | All holders as one |
 //! | `retention` | The only code that decides to delete |
 //! | `backup` | Copies and uploads |
+//! | [`evacuation`] | Saves the footage of a node that is retired |
 //! | [`status`] | The state of recordings, for users |
 //! | `service` | Starts all of these, and answers other nodes |
 //! | [`playback`] | The HTTP server |
@@ -26,6 +27,7 @@ mod amount;
 pub mod archive;
 mod backup;
 mod bucket;
+pub mod evacuation;
 mod files;
 mod holder;
 pub mod limits;

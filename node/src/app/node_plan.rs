@@ -103,10 +103,11 @@ fn quorum_effect(status: &MemberStatus, node: &NodeStatus, change: &NodeChange) 
 
 /// `sole` counts the segments that only this node has, if it has responded.
 fn footage_effect(name: &str, sole: Option<BTreeMap<PathName, usize>>, change: &NodeChange) -> Option<ChangeEffect> {
+    let remedy = format!("unless you first run `weft recordings evacuate {name}`");
     let fate = match change {
-        NodeChange::Remove => "can no longer be played, unless you copy its folders to another node",
-        NodeChange::Drain => "cannot be played while it is stopped",
-        NodeChange::Scope(_) => "can be neither played nor uploaded outside its scope",
+        NodeChange::Remove => format!("can no longer be played, {remedy}"),
+        NodeChange::Drain => "cannot be played while it is stopped".to_owned(),
+        NodeChange::Scope(_) => format!("will not be uploaded outside its scope, {remedy}"),
     };
     let Some(sole) = sole else {
         let text = format!("{name} could not be asked; footage that only it has {fate}");

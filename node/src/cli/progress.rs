@@ -28,7 +28,12 @@ impl ProgressBar {
     }
 
     pub(super) fn advance(&mut self, by: u64) {
-        self.done += by;
+        self.set(self.done + by, self.total);
+    }
+
+    pub(super) fn set(&mut self, done: u64, total: u64) {
+        self.done = done;
+        self.total = total;
         if self.done >= self.total || self.drawn_at.elapsed() >= REDRAW_EVERY {
             self.draw(&self.line());
         }

@@ -34,6 +34,7 @@ mod node_plan;
 mod openapi;
 mod paths;
 mod problems;
+mod recording_evacuation;
 mod recording_events;
 mod recording_status;
 mod recordings;

@@ -70,6 +70,7 @@ pub(super) fn routes(service: Arc<Recording>) -> Routes<Arc<dyn ApiSource>> {
         .route(deletes, delete_segment)
         .merge(super::recording_events::routes())
         .with_state(service.archive().clone())
+        .merge(super::recording_evacuation::routes(service.evacuations().clone()))
         .merge(super::recording_status::routes(service))
 }
 

@@ -21,6 +21,14 @@ impl dyn Holder {
         all_pages(page, |(_, starts)| size_of_val(&starts[..])).await
     }
 
+    pub(crate) async fn all_listed(&self, path: &PathName, starts: Range<i64>) -> HolderResult<Vec<ListedSegment>> {
+        all_pages(
+            |from: Option<i64>| self.segments(path.clone(), from.unwrap_or(starts.start)..starts.end, u32::MAX),
+            |_| 0,
+        )
+        .await
+    }
+
     pub(crate) async fn all_summaries(&self, query: &OverlapQuery) -> HolderResult<Vec<SegmentSummary>> {
         all_pages(|cursor| self.summaries(query.at(cursor)), |summary| summary.file.len()).await
     }

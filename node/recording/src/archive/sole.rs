@@ -6,13 +6,48 @@ use std::time::Duration;
 use tokio::time::Instant;
 use weft_cluster::ownership::NodeId;
 use weft_proto::id::PathName;
+use weft_proto::wire::recording::ListedSegment;
 
-use super::{Archive, ArchiveScope};
+use super::{Archive, ArchiveScope, LabelledHolder};
+use crate::holder::HolderResult;
+use crate::peers::serving_cores;
 
 /// The time for the node's own list, and then for those of the others.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Archive {
+    /// Lists a node's segments from a start on that no storage and no other core node in service has whole, and as well protected.
+    pub(crate) async fn unsaved_segments(
+        &self,
+        source: &LabelledHolder,
+        path: &PathName,
+        from_micros: i64,
+    ) -> HolderResult<Vec<ListedSegment>> {
+        let mut own = source.all_listed(path, from_micros..i64::MAX).await?;
+        let Some((first, last)) = own.first().zip(own.last()) else { return Ok(own) };
+        let rule = self.twin_rule(path);
+        let starts = &(rule.starts_near(first.start_micros).start..rule.starts_near(last.start_micros).end);
+        let cores = serving_cores(&self.cluster);
+        let mut others = self.holders(ArchiveScope::Cluster, Some(path));
+        others
+            .holders
+            .retain(|holder| holder.node != source.node && holder.node.is_none_or(|node| cores.contains(&node)));
+        // A holder that does not respond counts as empty.
+        let answers = others.ask(|holder| async move { holder.all_listed(path, starts.clone()).await }).await;
+        let mut elsewhere: Vec<_> =
+            answers.unwrap_or_default().found.into_iter().flat_map(|(_, segments)| segments).collect();
+        elsewhere.sort_by_key(|segment| segment.start_micros);
+        own.retain(|segment| {
+            let from =
+                elsewhere.partition_point(|other| other.start_micros < rule.starts_near(segment.start_micros).start);
+            let mut near = elsewhere[from..]
+                .iter()
+                .take_while(|other| rule.begin_together(segment.start_micros, other.start_micros));
+            !near.any(|other| stands_in(other, segment))
+        });
+        Ok(own)
+    }
+
     /// Counts the segments of each path that no other holder is known to have. `None` if the node does not respond.
     pub async fn sole_segments(&self, node: NodeId) -> Option<BTreeMap<PathName, usize>> {
         let mut others = self.holders(ArchiveScope::Cluster, None);
@@ -42,5 +77,42 @@ impl Archive {
         }
         counts.retain(|_, count| *count > 0);
         Some(counts)
+    }
+}
+
+/// Whether a file that begins at about the same time has all of a segment.
+fn stands_in(other: &ListedSegment, segment: &ListedSegment) -> bool {
+    let has_all = if other.is_copy == segment.is_copy {
+        // Another `recordPath` may lack the fraction of a second.
+        other.bytes == segment.bytes
+            && [segment.start_micros, segment.start_micros / 1_000_000 * 1_000_000].contains(&other.start_micros)
+    } else {
+        segment.duration_micros.is_some() && other.duration_micros >= segment.duration_micros
+    };
+    has_all && (other.is_protected || !segment.is_protected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shorter_or_unprotected_file_is_no_substitute() {
+        let own = ListedSegment {
+            start_micros: 1_000_500,
+            duration_micros: Some(9),
+            bytes: 9,
+            is_protected: true,
+            is_copy: false,
+        };
+        for (other, expected) in [
+            (ListedSegment { start_micros: 1_000_000, ..own }, true),
+            (ListedSegment { start_micros: 1_000_700, bytes: 8, is_copy: true, ..own }, true),
+            (ListedSegment { duration_micros: Some(8), is_copy: true, ..own }, false),
+            (ListedSegment { bytes: 8, ..own }, false),
+            (ListedSegment { is_protected: false, ..own }, false),
+        ] {
+            assert_eq!(stands_in(&other, &own), expected, "{other:?}");
+        }
     }
 }

@@ -109,7 +109,8 @@ impl Uploader {
         let queue = self.queues.entry(target).or_default();
         let is_new = queue.pending.insert(job.file.clone());
         // A survey may have found a finished file first, and would let it wait.
-        if is_new || job.is_own && queue.waiting.extract_if(.., |(_, file), _| *file == job.file).count() > 0 {
+        let is_found = |_: &_, (waiting, _): &mut (UploadJob, _)| waiting.file == job.file && !waiting.is_own;
+        if is_new || job.is_own && queue.waiting.extract_if(.., is_found).count() > 0 {
             queue.waiting.insert((Instant::now(), job.file.clone()), (job, RETRY_MIN));
         }
     }

@@ -22,8 +22,8 @@ use crate::files::json;
 /// The client repeats a request only briefly. The uploader retries for ever, and a player should not wait.
 const RETRIES_MAX: usize = 2;
 
-/// The time for one part of 8 MB, which is enough at 1 Mbit/s with all uploads running.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+/// The time for one part of 8 MB, which is enough at 0.5 Mbit/s with all uploads running.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1200);
 
 /// The settings of a profile that stand in for variables.
 const PROFILE_KEYS: [(&str, Key); 2] = [("region", Key::Region), ("endpoint_url", Key::Endpoint)];

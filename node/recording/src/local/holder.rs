@@ -132,8 +132,17 @@ impl LocalFiles {
         path: &PathName,
         start_micros: i64,
     ) -> io::Result<Option<FoundSegment>> {
+        Ok(self.all_starting_at(places, path, start_micros)?.into_iter().next())
+    }
+
+    pub(crate) fn all_starting_at(
+        &self,
+        places: &Places,
+        path: &PathName,
+        start_micros: i64,
+    ) -> io::Result<Vec<FoundSegment>> {
         let selection = SegmentSelection::all(start_micros..start_micros.saturating_add(1));
-        Ok(self.page(places, path, &selection)?.segments.into_iter().next())
+        Ok(self.page(places, path, &selection)?.segments)
     }
 
     fn delete(&self, places: &Places, path: &PathName, start_micros: i64) -> io::Result<Deletion> {

@@ -21,7 +21,7 @@ pub(crate) fn is_protected(file: &str) -> bool {
 
 impl LocalFiles {
     /// Creates or removes a segment's mark.
-    pub(super) fn set_protected(&self, template: &FileTemplate, file: &str, is_protected: bool) -> io::Result<()> {
+    pub(crate) fn set_protected(&self, template: &FileTemplate, file: &str, is_protected: bool) -> io::Result<()> {
         let mark = mark_of(file);
         let (changed, already) = if is_protected {
             let create = || sys::fs::private_file().create_new(true).open(&mark).map(drop);

@@ -56,7 +56,7 @@ impl Retention {
             match found(self.redate(&file, shift)) {
                 Ok(bytes) => bytes.into_iter().for_each(|bytes| renamed.add(&file.path, Amount::of(bytes))),
                 Err(error) => {
-                    warn!(path = %file.path, file = file.name, "a recording keeps the date of a wrong clock: {error}")
+                    warn!(path = %file.path, file = file.name, "a recording keeps the date of a wrong clock: {error}");
                 }
             }
         }

@@ -22,6 +22,7 @@ use self::responder::Responder;
 use crate::archive::{Archive, ArchiveError, ArchiveScope, HolderKind};
 use crate::backup::{CopyPlacer, ThisInstallation, Uploader};
 use crate::bucket::Buckets;
+use crate::evacuation::Evacuations;
 use crate::local::{LocalFiles, LocalHolder};
 use crate::metrics::RecordMetrics;
 use crate::problems::{ProblemChange, ProblemKind, Problems, RecordingProblem};
@@ -39,6 +40,7 @@ pub struct Recording {
     archive: Archive,
     retention: Arc<Retention>,
     status: StatusReporter,
+    evacuations: Arc<Evacuations>,
     /// Makes the uploader survey the disks.
     reconfigured: watch::Sender<()>,
 }
@@ -69,8 +71,15 @@ impl Recording {
         let retention = Arc::new(Retention::load(files.clone(), buckets, metrics, &data_dir));
         retention.set_revision(revision);
         let status = StatusReporter::new(archive.clone(), retention.clone());
+        let evacuations = Arc::new(Evacuations::new(archive.clone(), retention.clone()));
         let (reconfigured, changes) = watch::channel(());
-        let recording = Arc::new(Self { archive: archive.clone(), retention: retention.clone(), status, reconfigured });
+        let recording = Arc::new(Self {
+            archive: archive.clone(),
+            retention: retention.clone(),
+            status,
+            evacuations,
+            reconfigured,
+        });
         fabric.set_answers(Arc::new(Responder(recording.clone())));
         let cluster = cluster.clone();
         thread.spawn_fn(move || {
@@ -91,6 +100,11 @@ impl Recording {
     /// The recordings of all nodes.
     pub const fn archive(&self) -> &Archive {
         &self.archive
+    }
+
+    /// Saves the footage of nodes that are retired.
+    pub const fn evacuations(&self) -> &Arc<Evacuations> {
+        &self.evacuations
     }
 
     /// Applies the current configuration, which has this revision and has removed these paths.
@@ -120,7 +134,11 @@ impl Recording {
             let Archive { buckets, cluster, .. } = &recording.archive;
             buckets.respond(cluster, from, query).or_else(|| {
                 cluster.state().read().is_core(from).then_some(())?;
-                recording.retention.respond(query).or_else(|| recording.clone().respond_to_command(query))
+                recording
+                    .retention
+                    .respond(query)
+                    .or_else(|| recording.clone().respond_to_command(query))
+                    .or_else(|| recording.evacuations.clone().respond(query))
             })
         })
     }

@@ -2,6 +2,7 @@
 
 mod decisions;
 mod delete;
+mod evacuate;
 mod export;
 mod list;
 pub(super) mod status;
@@ -80,6 +81,13 @@ pub(super) enum RecordingsCommand {
         #[command(flatten)]
         ask: ApiArgs,
     },
+    /// Save the footage that only one node has, in the second storage or on other nodes
+    Evacuate {
+        #[command(flatten)]
+        args: evacuate::EvacuateArgs,
+        #[command(flatten)]
+        ask: ApiArgs,
+    },
     /// Stop listing an earlier second storage, or waiting for a missing disk
     Forget {
         #[command(flatten)]
@@ -142,6 +150,7 @@ pub(super) fn run(command: RecordingsCommand, source: &LoadSource) -> Exit {
         RecordingsCommand::Status { ask } => status::run(&api(ask)),
         RecordingsCommand::Release { args, ask } => decisions::release(&args, &api(ask)),
         RecordingsCommand::Forget { args, ask } => decisions::forget(&args, &api(ask)),
+        RecordingsCommand::Evacuate { args, ask } => evacuate::run(&args, &api(ask)),
         RecordingsCommand::Adopt { args, ask } => decisions::adopt(&args, &api(ask)),
     })
 }

@@ -7,9 +7,7 @@ use weft_tests::cluster::{Cluster, Setup};
 use weft_tests::deadline::Deadline;
 use weft_tests::server::Server;
 
-use super::support::{
-    TICK, assert_says, count_existing, recordings, wait_footage, wait_problem, wait_round, write_days,
-};
+use super::support::{TICK, assert_says, count_existing, recordings, wait_problem, wait_round, write_days};
 use crate::auth::setup::send_json;
 use crate::cluster::edges::join_scoped;
 
@@ -69,5 +67,5 @@ fn backlog_of_a_forgotten_storage_is_held() {
     wait_round(&root.join("tick"));
     assert_eq!(count_existing(&backlog), 3);
     assert_says(recordings(api, "release door"), 0, &["3 segments"]);
-    wait_footage(api, "door", |door| door["local"]["segments"] == 0);
+    weft_tests::wait::until("the deletion", 40, || (count_existing(&backlog) == 0).then_some(()));
 }

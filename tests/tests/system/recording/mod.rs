@@ -10,6 +10,7 @@ mod dates;
 mod disk_reserves;
 mod earlier_storages;
 mod edge_uploads;
+mod evacuation;
 mod events;
 mod files;
 pub(crate) mod footage;

@@ -1,0 +1,153 @@
+//! Saves the footage that only one node has, before that node is retired.
+//!
+//! A segment goes to its second storage if that works, and otherwise to the core node with the most space. The source keeps
+//! its files. Nothing is stored about a run: the next one finds what is still missing elsewhere.
+//!
+//! | File | Runs on | Job |
+//! |---|---|---|
+//! | `job` | The node that was asked | Finds the segments, and has each one saved |
+//! | `source` | The retiring node | Uploads a segment, or describes it |
+//! | `receiver` | Another core node | Downloads a segment, and adds it to its own |
+
+mod job;
+mod receiver;
+mod source;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+use weft_cluster::ownership::NodeId;
+use weft_proto::id::PathName;
+
+use self::job::EvacuationJob;
+use self::source::OfferedSegment;
+use crate::amount::Amount;
+use crate::archive::{Archive, ArchiveError, ArchiveScope, LabelledHolder};
+use crate::holder::HolderResult;
+use crate::peers::{self, PendingResponse};
+use crate::retention::Retention;
+
+/// A step of a download continues after this, and the repeated query reports it.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The evacuations that this node runs or takes part in.
+pub struct Evacuations {
+    archive: Archive,
+    retention: Arc<Retention>,
+    /// The latest for each source.
+    jobs: Mutex<BTreeMap<NodeId, Arc<EvacuationJob>>>,
+    /// Held while a download grows.
+    receiving: tokio::sync::Mutex<()>,
+}
+
+/// The state of an evacuation.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct EvacuationProgress {
+    /// Whether it has ended.
+    pub finished: bool,
+    /// The footage that only the node had, as far as it has been counted.
+    pub total: Amount,
+    /// The part of it that is safe. The bytes include those of a segment that is under way.
+    pub saved: Amount,
+    /// The first reason why footage was not saved.
+    pub error: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum EvacuationQuery {
+    OfferFootage { path: String, start: i64, bytes: u64 },
+    SpaceForSegment(OfferedSegment),
+    ReceiveSegment(OfferedSegment),
+}
+
+/// An error has no text if the source has not responded.
+type EvacuationResponse = Result<Value, Option<String>>;
+
+impl Evacuations {
+    pub(crate) fn new(archive: Archive, retention: Arc<Retention>) -> Self {
+        Self { archive, retention, jobs: Mutex::default(), receiving: tokio::sync::Mutex::default() }
+    }
+
+    /// Starts to evacuate a node, or one path of it, unless that is running. An error says why it is refused.
+    pub fn start(self: &Arc<Self>, node: &str, only: Option<PathName>) -> Result<EvacuationProgress, String> {
+        if self.archive.cluster.is_edge() {
+            return Err("this node is an edge: send the command to a core node".into());
+        }
+        let (id, source) = self.find(node).ok_or_else(|| format!("no running media node is called {node}"))?;
+        let mut jobs = self.jobs.lock();
+        if let Some(running) = jobs.get(&id).filter(|job| job.is_running()) {
+            return (running.only == only)
+                .then(|| running.poll())
+                .ok_or_else(|| format!("another evacuation of {node} is running"));
+        }
+        let job = Arc::new(EvacuationJob::new(id, source, only));
+        jobs.insert(id, job.clone());
+        tokio::spawn(job.run(self.clone()));
+        Ok(EvacuationProgress::default())
+    }
+
+    /// The state of a node's latest evacuation. It continues only while somebody asks.
+    pub fn progress(&self, node: &str) -> Option<EvacuationProgress> {
+        let (id, _) = self.find(node)?;
+        Some(self.jobs.lock().get(&id)?.poll())
+    }
+
+    /// Responds to a core node. Returns `None` for any other query.
+    pub(crate) fn respond(self: Arc<Self>, query: &[u8]) -> Option<PendingResponse> {
+        let query = serde_json::from_slice(query).ok()?;
+        Some(peers::respond(async move { self.answer(query).await }))
+    }
+
+    fn find(&self, node: &str) -> Option<(NodeId, Arc<LabelledHolder>)> {
+        let nodes = self.archive.nodes(ArchiveScope::Cluster, None).holders.into_iter();
+        nodes
+            .filter_map(|holder| Some((holder.node?, holder)))
+            .find(|(id, holder)| holder.label == node || id.to_string() == node)
+    }
+
+    /// Queries any node, including this one.
+    async fn ask<T: DeserializeOwned>(&self, node: NodeId, query: EvacuationQuery) -> HolderResult<T> {
+        let cluster = &self.archive.cluster;
+        let response = if node == cluster.id() {
+            self.answer(query).await
+        } else {
+            peers::query(cluster, node, query, QUERY_TIMEOUT).await.ok_or(ArchiveError::NoAnswer)?
+        };
+        serde_json::from_value(response.map_err(|why| why.map_or(ArchiveError::NoAnswer, ArchiveError::Failed))?)
+            .map_err(|_| ArchiveError::NoAnswer)
+    }
+
+    async fn answer(&self, query: EvacuationQuery) -> EvacuationResponse {
+        match query {
+            EvacuationQuery::OfferFootage { path, start, bytes } => encode(self.offer(&path, start, bytes).await),
+            EvacuationQuery::SpaceForSegment(segment) => encode(self.space_for(segment).await),
+            EvacuationQuery::ReceiveSegment(segment) => encode(self.receive(segment).await),
+        }
+    }
+}
+
+fn encode(response: HolderResult<impl Serialize>) -> EvacuationResponse {
+    response
+        .map(|value| serde_json::to_value(value).unwrap_or_default())
+        .map_err(|error| (!matches!(error, ArchiveError::NoAnswer)).then(|| cause(&error)))
+}
+
+fn cause(error: &ArchiveError) -> String {
+    match error {
+        ArchiveError::Failed(why) => why.clone(),
+        _ => "a node does not respond, or is older than 0.4.0".to_owned(),
+    }
+}
+
+fn path_name(text: &str) -> io::Result<PathName> {
+    PathName::new(text).map_err(io::Error::other)
+}
