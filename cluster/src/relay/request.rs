@@ -6,10 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::future::LocalBoxFuture;
-use quinn::{RecvStream, SendStream};
-use tokio::sync::oneshot;
-use tokio::time::timeout;
+use futures_util::future::{LocalBoxFuture, try_join};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
+use quinn::{SendStream, VarInt};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::links::ForwardedCall;
 use weft_proto::wire::relay::{ToChild, ToParent};
@@ -69,8 +70,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Stream priority of responses. Media goes first, because the requested data is stored and can wait.
 const RESPONSE_PRIORITY: i32 = 0;
 
-/// A forwarded request fails after this long without progress.
-const FORWARD_STALL: Duration = Duration::from_secs(30);
+/// A request that is forwarded for an edge fails after this long without progress.
+const EDGE_FORWARD_STALL: Duration = Duration::from_secs(30);
 
 impl PendingRequest {
     /// Sends the request, unless the caller has given up.
@@ -85,13 +86,24 @@ impl PendingRequest {
 }
 
 async fn answer(shard: &Rc<Shard>, node: NodeId, question: Vec<u8>, bytes_max: usize) -> Option<Bytes> {
-    match shard.relays.detour(node) {
-        Some(via) => exchange(shard, via, ToParent::Forward(ForwardedCall { node, frame: question }), bytes_max).await,
-        None => exchange(shard, node, ToParent::Ask(question), bytes_max).await,
-    }
+    let (next, request) = match shard.relays.detour(node) {
+        Some(via) => (via, ToParent::Forward(ForwardedCall { node, frame: question })),
+        None => (node, ToParent::Ask(question)),
+    };
+    let mut answer = BytesMut::new();
+    exchange(shard, next, request, bytes_max, |piece| answer.extend_from_slice(piece)).await?;
+    crate::message_log::received(&answer);
+    Some(answer.freeze())
 }
 
-async fn exchange(shard: &Rc<Shard>, node: NodeId, request: ToParent, bytes_max: usize) -> Option<Bytes> {
+/// Sends a request, and reports the pieces of the response as they arrive. Fails if they exceed `bytes_max`.
+async fn exchange(
+    shard: &Rc<Shard>,
+    node: NodeId,
+    request: ToParent,
+    bytes_max: usize,
+    mut on_piece: impl FnMut(&[u8]),
+) -> Option<()> {
     let origin = if let ToParent::Forward(call) = &request { call.node } else { node };
     let _place = shard.asking.acquire().await.ok()?;
     let peer = shard.peer(node).await?;
@@ -99,24 +111,14 @@ async fn exchange(shard: &Rc<Shard>, node: NodeId, request: ToParent, bytes_max:
     framing::write(&mut send, request.encode()).await.ok()?;
     send.finish().ok()?;
     let message = framing::read(&mut recv, TRANSFER_TIME_MAX).await.ok()?;
-    match ToChild::decode(&message) {
-        Ok(Some(ToChild::Answered(()))) => read(&mut recv, bytes_max, || shard.relays.0.progress.note(origin)).await,
-        _ => None,
-    }
-}
-
-/// Reads the rest of the stream, or returns `None` if it exceeds `bytes_max`.
-async fn read(recv: &mut RecvStream, bytes_max: usize, on_progress: impl Fn()) -> Option<Bytes> {
-    let mut answer = BytesMut::new();
+    let Ok(Some(ToChild::Answered(()))) = ToChild::decode(&message) else { return None };
+    let mut allowed = bytes_max;
     while let Some(chunk) = recv.read_chunk(CHUNK_BYTES, true).await.ok()? {
-        if answer.len() + chunk.bytes.len() > bytes_max {
-            return None;
-        }
-        on_progress();
-        answer.extend_from_slice(&chunk.bytes);
+        allowed = allowed.checked_sub(chunk.bytes.len())?;
+        shard.relays.0.progress.note(origin);
+        on_piece(&chunk.bytes);
     }
-    crate::message_log::received(&answer);
-    Some(answer.freeze())
+    Some(())
 }
 
 /// Passes a request to the first handler that has a response.
@@ -138,25 +140,62 @@ async fn handle(shard: &Shard, origin: NodeId, question: Vec<u8>) -> Option<Vec<
 /// Responds to a child's request, or gets the response from the node that it is for.
 pub(super) async fn reply(shard: &Rc<Shard>, child: NodeId, request: ToParent, send: &mut SendStream) -> Option<()> {
     let is_from_core = shard.relays.0.state.read().is_core(child);
-    let pieces = match request {
-        ToParent::Ask(question) => timeout(RELAY_DEADLINE, handle(shard, child, question)).await.ok()??,
-        ToParent::Forwarded(call) if is_from_core => {
-            timeout(RELAY_DEADLINE, handle(shard, call.node, call.frame)).await.ok()??
-        }
-        ToParent::Forward(ForwardedCall { node, frame }) => {
-            let request = ToParent::Forwarded(ForwardedCall { node: child, frame });
-            let response = exchange(shard, node, request, RELAY_FORWARDED_BYTES_MAX);
-            vec![shard.relays.0.progress.unless_stalled(node, FORWARD_STALL, response).await??]
-        }
-        _ => return None,
+    let stopped = send.stopped();
+    // A core node decides how long it waits, because a repair responds only after it has fetched a whole segment.
+    let abandoned = async {
+        sleep(RELAY_DEADLINE).await;
+        let _ = timeout(if is_from_core { Duration::MAX } else { TRANSFER_TIME_MAX }, stopped).await;
     };
+    let response = async {
+        let pieces = match request {
+            ToParent::Ask(question) => handle(shard, child, question).await?,
+            ToParent::Forwarded(call) if is_from_core => handle(shard, call.node, call.frame).await?,
+            ToParent::Forward(call) => return forward(shard, child, call, is_from_core, send).await,
+            _ => return None,
+        };
+        write(send, stream::iter(pieces)).await
+    };
+    let sent = tokio::select! {
+        sent = response => sent,
+        () = abandoned => None,
+    };
+    if sent.is_none() {
+        // A stream that is only dropped would end like a complete response.
+        let _ = send.reset(VarInt::from_u32(0));
+    }
+    sent.and_then(|()| send.finish().ok())
+}
+
+/// Passes a response on while it arrives, so that the child sees its progress.
+async fn forward(
+    shard: &Rc<Shard>,
+    child: NodeId,
+    ForwardedCall { node, frame }: ForwardedCall,
+    is_from_core: bool,
+    send: &mut SendStream,
+) -> Option<()> {
+    // A slow child must not fill the receive window of the other connection, which carries media too.
+    let (queue, mut queued) = mpsc::unbounded_channel();
+    let request = ToParent::Forwarded(ForwardedCall { node: child, frame });
+    let response = exchange(shard, node, request, RELAY_FORWARDED_BYTES_MAX, move |piece| {
+        let _ = queue.send(Bytes::copy_from_slice(piece));
+    });
+    let received = async {
+        match is_from_core {
+            true => response.await,
+            false => shard.relays.0.progress.unless_stalled(node, EDGE_FORWARD_STALL, response).await?,
+        }
+    };
+    let written = write(send, stream::poll_fn(|cx| queued.poll_recv(cx)));
+    try_join(received.map(|done| done.ok_or(())), written.map(|done| done.ok_or(()))).await.ok().map(drop)
+}
+
+/// Writes a response without finishing the stream.
+async fn write(send: &mut SendStream, mut pieces: impl Stream<Item = Bytes> + Unpin) -> Option<()> {
     send.set_priority(RESPONSE_PRIORITY).ok()?;
     framing::write(send, ToChild::Answered(()).encode()).await.ok()?;
-    let written = async {
-        for piece in pieces {
-            send.write_chunk(piece).await.ok()?;
-        }
-        send.finish().ok()
-    };
-    timeout(TRANSFER_TIME_MAX, written).await.ok()?
+    while let Some(piece) = pieces.next().await {
+        timeout(TRANSFER_TIME_MAX, send.write_chunk(piece)).await.ok()?.ok()?;
+    }
+    Some(())
 }

@@ -264,6 +264,12 @@ impl RequestHandler for MockHandler {
         let answer = match &question[..] {
             b"who?" => Some(vec![Bytes::from_static(b"it "), Bytes::from_static(b"is I")]),
             b"all" => Some(vec![Bytes::from(vec![7; 3 << 20])]),
+            b"slow" => {
+                return Box::pin(async {
+                    tokio::time::sleep(crate::limits::RELAY_DEADLINE + Duration::from_millis(500)).await;
+                    Some(Vec::new())
+                });
+            }
             _ => None,
         };
         Box::pin(std::future::ready(answer))
@@ -282,6 +288,13 @@ async fn requests_reach_remote_handler() {
     assert_eq!(ask(b"who?", 100).await.as_deref(), Some(&b"it is I"[..]), "the connection still works");
     assert_eq!(a.fabric.ask(B, b"who?".to_vec(), TIMEOUT, 100).await, None, "B has no handler");
     assert_eq!((a.fabric.others(&cam()), b.fabric.others(&cam())), (vec![B], vec![A]));
+}
+
+#[actix::test]
+async fn handler_runs_while_the_caller_waits() {
+    let (a, b, ..) = two();
+    a.fabric.set_answers(Arc::new(MockHandler));
+    assert_eq!(b.fabric.transfer(A, b"slow".to_vec(), TIMEOUT, 0).await, Some(Bytes::new()));
 }
 
 #[actix::test]

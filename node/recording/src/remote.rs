@@ -28,8 +28,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A node that does not renew a lease within this time is replaced.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A repair transfers a whole segment.
-const REPAIR_TIMEOUT: Duration = Duration::from_secs(300);
+/// A repair transfers a whole segment before it responds, and fails by itself if that stalls. This is 2.7 GB at 0.5 Mbit/s.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
 /// Sends a request, and returns the response if one arrives within the timeout.
 type Transport = dyn Fn(Request, Duration) -> BoxFuture<'static, Option<Response>> + Send + Sync;

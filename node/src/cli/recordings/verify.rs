@@ -1,6 +1,7 @@
 //! `weft recordings verify`. The nodes read their own files, so only a repair sends media over the network.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use axum::http::Method;
 use serde::Deserialize;
@@ -12,6 +13,9 @@ use crate::cli::client::{ApiClient, ApiClientError};
 use crate::cli::progress::ProgressBar;
 use crate::cli::say;
 use crate::cli::table::{table, text};
+
+/// A repair may fetch a whole segment over a slow link. The node ends one that stalls.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
 /// The API's answer about one segment.
 #[derive(Deserialize)]
@@ -39,10 +43,11 @@ pub(super) fn run(selection: &RecordingSelection, repairs: bool, api: &ApiClient
     let mut bar = ProgressBar::new("Verifying", segments.iter().map(|(_, segment)| segment.bytes).sum(), size);
     let (mut intact, mut unfinished, mut damaged) = (0, 0, Vec::new());
     let mut repaired = 0;
-    let (method, action) = if repairs { (Method::POST, "repair") } else { (Method::GET, "verify") };
+    let (method, action, within) =
+        if repairs { (Method::POST, "repair", REPAIR_TIMEOUT) } else { (Method::GET, "verify", DISK_TIMEOUT) };
     for (path, segment) in &segments {
         let route = format!("/v3/recordings/{action}/{path}?start={}", segment.start);
-        let SegmentVerdicts { items, missing_nodes } = api.send_within(method.clone(), &route, DISK_TIMEOUT)?;
+        let SegmentVerdicts { items, missing_nodes } = api.send_within(method.clone(), &route, within)?;
         missing.extend(missing_nodes);
         let has = |state: &str| items.iter().any(|item| item["state"] == state);
         match items.iter().find(|item| item["state"] == "damaged") {
