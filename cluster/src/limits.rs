@@ -148,7 +148,8 @@ pub const QUERY_RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// Maximum total size of all responses to one query. A node whose response does not fit counts as missing.
 pub const QUERY_BYTES_MAX: usize = 32 << 20;
 
-/// Maximum concurrent cluster-wide queries, which bounds their responses to 256 MB. Further queries wait.
+/// Maximum concurrent cluster-wide queries, which bounds their responses to 256 MB. Further queries wait. As many again
+/// may be receiving a slow response after their deadline.
 pub const QUERIES_IN_FLIGHT_MAX: usize = 8;
 
 /// Time limit for a peer to finish sending a request, plus the time that its size takes at [`LINK_BYTES_MIN`].

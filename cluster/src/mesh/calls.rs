@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream, VarInt};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use weft_proto::wire::control::{ControlRequest, ControlResponse, Goodbye, Signal};
 use weft_proto::wire::entry::NodeId;
 use weft_proto::wire::{WireFrame, WireFrameHead};
@@ -17,7 +17,7 @@ use weft_proto::wire::{WireFrame, WireFrameHead};
 use super::hello::{read_body, read_head};
 use super::refusal::ConnectionRefusal;
 use super::sockets::canonical;
-use super::{CallError, Incoming, Shared};
+use super::{CallError, Incoming, Shared, overtime};
 use crate::limits::{
     ANSWER_DEADLINE, CALL_BYTES_MAX, INCOMING_FOR_SIGNALS, LINK_BYTES_MIN, QUERY_RESPONSE_BYTES_MAX, REQUEST_DEADLINE,
     SMALL_CALL_BYTES_MAX,
@@ -62,7 +62,20 @@ pub(super) async fn call(
     within: Duration,
 ) -> Result<ControlResponse, CallError> {
     let connection = connection.ok_or(CallError::Unreachable)?;
-    timeout(within, ask(shared, &connection, &request)).await.unwrap_or(Err(CallError::TimedOut))
+    let begun = Instant::now();
+    let start = async {
+        let (question, answer, head) = ask(&connection, &request).await?;
+        let memory = reserve_memory(&shared.answer_memory, head.length).await.ok_or(CallError::TimedOut)?;
+        Ok((question, answer, head, memory))
+    };
+    let (_question, mut answer, head, _memory) = timeout(within, start).await.unwrap_or(Err(CallError::TimedOut))?;
+    let left = within.saturating_sub(begun.elapsed());
+    let is_query = matches!(request, ControlRequest::Query(_) | ControlRequest::Forward(_));
+    let frame = match is_query && LARGE_RESPONSE_KINDS.contains(&head.kind) {
+        true => overtime::read_body(&mut answer, head, left, overtime::limit(within)).await,
+        false => timeout(left, read_body(&mut answer, head)).await.ok().flatten(),
+    };
+    ControlResponse::decode(&frame.ok_or(CallError::TimedOut)?).ok().flatten().ok_or(CallError::BadAnswer)
 }
 
 /// A request in flight. Dropping it cancels any unsent data, which would otherwise compete with the retry for
@@ -78,7 +91,11 @@ impl Drop for PendingCall {
 
 const CANCELLED: u32 = 0;
 
-async fn ask(shared: &Shared, connection: &Connection, request: &ControlRequest) -> Result<ControlResponse, CallError> {
+/// Sends a request, and reads the header of the response.
+async fn ask(
+    connection: &Connection,
+    request: &ControlRequest,
+) -> Result<(PendingCall, RecvStream, WireFrameHead), CallError> {
     let (question, mut answer) = connection.open_bi().await.map_err(|_| CallError::Unreachable)?;
     let mut question = PendingCall(question);
     let frame = request.encode();
@@ -89,13 +106,10 @@ async fn ask(shared: &Shared, connection: &Connection, request: &ControlRequest)
     // From here on, a failure leaves it unknown whether the peer has read the request.
     question.0.write_all(&frame).await.map_err(|_| CallError::TimedOut)?;
     question.0.finish().map_err(|_| CallError::TimedOut)?;
-    let head = match read_head(&mut answer, response_bytes_max).await {
-        Some(head) => head,
-        None => return Err(no_answer(&mut answer).await),
-    };
-    let _room = reserve_memory(&shared.answer_memory, head.length).await.ok_or(CallError::TimedOut)?;
-    let frame = read_body(&mut answer, head).await.ok_or(CallError::TimedOut)?;
-    ControlResponse::decode(&frame).ok().flatten().ok_or(CallError::BadAnswer)
+    match read_head(&mut answer, response_bytes_max).await {
+        Some(head) => Ok((question, answer, head)),
+        None => Err(no_answer(&mut answer).await),
+    }
 }
 
 /// Determines why a stream ended without a response: the peer rejected the request, or the connection was lost.

@@ -19,6 +19,7 @@ mod handshake_limiter;
 mod hello;
 mod join;
 mod lifeline;
+mod overtime;
 mod port_failure;
 mod probe;
 mod queries;

@@ -4,13 +4,15 @@
 //! names the nodes that did not respond, because a cluster-wide result is misleading without that list.
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use weft_proto::wire::FLEET_LEVEL;
 use weft_proto::wire::control::{ControlRequest, ControlResponse};
 
@@ -56,6 +58,8 @@ pub struct QueryClient<T> {
     state: SharedState,
     transport: T,
     asking: Arc<Semaphore>,
+    /// The queries that are past their deadline because a response is still arriving.
+    overdue: Arc<Semaphore>,
 }
 
 impl<T> fmt::Debug for QueryClient<T> {
@@ -66,7 +70,8 @@ impl<T> fmt::Debug for QueryClient<T> {
 
 impl<T: Transport> QueryClient<T> {
     pub(crate) fn new(me: NodeId, state: SharedState, transport: T) -> Self {
-        Self { me, state, transport, asking: Arc::new(Semaphore::new(QUERIES_IN_FLIGHT_MAX)) }
+        let turns = || Arc::new(Semaphore::new(QUERIES_IN_FLIGHT_MAX));
+        Self { me, state, transport, asking: turns(), overdue: turns() }
     }
 
     pub(crate) const fn transport(&self) -> &T {
@@ -119,7 +124,7 @@ impl<T: Transport> QueryClient<T> {
     /// Like [`Self::query_each`], for queries that take seconds and have small responses. They do not wait for other
     /// queries, nor delay them.
     pub async fn query_slowly(&self, questions: Vec<(NodeId, Vec<u8>)>, within: Duration) -> QueryResponses {
-        gather(&self.transport, self.named(questions), Vec::new(), Instant::now() + within).await
+        gather(&self.transport, self.named(questions), Vec::new(), Instant::now() + within, pending()).await
     }
 
     fn named(&self, questions: Vec<(NodeId, Vec<u8>)>) -> Vec<QueryFuture> {
@@ -139,11 +144,21 @@ impl<T: Transport> QueryClient<T> {
         if asked.is_empty() {
             return QueryResponses { parts: Vec::new(), missing };
         }
-        let Ok(Ok(_turn)) = timeout_at(deadline + self.longest_allowance(&asked), self.asking.acquire()).await else {
+        let allowance = self.longest_allowance(&asked);
+        let Ok(Ok(turn)) = timeout_at(deadline + allowance, self.asking.acquire()).await else {
             let names = asked.into_iter().map(|(_, name, _)| name);
             return QueryResponses { parts: Vec::new(), missing: sorted(missing.into_iter().chain(names)) };
         };
-        gather(&self.transport, asked, missing, deadline.max(Instant::now() + within / 2)).await
+        let deadline = deadline.max(Instant::now() + within / 2);
+        // A slow node must not keep other queries from their turn.
+        let cutoff = async {
+            sleep_until(deadline + allowance).await;
+            if let Ok(_overdue) = self.overdue.try_acquire() {
+                drop(turn);
+                pending::<()>().await;
+            }
+        };
+        gather(&self.transport, asked, missing, deadline, cutoff).await
     }
 }
 
@@ -189,10 +204,16 @@ async fn gather(
     asked: Vec<QueryFuture>,
     missing: Vec<String>,
     deadline: Instant,
+    cutoff: impl Future<Output = ()>,
 ) -> QueryResponses {
+    let cutoff = &cutoff.shared();
     let ask = |(node, name, question): QueryFuture| async move {
         let within = deadline.saturating_duration_since(Instant::now());
-        let answer = transport.call(node, ControlRequest::Query(question), within).await;
+        let answer = tokio::select! {
+            biased;
+            answer = transport.call(node, ControlRequest::Query(question), within) => answer,
+            () = cutoff.clone() => return Err(name),
+        };
         match answer {
             Ok(ControlResponse::QueryResult(answer)) => Ok(NodeResponse { node, name, answer: answer.into() }),
             Ok(_) | Err(_) => Err(name),

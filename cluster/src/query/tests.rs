@@ -73,12 +73,12 @@ async fn failed_and_oversized_responses_are_missing() {
     let asked = |nodes: &[u64]| nodes.iter().map(|node| (NodeId(*node), node.to_string(), b"who?".to_vec())).collect();
     let begun = Instant::now();
     let within = Duration::from_millis(200);
-    let answers = gather(&MockTransport, asked(&[4, 3, 2, 5, 6]), vec!["1".into()], begun + within).await;
+    let answers = gather(&MockTransport, asked(&[4, 3, 2, 5, 6]), vec!["1".into()], begun + within, pending()).await;
     assert_eq!(begun.elapsed().as_millis(), 200);
     let part = NodeResponse { node: NodeId(2), name: "2".into(), answer: Bytes::from_static(b"re: who?") };
     let missing = ["1", "3", "4", "5", "6"].map(str::to_owned).to_vec();
     assert_eq!(answers, QueryResponses { parts: vec![part], missing });
-    let quick = gather(&MockTransport, asked(&[4, 2]), vec![], Instant::now() + within).await;
+    let quick = gather(&MockTransport, asked(&[4, 2]), vec![], Instant::now() + within, pending()).await;
     assert_eq!((quick.parts.len(), quick.missing), (1, vec!["4".to_owned()]));
     assert_eq!(begun.elapsed().as_millis(), 200, "an unreachable node must not cause a wait");
 }

@@ -76,6 +76,17 @@ async fn calls_survive_impaired_network() {
 }
 
 #[tokio::test]
+async fn large_response_outlasts_the_timeout() {
+    let (a, b, faults) = pair(&authority()).await;
+    let mut queries = b.mesh.queries();
+    tokio::spawn(async move { queries.recv().await.unwrap().answer(vec![7; 250_000]) });
+    let bandwidth = Some(Bandwidth { bits_per_second: 500_000, queue_bytes: 16_000 });
+    faults.add(FaultTarget::Node(b.id), None, Fault { bandwidth, ..Fault::default() }, 1, TIMEOUT).unwrap();
+    let response = a.mesh.call(b.id, ControlRequest::Query(Vec::new()), Duration::from_secs(2)).await;
+    assert!(response == Ok(ControlResponse::QueryResult(vec![7; 250_000])));
+}
+
+#[tokio::test]
 async fn bandwidth_limit_slows_transfer() {
     let (a, b, faults) = pair(&authority()).await;
     let b = super::traffic::echoing(b);

@@ -80,6 +80,8 @@ impl FanOut {
 
     /// Fetches the bodies that are still missing from a page.
     pub(super) async fn fill(&mut self, others: &dyn PeerNodes, kind: CollectionKind, page: &mut [MergedRow]) {
+        // A slow node may have used up the time of all.
+        self.deadline = self.deadline.max(Instant::now() + PEER_TIMEOUT / 2);
         // Rows that a node no longer has or did not return.
         let mut gone = BTreeSet::new();
         loop {

@@ -43,6 +43,9 @@ use crate::transcode::Transcoders;
 /// How long a request may wait in total. It leaves time to decode a keyframe that arrives late.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The same for a snapshot from another node. Its query ends earlier unless the file is arriving over a slow link.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Interval between sweeps of the cache.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -116,7 +119,7 @@ impl Snapshots {
     ) -> Result<Snapshot, SnapshotError> {
         match fabric.available_stream(path) {
             Some(stream) => self.of_stream(fabric, &stream, request).await,
-            None => self.queue(self.ask_owner(path, request)).await,
+            None => self.queue_for(FETCH_TIMEOUT, self.ask_owner(path, request)).await,
         }
     }
 
@@ -244,8 +247,16 @@ impl Snapshots {
 
     /// Bounds the number and the duration of waiting requests.
     async fn queue<T>(&self, work: impl Future<Output = Result<T, SnapshotError>>) -> Result<T, SnapshotError> {
+        self.queue_for(TIMEOUT, work).await
+    }
+
+    async fn queue_for<T>(
+        &self,
+        within: Duration,
+        work: impl Future<Output = Result<T, SnapshotError>>,
+    ) -> Result<T, SnapshotError> {
         let _slot = self.waiting.try_acquire().map_err(|_| SnapshotError::Busy)?;
-        tokio::time::timeout(TIMEOUT, work).await.unwrap_or(Err(SnapshotError::Busy))
+        tokio::time::timeout(within, work).await.unwrap_or(Err(SnapshotError::Busy))
     }
 
     async fn turn(&self, path: &PathName) -> OwnedMutexGuard<()> {
