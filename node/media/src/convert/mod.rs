@@ -32,7 +32,7 @@ use weft_proto::media::{Track, Tracks};
 use weft_proto::query::parameter;
 
 pub use self::choice::{ConversionSpec, TrackMapper, audio_tracks, choose_target, converted_tracks, source_track};
-pub use self::codecs::SpeechConverter;
+pub use self::codecs::{BlockEncoder, SpeechConverter};
 use self::task::StepTimer;
 use self::turns::BacklogTurns;
 

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use weft_config::audio::AudioTarget;
-use weft_proto::media::{Codec, Track, Unit};
+use weft_proto::media::{Codec, LpcmConfig, Track, Unit};
 
+pub use NoBlockEncoder as BlockEncoder;
 pub use NoSpeechConverter as SpeechConverter;
 pub(super) use NoTranscoder as Transcoder;
 
@@ -50,5 +51,26 @@ impl NoSpeechConverter {
     /// Is never called.
     pub const fn push(&mut self, _: &[u8], _: &mut Vec<(Bytes, u32)>) -> Result<(), String> {
         match *self {}
+    }
+}
+
+/// Cannot be created.
+#[derive(Clone, Copy, Debug)]
+pub struct NoBlockEncoder(());
+
+impl NoBlockEncoder {
+    /// Always `None`.
+    pub const fn new(_: LpcmConfig) -> Option<(Self, Track)> {
+        None
+    }
+
+    /// Is never called.
+    pub const fn frame_bytes(&self) -> usize {
+        0
+    }
+
+    /// Is never called.
+    pub fn encode(&self, _: usize, _: &[(i64, Bytes)]) -> Result<Vec<u8>, String> {
+        Err(MISSING.into())
     }
 }

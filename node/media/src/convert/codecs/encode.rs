@@ -7,7 +7,7 @@ use super::OUTPUT_RATE;
 use super::libopus::LibopusEncoder;
 
 /// Samples per frame, and the encoder's delay in samples.
-const AAC_FRAME: usize = 1024;
+pub(super) const AAC_FRAME: usize = 1024;
 const AAC_DELAY: i64 = 1024;
 const OPUS_FRAME: usize = 960;
 const OPUS_DELAY: i64 = 312;

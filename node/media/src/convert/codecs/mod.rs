@@ -1,8 +1,9 @@
 //! Turns the units of one audio track into AAC or Opus: `decode`, `resample`, `encode`. Does no I/O.
 //!
 //! `timing` decides where audio is missing or surplus, and `splice` hides those places. `speech` makes audio for a
-//! camera's speaker instead.
+//! camera's speaker instead, and `block` for the playback of recordings.
 
+mod block;
 mod decode;
 mod encode;
 mod libopus;
@@ -22,6 +23,7 @@ use weft_proto::media::{Payload, Track, TrackId, Unit};
 use weft_proto::opaque::OpaqueAssembler;
 use weft_proto::time::WallClock;
 
+pub use self::block::BlockEncoder;
 use self::decode::{AudioDecoder, StereoSamples};
 pub(super) use self::decode::{is_decodable, unsupported_configuration};
 use self::encode::AudioEncoder;
