@@ -168,6 +168,8 @@ impl ApiClient {
                     None => failed(&format!("it responded with {}; name another with --playback", head.status)),
                 });
             }
+            // On a slow link, the first bytes come long after the headers.
+            sink(&head.headers, &[])?;
             let mut chunks = body.into_data_stream();
             while let Some(chunk) =
                 timeout(DOWNLOAD_TIMEOUT, chunks.next()).await.map_err(|_| failed(&"it has stalled"))?

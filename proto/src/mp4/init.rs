@@ -4,8 +4,8 @@ use bytes::{BufMut, Bytes};
 
 use super::boxes::{put_box, put_full};
 use super::entry;
-use super::read::aac_config;
-use crate::media::{AudioRole, Kind, Language, Track, TrackTags};
+use super::read::{aac_config, pcm_config};
+use crate::media::{AudioRole, Kind, Language, LpcmConfig, Track, TrackTags};
 use crate::time::ClockRate;
 
 /// A track's description in `moov`, independent of its codec.
@@ -73,6 +73,16 @@ impl TrackEntry {
     #[must_use]
     pub fn with_tags(self, tags: TrackTags) -> Self {
         Self { tags, ..self }
+    }
+
+    /// The language and purpose.
+    pub const fn tags(&self) -> TrackTags {
+        self.tags
+    }
+
+    /// The format of its samples if they are linear PCM, which is also how G.711 is stored.
+    pub fn pcm(&self) -> Option<LpcmConfig> {
+        pcm_config(&self.sample_entry, self.rate.hertz())
     }
 
     /// Whether the samples of `other` can be decoded with this description. That holds across new parameters for the

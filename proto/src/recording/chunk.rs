@@ -84,6 +84,15 @@ impl ChunkIndex {
         self.cuts[self.cuts.len() - 1].micros
     }
 
+    /// The bytes and times of the chunks that cover an interval of the file, as in [`Chunk`].
+    pub fn covering(&self, micros: &Range<i64>) -> (Range<u64>, Range<i64>) {
+        let first = self.cuts.iter().rfind(|cut| cut.micros <= micros.start).unwrap_or(&self.cuts[0]);
+        match self.cuts.iter().find(|cut| cut.micros >= micros.end) {
+            Some(next) => (first.fragment.start..next.fragment.end, first.micros..next.micros),
+            None => (first.fragment.start..self.end_offset, first.micros..i64::MAX),
+        }
+    }
+
     /// The memory that it takes.
     pub const fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.cuts.len() * size_of::<Cut>()

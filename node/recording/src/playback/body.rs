@@ -13,9 +13,11 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tracing::warn;
-use weft_proto::recording::FileRange;
+use weft_proto::mp4::Sample;
+use weft_proto::recording::{ClipSample, FileRange, file_ranges};
 use weft_serve::session::permit::Permit;
 
+use super::aac::{AacBlock, BlockReader};
 use super::error::PlaybackError;
 use super::state::PlaybackState;
 use crate::archive::{ArchiveError, LocatedSegment};
@@ -29,6 +31,15 @@ const READS_AT_ONCE: usize = 3;
 pub(super) enum Piece {
     Generated(Bytes),
     Stored(FileRange),
+    /// A range of the bytes that a block is encoded to.
+    Converted(Arc<AacBlock>, Range<u64>),
+}
+
+/// Samples of a response, and their media in the same order.
+#[derive(Default)]
+pub(super) struct MediaPart {
+    pub(super) samples: Vec<Sample>,
+    pub(super) pieces: Vec<Piece>,
 }
 
 /// The segments that [`FileRange::segment`] refers to. Cheap to clone.
@@ -47,6 +58,13 @@ struct Batch {
     pieces: Vec<Piece>,
     /// The segment, and the range that contains all stored pieces.
     window: Option<(usize, Range<u64>)>,
+}
+
+/// A batch and the bytes of its window.
+struct LoadedBatch {
+    batch: Batch,
+    stored: Bytes,
+    files: MediaFiles,
 }
 
 impl DownloadSlot {
@@ -98,7 +116,23 @@ impl MediaFiles {
     ) -> impl Stream<Item = Result<Bytes, ArchiveError>> {
         let mut pieces = pieces.into_iter().flat_map(Piece::split).peekable();
         let batches = iter::from_fn(move || Batch::next(&mut pieces));
-        stream::iter(batches).map(move |batch| batch.read(self.clone())).buffered(READS_AT_ONCE)
+        let loaded = stream::iter(batches).map(move |batch| batch.load(self.clone())).buffered(READS_AT_ONCE);
+        stream::try_unfold((loaded, BlockReader::default()), |(mut loaded, mut blocks)| async move {
+            let Some(batch) = loaded.try_next().await? else { return Ok(None) };
+            Ok(Some((batch.assemble(&mut blocks).await?, (loaded, blocks))))
+        })
+    }
+}
+
+impl MediaPart {
+    pub(super) fn add_stored(&mut self, samples: &[ClipSample]) {
+        self.samples.extend(samples.iter().map(|stored| stored.sample));
+        self.pieces.extend(file_ranges(samples).into_iter().map(Piece::Stored));
+    }
+
+    pub(super) fn append(&mut self, next: Self) {
+        self.samples.extend(next.samples);
+        self.pieces.extend(next.pieces);
     }
 }
 
@@ -107,7 +141,17 @@ impl Piece {
         match self {
             Self::Generated(bytes) => bytes.len() as u64,
             Self::Stored(range) => range.length,
+            Self::Converted(_, range) => range.end - range.start,
         }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let owned = match self {
+            Self::Generated(bytes) => bytes.len(),
+            Self::Stored(_) => 0,
+            Self::Converted(block, _) => block.memory_bytes(),
+        };
+        size_of::<Self>() + owned
     }
 
     /// Returns a part of the piece. `range` must be inside it.
@@ -119,6 +163,9 @@ impl Piece {
                 length: range.end - range.start,
                 ..*whole
             }),
+            Self::Converted(block, whole) => {
+                Self::Converted(block.clone(), whole.start + range.start..whole.start + range.end)
+            }
         }
     }
 
@@ -143,7 +190,12 @@ impl Batch {
 
     /// Widens the window to a piece, unless one read could not serve it.
     fn cover(&mut self, piece: &Piece) -> bool {
-        let &Piece::Stored(FileRange { segment, offset, length }) = piece else { return true };
+        let stored = match piece {
+            Piece::Generated(_) => None,
+            Piece::Stored(range) => Some(*range),
+            Piece::Converted(block, _) => block.newest_input(),
+        };
+        let Some(FileRange { segment, offset, length }) = stored else { return true };
         let window = match &self.window {
             None => offset..offset + length,
             Some((own, window)) if *own == segment => window.start.min(offset)..window.end.max(offset + length),
@@ -156,15 +208,40 @@ impl Batch {
         fits
     }
 
-    async fn read(self, files: MediaFiles) -> Result<Bytes, ArchiveError> {
-        let (start, stored) = match self.window {
-            Some((segment, window)) => (window.start, files.segments[segment].read(window).await?),
-            None => (0, Vec::new()),
+    async fn load(self, files: MediaFiles) -> Result<LoadedBatch, ArchiveError> {
+        let stored = match self.window.clone() {
+            Some((segment, window)) => files.segments[segment].read(window).await?,
+            None => Vec::new(),
         };
-        let slices = self.pieces.iter().map(|piece| match piece {
-            Piece::Generated(bytes) => &bytes[..],
-            Piece::Stored(range) => &stored[(range.offset - start) as usize..][..range.length as usize],
-        });
-        Ok(slices.collect::<Vec<_>>().concat().into())
+        Ok(LoadedBatch { batch: self, stored: stored.into(), files })
+    }
+}
+
+impl LoadedBatch {
+    async fn assemble(&self, blocks: &mut BlockReader) -> Result<Bytes, ArchiveError> {
+        let mut slices = Vec::new();
+        for piece in &self.batch.pieces {
+            slices.push(match piece {
+                Piece::Generated(bytes) => bytes.clone(),
+                Piece::Stored(range) => self.read(*range).await?,
+                Piece::Converted(block, range) => {
+                    // The input is kept, and a slice would keep the whole window with it.
+                    let copy = async |input| Ok(Bytes::copy_from_slice(&self.read(input).await?));
+                    blocks.encode(block, copy).await?.slice(range.start as usize..range.end as usize)
+                }
+            });
+        }
+        Ok(slices.concat().into())
+    }
+
+    /// Only the earlier input of converted audio can lie outside the window.
+    async fn read(&self, FileRange { segment, offset, length }: FileRange) -> Result<Bytes, ArchiveError> {
+        match &self.batch.window {
+            Some((own, window)) if *own == segment && window.start <= offset && offset + length <= window.end => {
+                let start = (offset - window.start) as usize;
+                Ok(self.stored.slice(start..start + length as usize))
+            }
+            _ => Ok(self.files.segments[segment].read(offset..offset + length).await?.into()),
+        }
     }
 }

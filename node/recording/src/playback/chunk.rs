@@ -3,15 +3,18 @@
 use std::ops::Range;
 
 use axum::response::{IntoResponse as _, Response};
+use futures_util::future::{OptionFuture, join};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use weft_proto::limits::MP4_HEADERS_BYTES_MAX;
-use weft_proto::mp4::{self, BoxHeader, TrackEntry};
+use weft_proto::mp4::{self, BoxHeader, Movie, TrackEntry};
 use weft_proto::recording::{Chunk, ClipSample, FileRange};
 use weft_serve::session::permit::Permit;
 
+use super::aac::{LeadIn, OutputTracks};
 use super::body::{DownloadSlot, MediaFiles, Piece};
 use super::error::PlaybackError;
 use super::fragmented::fragment;
+use super::query::PlaybackAudio;
 use super::state::PlaybackState;
 use super::timeline::read_movie;
 use crate::archive::{ArchiveError, Gathered, LocatedSegment};
@@ -46,22 +49,38 @@ pub(super) async fn respond(
     state: &PlaybackState,
     chunk: &Chunk,
     content: ChunkContent,
+    audio: PlaybackAudio,
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
     let Gathered { found, missing } = state.archive.segment_at(&permit.path, chunk.file_micros).await?;
     let segment = found.ok_or_else(|| PlaybackError::not_found(&missing))?;
+    let mut files = vec![segment.clone()];
     let (pieces, content_type) = match content {
         ChunkContent::Init => {
-            (vec![Piece::Generated(mp4::init_of(&read_movie(&segment).await?.tracks, None))], "video/mp4")
+            let tracks = OutputTracks::new(&read_movie(&segment).await?.tracks, audio);
+            (vec![Piece::Generated(mp4::init_of(&tracks.entries, None))], "video/mp4")
         }
         ChunkContent::Fragments | ChunkContent::Keyframes => {
-            let (tracks, mut fragments) = stored_fragments(&segment, chunk).await?;
+            let movie = read_movie(&segment).await?;
+            let mut tracks = OutputTracks::new(&movie.tracks, audio);
+            // The stream's own time gives all files and playlists the same frames.
+            tracks.align(chunk.shift_micros.saturating_sub(movie.link.as_ref().map_or(0, |link| link.dts_micros)));
+            let converts = content == ChunkContent::Fragments && tracks.converts();
+            let lead_in = OptionFuture::from(converts.then(|| LeadIn::find(state, &permit.path, &segment, chunk)));
+            let (fragments, lead_in) = join(stored_fragments(&segment, movie, chunk), lead_in).await;
+            let mut fragments = fragments?;
             if content == ChunkContent::Keyframes {
-                fragments = vec![keyframes(fragments.concat(), &tracks)];
+                fragments = vec![keyframes(fragments.concat(), &tracks.entries)];
             }
-            let numbered = (1..).zip(fragments.iter().filter(|samples| !samples.is_empty()));
-            (numbered.flat_map(|(number, samples)| fragment(number, &tracks, samples)).collect(), "video/mp4")
+            if let Some(lead_in) = lead_in.flatten() {
+                // Their output belongs to the previous chunk.
+                lead_in.fragments.iter().for_each(|samples| drop(tracks.push(samples)));
+                files.push(lead_in.segment);
+            }
+            let parts: Vec<_> = fragments.iter().map(|samples| tracks.push(samples)).collect();
+            let numbered = (1..).zip(parts.into_iter().filter(|part| !part.samples.is_empty()));
+            (numbered.flat_map(|(number, part)| fragment(number, &tracks.entries, part)).collect(), "video/mp4")
         }
         ChunkContent::Packets => {
             // Each chunk must begin with the tables (RFC 8216 section 3.2).
@@ -72,7 +91,7 @@ pub(super) async fn respond(
         }
     };
     let length = [(CONTENT_LENGTH, pieces.iter().map(Piece::length).sum::<u64>())];
-    let body = slot.stream(permit, MediaFiles::new([segment]).read(pieces));
+    let body = slot.stream(permit, MediaFiles::new(files).read(pieces));
     Ok(([(CONTENT_TYPE, content_type), (CACHE_CONTROL, "private, max-age=3600")], length, body).into_response())
 }
 
@@ -90,13 +109,13 @@ fn keyframes(samples: Vec<ClipSample>, tracks: &[TrackEntry]) -> Vec<ClipSample>
     kept
 }
 
-/// Returns the file's tracks, and the chunk's samples in each stored fragment.
-async fn stored_fragments(
+/// Returns the chunk's samples in each stored fragment.
+pub(super) async fn stored_fragments(
     segment: &LocatedSegment,
+    mut movie: Movie,
     chunk: &Chunk,
-) -> Result<(Vec<TrackEntry>, Vec<Vec<ClipSample>>), ArchiveError> {
+) -> Result<Vec<Vec<ClipSample>>, ArchiveError> {
     let changed = || ArchiveError::Failed(format!("{} has changed since it was listed", segment.summary.file));
-    let mut movie = read_movie(segment).await?;
     let mut reader = BoxReader { segment, end: chunk.bytes.end, window: (0, Vec::new()) };
     let (mut fragments, mut offset, mut moof) = (Vec::new(), chunk.bytes.start, None);
     while offset < chunk.bytes.end {
@@ -113,7 +132,7 @@ async fn stored_fragments(
         }
         offset = content.end;
     }
-    Ok((movie.tracks, fragments))
+    Ok(fragments)
 }
 
 impl BoxReader<'_> {

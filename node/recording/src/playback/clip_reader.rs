@@ -6,7 +6,9 @@ use weft_proto::mp4::{Movie, Sample, TrackEntry};
 use weft_proto::recording::{Clip, ClipSample, PlacedSegment, Span};
 use weft_proto::wire::recording::StoredFragment;
 
-use super::body::MediaFiles;
+use super::aac::OutputTracks;
+use super::body::{MediaFiles, MediaPart};
+use super::query::PlaybackAudio;
 use super::timeline::read_movie;
 use crate::archive::{ArchiveError, LocatedSegment};
 
@@ -17,7 +19,7 @@ const RUN_START_FRAGMENTS_MAX: usize = 64;
 pub(super) struct ClipReader {
     segments: Vec<PlacedSegment<LocatedSegment>>,
     /// The tracks at the start. They describe the samples of all segments.
-    pub(super) tracks: Vec<TrackEntry>,
+    pub(super) tracks: OutputTracks,
     pub(super) duration_micros: i64,
     clip: Clip,
     /// The number of segments that have been opened.
@@ -41,9 +43,11 @@ impl ClipReader {
     pub(super) async fn open(
         span: &Span<'_, LocatedSegment>,
         new_clip: fn(&[TrackEntry], i64) -> Clip,
+        audio: PlaybackAudio,
     ) -> Result<Self, ArchiveError> {
         let (tracks, (segments, duration_micros)) = (read_movie(span.first()).await?.tracks, span.layout());
         let clip = new_clip(&tracks, duration_micros);
+        let tracks = OutputTracks::new(&tracks, audio);
         Ok(Self { segments, tracks, duration_micros, clip, opened: 0, cursor: None })
     }
 
@@ -61,7 +65,17 @@ impl ClipReader {
     }
 
     /// The samples of the next fragment that has any; `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<ClipSample>>, ArchiveError> {
+    pub(super) async fn next(&mut self) -> Result<Option<MediaPart>, ArchiveError> {
+        while let Some(samples) = self.next_selected().await? {
+            let part = self.tracks.push(&samples);
+            if !part.samples.is_empty() {
+                return Ok(Some(part));
+            }
+        }
+        Ok(Some(self.tracks.finish()).filter(|rest| !rest.samples.is_empty()))
+    }
+
+    async fn next_selected(&mut self) -> Result<Option<Vec<ClipSample>>, ArchiveError> {
         while !self.clip.is_complete() {
             let Some(samples) = self.next_fragment().await? else { break };
             let index = self.opened - 1;

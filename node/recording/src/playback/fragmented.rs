@@ -6,10 +6,10 @@ use bytes::Bytes;
 use futures_util::{TryStreamExt as _, stream};
 use hyper::header::{ACCEPT_RANGES, CONTENT_TYPE};
 use weft_proto::mp4::{self, TrackEntry};
-use weft_proto::recording::{Clip, ClipSample, Span, file_ranges};
+use weft_proto::recording::{Clip, Span};
 use weft_serve::session::permit::Permit;
 
-use super::body::{DownloadSlot, Piece};
+use super::body::{DownloadSlot, MediaPart, Piece};
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
 use super::request::PlaybackRequest;
@@ -27,15 +27,15 @@ pub(super) async fn respond(
     permit: Permit,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
-    let mut reader = ClipReader::open(span, Clip::fragmented).await?;
-    let samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
+    let mut reader = ClipReader::open(span, Clip::fragmented, request.audio(&permit.path)?).await?;
+    let part = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
     let headers = [(CONTENT_TYPE, "video/mp4"), (ACCEPT_RANGES, "none")];
     if request.is_head() {
         // A stream has no length, whereas an empty body would be announced as one of zero bytes.
         return Ok((headers, Body::from_stream(stream::empty::<Result<Bytes, ArchiveError>>())).into_response());
     }
-    let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks, Some(reader.duration_micros)))];
-    first.extend(fragment(1, &reader.tracks, &samples));
+    let mut first = vec![Piece::Generated(mp4::init_of(&reader.tracks.entries, Some(reader.duration_micros)))];
+    first.extend(fragment(1, &reader.tracks.entries, part));
     // Damage that is found before the headers are sent can still be reported as a gap.
     let mut sequence = 1;
     look_ahead(&mut reader, &mut sequence, &mut first).await?;
@@ -50,19 +50,20 @@ pub(super) async fn respond(
     Ok((headers, body).into_response())
 }
 
-/// Returns the boxes and the media of one fragment. `samples` must be sorted by track.
-pub(super) fn fragment(sequence: u32, tracks: &[TrackEntry], samples: &[ClipSample]) -> Vec<Piece> {
-    let head = Piece::Generated(mp4::fragment_head(sequence, tracks, samples));
-    [head].into_iter().chain(file_ranges(samples).into_iter().map(Piece::Stored)).collect()
+/// Returns the boxes and the media of one fragment. The samples must be sorted by track.
+pub(super) fn fragment(sequence: u32, tracks: &[TrackEntry], part: MediaPart) -> Vec<Piece> {
+    let head = Piece::Generated(mp4::fragment_head(sequence, tracks, &part.samples));
+    [head].into_iter().chain(part.pieces).collect()
 }
 
 async fn look_ahead(reader: &mut ClipReader, sequence: &mut u32, pieces: &mut Vec<Piece>) -> Result<(), ArchiveError> {
     let mut count = 0;
     while count < LOOKAHEAD_SAMPLES
-        && let Some(samples) = reader.next().await?
+        && let Some(part) = reader.next().await?
     {
-        (*sequence, count) = (sequence.wrapping_add(1), count + samples.len());
-        pieces.extend(fragment(*sequence, &reader.tracks, &samples));
+        *sequence = sequence.wrapping_add(1);
+        count += part.samples.len();
+        pieces.extend(fragment(*sequence, &reader.tracks.entries, part));
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The playback server: lists and serves recordings over HTTP, from any node for the whole cluster.
 //!
 //! It reads through the [`Archive`](crate::archive::Archive) and never learns where a segment is. Samples are copied,
-//! never parsed.
+//! never parsed, unless the client asks for converted audio.
 //!
 //! | File | Job |
 //! |---|---|
@@ -16,7 +16,9 @@
 //! | `playlist`, `chunk` | `GET /get` as HLS: the playlists; their media |
 //! | `scan`, `session` | Find the chunks of a file; admit a playlist's requests by a token |
 //! | `clip_reader`, `body` | Find the samples of a span; stream them from their files |
+//! | `aac` | Converts PCM tracks for `audio=aac` |
 
+mod aac;
 mod audit;
 mod body;
 mod chunk;

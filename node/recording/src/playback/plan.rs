@@ -14,11 +14,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use weft_proto::mp4;
-use weft_proto::recording::{Clip, Span, file_ranges};
+use weft_proto::recording::{Clip, Span};
 
 use super::body::Piece;
 use super::clip_reader::ClipReader;
 use super::error::PlaybackError;
+use super::query::PlaybackAudio;
 use crate::archive::LocatedSegment;
 use crate::limits::{PLAYBACK_MP4_HEADERS_MAX, PLAYBACK_MP4_SAMPLES_MAX, PLAYBACK_PLANS_BYTES_MAX};
 
@@ -34,9 +35,11 @@ pub(super) struct PlanCache {
 
 /// The pieces of one file.
 pub(super) struct FilePlan {
-    /// A digest of the span's layout.
+    /// A digest of the span's layout and the choice of audio.
     key: String,
     pieces: Vec<Piece>,
+    /// Small plans count as 64 KB, which limits their number.
+    memory_bytes: usize,
     pub(super) length: u64,
     /// A strong validator, with its quotes.
     pub(super) etag: String,
@@ -50,32 +53,37 @@ impl PlanCache {
     }
 
     /// Returns the kept plan of a span, or looks up all its samples.
-    pub(super) async fn plan(&self, span: &Span<'_, LocatedSegment>) -> Result<Arc<FilePlan>, PlaybackError> {
+    pub(super) async fn plan(
+        &self,
+        span: &Span<'_, LocatedSegment>,
+        audio: PlaybackAudio,
+    ) -> Result<Arc<FilePlan>, PlaybackError> {
         let (segments, duration_micros) = span.layout();
         let placements = segments.iter().map(|placed| {
             let summary = &placed.segment.summary;
             format!("{} {} {}\n", summary.file, summary.start_micros, placed.shift_micros)
         });
-        let key = digest(placements.chain([duration_micros.to_string()]));
+        let key = digest(placements.chain([format!("{duration_micros} {audio:?}")]));
         if let Some(kept) = self.kept.lock().iter().find(|kept| kept.key == key) {
             return Ok(kept.clone());
         }
         let _turn = self.planners.acquire().await;
-        let mut reader = ClipReader::open(span, Clip::plain).await?;
-        let mut samples = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
+        let mut reader = ClipReader::open(span, Clip::plain, audio).await?;
+        let mut media = reader.next().await?.ok_or(PlaybackError::NoSegments)?;
         while let Some(more) = reader.next().await? {
-            if samples.len() + more.len() > PLAYBACK_MP4_SAMPLES_MAX {
+            if media.samples.len() + more.samples.len() > PLAYBACK_MP4_SAMPLES_MAX {
                 return Err(PlaybackError::TooLong);
             }
-            samples.extend(more);
+            media.append(more);
         }
-        let head = mp4::file_head(&reader.tracks, &samples);
+        let head = mp4::file_head(&reader.tracks.entries, &media.samples);
         // The header has the time and size of every sample. File names are left out, because nodes may differ in them.
         let etag = format!("\"{}\"", digest([&span.interval().start.to_be_bytes()[..], &head[..]]));
         let mut pieces = vec![Piece::Generated(head)];
-        pieces.extend(file_ranges(&samples).into_iter().map(Piece::Stored));
+        pieces.extend(media.pieces);
         let length = pieces.iter().map(Piece::length).sum();
-        Ok(Arc::new(FilePlan { key, pieces, length, etag, settled_date: reader.settled_date() }))
+        let memory_bytes = pieces.iter().map(Piece::memory_bytes).sum::<usize>().max(64 << 10);
+        Ok(Arc::new(FilePlan { key, pieces, memory_bytes, length, etag, settled_date: reader.settled_date() }))
     }
 
     /// Keeps a plan for later requests. Its files must not grow inside its interval any more.
@@ -85,7 +93,7 @@ impl PlanCache {
             return;
         }
         plans.push_back(plan.clone());
-        while plans.iter().map(|kept| kept.memory_bytes()).sum::<usize>() > PLAYBACK_PLANS_BYTES_MAX {
+        while plans.iter().map(|kept| kept.memory_bytes).sum::<usize>() > PLAYBACK_PLANS_BYTES_MAX {
             plans.pop_front();
         }
         let key = plan.key.clone();
@@ -107,11 +115,6 @@ impl FilePlan {
             let shared = start.max(range.start)..end.min(range.end);
             (!shared.is_empty()).then(|| piece.slice(shared.start - start..shared.end - start))
         })
-    }
-
-    /// Small plans count as 64 KB, which limits their number.
-    fn memory_bytes(&self) -> usize {
-        (self.pieces[0].length() as usize + self.pieces.len() * size_of::<Piece>()).max(64 << 10)
     }
 }
 

@@ -12,8 +12,10 @@ use weft_config::record::RecordConfig;
 use weft_proto::mp4::{self, Mp4Demuxer};
 use weft_proto::recording::{Chunk, RecordedPlaylist, RecordingFormat, runs};
 
+use super::aac::OutputTracks;
 use super::body::DownloadSlot;
 use super::error::PlaybackError;
+use super::query::PlaybackAudio;
 use super::scan;
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
@@ -41,6 +43,7 @@ pub(super) async fn respond(
     session: &PlaylistSession<'_>,
     config: &RecordConfig,
     kind: PlaylistKind,
+    audio: PlaybackAudio,
 ) -> Result<Response, PlaybackError> {
     let slot = DownloadSlot::take(state)?;
     // Taken before the search, so that a slow one does not make a growing file look finished.
@@ -76,7 +79,7 @@ pub(super) async fn respond(
     let text = match kind {
         PlaylistKind::Media => media(&playlist, session, format, has_ended),
         PlaylistKind::Multivariant => {
-            let codecs = if format == RecordingFormat::Fmp4 { codecs(first).await } else { None };
+            let codecs = if format == RecordingFormat::Fmp4 { codecs(first, audio).await } else { None };
             let codecs = codecs.map(|codecs| format!(",CODECS=\"{codecs}\"")).unwrap_or_default();
             let (bandwidth, query) = (playlist.peak_bits_per_second().max(1), &session.query);
             format!("#EXTM3U\n#EXT-X-STREAM-INF:BANDWIDTH={bandwidth}{codecs}\nplaylist.m3u8?{query}\n")
@@ -101,8 +104,9 @@ fn media(
 }
 
 /// The `CODECS` of an MP4 segment, if all its tracks have a name. Without it, players inspect the media.
-async fn codecs(segment: &LocatedSegment) -> Option<String> {
-    let (tracks, mut demuxer) = (read_movie(segment).await.ok()?.tracks, Mp4Demuxer::new());
+async fn codecs(segment: &LocatedSegment, audio: PlaybackAudio) -> Option<String> {
+    let tracks = OutputTracks::new(&read_movie(segment).await.ok()?.tracks, audio).entries;
+    let mut demuxer = Mp4Demuxer::new();
     demuxer.push(&mp4::init_of(&tracks, None)).ok()?;
     let names: Vec<String> = demuxer.tracks().filter_map(|track| mp4::rfc6381(&track?.codec)).collect();
     (names.len() == tracks.len()).then(|| names.join(","))

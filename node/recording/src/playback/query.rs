@@ -22,6 +22,14 @@ pub(super) enum DownloadFormat {
     Playlist,
 }
 
+/// The audio that is served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PlaybackAudio {
+    Original,
+    /// G.711 and LPCM are converted to AAC.
+    Aac,
+}
+
 /// `start` and `end` of `/list`; either may be left out.
 pub(super) fn list_interval(query: &str) -> Result<Range<i64>, PlaybackError> {
     Ok(time(query, "start")?.unwrap_or(i64::MIN)..time(query, "end")?.unwrap_or(i64::MAX))
@@ -59,6 +67,15 @@ pub(super) fn download_format(query: &str) -> Result<DownloadFormat, PlaybackErr
         "mp4" => Ok(DownloadFormat::Mp4),
         "hls" => Ok(DownloadFormat::Playlist),
         _ => Err(PlaybackError::BadRequest("invalid format: expected fmp4, mp4 or hls".into())),
+    }
+}
+
+/// `audio` of `/get`, and of the URLs in its playlists.
+pub(super) fn audio(query: &str) -> Result<PlaybackAudio, PlaybackError> {
+    match query_value(query, "audio").unwrap_or_default().as_str() {
+        "" | "original" => Ok(PlaybackAudio::Original),
+        "aac" => Ok(PlaybackAudio::Aac),
+        _ => Err(PlaybackError::BadRequest("invalid audio: expected aac or original".into())),
     }
 }
 

@@ -19,6 +19,7 @@ use weft_proto::credentials::ClientCredentials;
 use weft_proto::id::PathName;
 use weft_proto::query::query_value;
 use weft_proto::recording::{RecordingFormat, Span};
+use weft_serve::audit::AuditResult;
 use weft_serve::auth::{Action, Credentials};
 use weft_serve::http::{self, Arrival, HttpHandler};
 use weft_serve::io::telemetry::refusals::RefusedClient;
@@ -30,7 +31,7 @@ use weft_serve::session::permit::{Permit, PermitRequest, Refusal, Role};
 use super::chunk::{self, ChunkContent};
 use super::error::PlaybackError;
 use super::playlist::{self, PlaylistKind};
-use super::query::DownloadFormat;
+use super::query::{DownloadFormat, PlaybackAudio};
 use super::session::PlaylistSession;
 use super::state::PlaybackState;
 use super::timeline::{EXPOSED_HEADERS, PathTimeline, date, interval_headers, name_missing};
@@ -137,14 +138,17 @@ impl PlaybackHandler {
     }
 
     pub(super) async fn get(&self, request: &PlaybackRequest, permit: Permit) -> Result<Response, PlaybackError> {
-        let Some(event) = audit::event(request, &permit) else { return self.footage(request, permit).await };
+        let Some(mut event) = audit::event(request, &permit) else { return self.footage(request, permit).await };
         // A client that leaves before the response has seen nothing.
         let outcome = self.footage(request, permit).await;
-        self.services.audit.begin(event).finish(outcome)
+        event.result = AuditResult::of(outcome.is_ok());
+        self.services.audit.record(&event);
+        outcome
     }
 
     async fn footage(&self, request: &PlaybackRequest, permit: Permit) -> Result<Response, PlaybackError> {
         let (format, policy) = (query::download_format(request.query())?, query::gap_policy(request.query())?);
+        query::audio(request.query())?;
         if format == DownloadFormat::Playlist {
             let interval = query::playlist_interval(request.query())?;
             self.check_known(&permit.path).await?;
@@ -175,11 +179,15 @@ impl PlaybackHandler {
     async fn playlist(
         &self,
         request: &PlaybackRequest,
-        session: PlaylistSession<'_>,
+        mut session: PlaylistSession<'_>,
         kind: PlaylistKind,
     ) -> Result<Response, PlaybackError> {
         let config = request.config.record(&session.permit.path);
-        around_damage(async || playlist::respond(&self.state, &session, config, kind).await).await
+        let audio = request.audio(&session.permit.path)?;
+        if audio == PlaybackAudio::Aac {
+            session.query.push_str("&audio=aac");
+        }
+        around_damage(async || playlist::respond(&self.state, &session, config, kind, audio).await).await
     }
 
     async fn check_known(&self, path: &PathName) -> Result<(), PlaybackError> {
@@ -190,9 +198,12 @@ impl PlaybackHandler {
     async fn chunk(&self, request: &PlaybackRequest, content: ChunkContent) -> Result<Response, PlaybackError> {
         let session = self.session(request).await?;
         let chunk = session.chunk(request.query())?;
-        let event = audit::chunk_event(request, &session.permit);
-        let outcome = chunk::respond(&self.state, &chunk, content, session.permit).await;
-        self.services.audit.begin(event).finish(outcome)
+        let audio = request.audio(&session.permit.path)?;
+        let mut event = audit::chunk_event(request, &session.permit);
+        let outcome = chunk::respond(&self.state, &chunk, content, audio, session.permit).await;
+        event.result = AuditResult::of(outcome.is_ok());
+        self.services.audit.record(&event);
+        outcome
     }
 
     pub(super) async fn session(&self, request: &PlaybackRequest) -> Result<PlaylistSession<'_>, PlaybackError> {
@@ -242,6 +253,13 @@ impl PlaybackRequest {
                 .insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
         }
         response
+    }
+
+    /// The audio that the client has asked for, unless the path rules conversion out.
+    pub(super) fn audio(&self, path: &PathName) -> Result<PlaybackAudio, PlaybackError> {
+        let wanted = query::audio(self.query())?;
+        let converts = self.config.path(path).is_none_or(|(_, path)| path.audio.converts);
+        Ok(if converts { wanted } else { PlaybackAudio::Original })
     }
 
     pub(super) fn is_head(&self) -> bool {

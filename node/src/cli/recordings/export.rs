@@ -31,6 +31,9 @@ pub(in crate::cli) struct ExportArgs {
     /// The playback server of any node [default: that of the node at --api]
     #[arg(long, value_name = "URL", env = "WEFT_PLAYBACK")]
     playback: Option<Url>,
+    /// With aac, convert G.711 and LPCM, which many players lack
+    #[arg(long, value_name = "CODEC", value_parser = ["original", "aac"], default_value = "original")]
+    audio: String,
     /// Replace the file if it exists
     #[arg(long)]
     force: bool,
@@ -47,7 +50,7 @@ struct RecordedSpan {
 }
 
 pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientError> {
-    let ExportArgs { path, output, .. } = args;
+    let ExportArgs { path, output, audio, .. } = args;
     if !args.force && output.exists() {
         return Err(ApiClientError::Wrong(format!("{} exists: add --force to replace it", output.display())));
     }
@@ -62,7 +65,7 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
         serde_json::from_slice(&listed).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
     let (RecordedSpan { start, duration, gaps }, rest) =
         spans.split_first().ok_or_else(|| ApiClientError::Wrong("no recording segments found".into()))?;
-    let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4&gaps=skip");
+    let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4&gaps=skip&audio={audio}");
     let bytes = save(api, &server, &target, args)?;
     let skipped: f64 = gaps.iter().map(|gap| gap.duration).sum();
     let duration = duration - skipped;

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use super::Mp4Error;
 use super::boxes::find;
 use crate::bitstream::{aac, av1, flac, h264, h265, opus::OpusHead};
-use crate::media::{Ac3Config, Codec, H264Config, H265Config, MpegAudioConfig, OpusConfig, Vp8Config, Vp9Config};
+use crate::media::{
+    Ac3Config, Codec, H264Config, H265Config, LpcmConfig, MpegAudioConfig, OpusConfig, Vp8Config, Vp9Config,
+};
 
 /// Bytes before the boxes of a visual entry (section 12.1.3) and of an audio entry (section 12.2.3).
 const VISUAL: usize = 78;
@@ -67,6 +69,14 @@ pub(in crate::mp4) fn aac_config(sample_entry: &[u8]) -> Option<aac::AudioSpecif
         Ok(Ok((Codec::Aac(config), _))) => aac::AudioSpecificConfig::parse(&config.asc).ok(),
         _ => None,
     }
+}
+
+/// Parses a whole sample entry box of big-endian PCM (ISO/IEC 23003-5); `None` for other codecs.
+pub(in crate::mp4) fn pcm_config(sample_entry: &[u8], timescale: u32) -> Option<LpcmConfig> {
+    let entry = sample_entry.get(4..)?.strip_prefix(b"ipcm")?;
+    let &[_, _, _, _, 0, bit_depth @ (8 | 16 | 24)] = find(entry.get(AUDIO..)?, b"pcmC").ok()?? else { return None };
+    let channels = entry.get(17).copied().filter(|channels| *channels > 0)?;
+    Some(LpcmConfig { bit_depth, sample_rate: sample_rate(entry).unwrap_or(timescale), channels })
 }
 
 /// Returns the sample rate of an audio entry, which is limited to 65,535.

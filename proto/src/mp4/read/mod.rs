@@ -20,7 +20,7 @@ use crate::media::{Track, TrackId};
 use crate::time::ClockRate;
 pub use boxes::BoxHeader;
 use boxes::TO_THE_END;
-pub(super) use entry::aac_config;
+pub(super) use entry::{aac_config, pcm_config};
 pub use fragment::Sample;
 use init::TrackHeader;
 pub use movie::Movie;
