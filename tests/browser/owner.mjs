@@ -157,7 +157,7 @@ await run({
     await press('.tl-save');
     assert.equal(await page.$('.tl-secondary'), null, 'only administrators protect clips');
     await press('.tl-clip .tl-primary');
-    await sees('.tl-clip .tl-status', 'has started');
+    await sees('.tl-clip .tl-status', 'is downloaded');
     while (!readdirSync(downloads).some((file) => file.endsWith('.mp4'))) await new Promise((done) => { setTimeout(done, 100); });
     await shots('camera');
   },

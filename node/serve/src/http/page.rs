@@ -27,6 +27,7 @@ pub const TIMELINE: &str = concat!(
     include_str!("page/timeline/replay.js"),
     include_str!("page/timeline/ruler.js"),
     include_str!("page/timeline/preview.js"),
+    include_str!("page/timeline/download.js"),
     include_str!("page/timeline/clip.js"),
     include_str!("page/timeline/timeline.js"),
 );

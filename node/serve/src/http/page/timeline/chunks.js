@@ -47,7 +47,7 @@ class RecordedWindow {
   static async open(recordings, start, endOf, signal) {
     const interval = { start, end: endOf(start) };
     try {
-      const response = await recordings.ask('get', { ...Recordings.parameters(interval), format: 'hls' }, signal);
+      const response = await recordings.ask('get', { ...Recordings.parameters(interval), format: 'hls', audio: 'aac' }, signal);
       const target = (await response.text()).trim().split('\n').pop() || '';
       const opened = new RecordedWindow(new URL(target, response.url), interval);
       await opened.reload(signal);
@@ -115,26 +115,29 @@ const loadBytes = async (url, signal) => new Uint8Array(await (await Recordings.
 const CHUNKS_AHEAD_MAX = 4;
 
 /**
- * Passes chunks on. Fast playback needs several each second, so their media is then requested ahead.
+ * Passes chunks on. Fast playback needs several each second, and one from a distant node takes several round
+ * trips, so their media is requested ahead. At normal speed, the first has the link to itself.
  * @param {AsyncGenerator<RecordedChunk, void>} chunks
  * @param {() => number} rate
  * @param {AbortSignal} signal
  * @returns {AsyncGenerator<LoadingChunk, void>}
  */
 async function* loadAhead(chunks, rate, signal) {
+  let aheadMin = 1;
+  const ahead = () => Math.min(Math.max(rate(), aheadMin), CHUNKS_AHEAD_MAX);
   const request = async () => {
     const { value: chunk } = await chunks.next();
     if (!chunk) return null;
     const url = new URL(chunk.url);
     if (rate() >= KEYFRAME_RATE) url.pathname = url.pathname.replace(/chunk\.mp4$/, 'keyframes.mp4');
-    const early = chunk.map && rate() > 1 ? loadBytes(url, signal) : null;
+    const early = chunk.map && ahead() > 1 ? loadBytes(url, signal) : null;
     early?.catch(() => {});
     return { ...chunk, media: () => early || loadBytes(url, signal) };
   };
   /** @type {ReturnType<typeof request>[]} */
   const pending = [];
   for (;;) {
-    while (pending.length < Math.min(rate(), CHUNKS_AHEAD_MAX)) {
+    while (pending.length < ahead()) {
       pending.push(request());
       // The failure is reported when the chunk has its turn.
       pending[pending.length - 1].catch(() => {});
@@ -142,6 +145,7 @@ async function* loadAhead(chunks, rate, signal) {
     const chunk = await pending.shift();
     if (!chunk) return;
     yield chunk;
+    aheadMin = 2;
   }
 }
 

@@ -13,11 +13,12 @@ class ClipEditor {
   #shade = element('div', 'tl-shade');
   #button = element('button', 'tl-primary');
   #status = element('p', 'tl-status', { role: 'status' });
+  #file = new ClipDownload();
   #isBusy = false;
   overlay = element('div', 'tl-selection', { hidden: '' }, this.#shade, this.#handles.start, this.#handles.end);
   form = element('form', 'tl-form tl-clip', { hidden: '', 'aria-label': 'Clip' },
     element('label', '', {}, element('span', '', {}, 'From'), this.#fields.start),
-    element('label', '', {}, element('span', '', {}, 'To'), this.#fields.end), this.#button, this.#status);
+    element('label', '', {}, element('span', '', {}, 'To'), this.#fields.end), this.#button, this.#status, this.#file.root);
 
   /**
    * @param {Recordings} recordings
@@ -130,25 +131,26 @@ class ClipEditor {
   }
 
   /**
-   * Hands the file to the browser's downloads, and returns what the viewer should know about it.
+   * Downloads the file, and returns what the viewer should know about it.
    * @param {Interval} interval
    */
   async #download(interval) {
     const parameters = Recordings.parameters(interval);
     const link = await this.recordings.ask('link', parameters);
-    const url = new URL(`get?${(await link.json()).query}&${new URLSearchParams(parameters)}&gaps=skip`, link.url);
+    const url = new URL(`get?${(await link.json()).query}&${new URLSearchParams(parameters)}&gaps=skip&audio=aac`, link.url);
     const headers = await ClipEditor.#chooseFormat(url);
     if (!headers) return 'Nothing is recorded in this interval.';
     const [start, end] = ['weft-start', 'weft-end'].map((name) => Date.parse(headers.get(name) || ''));
-    const download = `${this.name}_${localDate(start)}.mp4`.replace(/[/:]/g, '-');
-    element('a', '', { href: url.href, download }).click();
+    const name = `${this.name}_${localDate(start)}.mp4`.replace(/[/:]/g, '-');
+    this.#status.textContent = 'Downloading…';
+    const outcome = await this.#file.save(url, name, Number(headers.get('content-length')));
     const rest = this.recordings.footage.find((one) => Math.min(one.end, interval.end) - Math.max(one.start, end) > 5 * SECOND);
     if (rest) {
       this.#set({ start: Math.ceil(end / SECOND) * SECOND, end: interval.end });
       return `The file ends at ${DATE_FORMATS.second.format(end)}, where the tracks change. Download again for the rest.`;
     }
     const gaps = Number(headers.get('weft-gap-count'));
-    return `The download has started.${gaps ? ` It skips ${gaps === 1 ? 'one gap' : `${gaps} gaps`}.` : ''}`;
+    return `${outcome}${gaps ? ` It skips ${gaps === 1 ? 'one gap' : `${gaps} gaps`}.` : ''}`;
   }
 
   /** Sets the first format that the server can deliver, and returns its headers. Plain MP4 is limited in length. */

@@ -72,8 +72,9 @@ class Recordings {
    */
   ask(route, parameters, signal) {
     const url = this.url(route);
-    // The page's own query may have a session of the live stream.
+    // The page's own query may have a session of the live stream, and its choice of audio.
     url.searchParams.delete('session');
+    url.searchParams.delete('audio');
     for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
     return Recordings.fetch(url, { headers: this.headers(), signal });
   }
