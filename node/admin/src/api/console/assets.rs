@@ -15,8 +15,8 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files!(
     "index.html" "icon.svg" "base.css" "views.css" "cameras.css" "actions.js" "api.js" "audit.js" "camera.js" "cameras.js" "change.js"
     "charts.js" "connection.js" "configuration.js" "details.js" "discovery.js" "dom.js" "fields.js" "footage.js" "format.js" "forwards.js" "links.js"
-    "lists.js" "loaded.js" "main.js" "overview.js" "path-form.js" "path-name.js" "problems.js" "retention.js" "route.js" "setup.js" "thumbnails.js"
-    "tiles.js" "topology.js" "users.js" "wall.js"
+    "lists.js" "loaded.js" "main.js" "overview.js" "path-form.js" "path-name.js" "playback.js" "problems.js" "retention.js" "route.js" "setup.js"
+    "thumbnails.js" "tiles.js" "topology.js" "users.js" "wall.js"
 );
 
 /// The files that the HLS page has too.

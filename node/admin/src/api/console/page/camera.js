@@ -12,6 +12,7 @@ import { editForwards } from './forwards.js';
 import { share } from './links.js';
 import { Loaded } from './loaded.js';
 import { editCamera, removeCamera, renameCamera } from './path-form.js';
+import { playbackOffer } from './playback.js';
 import { href, route, toQuery } from './route.js';
 import { menu } from './wall.js';
 
@@ -44,8 +45,9 @@ export function cameraPage(viewer, state, moreActions) {
       state || h('span.badge', { 'data-state': camera.ready ? 'live' : 'idle' }, camera.ready ? 'live' : 'offline'), recordingMark(camera),
       h('div.buttons.end', {}, cameraChoice(camera), !viewer.linkExpires && h('button', { onclick: () => share(camera, moment()) }, 'Share…'))),
     h('section.panel.camera', {}, timeline?.replay.isActive ? slot('replay') : picture(camera, timeline), timeline && !timeline.root.hidden && slot('timeline')),
+    viewer.isAdministrator && (!timeline || timeline.root.hidden) && playbackOffer(camera, closeCamera),
     viewer.isAdministrator && h('div.buttons.manage', {},
-      action('Settings', editCamera), action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
+      action('Settings', () => editCamera(name, camera.tracks)), action('Forwards', editForwards), action('Rename', renameCamera), action('Remove', removeCamera), moreActions),
   ];
 }
 

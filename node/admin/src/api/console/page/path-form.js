@@ -9,6 +9,7 @@ import { alert, h } from './dom.js';
 import { VERBATIM, checkbox, field, pair, textOf } from './fields.js';
 import { sentence } from './format.js';
 import { unusedPath } from './path-name.js';
+import { unplayableWarning } from './playback.js';
 import { retentionChanges, retentionFields, retentionOfNew } from './retention.js';
 import { href } from './route.js';
 
@@ -61,8 +62,8 @@ function sourceOf(form, before) {
   return typed.address.replace('://', () => `://${login}`);
 }
 
-/** Without a name, it adds a camera. */
-export async function editCamera(name = '') {
+/** Without a name, it adds a camera. `tracks` are the codecs that it sends now. */
+export async function editCamera(name = '', tracks = /** @type {string[]} */ ([])) {
   const edits = name ? await entryOf(name) : null;
   /** @type {Keys} */
   const keys = edits?.body ?? await get('v3/config/path-defaults/get');
@@ -116,6 +117,7 @@ export async function editCamera(name = '') {
           source.startsWith('onvif') && !name && h('p', {}, 'To move it or talk through it, give a user the permissions PTZ and Talk.'),
           form.has('clips') && !hasClips && !source.startsWith('onvif') && alert('warning', 'Only an ONVIF camera starts clips by itself.'),
           (form.has('record') || form.has('clips')) && form.has('sourceOnDemand') && isPulled && alert('warning', 'It is recorded only while somebody watches.'),
+          (form.has('record') || form.has('clips')) && unplayableWarning(trial?.tracks ?? tracks),
           recording.effects,
           !edits && retentionOfNew('Recordings', recording.changes),
         ],

@@ -7,6 +7,7 @@ import { dryRun, openChange, original } from './change.js';
 import { h } from './dom.js';
 import { checkbox, choice, field, pair } from './fields.js';
 import { count } from './format.js';
+import { START_PLAYBACK, isPlaybackOff, playbackEffect } from './playback.js';
 
 const UNITS = { d: 86400, h: 3600, m: 60, s: 1 };
 
@@ -55,13 +56,13 @@ export async function retentionChanges(form, keys) {
     // A stated value stays when the default changes.
     ...((starts || startsClips || secondsOf(recordDeleteAfter) !== secondsOf(keys.recordDeleteAfter)) && { recordDeleteAfter }),
   };
-  const needsPlayback = (record || startsClips) && Object.keys(changes).length > 0 && !(await get('v3/config/global/get')).playback;
+  const needsPlayback = (record || startsClips) && Object.keys(changes).length > 0 && await isPlaybackOff();
   const effects = [
     starts && h('p', {}, 'Recording starts.'),
     keys.record && !record && h('p', {}, 'Recording stops. What has been recorded stays until it expires.'),
-    needsPlayback && h('p', {}, 'This node starts its playback server, so that the timeline can play recordings. They are open to whoever has the permission playback.'),
+    needsPlayback && playbackEffect(),
   ];
-  return { changes, effects, steps: needsPlayback ? [{ method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } }] : [] };
+  return { changes, effects, steps: needsPlayback ? [START_PLAYBACK] : [] };
 }
 
 /** Describes the retention of paths that do not exist yet. The node's plan has that of the others. */

@@ -1,0 +1,42 @@
+// @ts-check
+// Explains why recordings cannot be played, and offers to turn playback on.
+
+/** @import { Camera, Child, Step } from './types.js' */
+import { get } from './api.js';
+import { openChange } from './change.js';
+import { alert, h } from './dom.js';
+import { Loaded } from './loaded.js';
+
+/** @type {Step} */
+export const START_PLAYBACK = { method: 'PATCH', path: 'v3/config/global/patch', body: { playback: true } };
+
+export const playbackEffect = () => h('p', {},
+  'This node starts its playback server, so that the timeline can play recordings. They are open to whoever has the permission playback.');
+
+export const isPlaybackOff = async () => !(await get('v3/config/global/get')).playback;
+
+/** @type {Loaded<boolean>} */
+const isOff = new Loaded();
+for (const event of ['changed', 'hashchange']) window.addEventListener(event, () => isOff.clear());
+
+/**
+ * For administrators, on the page of a camera without a timeline.
+ * @type {(camera: Camera, onStarted: () => void) => Child}
+ */
+export function playbackOffer({ name, recording }, onStarted) {
+  if (!['recording', 'stopped', 'waiting'].includes(recording) || !isOff.use(name, isPlaybackOff).value) return null;
+  const done = () => {
+    onStarted();
+    return 'Playback is on.';
+  };
+  const plan = async () => ({ steps: [START_PLAYBACK], effects: playbackEffect(), done });
+  const onclick = () => openChange({ title: 'Turn playback on?', verb: 'Turn on', fields: null, edits: null, plan });
+  return alert('notice', 'Its recordings have no timeline, because playback is off on this node. ', h('button', { onclick }, 'Turn playback on…'));
+}
+
+/** Warns of video that can be recorded, but that no browser plays from a file. */
+export function unplayableWarning(/** @type {string[]} */ tracks) {
+  const codec = tracks.find((track) => /^M-JPEG$|^MPEG.* Video$/.test(track));
+  return codec && alert('warning',
+    `Browsers cannot play recordings of ${codec}, so the timeline will show no video, and clips need a player such as VLC. Set the camera to H.264 if it has that.`);
+}
