@@ -2,7 +2,7 @@
 //!
 //! Reports are exchanged as JSON. Every field has a default, so that releases can add fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -146,6 +146,7 @@ impl StatusReporter {
         for path in config.paths.names().filter(|path| config.record(path).enabled) {
             paths.entry(path.to_string()).or_default();
         }
+        let silent = reports.missing.clone();
         for (holder, report) in reports.found {
             reports.missing.extend(report.inventory.is_none().then(|| holder.label.clone()));
             report.merge_into(&holder.label, &mut status, &mut paths);
@@ -163,9 +164,27 @@ impl StatusReporter {
         }
         status.paths =
             paths.into_iter().filter_map(|(name, path)| self.finish(&config, name, path, is_counted)).collect();
+        for path in status.paths.iter_mut().filter(|path| !silent.is_empty() && path.recorder.state == "waiting") {
+            if let Some(node) = self.possible_recorder(&path.name, &silent) {
+                let reason = Some(format!("{node} does not answer, and may be recording it"));
+                path.recorder = RecorderStatus { state: "unknown".to_owned(), reason, since: None };
+            }
+        }
         status.problems.sort_by_key(|problem| problem.severity);
         status.missing_nodes = reports.missing.into_iter().collect();
         Ok(status)
+    }
+
+    /// Finds the path's owner among these nodes, or an edge that is named as its source and so records it while cut off.
+    fn possible_recorder(&self, path: &str, nodes: &BTreeSet<String>) -> Option<String> {
+        let path = PathName::new(path).ok()?;
+        let rule = self.archive.cluster.source_rule(&path);
+        let state = self.archive.cluster.state().read();
+        let owner = state.paths().get(&path).and_then(|record| record.owner_node());
+        let may_record = |node| owner == Some(node) || state.is_edge(node) && rule.permits_path(&state, node, &path);
+        let found =
+            state.members().iter().find(|(node, member)| nodes.contains(&member.facts.name) && may_record(*node));
+        found.map(|(_, member)| member.facts.name.clone())
     }
 
     async fn storage(&self, bucket: &Arc<Bucket>) -> (StorageStatus, Option<Arc<StorageInventory>>) {

@@ -109,3 +109,23 @@ fn export_arrives_over_a_slow_uplink() {
     cluster.nodes[0].limit_bandwidth("shop", whole.len() as u64 * 8 / 15);
     assert!(export().body == whole);
 }
+
+#[test]
+fn state_is_unknown_while_the_edge_is_away() {
+    let _limit = Deadline::seconds(120);
+    let cameras = Cameras::start();
+    let mut cluster = Cluster::form_with_real_timers(&["a"]);
+    let shop = join_scoped(&mut cluster, &Setup::new("shop"));
+    add_path(&cluster, "lobby", &json!({"record": true}));
+    add_path(&cluster, "shop/door", &json!({"source": cameras.url("door"), "sourceNodes": ["shop"], "record": true}));
+    let wait_door = |cluster: &Cluster, state: &str| {
+        cluster.wait(state, |cluster| {
+            let status = cluster.nodes[0].get("/v3/recordings/status").unwrap_or_default();
+            status["paths"][0]["state"] == "waiting" && status["paths"][1]["state"] == state
+        });
+    };
+    wait_door(&cluster, "recording");
+    cluster.nodes[shop].terminate();
+    cluster.wait("the edge to be down", |cluster| cluster.sees(0, shop, "down"));
+    wait_door(&cluster, "unknown");
+}
