@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use weft_proto::bitstream::g711;
 use weft_proto::id::PathName;
-use weft_proto::media::{Kind, TrackId, Tracks, Unit};
+use weft_proto::media::{AudioLayout, Codec, G711Law, Kind, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::mp4::{self, Mp4Demuxer};
 use weft_proto::recording::{FileTemplate, RecordingEvent, RecordingFormat, RecordingOptions, RecordingSegmenter};
-use weft_proto::time::WallClock;
+use weft_proto::time::{ClockRate, WallClock};
 use weft_tests::clients::packets;
 use weft_tests::media::QUIET;
 use weft_tests::server::Server;
@@ -79,6 +80,21 @@ impl Footage {
     pub(super) fn then(mut self, later: Self) -> Self {
         self.0.extend(later.0);
         self
+    }
+
+    /// Replaces the audio by G.711. `signal` returns the sample for a timestamp at 8 kHz.
+    pub(super) fn with_g711(self, signal: fn(i64) -> i16) -> Self {
+        let codec = Codec::G711(G711Law::Mu, AudioLayout { sample_rate: 8000, channels: 1 });
+        let audio = Track { codec, clock_rate: ClockRate::new(8000).unwrap() };
+        let tracks = Tracks::new([self.0[0].1.get(TrackId(0)).unwrap().clone(), audio].into()).unwrap();
+        let frames = self.0.into_iter().map(|(unit, _)| unit).filter(|unit| unit.track == TrackId(0));
+        let units = frames.flat_map(|frame| {
+            let dts = frame.dts / 3600 * 320;
+            let payload = Payload::single((dts..dts + 320).map(|at| g711::compress(G711Law::Mu, signal(at))).collect());
+            let packet = Unit { track: TrackId(1), dts, pts: dts, random_access: true, payload, ..frame };
+            [frame, packet]
+        });
+        Self(units.map(|unit| (unit, tracks.clone())).collect())
     }
 
     pub(super) fn without_video(mut self) -> Self {
