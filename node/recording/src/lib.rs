@@ -48,5 +48,6 @@ mod write;
 
 pub use self::amount::Amount;
 pub use self::backup::RepairOutcome;
+pub use self::bucket::restore_registry;
 pub use self::local::has_footage;
 pub use self::service::{Recording, StorageCommandError};

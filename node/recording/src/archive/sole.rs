@@ -16,6 +16,13 @@ use crate::peers::serving_cores;
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Archive {
+    /// Returns `false` if a path's footage expires sooner in its storage than on a disk.
+    pub(crate) fn storage_suffices(&self, path: &PathName) -> bool {
+        let config = self.config();
+        let record = config.record(path);
+        record.upload_delete_after.zip(record.delete_after).is_none_or(|(stored, local)| stored >= local)
+    }
+
     /// Lists a node's segments from a start on that no storage and no other core node in service has whole, and as well protected.
     pub(crate) async fn unsaved_segments(
         &self,
@@ -29,9 +36,9 @@ impl Archive {
         let starts = &(rule.starts_near(first.start_micros).start..rule.starts_near(last.start_micros).end);
         let cores = serving_cores(&self.cluster);
         let mut others = self.holders(ArchiveScope::Cluster, Some(path));
-        others
-            .holders
-            .retain(|holder| holder.node != source.node && holder.node.is_none_or(|node| cores.contains(&node)));
+        others.holders.retain(|holder| {
+            holder.node != source.node && holder.node.map_or(self.storage_suffices(path), |node| cores.contains(&node))
+        });
         // A holder that does not respond counts as empty.
         let answers = others.ask(|holder| async move { holder.all_listed(path, starts.clone()).await }).await;
         let mut elsewhere: Vec<_> =

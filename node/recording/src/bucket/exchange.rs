@@ -13,7 +13,7 @@ use weft_cluster::membership::Cluster;
 use weft_cluster::ownership::NodeId;
 use weft_cluster::relay::CallingEdge;
 
-use super::{Bucket, Buckets, StorageRegistry};
+use super::{Bucket, Buckets, Claim, StorageRegistry};
 use crate::peers::{self, PendingResponse};
 
 const TICK: Duration = Duration::from_secs(1);
@@ -42,6 +42,7 @@ impl Buckets {
         let save = async {
             loop {
                 self.register_reached();
+                self.forget_moved();
                 self.save_registry().await;
                 sleep(TICK).await;
             }
@@ -53,8 +54,13 @@ impl Buckets {
                 self.exchange(&cluster, &cores).await;
                 let due = Instant::now() + pause;
                 pause = (pause * 2).min(if cluster.is_edge() { EDGE_PAUSE_MAX } else { CORE_PAUSE_MAX });
-                while Instant::now() < due && cores_to_ask(&cluster).len() == cores.len() {
+                let counts = (cores.len(), self.registry().0.len());
+                while Instant::now() < due {
                     sleep(TICK).await;
+                    if counts != (cores_to_ask(&cluster).len(), self.registry().0.len()) {
+                        pause = TICK;
+                        break;
+                    }
                 }
             }
         };
@@ -107,6 +113,12 @@ impl Buckets {
             if !theirs.0.is_empty() {
                 self.change_registry(|registry| registry.merge(theirs));
             }
+        }
+        for bucket in
+            self.searched().iter().filter(|bucket| cluster.is_edge() && bucket.last_claim() == Some(Claim::Foreign))
+        {
+            // A failure is reported as an outage.
+            let _ = bucket.current_claim().await;
         }
     }
 }

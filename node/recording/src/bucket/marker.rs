@@ -13,7 +13,7 @@ use tracing::{debug, info};
 use weft_base::text::sanitize;
 use weft_config::upload::UploadTarget;
 
-use super::{Bucket, Claim, CoreAccess};
+use super::{Bucket, BucketContext, Claim, CoreAccess};
 use crate::files::json;
 use crate::problems::ProblemKind;
 
@@ -63,6 +63,14 @@ pub(super) struct ClaimState {
     last: Mutex<Option<(Claim, Instant)>>,
     /// Held while the marker is read, so that concurrent queries share one request.
     reading: tokio::sync::Mutex<()>,
+}
+
+impl BucketContext {
+    /// An edge does not know the former members that a marker may name, so it also believes the core nodes.
+    pub(super) async fn owns(&self, target: &UploadTarget, marker: &StorageMarker) -> bool {
+        self.installation.owns(target, marker).await
+            || self.registry.load().0.values().any(|known| known.core_marker.as_ref() == Some(&marker.id))
+    }
 }
 
 impl Bucket {
@@ -148,7 +156,7 @@ impl Bucket {
             Err(error) => return Err(error),
         };
         let claim = match &marker {
-            Some(marker) if self.shared.installation.owns(&self.target, marker).await => Claim::Own,
+            Some(marker) if self.shared.owns(&self.target, marker).await => Claim::Own,
             Some(_) => Claim::Foreign,
             None => Claim::Unmarked,
         };

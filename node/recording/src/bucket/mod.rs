@@ -47,3 +47,4 @@ pub(crate) use self::registry::StorageRegistry;
 pub(crate) use self::relayed::CoreAccess;
 use self::set::BucketContext;
 pub(crate) use self::set::Buckets;
+pub use self::set::restore_registry;

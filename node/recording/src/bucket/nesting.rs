@@ -80,7 +80,7 @@ impl Bucket {
             let notes = found(self.get_small(&format!("{start}{NOTES_FILE}")).await)?;
             root = notes.and_then(|notes| json::parse(&notes).ok()).unwrap_or_default();
             let target = if folder.is_empty() { self.target.clone() } else { self.target.join(folder) };
-            root.is_own = self.shared.installation.owns(&target, &json::parse(&marker).unwrap_or_default()).await;
+            root.is_own = self.shared.owns(&target, &json::parse(&marker).unwrap_or_default()).await;
         }
         let root = Arc::new(root);
         self.inner_roots.0.lock().insert(folder.to_owned(), (root.clone(), Instant::now()));

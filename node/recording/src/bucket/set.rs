@@ -1,6 +1,7 @@
 //! The second storages that are open: those of the configuration, and earlier ones.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -125,6 +126,24 @@ impl Buckets {
         }
     }
 
+    /// Forgets an earlier storage that is down while a configured one has its marker. It has only got a new address.
+    pub(super) fn forget_moved(&self) {
+        let mut open = self.current();
+        let marker = |bucket: &Bucket| {
+            self.shared.files.memory.read(|known| known.markers.get(&bucket.target.identity()).cloned())
+        };
+        let has_successor =
+            |id| open.configured.iter().any(|new| new.check_up().is_ok() && marker(new).as_ref() == Some(&id));
+        let moved = open.earlier.iter().find(|old| old.check_up().is_err() && marker(old).is_some_and(has_successor));
+        if let Some(storage) = moved.map(|bucket| bucket.target.identity()) {
+            warn!(
+                storage,
+                "an earlier second storage is forgotten, because it is gone and a configured one has its marker"
+            );
+            open.update(&self.shared, |registry| registry.forget(&storage));
+        }
+    }
+
     pub(super) fn is_saved(&self) -> bool {
         self.saved.try_lock().is_some_and(|saved| Arc::ptr_eq(&saved, &self.shared.registry.load()))
     }
@@ -168,7 +187,6 @@ impl OpenBuckets {
         let config = self.config.clone();
         let configured = configured_targets(&config);
         let identities: BTreeSet<_> = configured.iter().map(|target| target.identity()).collect();
-        shared.files.memory.read(|known| forget_moved(&mut registry, &identities, &known.markers));
 
         let earlier =
             registry.remembered().filter(|(identity, known)| known.was_reached && !identities.contains(*identity));
@@ -197,12 +215,7 @@ impl OpenBuckets {
     }
 }
 
-/// An earlier storage with the marker of a configured one has only got a new address.
-fn forget_moved(registry: &mut StorageRegistry, configured: &BTreeSet<String>, markers: &BTreeMap<String, String>) {
-    let present: BTreeSet<_> = configured.iter().filter_map(|identity| markers.get(identity)).collect();
-    for (identity, marker) in markers {
-        if !configured.contains(identity) && present.contains(marker) {
-            registry.forget(identity);
-        }
-    }
+/// Writes the registry of second storages from a backup into a data folder. Blocks.
+pub fn restore_registry(registry: &[u8], data_dir: &Path) -> io::Result<()> {
+    json::write(&data_dir.join(REGISTRY_FILE), &json::parse::<StorageRegistry>(registry)?, ReadAccess::Owner)
 }

@@ -30,7 +30,7 @@ const UPLOAD_POLL: Duration = Duration::from_millis(500);
 
 pub(super) struct EvacuationJob {
     node: NodeId,
-    source: Arc<LabelledHolder>,
+    pub(super) source: Arc<LabelledHolder>,
     pub(super) only: Option<PathName>,
     progress: Mutex<EvacuationProgress>,
     polled_at: Mutex<Instant>,
@@ -99,6 +99,7 @@ impl EvacuationJob {
     }
 
     async fn count(&self, nodes: &Evacuations) -> HolderResult<Vec<(PathName, Vec<ListedSegment>)>> {
+        nodes.ask::<()>(self.node, EvacuationQuery::CheckRecordingDisks).await?;
         let scope = nodes.archive.cluster.state().read().scope(self.node).clone();
         let label = &self.source.label;
         let mut paths = self.source.paths().await?;

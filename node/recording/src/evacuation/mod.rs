@@ -64,6 +64,7 @@ pub struct EvacuationProgress {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum EvacuationQuery {
+    CheckRecordingDisks,
     OfferFootage { path: String, start: i64, bytes: u64 },
     SpaceForSegment(OfferedSegment),
     ReceiveSegment(OfferedSegment),
@@ -85,9 +86,9 @@ impl Evacuations {
         let (id, source) = self.find(node).ok_or_else(|| format!("no running media node is called {node}"))?;
         let mut jobs = self.jobs.lock();
         if let Some(running) = jobs.get(&id).filter(|job| job.is_running()) {
-            return (running.only == only)
-                .then(|| running.poll())
-                .ok_or_else(|| format!("another evacuation of {node} is running"));
+            return (running.only == only).then(|| running.poll()).ok_or_else(|| {
+                format!("another evacuation of {node} is running; an interrupted one ends within a minute")
+            });
         }
         let job = Arc::new(EvacuationJob::new(id, source, only));
         jobs.insert(id, job.clone());
@@ -97,8 +98,11 @@ impl Evacuations {
 
     /// The state of a node's latest evacuation. It continues only while somebody asks.
     pub fn progress(&self, node: &str) -> Option<EvacuationProgress> {
-        let (id, _) = self.find(node)?;
-        Some(self.jobs.lock().get(&id)?.poll())
+        let jobs = self.jobs.lock();
+        // The node may have gone down meanwhile.
+        let job =
+            self.find(node).map_or_else(|| jobs.values().find(|job| job.source.label == node), |(id, _)| jobs.get(&id));
+        Some(job?.poll())
     }
 
     /// Responds to a core node. Returns `None` for any other query.
@@ -128,6 +132,9 @@ impl Evacuations {
 
     async fn answer(&self, query: EvacuationQuery) -> EvacuationResponse {
         match query {
+            EvacuationQuery::CheckRecordingDisks => {
+                encode(self.archive.local.on_disk(|files, _| files.require_disks()).await)
+            }
             EvacuationQuery::OfferFootage { path, start, bytes } => encode(self.offer(&path, start, bytes).await),
             EvacuationQuery::SpaceForSegment(segment) => encode(self.space_for(segment).await),
             EvacuationQuery::ReceiveSegment(segment) => encode(self.receive(segment).await),

@@ -28,6 +28,9 @@ use crate::write::volume_of;
 /// A step ends with the first block after this time.
 const STEP_TIME: Duration = Duration::from_secs(1);
 
+const NO_SPACE: &str =
+    "no other core node has enough free space: add a node or a second storage, or shorten a retention";
+
 /// The start of the year 10000, which no name can state.
 const DATE_LIMIT_MICROS: i64 = 253_402_300_800_000_000;
 
@@ -52,7 +55,7 @@ struct IncomingSegment {
 impl Evacuations {
     pub(super) async fn space_for(&self, segment: OfferedSegment) -> HolderResult<ReceiverSpace> {
         let incoming = IncomingSegment::new(segment, self.archive.config())?;
-        self.archive.local.on_disk(move |_, _| incoming.space()).await
+        self.archive.local.on_disk(move |files, _| files.require_disks().and_then(|()| incoming.space())).await
     }
 
     /// Downloads for a moment, and returns the bytes that this node has. Once it has all, the segment is in its place.
@@ -133,10 +136,7 @@ impl IncomingSegment {
             Some((_, volume)) => {
                 let reserve = self.config.record(&self.path).min_free_bytes(volume.total_bytes).saturating_mul(2);
                 let needed = reserve.saturating_add(self.segment.bytes.saturating_sub(received_bytes));
-                volume
-                    .free_bytes
-                    .checked_sub(needed)
-                    .ok_or_else(|| io::Error::other("no other core node has enough free space"))?
+                volume.free_bytes.checked_sub(needed).ok_or_else(|| io::Error::other(NO_SPACE))?
             }
             None => 0,
         };

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use weft_base::sys;
@@ -43,6 +44,19 @@ impl LocalFiles {
             None => place.users != PlaceUsers::None || mount_point(&known).as_ref() != Some(&known),
         };
         is_lost.then_some(known)
+    }
+
+    /// Fails while any disk is missing.
+    pub(crate) fn require_disks(&self) -> io::Result<()> {
+        let lost = self
+            .places(&self.config.load())
+            .all
+            .iter()
+            .find(|place| self.lost_disk(place).is_some())
+            .map(|place| folder_of(place));
+        lost.map_or(Ok(()), |folder| {
+            Err(io::Error::other(format!("a node misses the disk of {folder}: see `weft problems`")))
+        })
     }
 
     /// Accepts that a disk is gone. Returns whether it was missing.

@@ -184,6 +184,18 @@ impl ClockLog {
         }
     }
 
+    /// Takes in the age of a date that another node's slow clock has given.
+    pub(super) fn adopt(&mut self, date: i64, age: i64) {
+        let behind_micros = self.present.end.saturating_sub(date).saturating_sub(age.max(0));
+        let skew = self.present.skew.saturating_sub(behind_micros);
+        let is_same_clock =
+            |it: &&mut Stretch| it.trust == ClockTrust::Doubtful && it.skew.abs_diff(skew) < AGREEMENT.cast_unsigned();
+        match self.earlier.iter_mut().find(is_same_clock) {
+            Some(same) => *same = Stretch { start: same.start.min(date), end: same.end.max(date), ..*same },
+            None => self.restore(SlowInterval { start_micros: date, end_micros: date, behind_micros }),
+        }
+    }
+
     fn begin_stretch(&mut self, wall: i64, jump: i64) {
         let last = self.present;
         let is_doubtful = |stretch: &Stretch| stretch.trust == ClockTrust::Doubtful;
@@ -348,6 +360,17 @@ mod tests {
             assert_eq!(log.check_date(date, before), DateVerdict::OffBy(now - date));
             assert_eq!(log.check_date(now, after), DateVerdict::Right);
         }
+    }
+
+    #[test]
+    fn adopted_dates_stay_misdated() {
+        let mut log = ClockLog::new(21_000 * DAY);
+        log.adopt(0, 3 * DAY);
+        log.adopt(2 * DAY, DAY);
+        log.hear(Opinion::Confirms);
+        let view = ClockView { log: log.released(), opinion: Opinion::Confirms };
+        assert_eq!((view.log.earlier.len(), ages(&view.log, [0, 2])), (1, [3, 1]));
+        assert!(view.is_unset(DAY));
     }
 
     #[test]

@@ -19,19 +19,22 @@ const DAY: i64 = 24 * HOUR;
 
 /// What a segment is owed where it is now. Times are microseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct SegmentTerms {
     /// `None` if nothing deletes it.
     pub(super) rules: Option<SeriesRules>,
     pub(super) date: i64,
     /// See [`ClockView::age`].
     pub(super) age: i64,
+    /// See [`ClockView::is_misdated`].
+    pub(super) is_misdated: bool,
 }
 
 impl SegmentTerms {
     /// Extends the rules of a series so that they keep the segment as long, and upload it. Its date moves by `shift`.
     pub(super) fn impose(&self, rules: &mut SeriesRules, shift: i64, clock: &ClockView) {
         let date = self.date.saturating_add(shift);
-        // Whole days, so that the segments of one wrong clock share a promise.
+        // The other node may doubt its age. Whole days let many segments share a promise.
         let extra = clock.age(date).saturating_sub(self.age).saturating_add(DAY - HOUR).max(0) / DAY * DAY;
         rules.retention.take_over(self.rules.as_ref().map(|rules| &rules.retention), self.date, date, extra);
         if let Some(owed) =
@@ -52,7 +55,8 @@ impl Retention {
         let rules = self.rules_of(series, Clone::clone).or_else(fresh);
         let uses_capture_time = rules.as_ref().is_some_and(|rules| rules.options.uses_capture_time);
         let date = if uses_capture_time { unix_micros(local.modified) } else { local.listed_micros };
-        SegmentTerms { rules, date, age: self.timekeeper.read().age(date) }
+        let clock = self.timekeeper.read();
+        SegmentTerms { rules, date, age: clock.age(date), is_misdated: clock.is_misdated(date) }
     }
 
     /// Saves a segment's terms, and then has `place` put it into a series. No survey runs in between. Blocks.
@@ -64,6 +68,9 @@ impl Retention {
         place: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
         let mut state = self.surveys.lock();
+        if terms.is_misdated {
+            self.timekeeper.adopt(terms.date.saturating_add(shift), terms.age);
+        }
         let config = &**self.files.config.load();
         let revision = self.revision.load(Ordering::Relaxed);
         let history = ConfigHistory { previous: config, config, revision, removed: &BTreeSet::new() };

@@ -75,6 +75,7 @@ impl Retention {
         let (name, start) = free_name(segment_names(template, path, local.summary.start_micros + shift, file))?;
         let mut terms = self.terms_of(&series, &local);
         terms.age = self.timekeeper.read().age(start);
+        terms.is_misdated = false;
         self.admit(&series, &terms, start - local.listed_micros, || {
             sys::fs::create_folders(Path::new(&name).parent().unwrap_or(Path::new(".")), config.record(path).access)?;
             local.summary.link.map_or(Ok(()), |link| shift_link(file, link, shift))?;

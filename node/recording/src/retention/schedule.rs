@@ -103,7 +103,9 @@ impl Retention {
             let buckets: BTreeMap<_, _> =
                 buckets.into_iter().map(|bucket| (bucket.target.identity(), bucket)).collect();
             let after = |record: &RecordConfig| record.upload().and(record.upload_delete_after);
-            if schedule.follow(&config, after, STORAGE_ROUND_MAX, IDLE_STORAGE_ROUND) {
+            let has_earlier = buckets.len() > self.buckets.configured().len();
+            let idle = if has_earlier { STORAGE_ROUND_MAX } else { IDLE_STORAGE_ROUND };
+            if schedule.follow(&config, after, STORAGE_ROUND_MAX, idle) {
                 schedule.wants_survey |= !removed.is_empty() || !has_same_retention(&previous.paths, &config.paths);
             }
             self.retain_storages(|place| buckets.contains_key(place));

@@ -333,9 +333,13 @@ fn dropped_storage_gets_no_later_footage() {
 }
 
 #[test]
-fn moved_footage_of_1970_keeps_its_true_age() {
+fn moved_footage_keeps_its_age() {
     let mut rules = SeriesRules::fresh(&weft_config::testing::config("paths: {cam: {record: yes}}"), &cam()).unwrap();
-    SegmentTerms { rules: Some(rules.clone()), date: 0, age: HOUR }.impose(&mut rules, 0, &clock(0));
+    SegmentTerms { rules: Some(rules.clone()), date: 0, age: HOUR, is_misdated: false }.impose(
+        &mut rules,
+        0,
+        &clock(0),
+    );
     let is_deleted =
         |hours: u64| rules.judge(&rules::SegmentFacts::default(), &clock(hours * 3600)) == rules::SegmentFate::Delete;
     assert_eq!([22, 48].map(is_deleted), [false, true]);

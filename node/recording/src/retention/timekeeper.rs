@@ -115,6 +115,12 @@ impl Timekeeper {
         }
     }
 
+    /// See [`ClockLog::adopt`]. Blocks.
+    pub(super) fn adopt(&self, date: i64, age: i64) {
+        self.state.lock().view.log.adopt(date, age);
+        self.save();
+    }
+
     /// Reports that there is footage.
     pub(super) fn mark_used(&self) {
         self.state.lock().is_used = true;

@@ -149,7 +149,8 @@ impl Site<'_> {
             {
                 let rules = self.notes.paths.get_mut(NAMES[segment.name]).unwrap().get_mut("").unwrap();
                 let age = clock.age(segment.date + shift);
-                SegmentTerms { rules: Some(rules.clone()), date: segment.date, age }.impose(rules, shift, &clock);
+                SegmentTerms { rules: Some(rules.clone()), date: segment.date, age, is_misdated: false }
+                    .impose(rules, shift, &clock);
                 segment.date += shift;
             }
         }

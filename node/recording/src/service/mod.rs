@@ -156,6 +156,11 @@ impl Recording {
         Ok(answers.await?.missing)
     }
 
+    /// The present and earlier second storages as JSON, for a backup. `None` if there are none.
+    pub fn storage_registry(&self) -> Option<Vec<u8>> {
+        serde_json::to_vec(&Some(self.archive.buckets.registry()).filter(|registry| !registry.0.is_empty())?).ok()
+    }
+
     /// The state of all recordings.
     pub async fn status(&self, scope: ArchiveScope) -> Result<RecordingStatus, ArchiveError> {
         self.status.gather(scope).await

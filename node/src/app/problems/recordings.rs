@@ -32,9 +32,11 @@ fn finding(node: &str, kind: ProblemKind, subject: &str, message: &str) -> Probl
             (ProblemCode::StorageVersioned, Storage, "this note stays as long as the bucket keeps versions")
         }
         ProblemKind::Unreadable => (ProblemCode::FolderUnreadable, File, "check its permissions and its disk"),
-        ProblemKind::DiskMissing => {
-            (ProblemCode::DiskMissing, File, "mount it, or run `weft recordings forget` with this folder")
-        }
+        ProblemKind::DiskMissing => (
+            ProblemCode::DiskMissing,
+            File,
+            "move new recordings aside and mount it, or run `weft recordings forget` with this folder",
+        ),
         ProblemKind::Undeletable => {
             (ProblemCode::FootageUndeletable, place, "check the permissions; deleting is retried")
         }

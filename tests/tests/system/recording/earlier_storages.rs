@@ -99,7 +99,13 @@ fn mistyped_or_moved_storage_is_not_searched() {
     set_storage(&cluster, "cam", &moved);
     wait_status(api, "two storages", |status| (status["storages"].as_array()?.len() == 2).then_some(()));
     wait_no_problem(api, "storageDown");
-    wait_listed(&cluster, 0, "cam", 3);
+
+    // An unfinished copy is no move.
+    fs::create_dir(&typo).unwrap();
+    fs::copy(moved.join("weft-storage.json"), typo.join("weft-storage.json")).unwrap();
+    set_storage(&cluster, "cam", &typo);
+    store_days(&mut cluster, 0, "cam");
+    wait_listed(&cluster, 0, "cam", 6);
 }
 
 #[test]
@@ -194,6 +200,7 @@ fn missing_disk_is_a_problem() {
     cluster.wait("the node", |cluster| cluster.nodes[0].ready() == Some(200));
     let api = cluster.nodes[0].api_address();
     wait_start(api, "diskMissing", &["r/ is gone from the disk at /dev/shm"]);
+    assert_says(recordings(api, "evacuate a"), 1, &["misses the disk"]);
     assert_says(recordings(api, "forget r"), 0, &["Forgot"]);
     wait_end(api, "diskMissing");
 }

@@ -34,12 +34,19 @@ fn footage_moves_with_its_retention_and_protection() {
             .with_path("tick", TICK)
             .with_path("cam", &format!("recordUploadPath: '{}'", nas.path().display()))
             .with_path("backlog", "recordUploadPath: unmounted")
+            .with_path(
+                "longer",
+                &format!(
+                    "recordDeleteAfter: 30d, recordUploadDeleteAfter: 9d, recordUploadPath: '{}'",
+                    nas.path().display()
+                ),
+            )
             .with_path("held", "recordDeleteAfter: 30d")
             .with_path("gone", "recordDeleteAfter: 30d")
     };
     let cluster = Cluster::with(&["a", "b"].map(setup));
     let [kept, retired] = [0, 1].map(|node| root(&cluster, node));
-    let moved = ["backlog", "held", "gone"];
+    let moved = ["backlog", "held", "gone", "longer"];
     for path in moved {
         let days = write_days(&retired.join(path), 2..5);
         fs::write(days[0].with_extension("mp4.protected"), "").unwrap();
