@@ -1,7 +1,7 @@
 //! Node identity: the cluster's certificate authority (CA), node certificates and join tokens.
 //!
 //! This module works on bytes; the caller does the file I/O. `ca.pem` and `node.pem` are public. `node.key` and
-//! `ca.key`, which only voters hold, are secret.
+//! `ca.key`, which only voters and their successors hold, are secret.
 
 mod ca;
 mod leaf;

@@ -33,7 +33,7 @@ mod up;
 pub use bootstrap::invitations::InviteError;
 pub use bootstrap::{
     BootstrapError, BootstrapMode, BootstrapNotice, BootstrapOptions, BootstrapProgress, PeerSearch, RekeyError,
-    StoredIncarnations, authorize, is_edge_folder, set_cluster_aside,
+    StoredIncarnations, authorize, has_authority, is_edge_folder, set_cluster_aside,
 };
 pub use config::{Incarnations, MemberConfig, MemberTimings};
 pub use fleet::{FleetError, SettingsFuture, SettingsProjector};

@@ -20,7 +20,8 @@ use weft_config::policy::unplaceable;
 use weft_proto::id::{Epoch, PathName};
 use weft_proto::time::WallClock;
 
-use super::configuration::{ConfigManager, append_file};
+use super::configuration::{ConfigManager, append_file, append_storages};
+use super::key_holders::is_last_holder;
 use super::offers::SourceOffers;
 use super::problems::links;
 use super::problems::members::{self, Members};
@@ -363,6 +364,10 @@ impl ClusterSource for ClusterApi {
                 let message = format!("removing {node} would leave the cluster without a quorum");
                 return Err(ClusterError::Conflict(message + "; `--force` removes it anyway"));
             }
+            if !force && is_last_holder(&self.cluster, &self.config.in_force().config.data_dir, known.id).await {
+                let message = format!("only {node} has the cluster's CA key so far: try again in a moment");
+                return Err(ClusterError::Conflict(message));
+            }
             let links = self.links();
             let view = node_view(&self.cluster.state().read(), &status, known, &links);
             let (_, answer) =
@@ -412,6 +417,9 @@ impl ClusterSource for ClusterApi {
                 caught_up.map_err(unavailable)?;
             }
             let mut bytes = self.cluster.backup();
+            if let Some(registry) = self.config.recording.storage_registry() {
+                append_storages(&mut bytes, &registry);
+            }
             append_file(&mut bytes, &self.config.in_force());
             Ok(ClusterBackup { bytes, is_confirmed: caught_up.is_ok() })
         }

@@ -15,6 +15,7 @@ mod faults;
 mod fleet_api;
 mod hooks;
 mod inspect_url;
+mod key_holders;
 mod load;
 mod lone_node;
 mod moves;
@@ -62,7 +63,7 @@ use weft_serve::server::{RunningServer, ServerError};
 
 pub(crate) use self::access::summary as access_summary;
 pub(crate) use self::cluster::secret;
-pub(crate) use self::configuration::{restore_file, stored_config};
+pub(crate) use self::configuration::{restore_file, restore_storages, stored_config};
 pub(crate) use self::control::API_ADDRESS_FILE;
 pub(crate) use self::inspect_url::inspect_source;
 pub(crate) use self::preflight::{doubtful, missing};

@@ -132,8 +132,10 @@ impl Node {
         );
         let scrapes = ScrapeHandler::new(measured.with(forwards.by_id()));
         let responders = servers.iter().map(RunningServer::peer_responder);
-        let responders =
-            responders.chain([scrapes.peer_responder(), board.peer_responder(), recording.peer_responder()]).collect();
+        let key_holder = super::key_holders::responder(cluster.clone(), config.data_dir.clone());
+        let responders = responders
+            .chain([key_holder, scrapes.peer_responder(), board.peer_responder(), recording.peer_responder()])
+            .collect();
         let metrics = MetricsServer::start(config, scrapes, metrics_sockets);
 
         let collections = servers.iter().flat_map(RunningServer::collections);

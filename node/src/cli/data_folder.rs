@@ -13,7 +13,7 @@ use weft_config::{Config, LoadSource, LoadedConfig};
 
 use super::cluster::finish;
 use super::{complain, prompt, refuse};
-use crate::app::{restore_file, stored_config};
+use crate::app::{restore_file, restore_storages, stored_config};
 
 /// Runs a command directly on the data folder. The node must be stopped.
 pub(super) fn offline(source: &LoadSource, work: impl FnOnce(&LoadedConfig) -> Result<String, String>) -> Exit {
@@ -43,6 +43,8 @@ pub(super) fn restore(loaded: &LoadedConfig, file: &Path) -> Result<String, Stri
     if storage.recall().is_ok() {
         return Err(format!("{} already holds a node's data: restore into a new folder", config.data_dir.display()));
     }
+    restore_storages(&bytes, &config.data_dir)
+        .map_err(|error| format!("cannot restore the list of storages: {error}"))?;
     let node = draw_id();
     begin(&storage, &state, node, (0, 0), None)?;
     if has_added {

@@ -188,7 +188,7 @@ impl IdentityFiles {
         Ok(self.current.trust(self.current.authority(), &[])?)
     }
 
-    /// Stores the CA key once the node is a voter.
+    /// Stores the CA key.
     pub(in crate::membership) async fn take_authority(&mut self, authority: Authority) -> Result<(), BootstrapError> {
         write(&self.storage, AUTHORITY_KEY, authority.key_pem()).await?;
         self.authority.set(authority);
@@ -245,7 +245,7 @@ pub(super) fn has_rotated_keys(folder: &Path) -> bool {
 }
 
 /// Whether the folder contains the CA key.
-pub(super) fn has_authority(folder: &Path) -> bool {
+pub fn has_authority(folder: &Path) -> bool {
     folder.join(AUTHORITY_KEY).exists()
 }
 

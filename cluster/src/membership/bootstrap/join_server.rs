@@ -49,8 +49,11 @@ impl JoinServer {
     fn pass(&self, event: Incoming, member: &Member<NodeTransport>) {
         match event {
             Incoming::Call { from, request: ControlRequest::AuthorityKey(()), reply } => {
-                let votes = member.consensus().raft_status().voters.contains(&from);
-                let key = self.authority.get().filter(|_| votes).map(|authority| authority.key_pem());
+                let key = self
+                    .authority
+                    .get()
+                    .filter(|_| member.may_hold_authority(from))
+                    .map(|authority| authority.key_pem());
                 let _ = reply.send(key.map_or(ControlResponse::Unable(()), ControlResponse::AuthorityKey));
             }
             Incoming::Call { from, request: ControlRequest::Certificate(csr), reply } => {

@@ -1,4 +1,4 @@
-//! Maintains a running node's identity files: renews its certificate and fetches the CA key once it is a voter.
+//! Maintains a running node's identity files: renews its certificate and fetches the CA key once it may hold it.
 //!
 //! Runs as a separate task so that a slow disk or an unresponsive leader cannot delay requests from other nodes.
 
@@ -14,7 +14,7 @@ use super::BootstrapError;
 use super::files::IdentityFiles;
 use super::rejoin::EdgeRejoin;
 use super::rekey::{PendingRekey, RekeyCommand};
-use crate::identity::{Authority, LeafKey};
+use crate::identity::LeafKey;
 use crate::membership::member::Member;
 use crate::membership::transport::NodeTransport;
 use crate::mesh::{Mesh, Transport};
@@ -22,7 +22,7 @@ use crate::mesh::{Mesh, Transport};
 /// How often to check whether the CA key or a new certificate is needed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The timeout for signing and CA key requests.
+/// The timeout for signing requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl IdentityFiles {
@@ -74,11 +74,11 @@ impl IdentityFiles {
         let raft_status = member.consensus().raft_status();
         let leader = raft_status.leader.filter(|leader| *leader != member.id());
         if self.authority.get().is_none()
-            && raft_status.voters.contains(&member.id())
-            && let Some(pem) = authority_key(mesh, leader).await
+            && member.may_hold_authority(member.id())
+            && let Some(authority) = member.fetch_authority(mesh, &self.current.authority()).await
         {
-            self.take_authority(Authority::from_key_pem(pem.as_bytes())?).await?;
-            info!("this node is a voter and can accept join requests");
+            self.take_authority(authority).await?;
+            info!("this node has the CA key and can accept join requests");
         }
         if let Some(edge) = member.as_edge()
             && edge.is_up()
@@ -104,13 +104,6 @@ impl IdentityFiles {
             }
         }
         Ok(())
-    }
-}
-
-async fn authority_key(mesh: &Mesh, leader: Option<NodeId>) -> Option<String> {
-    match mesh.call(leader?, ControlRequest::AuthorityKey(()), REQUEST_TIMEOUT).await {
-        Ok(ControlResponse::AuthorityKey(pem)) => Some(pem),
-        _ => None,
     }
 }
 

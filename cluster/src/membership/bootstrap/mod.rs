@@ -10,6 +10,7 @@
 //! - Any other node founds a cluster for others to join.
 
 mod credentials;
+mod custody;
 mod files;
 mod formation;
 pub(super) mod invitations;
@@ -39,7 +40,7 @@ use weft_proto::wire::token::Token;
 
 pub(super) use self::files::IdentityFiles;
 use self::files::SharedAuthority;
-pub use self::files::{is_edge_folder, set_cluster_aside};
+pub use self::files::{has_authority, is_edge_folder, set_cluster_aside};
 use self::formation::FormationAuth;
 pub use self::lookout::PeerSearch;
 pub use self::progress::{BootstrapNotice, BootstrapProgress};

@@ -1,7 +1,9 @@
-//! Adds a standalone node's file to its backup. Its state has only the changes that were made on top of that file.
+//! Adds to a backup what the replicated state lacks: the earlier storages, and the file of a standalone node.
 //!
-//! The shared keys of the file follow the state, where older releases ignore them.
+//! They follow the state, where older releases ignore them.
 
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use weft_admin::api::WriteRequest;
@@ -16,6 +18,23 @@ use super::stored::stored_config;
 /// Precedes the keys, which are JSON and so contain no zero byte. A zero also ends the optional parts of the state.
 const FILE_MARK: &[u8] = b"\0weft file 1\n";
 
+/// Precedes the registry of second storages, which comes before the file.
+const STORAGES_MARK: &[u8] = b"\0weft storages 1\n";
+
+/// Appends the registry of second storages. Without it, the footage in earlier ones would vanish.
+pub(in crate::app) fn append_storages(backup: &mut Vec<u8>, registry: &[u8]) {
+    backup.extend([STORAGES_MARK, registry].concat());
+}
+
+/// Writes that registry into a new data folder.
+pub(crate) fn restore_storages(backup: &[u8], data_dir: &Path) -> io::Result<()> {
+    section(backup, STORAGES_MARK).map_or(Ok(()), |registry| weft_recording::restore_registry(registry, data_dir))
+}
+
+fn section<'a>(backup: &'a [u8], mark: &[u8]) -> Option<&'a [u8]> {
+    backup.rsplit(|byte| *byte == 0).take(2).find_map(|section| section.strip_prefix(&mark[1..]))
+}
+
 /// Appends the node's file to a backup, if the file is in effect.
 pub(in crate::app) fn append_file(backup: &mut Vec<u8>, config: &EffectiveConfig) {
     if config.document.whole.is_none() {
@@ -27,8 +46,7 @@ pub(in crate::app) fn append_file(backup: &mut Vec<u8>, config: &EffectiveConfig
 
 /// Adds to a restored state what the file in its backup had, and the `loaded` one lacks. Returns whether there was any.
 pub(crate) fn restore_file(backup: &[u8], state: &mut State, loaded: &LoadedConfig) -> Result<bool, String> {
-    let tail = backup.iter().rposition(|byte| *byte == 0).map(|at| &backup[at..]);
-    let Some(json) = tail.and_then(|tail| tail.strip_prefix(FILE_MARK)) else { return Ok(false) };
+    let Some(json) = section(backup, FILE_MARK) else { return Ok(false) };
     let earlier: SharedConfig = serde_json::from_slice(json).map_err(|_| "the backup is damaged")?;
     let config = Arc::new(stored_config(state, loaded).ok_or("the backup needs a newer version of Weft")?);
     // Users and links must not end because the new file lacks what they were based on.

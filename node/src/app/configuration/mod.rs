@@ -50,8 +50,8 @@ pub(super) use self::trial::TrialRequest;
 use self::writer::{QueuedChange, WrittenChange};
 use super::sites;
 
-pub(super) use backup::append_file;
-pub(crate) use backup::restore_file;
+pub(super) use backup::{append_file, append_storages};
+pub(crate) use backup::{restore_file, restore_storages};
 pub(super) use deferred::DeferredOwnershipEvents;
 pub(super) use follow::begin;
 pub(super) use forming::{FormationQuery, has_only_file, import, lacks_a_file};
