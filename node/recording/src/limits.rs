@@ -44,7 +44,7 @@ pub(crate) const RECORDING_UPLOADS_MAX: usize = 8;
 pub(crate) const RECORDING_UPLOADS_PER_STORAGE_MAX: usize = 4;
 
 /// How long a listing of a second storage is reused. Other nodes see an upload or a deletion that much later.
-pub(crate) const RECORDING_LISTING_LIFETIME: Duration = Duration::from_secs(3);
+pub const RECORDING_LISTING_LIFETIME: Duration = Duration::from_secs(3);
 
 /// Size of a stored segment's outline: about a day in parts of 1 s. Without one, playback scans the object.
 pub(crate) const RECORDING_OUTLINE_BYTES_MAX: usize = 64 << 20;

@@ -12,11 +12,17 @@ use serde_json::{Value, json};
 use url::Url;
 use weft_base::text::{count, sanitize};
 use weft_proto::id::PathName;
+use weft_recording::limits::RECORDING_LISTING_LIFETIME;
 
 use super::{IntervalArgs, path_name, size};
 use crate::cli::client::{ApiClient, ApiClientError};
 use crate::cli::progress::ProgressBar;
 use crate::cli::{complain, local_node, say};
+
+/// The oldest footage may expire during a download.
+const ATTEMPTS_MAX: usize = 4;
+
+const MISSING_NODES: &str = "weft-missing-nodes";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ExportArgs {
@@ -40,7 +46,7 @@ pub(in crate::cli) struct ExportArgs {
 }
 
 /// An item of the playback server's `/list`.
-#[derive(Deserialize)]
+#[derive(PartialEq, Deserialize)]
 struct RecordedSpan {
     start: String,
     duration: f64,
@@ -55,23 +61,31 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
         return Err(ApiClientError::Wrong(format!("{} exists: add --force to replace it", output.display())));
     }
     let server = args.playback.clone().map_or_else(|| playback_server(api), Ok)?;
-    let mut listed = Vec::new();
-    let headers =
-        api.download(&server, &format!("/list?path={path}&gaps=skip&{}", args.interval.query()), |_, bytes| {
-            listed.extend_from_slice(bytes);
-            Ok(())
-        })?;
-    let spans: Vec<RecordedSpan> =
-        serde_json::from_slice(&listed).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
-    let (RecordedSpan { start, duration, gaps }, rest) =
-        spans.split_first().ok_or_else(|| ApiClientError::Wrong("no recording segments found".into()))?;
-    let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4&gaps=skip&audio={audio}");
-    let bytes = save(api, &server, &target, args)?;
+    let (mut spans, mut headers) = list(api, &server, args)?;
+    let mut attempts = 1..ATTEMPTS_MAX;
+    let bytes = loop {
+        let RecordedSpan { start, duration, .. } = &spans[0];
+        let target = format!("/get?path={path}&start={start}&duration={duration}&format=mp4&gaps=skip&audio={audio}");
+        let error = match save(api, &server, &target, args) {
+            Err(error) if attempts.next().is_some() => error,
+            saved => break saved?,
+        };
+        // Until then, a node may still list what another has deleted.
+        std::thread::sleep(RECORDING_LISTING_LIFETIME);
+        let has_shrunk = |(now, _): &(Vec<RecordedSpan>, _)| now[0].start != *start || now[0].gaps != spans[0].gaps;
+        (spans, headers) = list(api, &server, args)
+            .ok()
+            .filter(has_shrunk)
+            .filter(|(_, now)| !now.contains_key(MISSING_NODES))
+            .ok_or(error)?;
+        complain("Some of the footage was deleted during the export. Starting again without it.");
+    };
+    let RecordedSpan { start, duration, gaps } = &spans[0];
     let skipped: f64 = gaps.iter().map(|gap| gap.duration).sum();
     let duration = duration - skipped;
 
     if api.json {
-        let (file, next) = (output.display().to_string(), rest.first().map(|span| &span.start));
+        let (file, next) = (output.display().to_string(), spans.get(1).map(|span| &span.start));
         let gaps: Vec<_> = gaps.iter().map(|gap| json!({"start": gap.start, "duration": gap.duration})).collect();
         let summary =
             json!({"file": file, "bytes": bytes, "start": start, "duration": duration, "gaps": gaps, "next": next});
@@ -82,16 +96,33 @@ pub(super) fn run(args: &ExportArgs, api: &ApiClient) -> Result<(), ApiClientErr
             say(&format!("It skips {}, {skipped:.1} s in all.", count(gaps.len(), "gap")));
         }
     }
-    if let Some(next) = rest.first() {
+    if let Some(next) = spans.get(1) {
         complain(&sanitize(&format!(
             "The file ends where the codec or the tracks change. Continue with --start {}",
             next.start
         )));
     }
-    if let Some(nodes) = headers.get("weft-missing-nodes").and_then(|nodes| nodes.to_str().ok()) {
+    if let Some(nodes) = headers.get(MISSING_NODES).and_then(|nodes| nodes.to_str().ok()) {
         complain(&format!("no answer from: {nodes}"));
     }
     Ok(())
+}
+
+/// Returns at least one span, and the headers of the response.
+fn list(api: &ApiClient, server: &Url, args: &ExportArgs) -> Result<(Vec<RecordedSpan>, HeaderMap), ApiClientError> {
+    let mut listed = Vec::new();
+    let headers =
+        api.download(server, &format!("/list?path={}&gaps=skip&{}", args.path, args.interval.query()), |_, bytes| {
+            listed.extend_from_slice(bytes);
+            Ok(())
+        })?;
+    let spans: Vec<_> =
+        serde_json::from_slice(&listed).map_err(|error| ApiClientError::BadAnswer(error.to_string()))?;
+    if spans.is_empty() {
+        Err(ApiClientError::Wrong("no recording segments found".into()))
+    } else {
+        Ok((spans, headers))
+    }
 }
 
 /// Downloads into a temporary file beside the output, so that a failure leaves no truncated MP4. Returns its length.

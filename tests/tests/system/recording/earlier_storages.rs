@@ -204,3 +204,21 @@ fn missing_disk_is_a_problem() {
     assert_says(recordings(api, "forget r"), 0, &["Forgot"]);
     wait_end(api, "diskMissing");
 }
+
+#[test]
+fn export_outlasts_the_expiry_of_its_oldest_segment() {
+    let _limit = Deadline::seconds(120);
+    let home = tempfile::tempdir().unwrap();
+    let nas = home.path().join("nas");
+    let mut cluster = Cluster::with(&[setup("a", home.path())
+        .with(&super::playback_address().1)
+        .with_path("cam", &uploads_to(&nas))]);
+    store_days(&mut cluster, 0, "cam");
+    let export = || {
+        recordings(cluster.nodes[0].api_address(), &format!("export cam {}/clip.mp4 --force", home.path().display()))
+    };
+    assert_says(export(), 0, &["3.0 s"]);
+    // The node still has its listing and its outline.
+    fs::remove_file(&super::stored_files(&nas)[0]).unwrap();
+    assert_says(export(), 0, &["2.0 s"]);
+}
