@@ -119,3 +119,13 @@ pub fn run(command: &mut Command) -> String {
     assert!(output.status.success(), "{command:?}: {}\n{said}", output.status);
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
+
+/// The program of an earlier release, which is built from the repository's history at first use.
+pub fn release(commit: &str) -> PathBuf {
+    let output = Command::new(crate::rust_files::root().join("tests/runner/build-release"))
+        .arg(commit)
+        .output()
+        .expect("run the script");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).trim().into()
+}

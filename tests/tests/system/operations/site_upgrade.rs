@@ -1,6 +1,5 @@
-//! Upgrades three core nodes and two edges from a release whose edges have the Raft log. `WEFT_OLD_BIN` names it.
+//! Upgrades three core nodes and two edges from 0.2.0, whose edges have the Raft log.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use weft_tests::camera::Cameras;
@@ -15,8 +14,9 @@ const USERS: &str = "authInternalUsers:
   - {user: viewer, pass: secret-viewer, permissions: [{action: read}]}";
 
 fn upgrade_in_order(order: [usize; 5]) {
+    let old = weft_tests::tools::release("c9943f0");
     let _limit = Deadline::seconds(300);
-    let (old, cameras) = (PathBuf::from(std::env::var_os("WEFT_OLD_BIN").expect("WEFT_OLD_BIN")), Cameras::start());
+    let cameras = Cameras::start();
     let source = |site: &str| format!("source: '{}', sourceNodes: [{site}]", cameras.url(&format!("secret-{site}")));
     let core = |name| {
         Setup::new(name).with(USERS).with_path("shop/door", &source("shop")).with_path("ship/door", &source("ship"))
@@ -79,13 +79,11 @@ fn upgrade_in_order(order: [usize; 5]) {
 }
 
 #[test]
-#[ignore = "needs the earlier release"]
 fn core_nodes_first() {
     upgrade_in_order([0, 1, 2, 3, 4]);
 }
 
 #[test]
-#[ignore = "needs the earlier release"]
 fn edges_first() {
     upgrade_in_order([3, 4, 0, 1, 2]);
 }
