@@ -1,4 +1,4 @@
-//! The `run`, `suite`, `validate` and `list` commands.
+//! The `run`, `suite`, `drill`, `validate` and `list` commands.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use super::drill::command::DrillArgs;
 use super::run::{RunOptions, run};
 use super::schema::{Experiment, Time};
 use super::suite::Suite;
@@ -33,6 +34,10 @@ pub enum ExperimentCommand {
     ///
     /// When restarted with the same --out, only the missing runs are executed. Exit codes are the same as for `run`.
     Suite(Box<SuiteArgs>),
+    /// Administer a new local cluster at random, with faults, and check what clients get after each step.
+    ///
+    /// A failure is reduced to few steps, which are printed and saved. Exit codes are the same as for `run`.
+    Drill(Box<DrillArgs>),
     /// Check experiment files without running them.
     #[command(mut_arg("files", |files| files.required(true)))]
     Validate(ExperimentChoice),
@@ -125,6 +130,7 @@ impl ExperimentCommand {
         let code = match self {
             Self::Run(args) => args.run_each(),
             Self::Suite(args) => args.run_suite(),
+            Self::Drill(args) => args.run_all().map(|journals| exit_code(journals.iter(), Journal::has_passed)),
             Self::Validate(choice) => choice.print_each(|experiment| {
                 schedule::plan(&experiment.method, experiment.seed)
                     .map(|_| format!("{} is valid", experiment.metadata.name))

@@ -3,13 +3,14 @@
 //! [`schema`] parses the file and [`schedule`] derives the fault times from it and a seed. A [`run`] starts the
 //! [`workload`] on a [`target`] and injects [`faults`], which share its [`state`]. The clients and [`collect`] write
 //! what they see to the records in [`observe`], and [`verdict`] evaluates those. The [`guardian`] cleans up if the tool
-//! dies.
+//! dies. A [`drill`] uses the same parts, but draws its own steps.
 //!
 //! Each client, watcher and fault runs on its own blocking thread. Times are in nanoseconds, as returned by
 //! [`crate::probe::clock::now_ns`].
 
 mod collect;
 pub(crate) mod command;
+mod drill;
 mod encoder;
 mod faults;
 mod freezes;

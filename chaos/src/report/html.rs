@@ -30,6 +30,12 @@ pub(super) fn page(journal: &Journal) -> String {
         results("Built-in rules", &weft.rules),
         results("Steady state at the end", journal.last_steady_state()),
         faults(journal),
+        table(
+            "",
+            "Steps",
+            &["Kind", "Count"],
+            weft.steps.iter().map(|(kind, count)| ("", vec![kind.clone(), count.to_string()])),
+        ),
     ];
     let (sections, source) = (sections.concat(), escape(&format!("{:#}", journal.experiment)));
     format!(

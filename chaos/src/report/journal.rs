@@ -91,6 +91,9 @@ pub(crate) struct Findings {
     /// CPU steal time on the tool's virtual machine during the run, summed over all cores.
     #[serde(default)]
     stolen_ms: u64,
+    /// How often a drill has taken each kind of step.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) steps: BTreeMap<String, usize>,
 }
 
 /// Results for the readers of one protocol.
@@ -129,14 +132,19 @@ pub(super) struct ProbeActivity {
 
 impl Journal {
     pub(crate) fn begin(experiment: &Experiment, seed: u64, target: &str) -> Self {
-        let (name, expect) = (experiment.metadata.name.clone(), experiment.verdict.expect);
+        let mut journal = Self::named(experiment.metadata.name.clone(), seed, target);
+        journal.experiment = experiment.source.clone();
+        journal.weft.expect = experiment.verdict.expect;
+        journal
+    }
+
+    pub(crate) fn named(name: String, seed: u64, target: &str) -> Self {
         Self {
             version: concat!("weft-chaos ", env!("CARGO_PKG_VERSION")).into(),
             platform: format!("{}-{}", std::env::consts::OS, std::env::consts::ARCH),
             node: process::host_name(),
-            experiment: experiment.source.clone(),
             start: format!("{:.6}", Timestamp::now()),
-            weft: Findings { name, seed, target: target.into(), expect, ..Findings::default() },
+            weft: Findings { name, seed, target: target.into(), ..Findings::default() },
             stolen_before: stolen_time(),
             ..Self::default()
         }

@@ -51,9 +51,7 @@ impl LocalCluster {
         network: Option<Network>,
     ) -> Result<Self> {
         let (spec, variables) = (&experiment.cluster, variables(experiment, collector)?);
-        let folder = std::env::temp_dir().join(format!("weft-chaos-{:016x}", rand::random::<u64>()));
-        process::create_private_folder(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        guardian.hold(Undo::RemoveFolder(folder.clone()))?;
+        let folder = temporary_folder(guardian)?;
         fs::create_dir(folder.join(STORAGE_FOLDER)).map_err(|error| format!("{}: {error}", folder.display()))?;
         let names = spec.names();
         let ports = names.iter().map(|name| Ok((name.clone(), PortBlock::reserve()?))).collect::<Result<_>>()?;
@@ -180,11 +178,7 @@ impl LocalCluster {
             false => Command::new(&self.program),
         };
         command.args(["--config", "weft.yml", "--data", "data"]).current_dir(self.folder.join(node));
-        // The operator's own variables would override the configuration.
-        let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
-        command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
-        // No load balancer has to notice a drain.
-        command.env("WEFT_DRAINDELAY", "0s");
+        isolate(&mut command);
         command.envs(self.variables.clone()).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
         let spawned = match &self.network {
             Some(network) => network.namespace(node).inside(|| process::spawn_detached(&mut command)).flatten(),
@@ -236,6 +230,23 @@ impl Drop for LocalCluster {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// Creates a private folder, which the guardian removes.
+pub(in crate::experiment) fn temporary_folder(guardian: &Guardian) -> Result<PathBuf> {
+    let folder = std::env::temp_dir().join(format!("weft-chaos-{:016x}", rand::random::<u64>()));
+    process::create_private_folder(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+    guardian.hold(Undo::RemoveFolder(folder.clone()))?;
+    Ok(folder)
+}
+
+/// Sets the environment of a local node.
+pub(in crate::experiment) fn isolate(command: &mut Command) {
+    // The operator's own variables would override the configuration.
+    let is_setting = |name: &str| ["WEFT_", "MTX_", "RTSP_", "OTEL_"].iter().any(|prefix| name.starts_with(prefix));
+    command.env_clear().envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())));
+    // No load balancer has to notice a drain.
+    command.env("WEFT_DRAINDELAY", "0s");
 }
 
 fn variables(experiment: &Experiment, collector: Option<String>) -> Result<Vec<(&'static str, String)>> {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 pub(crate) use self::api::ApiClient;
 pub(super) use self::api::{ClusterStatus, PathStatus};
-pub(super) use self::local::LocalCluster;
+pub(super) use self::local::{LocalCluster, isolate, temporary_folder};
 use self::network::Network;
 use self::node::START_TIMEOUT;
 pub(super) use self::node::{Interruption, Node};

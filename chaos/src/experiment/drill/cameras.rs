@@ -1,0 +1,67 @@
+//! Tiny RTSP cameras on one port. Each frame names its camera, and its number tells the time.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::probe::clock::now_ns;
+use crate::probe::h264::H264Generator;
+use crate::probe::protocol::{Sink as _, StreamParams};
+use crate::probe::rtsp::CameraSession;
+
+pub(super) const FPS: u32 = 5;
+const BITRATE: u64 = 8_000;
+
+/// They stop when this is dropped.
+pub(super) struct Cameras {
+    address: SocketAddr,
+    started: Instant,
+    /// The camera that has an outage.
+    pub(super) broken: Mutex<Option<u16>>,
+}
+
+impl Cameras {
+    pub(super) fn start() -> io::Result<Arc<Self>> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        socket2::SockRef::from(&listener).set_read_timeout(Some(Duration::from_secs(1)))?;
+        let cameras =
+            Arc::new(Self { address: listener.local_addr()?, started: Instant::now(), broken: Mutex::default() });
+        let weak = Arc::downgrade(&cameras);
+        thread::spawn(move || {
+            for socket in listener.incoming().take_while(|_| weak.strong_count() > 0).flatten() {
+                let weak = weak.clone();
+                thread::spawn(move || serve(&weak, socket));
+            }
+        });
+        Ok(cameras)
+    }
+
+    pub(super) fn url(&self, camera: u16) -> String {
+        format!("rtsp://{}/{camera}", self.address)
+    }
+
+    /// The number of the frame that all cameras take now.
+    pub(super) fn now(&self) -> u32 {
+        (self.started.elapsed() * FPS).as_secs() as u32
+    }
+}
+
+fn serve(cameras: &Weak<Cameras>, socket: TcpStream) -> Option<()> {
+    let generator = |camera| H264Generator::new(camera, BITRATE, FPS, FPS);
+    let sample = generator(0);
+    let (sps, pps) = sample.parameter_sets();
+    let mut session = CameraSession::accept(socket, StreamParams { sps, pps, audio: false }).ok()?;
+    let camera = session.path.parse().ok()?;
+    let mut generator = generator(camera);
+    let first = cameras.upgrade()?.now() + 1;
+    (first..u32::MAX).try_for_each(|frame| {
+        let started = cameras.upgrade().filter(|cameras| *cameras.broken.lock() != Some(camera))?.started;
+        thread::sleep((Duration::from_secs(frame.into()) / FPS).saturating_sub(started.elapsed()));
+        generator.skip_to(frame);
+        session.video(&generator.unit(now_ns()), u64::from(frame - first) * u64::from(90_000 / FPS)).ok()
+    })
+}

@@ -1,0 +1,195 @@
+//! The arguments of `weft-chaos drill`, and its results.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use serde_json::json;
+
+use super::generate::TurnGenerator;
+use super::judge::DrillRule;
+use super::reduce::reduce;
+use super::run::{DrillOutcome, replay, run};
+use super::site::DrillOptions;
+use super::step::Turn;
+use crate::experiment::Result;
+use crate::experiment::schema::{Time, Tolerance};
+use crate::report;
+use crate::report::journal::{Journal, ProbeResult, RunStatus};
+use crate::report::terminal::{self, print, print_error};
+use crate::sys::process;
+
+const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// Arguments of `weft-chaos drill`.
+#[derive(Debug, Args)]
+pub struct DrillArgs {
+    /// Replay the steps in this file, as a failed drill has saved them.
+    #[arg(conflicts_with_all = ["seed", "steps", "runs"])]
+    file: Option<PathBuf>,
+    /// The seed of the first run [default: random]
+    #[arg(long)]
+    seed: Option<u32>,
+    /// The number of runs, with consecutive seeds.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
+    /// The number of steps in each run.
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(..=1000))]
+    steps: u16,
+    /// The server binary [default: weft next to this program, or in PATH]
+    #[arg(long, value_name = "PROGRAM")]
+    weft: Option<PathBuf>,
+    /// An earlier release, which nodes run until a step upgrades them.
+    #[arg(long, value_name = "PROGRAM")]
+    upgrade_from: Option<PathBuf>,
+    /// How long the cluster may take to reach a state.
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = time)]
+    patience: Duration,
+    /// How long to search for fewer steps after a failure.
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = time)]
+    reduce_for: Duration,
+    /// The folder for journals, reports and failed steps.
+    #[arg(long, value_name = "FOLDER", default_value = "chaos-results")]
+    out: PathBuf,
+    /// Do not print progress.
+    #[arg(long, short)]
+    quiet: bool,
+}
+
+impl DrillArgs {
+    /// Returns the journal of each run.
+    pub(in crate::experiment) fn run_all(&self) -> Result<Vec<Journal>> {
+        let given = self
+            .file
+            .as_deref()
+            .map(|file| load(file).map_err(|error| format!("{}: {error}", file.display())))
+            .transpose()?;
+        std::fs::create_dir_all(&self.out).map_err(|error| format!("{}: {error}", self.out.display()))?;
+        process::catch_interrupts();
+        let first = u64::from(self.seed.unwrap_or_else(|| if given.is_some() { 0 } else { rand::random() }));
+        let mut counts: BTreeMap<_, _> = TurnGenerator::kinds().into_iter().map(|kind| (kind, 0)).collect();
+        let mut journals = Vec::new();
+        for seed in (first..first + u64::from(self.runs)).take_while(|_| !process::is_interrupted()) {
+            let journal = self.run_one(seed, given.as_deref())?;
+            journal.weft.steps.iter().for_each(|(kind, count)| *counts.entry(kind.clone()).or_default() += count);
+            journals.push(journal);
+        }
+        if self.runs > 1 {
+            counts.iter().for_each(|(kind, count)| print(&format!("{count:6}  {kind}")));
+            print(&format!(
+                "{} of {} runs passed",
+                journals.iter().filter(|journal| journal.has_passed()).count(),
+                journals.len()
+            ));
+        }
+        Ok(journals)
+    }
+
+    fn run_one(&self, seed: u64, given: Option<&[Turn]>) -> Result<Journal> {
+        let name = if given.is_some() { "drill-replay".to_owned() } else { format!("drill-{seed}") };
+        let stem = self.out.join(&name);
+        self.progress()(&name);
+        let mut journal = Journal::named(name, seed, "local processes");
+        let mut generator = TurnGenerator::new(seed);
+        let mut left = 0..self.steps;
+        let outcome = match given {
+            Some(turns) => replay(&self.options(), self.progress(), turns),
+            None => run(&self.options(), self.progress(), |model| left.next().map(|_| generator.next(model))),
+        };
+        let outcome = outcome.inspect(|outcome| record(outcome, &mut journal)).unwrap_or_else(|why| {
+            journal.stop(RunStatus::Failed, why);
+            DrillOutcome::default()
+        });
+        let journal = journal.finish();
+        let page = report::save(&journal, &stem)?;
+        if journal.has_verdict()
+            && let Some((rule, _)) = outcome.violation
+        {
+            self.save_failure(rule, outcome, &stem.with_added_extension("steps"))?;
+        } else if let Some(skipped @ 1..) = given.map(|turns| turns.len() - outcome.turns.len()) {
+            print(&format!("steps that were left out, because they made no sense at their place: {skipped}"));
+        }
+        terminal::results(&journal).iter().for_each(|line| print(line));
+        print(&format!("report: {}\n{}", page.display(), terminal::verdict(&journal)));
+        Ok(journal)
+    }
+
+    /// Reduces the steps, saves them, and prints their commands.
+    fn save_failure(&self, rule: DrillRule, mut shortest: DrillOutcome, file: &Path) -> Result<()> {
+        let begun = Instant::now();
+        let turns_of = |outcome: &DrillOutcome| outcome.turns.iter().map(|(turn, _)| turn.clone()).collect::<Vec<_>>();
+        let turns = reduce(turns_of(&shortest), |turns| {
+            (begun.elapsed() < self.reduce_for && !process::is_interrupted()).then_some(())?;
+            self.progress()(&format!("trying {} of the steps", turns.len()));
+            let fails_alike = |it: &DrillOutcome| it.violation.as_ref().is_some_and(|(broken, _)| *broken == rule);
+            shortest = replay(&self.options(), |_| {}, turns)
+                .ok()
+                .filter(|it| fails_alike(it) && !process::is_interrupted())?;
+            Some(turns_of(&shortest))
+        });
+        let lines: Vec<_> = turns.iter().filter_map(|turn| serde_json::to_string(turn).ok()).collect();
+        report::write(file, &(lines.join("\n") + "\n"))?;
+        let (_, why) = shortest.violation.unwrap_or((rule, String::new()));
+        print(&format!(
+            "{}\n# Then: {why}\n\nreplay: weft-chaos drill {}",
+            shortest.transcript.join("\n"),
+            file.display()
+        ));
+        Ok(())
+    }
+
+    fn options(&self) -> DrillOptions {
+        DrillOptions {
+            weft: process::weft_program(self.weft.as_deref()),
+            old_weft: self.upgrade_from.as_deref().map(process::absolute_program),
+            patience: self.patience,
+        }
+    }
+
+    fn progress(&self) -> fn(&str) {
+        if self.quiet { |_| {} } else { print_error }
+    }
+}
+
+fn record(outcome: &DrillOutcome, journal: &mut Journal) {
+    let turns: Vec<_> = outcome.turns.iter().map(|(turn, seconds)| json!({"turn": turn, "seconds": seconds})).collect();
+    journal.experiment = json!({"turns": turns, "commands": outcome.transcript});
+    journal.logs.clone_from(&outcome.logs);
+    for kind in outcome.turns.iter().flat_map(|(turn, _)| turn.kinds()) {
+        *journal.weft.steps.entry(kind).or_default() += 1;
+    }
+    if process::is_interrupted() {
+        return journal.stop(RunStatus::Interrupted, "by the operator".into());
+    }
+    for rule in DrillRule::ALL {
+        let count = outcome.violation.iter().filter(|(broken, _)| *broken == rule).count();
+        journal.weft.rules.push(ProbeResult::count(
+            format!("violations of \"{}\"", rule.title()),
+            count,
+            Tolerance::Exactly(0.0),
+        ));
+    }
+    if let Some((_, why)) = &outcome.violation {
+        journal.stop(RunStatus::Completed, format!("after step {}, {why}", outcome.turns.len()));
+    }
+}
+
+/// Reads one JSON object for each turn, in UTF-8 or with a byte order mark.
+fn load(file: &Path) -> Result<Vec<Turn>> {
+    let mut bytes = Vec::new();
+    File::open(file)
+        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| error.to_string())?;
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err("the file is larger than 1 MB".into());
+    }
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+    serde_json::Deserializer::from_str(&text).into_iter().map(|turn| turn.map_err(|error| error.to_string())).collect()
+}
+
+fn time(text: &str) -> Result<Duration> {
+    Time::try_from(text.to_owned()).map(|time| time.0)
+}

@@ -1,0 +1,73 @@
+//! Begins and ends the faults.
+
+use serde_json::{Value, json};
+
+use super::site::{DrillSite, SHARE};
+use super::step::{DrillFault, EDGE};
+use crate::experiment::Result;
+use crate::sys::process::Signal;
+
+const UNMOUNTED: &str = "unmounted";
+
+impl DrillSite<'_> {
+    /// Returns the codes of which the list of problems must then have one. A fault that breaks nothing yet has none.
+    pub(super) fn begin_fault(&mut self, fault: &DrillFault) -> Result<&'static [&'static str]> {
+        Ok(match fault {
+            DrillFault::NodeDown { node } => {
+                self.machines.stop(node, Signal::Kill);
+                &["nodeDown", "noQuorum"]
+            }
+            DrillFault::EdgeCutOff => {
+                self.inject(EDGE, json!({"partition": true, "direction": "both"}))?;
+                &["edgeDown"]
+            }
+            DrillFault::SlowDisks => {
+                self.running_cores()
+                    .iter()
+                    .try_for_each(|node| self.inject(node, json!({"plane": "disk", "delayMs": 250})))?;
+                &[]
+            }
+            DrillFault::FullDisk { node } => {
+                self.inject(node, json!({"plane": "disk", "diskFull": true}))?;
+                &[]
+            }
+            DrillFault::AbsentStorage => {
+                self.machines.rename(SHARE, UNMOUNTED)?;
+                &["storageDown"]
+            }
+            DrillFault::CameraOutage { path } => {
+                self.machines.transcript.push(format!("# Unplug the camera of {path}."));
+                *self.cameras.broken.lock() = self.model.live(path);
+                &["notRecorded"]
+            }
+        })
+    }
+
+    pub(super) fn end_fault(&mut self, fault: &DrillFault) -> Result<()> {
+        match fault {
+            DrillFault::NodeDown { node } => self.start(&self.model.clone(), node, None),
+            DrillFault::EdgeCutOff => self.lift(EDGE),
+            DrillFault::SlowDisks => self.running_cores().iter().try_for_each(|node| self.lift(node)),
+            DrillFault::FullDisk { node } => self.lift(node),
+            DrillFault::AbsentStorage => self.machines.rename(UNMOUNTED, SHARE),
+            DrillFault::CameraOutage { .. } => {
+                self.machines.transcript.push("# Plug it in.".into());
+                *self.cameras.broken.lock() = None;
+                Ok(())
+            }
+        }
+    }
+
+    fn inject(&mut self, node: &str, mut fault: Value) -> Result<()> {
+        fault["peer"] = "*".into();
+        fault["durationSeconds"] = 300.into();
+        self.send(node, "POST /cluster/faults", &fault)
+    }
+
+    fn lift(&mut self, node: &str) -> Result<()> {
+        // An edge that is cut off cannot check a login.
+        let token = std::fs::read_to_string(self.machines.folder.join(node).join("data/api.token"))
+            .map_err(|error| error.to_string())?;
+        self.machines.send(node, token.trim(), "DELETE /cluster/faults", &Value::Null).map(drop)
+    }
+}

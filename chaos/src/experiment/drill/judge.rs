@@ -1,0 +1,291 @@
+//! Compares what clients get with the model.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::footage::{Frames, frames_in};
+use super::machines::Listener;
+use super::site::{Credential, DrillSite, items, login, require, text};
+use super::step::{EDGE, PATHS, Right};
+use crate::experiment::Result;
+use crate::experiment::faults::in_parallel;
+use crate::experiment::target::retry;
+use crate::probe::ProbeError;
+use crate::probe::protocol::{Transport, Url};
+use crate::probe::reader::SingleReader;
+
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
+const REFETCH_PAUSE: Duration = Duration::from_millis(400);
+
+const RECENT: Duration = Duration::from_secs(5);
+const ALL: Duration = Duration::from_secs(86_400);
+
+/// Audits get slower as footage grows, and take at most this fraction of the time.
+const AUDIT_SHARE: u32 = 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DrillRule {
+    Works,
+    NoSurprise,
+    RightPeople,
+    TrueExitCodes,
+}
+
+/// A broken rule, and how it showed.
+pub(super) type Violation = (DrillRule, String);
+
+pub(super) type Judgement<T = ()> = std::result::Result<T, Violation>;
+
+impl DrillRule {
+    pub(super) const ALL: [Self; 4] = [Self::Works, Self::NoSurprise, Self::RightPeople, Self::TrueExitCodes];
+
+    pub(super) const fn title(self) -> &'static str {
+        match self {
+            Self::Works => "It works, or says why not",
+            Self::NoSurprise => "No surprise",
+            Self::RightPeople => "Right people, right camera",
+            Self::TrueExitCodes => "Exit codes are true",
+        }
+    }
+
+    pub(super) fn unless<T>(self, outcome: Result<T>) -> Judgement<T> {
+        outcome.map_err(|why| (self, why))
+    }
+}
+
+impl DrillSite<'_> {
+    /// Waits until all rules hold. No fault may be active.
+    pub(super) fn judge(&mut self) -> Judgement {
+        let patience = self.options.patience;
+        let since = self.cameras.now();
+        DrillRule::TrueExitCodes.unless(retry(patience, || self.check_settings()))?;
+        DrillRule::Works.unless(retry(patience, || self.check_live(since)))?;
+        DrillRule::RightPeople.unless(retry(patience, || self.check_access()))?;
+        DrillRule::Works
+            .unless(PATHS.iter().try_for_each(|path| retry(patience, || self.check_recording(path, since))))?;
+        if self.next_audit <= Instant::now() {
+            self.audit()?;
+        }
+        DrillRule::Works.unless(retry(patience, || self.check_problems()))
+    }
+
+    /// Fails unless the list of problems has one of these codes.
+    pub(super) fn check_named(&self, codes: &[&str]) -> Result<()> {
+        let Some(problems) = self.problems()?.filter(|_| !codes.is_empty()) else { return Ok(()) };
+        require(problems.iter().any(|problem| codes.contains(&text(&problem["code"]))), || {
+            format!("the list of problems lacks {}", codes.join(" or "))
+        })
+    }
+
+    fn check_settings(&self) -> Result<()> {
+        for node in &self.model.cores {
+            let members = self.machines.get(node, "/cluster/nodes")?;
+            let mut listed: Vec<_> =
+                items(&members).map(|member| (text(&member["name"]), text(&member["state"]))).collect();
+            listed.sort_unstable();
+            require(self.model.nodes().map(|name| (name, "up")).eq(listed.iter().copied()), || {
+                format!("node {node} has the members {listed:?}")
+            })?;
+            let paths = self.machines.get(node, "/v3/config/paths/list")?;
+            let names: BTreeSet<_> = items(&paths["items"]).map(|path| text(&path["name"])).collect();
+            require(names.iter().eq(self.model.settings.paths.keys()), || {
+                format!("node {node} has the paths {names:?}")
+            })?;
+            for path in items(&paths["items"]) {
+                let name = text(&path["name"]);
+                for (key, value) in self.path_keys(&self.model.settings.paths[name]).as_object().into_iter().flatten() {
+                    require(path[key] == *value, || {
+                        format!("on node {node}, {name} has {key}: {}, and not {value}", path[key])
+                    })?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn check_live(&self, since: u32) -> Result<()> {
+        self.model
+            .nodes()
+            .try_for_each(|node| self.machines.client(node, Listener::Api, None)?.text("/ready").map(drop))?;
+        let views: Vec<_> = self.model.nodes().flat_map(|node| PATHS.map(|path| (node, path))).collect();
+        let outcomes = in_parallel(&views, |&(node, path)| {
+            match (self.shown(node, path), self.watch(node, &Credential::Login(self.machines.admin()), path, since)) {
+                (None, Err(_)) => Ok(()),
+                (expected, Ok(camera)) if camera == expected => Ok(()),
+                (expected, seen) => Err(format!("{path} on node {node} shows {seen:?}, and not camera {expected:?}")),
+            }
+        });
+        outcomes.into_iter().collect()
+    }
+
+    fn check_access(&self) -> Result<()> {
+        let node = self.model.nodes().cycle().nth(self.turns).unwrap_or_default();
+        let users = self.model.settings.users.iter().map(|(name, user)| Credential::Login(login(name, user)));
+        let clients = users.chain(self.model.links.keys().copied().map(Credential::Link)).chain([Credential::None]);
+        let mut attempts = Vec::new();
+        for client in clients {
+            attempts.extend(PATHS.iter().flat_map(|path| {
+                [Right::Read, Right::Playback].map(|right| (client.clone(), right, (*path).to_owned()))
+            }));
+        }
+        // Nodes slow down wrong logins, so only the latest and one more are tried.
+        attempts.extend(self.ended.iter().rev().take(2).chain(self.ended.iter().cycle().nth(self.turns)).cloned());
+        attempts.retain(|(_, right, path)| match right {
+            Right::Read => self.shown(node, path).is_some(),
+            Right::Playback => node != EDGE || self.model.edge_has(path),
+        });
+        let outcomes = in_parallel(&attempts, |(client, right, path)| {
+            let is_admitted = match right {
+                Right::Read => {
+                    let camera = self.watch(node, client, path, 0)?;
+                    require(camera.is_none() || camera == self.model.live(path), || {
+                        format!("{path} shows camera {camera:?}")
+                    })?;
+                    camera.is_some()
+                }
+                Right::Playback => {
+                    self.play_back(node, client, &format!("/list?path={path}&end=2000-01-01T00:00:00Z"))?.is_some()
+                }
+            };
+            let verb = if is_admitted { "gets" } else { "is refused" };
+            require(is_admitted == self.grants(client, *right, path), || {
+                format!("{client:?} {verb} {right:?} of {path} on node {node}")
+            })
+        });
+        outcomes.into_iter().collect()
+    }
+
+    fn check_recording(&mut self, path: &str, since: u32) -> Result<()> {
+        let Some(camera) = self.model.live(path) else { return Ok(()) };
+        let frames = self.fetch(path, RECENT)?;
+        self.ledger.add(path, &frames);
+        let is_recorded = frames.range((camera, since)..=(camera, u32::MAX)).next().is_some();
+        require(is_recorded, || format!("{path} is not recorded")).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))
+    }
+
+    /// Downloads all footage, and compares it with the ledger.
+    fn audit(&mut self) -> Judgement {
+        let begun = Instant::now();
+        for path in PATHS {
+            let settled = retry(self.options.patience, || {
+                let frames = self.fetch(path, ALL)?;
+                self.ledger.follow(&self.model.settings, self.cameras.now());
+                self.ledger.settle(path, &frames, self.cameras.now()).inspect_err(|_| std::thread::sleep(REFETCH_PAUSE))
+            });
+            DrillRule::NoSurprise.unless(settled)?;
+            DrillRule::RightPeople.unless(self.ledger.check_cameras(path))?;
+        }
+        self.next_audit = Instant::now() + begun.elapsed() * AUDIT_SHARE;
+        Ok(())
+    }
+
+    fn check_problems(&self) -> Result<()> {
+        let model = &self.model;
+        let mut excused = model.excused.clone();
+        excused.extend((model.cores.len() == 2).then_some("singleVoter"));
+        excused.extend(
+            model
+                .file
+                .as_ref()
+                .filter(|file| model.is_cluster && file.users != model.settings.users)
+                .map(|_| "usersNotApplied"),
+        );
+        for (path, entry) in &model.settings.paths {
+            let is_unplaced = entry.is_on_edge && !model.edge_has(path);
+            let lacks_copy = entry.copies > 1 && model.cores.len() == 1 && !entry.is_on_edge;
+            for code in
+                [is_unplaced.then_some("pathUnplaceable"), lacks_copy.then_some("copyMissing")].into_iter().flatten()
+            {
+                excused.insert(code);
+                if !entry.is_disabled {
+                    self.check_named(&[code])?;
+                }
+            }
+        }
+        let unexplained =
+            self.problems()?.into_iter().flatten().find(|problem| !excused.contains(text(&problem["code"])));
+        unexplained.map_or(Ok(()), |problem| {
+            Err(format!("the list of problems has {}: {}", problem["code"], problem["cause"]))
+        })
+    }
+
+    /// The warnings and errors, if all nodes can report them.
+    fn problems(&self) -> Result<Option<Vec<Value>>> {
+        if self.is_legacy || !self.model.old_nodes.is_empty() {
+            return Ok(None);
+        }
+        let list = self.machines.get(&self.contact(), "/cluster/problems")?;
+        Ok(Some(items(&list["items"]).filter(|problem| problem["severity"] != "note").cloned().collect()))
+    }
+
+    fn shown(&self, node: &str, path: &str) -> Option<u16> {
+        self.model.live(path).filter(|_| node != EDGE || self.model.edge_has(path))
+    }
+
+    fn grants(&self, client: &Credential, right: Right, path: &str) -> bool {
+        match client {
+            Credential::None => false,
+            Credential::Login(given) => self
+                .model
+                .settings
+                .users
+                .iter()
+                .any(|(name, user)| login(name, user) == *given && user.may(right, path)),
+            Credential::Link(link) => {
+                self.model.links.get(link).is_some_and(|link| link.right == right && link.path == path)
+            }
+        }
+    }
+
+    /// The login and the query with which a client asks.
+    fn present<'c>(&self, client: &'c Credential) -> (Option<&'c str>, String) {
+        match client {
+            Credential::None => (None, String::new()),
+            Credential::Login(login) => (Some(login), String::new()),
+            Credential::Link(link) => (None, format!("?token={}", text(&self.links[link]["token"]))),
+        }
+    }
+
+    /// Waits for a frame from `since` on, and returns its camera. `None` if the client is not let in.
+    fn watch(&self, node: &str, client: &Credential, path: &str, since: u32) -> Result<Option<u16>> {
+        let (login, query) = self.present(client);
+        let url = format!("rtsp://{}/{path}{query}", self.machines.address(node, Listener::Rtsp)).parse();
+        let session = url
+            .and_then(|url| crate::probe::rtsp::play(&Url { user: login.map(str::to_owned), ..url }, Transport::Tcp));
+        let mut reader = match session.and_then(SingleReader::new) {
+            Err(ProbeError::Refused { status: 401, .. }) => return Ok(None),
+            reader => reader.map_err(|error| error.to_string())?,
+        };
+        let begun = Instant::now();
+        while let Some(frames) = reader.read().filter(|_| begun.elapsed() < CLIENT_TIMEOUT) {
+            if let Some(frame) = frames.iter().find(|frame| frame.stamp.seq >= since) {
+                return Ok(Some(frame.stamp.path));
+            }
+        }
+        Err(format!("{path} on node {node} sends no frame"))
+    }
+
+    /// Returns `None` if the client is not let in, and nothing for a path without footage.
+    fn play_back(&self, node: &str, client: &Credential, route: &str) -> Result<Option<Vec<u8>>> {
+        let (login, query) = self.present(client);
+        let server = self.machines.client(node, Listener::Playback, login)?;
+        let response =
+            server.request("GET", &format!("{route}{}", query.replace('?', "&")), &Value::Null, CLIENT_TIMEOUT)?;
+        match response.status {
+            200 => Ok(Some(response.body)),
+            400 | 404 => Ok(Some(Vec::new())),
+            401 | 403 => Ok(None),
+            status => Err(format!("{route} on node {node}: {status} {}", String::from_utf8_lossy(&response.body))),
+        }
+    }
+
+    /// Downloads the newest footage of a path.
+    fn fetch(&self, path: &str, length: Duration) -> Result<Frames> {
+        let start = jiff::Timestamp::now() - length;
+        let route = format!("/get?path={path}&start={start:.0}&duration=90000&gaps=skip");
+        let clip = self.play_back(&self.contact(), &Credential::Login(self.machines.admin()), &route)?;
+        Ok(frames_in(&clip.ok_or("the administrator is refused")?))
+    }
+}

@@ -1,0 +1,25 @@
+//! `weft-chaos drill`: random administration of real nodes, judged by what clients get.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `step`, `model`, `generate` | The steps; what each should lead to; a random choice of them. Pure |
+//! | `machines`, `cameras` | The nodes, with their files, CLI and API; what they pull |
+//! | `site` | The state of one run |
+//! | `members`, `changes`, `faults` | Carry out the steps on nodes; those on the configuration; the faults |
+//! | `judge`, `footage` | Compare the cluster with the model; keep account of recorded frames |
+//! | `run`, `reduce`, `command` | Run the steps; find the few that fail; report them |
+
+mod cameras;
+mod changes;
+pub(super) mod command;
+mod faults;
+mod footage;
+mod generate;
+mod judge;
+mod machines;
+mod members;
+mod model;
+mod reduce;
+mod run;
+mod site;
+mod step;

@@ -1,0 +1,177 @@
+//! The steps of a drill, as its files store them.
+
+use serde::{Deserialize, Serialize};
+
+/// There are few names, so that they are used again.
+pub(super) const PATHS: [&str; 4] = ["lobby", "yard", "shop/door", "shop/till"];
+pub(super) const CORES: [&str; 4] = ["a", "b", "c", "d"];
+pub(super) const EDGE: &str = "shop";
+pub(super) const SCOPES: [&str; 2] = ["shop/*", "shop/door"];
+pub(super) const STORAGES: [&str; 3] = ["nas", "cloud", "nas/shop"];
+pub(super) const FILE_USERS: [&str; 2] = ["guard", "owner"];
+pub(super) const API_USERS: [&str; 2] = ["clerk", "tenant"];
+
+/// A step, and the fault that lasts while it is taken.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Turn {
+    #[serde(flatten)]
+    pub(super) step: DrillStep,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) during: Option<DrillFault>,
+}
+
+/// A number that a step brings in, such as `camera`, is unique in its drill.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "step", rename_all = "kebab-case")]
+pub(super) enum DrillStep {
+    /// A machine that is `used` has run on its own before.
+    Grow {
+        node: String,
+        used: bool,
+    },
+    Drain {
+        node: String,
+    },
+    RemoveNode {
+        node: String,
+    },
+    /// The machine dies with its disks, and another takes its name.
+    ReplaceNode {
+        node: String,
+    },
+    Upgrade {
+        node: String,
+    },
+    KillLeader,
+    AddEdge,
+    Scope {
+        paths: String,
+    },
+    /// All data folders are lost just after a backup.
+    Restore,
+    AddCamera {
+        path: String,
+        camera: u16,
+        storage: Option<String>,
+    },
+    RenameCamera {
+        path: String,
+        to: String,
+    },
+    ReplaceCamera {
+        path: String,
+        camera: u16,
+    },
+    DisableCamera {
+        path: String,
+        disabled: bool,
+    },
+    DeleteCamera {
+        path: String,
+    },
+    Retention {
+        path: String,
+        short: bool,
+    },
+    Copies {
+        path: String,
+        copies: u8,
+    },
+    Storage {
+        path: String,
+        storage: Option<String>,
+    },
+    Protect {
+        path: String,
+    },
+    Export {
+        path: String,
+    },
+    AddUser {
+        user: String,
+        path: String,
+    },
+    /// Gives the permission, or takes it away.
+    Permission {
+        user: String,
+        right: Right,
+        path: String,
+    },
+    Password {
+        user: String,
+        password: u16,
+    },
+    RemoveUser {
+        user: String,
+    },
+    AddLink {
+        link: u16,
+        user: String,
+        right: Right,
+        path: String,
+    },
+    RemoveLink {
+        link: u16,
+    },
+    /// Deletes a user from the first node's file.
+    EditFile {
+        user: String,
+    },
+    /// Imports the present settings with this path deleted, or else added.
+    Import {
+        path: String,
+        camera: u16,
+    },
+    RollBack {
+        changes: usize,
+    },
+    /// Renames a camera to a name that is taken, which must be refused.
+    Mistake {
+        path: String,
+        to: String,
+    },
+    Wait,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "fault", rename_all = "kebab-case")]
+pub(super) enum DrillFault {
+    NodeDown { node: String },
+    EdgeCutOff,
+    SlowDisks,
+    FullDisk { node: String },
+    AbsentStorage,
+    CameraOutage { path: String },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Right {
+    Read,
+    Playback,
+}
+
+impl Turn {
+    /// The names of the step and of its fault.
+    pub(super) fn kinds(&self) -> Vec<String> {
+        let value = serde_json::json!(self);
+        [&value["step"], &value["during"]["fault"]].iter().filter_map(|kind| kind.as_str()).map(str::to_owned).collect()
+    }
+}
+
+impl DrillStep {
+    /// Whether it concerns nodes, and not the configuration or footage.
+    pub(super) const fn is_on_nodes(&self) -> bool {
+        matches!(
+            self,
+            Self::Grow { .. }
+                | Self::Drain { .. }
+                | Self::RemoveNode { .. }
+                | Self::ReplaceNode { .. }
+                | Self::Upgrade { .. }
+                | Self::KillLeader
+                | Self::AddEdge
+                | Self::Restore
+        )
+    }
+}

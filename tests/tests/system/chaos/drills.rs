@@ -1,0 +1,80 @@
+//! Random administration, and the sequences in which it has found faults.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use weft_tests::chaos::ChaosTool;
+use weft_tests::deadline::Deadline;
+use weft_tests::tools;
+
+fn replay(steps: &str) {
+    let _limit = Deadline::seconds(240);
+    let tool = ChaosTool::new(&[]);
+    fs::write(tool.file("steps"), steps).unwrap();
+    assert!(!tool.expect(0, "drill steps --reduce-for 0s").contains("left out"));
+}
+
+fn run_seed(seed: u32, steps: usize, options: &str) -> serde_json::Value {
+    let _limit = Deadline::seconds(580);
+    let tool = ChaosTool::new(&[]);
+    tool.expect(0, &format!("drill --seed {seed} --steps {steps} --reduce-for 0s{options}"));
+    let journal = tool.journal(&format!("drill-{seed}"));
+    assert_eq!(journal["experiment"]["turns"].as_array().unwrap().len(), steps);
+    journal
+}
+
+#[test]
+fn short_drill_passes() {
+    run_seed(4, 25, "");
+}
+
+#[test]
+fn long_drill_passes() {
+    run_seed(1, 80, "");
+}
+
+#[test]
+fn long_drill_upgrades_from_the_last_release() {
+    let journal = run_seed(3, 50, &format!(" --upgrade-from {}", tools::release("f2b4f03").display()));
+    assert!(journal["weft"]["steps"]["upgrade"].as_u64() > Some(1));
+}
+
+#[test]
+fn ca_key_outlives_the_only_voter() {
+    replay(
+        r#"{"step": "grow", "node": "b", "used": false}
+           {"step": "remove-node", "node": "a"}
+           {"step": "grow", "node": "c", "used": false}"#,
+    );
+}
+
+#[test]
+fn storages_outlive_a_restore() {
+    replay(
+        r#"{"step": "storage", "path": "lobby", "storage": "cloud"}
+           {"step": "delete-camera", "path": "shop/door"}
+           {"step": "wait", "during": {"fault": "camera-outage", "path": "lobby"}}
+           {"step": "wait", "during": {"fault": "camera-outage", "path": "lobby"}}
+           {"step": "restore"}
+           {"step": "add-edge"}
+           {"step": "add-camera", "path": "shop/till", "camera": 2, "storage": "cloud"}"#,
+    );
+}
+
+#[test]
+fn failure_is_reduced_and_saved() {
+    let _limit = Deadline::seconds(240);
+    let tool = ChaosTool::new(&[]);
+    let liar = format!("#!/bin/sh\n[ \"$2\" = import ] || exec '{}' \"$@\"\n", tools::weft().display());
+    fs::write(tool.file("liar"), liar).unwrap();
+    fs::set_permissions(tool.file("liar"), fs::Permissions::from_mode(0o755)).unwrap();
+    let import = r#"{"step":"import","path":"yard","camera":2}"#;
+    fs::write(tool.file("steps"), format!("\u{feff}{{\"step\": \"export\", \"path\": \"lobby\"}}\r\n{import}"))
+        .unwrap();
+    let output = tool.expect(1, "drill steps --weft liar --patience 15s");
+    assert!(output.contains("weft config import") && output.contains(r#""Exit codes are true": 1"#), "{output}");
+    assert_eq!(tool.result("drill-replay.steps").trim(), import);
+
+    fs::write(tool.file("steps"), r#"{"step": "dance"}"#).unwrap();
+    assert!(tool.expect(2, "drill steps").contains("unknown variant `dance`"));
+}
