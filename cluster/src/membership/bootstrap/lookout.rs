@@ -21,6 +21,9 @@ use crate::raft::{Disk as _, DiskImage, replay_log};
 /// The pause after a refused join request. It keeps the node within the rate that the peers allow.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
+/// Shorter than the start of a peer, which would otherwise form a second cluster just after a change.
+const CHANGE_POLL: Duration = Duration::from_millis(5);
+
 /// Completes when the node can enter a cluster, or the search has failed. The cluster port is free again by then.
 pub type PeerSearch = oneshot::Receiver<Result<(), BootstrapError>>;
 
@@ -104,7 +107,11 @@ impl BootstrapOptions {
                 (format!("cannot join the cluster at {}: {error}", token.addresses.join(", ")), REFUSAL_PAUSE)
             };
             self.progress.set_notice(Some(BootstrapNotice::WaitingForPeers(cause)));
-            sleep(pause).await;
+            tokio::select! {
+                biased;
+                () = until(&keeps_cluster), if mesh.cluster() == ClusterId::NONE => {}
+                () = sleep(pause) => {}
+            }
         }
         mesh.leave().await;
         Ok(())
@@ -113,6 +120,6 @@ impl BootstrapOptions {
 
 async fn until(holds: impl Fn() -> bool) {
     while !holds() {
-        sleep(DISCOVERY_INTERVAL).await;
+        sleep(CHANGE_POLL).await;
     }
 }
