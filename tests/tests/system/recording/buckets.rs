@@ -116,6 +116,7 @@ fn locked_bucket_gets_checksums_and_warns_of_versions() {
     wait_end(api, "uploadFailing");
     wait_start(api, "storageVersioned", &["lifecycle rule"]);
     upload_to(service.location("video"));
+    assert_says(recordings(api, "forget s3://locked"), 0, &["Forgot"]);
     wait_end(api, "storageVersioned");
 }
 
