@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::StreamExt as _;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
@@ -19,6 +20,7 @@ use weft_config::upload::UploadTarget;
 use super::backlog::BacklogWatch;
 use super::upload::{UploadJob, UploadWorker};
 use crate::archive::Archive;
+use crate::bucket::Bucket;
 use crate::limits::{RECORDING_UPLOADS_MAX, RECORDING_UPLOADS_PER_STORAGE_MAX};
 use crate::local::{Reach, UploadLedger};
 use crate::problems::ProblemKind;
@@ -27,6 +29,9 @@ use crate::retention::Retention;
 /// Surveys follow changes of the configuration, within these bounds.
 const SURVEY_MIN: Duration = Duration::from_secs(1);
 const SURVEY_MAX: Duration = Duration::from_secs(600);
+
+/// A bucket gets far fewer requests, because its claim lasts for minutes.
+const PROBE_EVERY: Duration = Duration::from_secs(5);
 
 /// The pause after a file's first failure. It doubles with each further one.
 const RETRY_MIN: Duration = Duration::from_secs(1);
@@ -75,6 +80,9 @@ impl Uploader {
         let archive = self.worker.archive.clone();
         let (found, mut surveys) = mpsc::channel(1);
         actix_rt::spawn(keep_surveying(self.worker.retention.clone(), reconfigured, found));
+        if !archive.cluster.is_edge() {
+            actix_rt::spawn(keep_probing(self.worker.retention.clone()));
+        }
         let mut running = FuturesUnordered::new();
         loop {
             // The storage with the fewest running uploads goes first.
@@ -203,6 +211,16 @@ async fn keep_surveying(
         }
         sleep(SURVEY_MIN).await;
         let _ = timeout(SURVEY_MAX, reconfigured.changed()).await;
+    }
+}
+
+/// Reads the markers of idle storages too. That shows a lost mount before somebody needs its footage, and edges ask
+/// for the markers.
+async fn keep_probing(retention: Arc<Retention>) {
+    retention.first_survey().await;
+    loop {
+        sleep(PROBE_EVERY).await;
+        join_all(retention.buckets.searched().iter().map(Bucket::claim)).await;
     }
 }
 

@@ -62,6 +62,16 @@ fn storages_outlive_a_restore() {
 }
 
 #[test]
+fn idle_storage_is_watched() {
+    replay(
+        r#"{"step": "disable-camera", "path": "shop/door", "disabled": true}
+           {"step": "grow", "node": "b", "used": false}
+           {"step": "remove-node", "node": "a"}
+           {"step": "wait", "during": {"fault": "absent-storage"}}"#,
+    );
+}
+
+#[test]
 fn failure_is_reduced_and_saved() {
     let _limit = Deadline::seconds(240);
     let tool = ChaosTool::new(&[]);
