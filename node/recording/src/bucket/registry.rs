@@ -93,7 +93,10 @@ impl StorageRegistry {
     /// The part that an edge with this scope may know. `markers` are this node's.
     pub(crate) fn for_edge(&self, config: &Config, scope: &PathScope, markers: &BTreeMap<String, String>) -> Self {
         let mut part = self.for_core();
-        part.0.retain(|_, known| known.serves(config, scope));
+        let served: Vec<_> = self.0.values().filter(|known| known.serves(config, scope)).collect();
+        // The edge also meets the markers of inner storages above its paths.
+        let is_met = |folder: String| folder.is_empty() || scope.may_overlap(&format!("{folder}/*"));
+        part.0.retain(|_, known| served.iter().any(|outer| known.target.folder_in(&outer.target).is_some_and(is_met)));
         for (identity, known) in &mut part.0 {
             known.former_entries.retain(|entry, _| may_concern(scope, entry));
             known.core_marker = markers.get(identity).cloned();
@@ -203,8 +206,10 @@ mod tests {
     fn edge_learns_only_its_own_storages() {
         let sent_to = |pattern: &str| {
             let scope = PathScope::parse(&[pattern.to_owned()]).unwrap();
-            after_closing_the_shop().for_edge(&config(NONE), &scope, &BTreeMap::new()).0.len()
+            let mut registry = after_closing_the_shop();
+            registry.follow(&config("paths: {a: {recordUploadPath: /nas/shop}, b: {recordUploadPath: /nas/bank}}"));
+            registry.for_edge(&config(NONE), &scope, &BTreeMap::new()).0.len()
         };
-        assert_eq!(["shop/*", "bank/*"].map(sent_to), [1, 0]);
+        assert_eq!(["shop/*", "bank/*"].map(sent_to), [2, 0]);
     }
 }

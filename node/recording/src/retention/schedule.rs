@@ -110,9 +110,12 @@ impl Retention {
             }
             self.retain_storages(|place| buckets.contains_key(place));
             states.retain(|place, _| buckets.contains_key(place));
-            for place in buckets.keys() {
+            for (place, bucket) in &buckets {
                 let state = states.entry(place.clone()).or_insert_with(|| StorageState::new(previous.clone()));
                 state.removed.extend(removed.iter().cloned());
+                // A storage that returns gets the notes that it has missed.
+                let is_down = bucket.check_up().is_err();
+                schedule.wants_survey |= std::mem::replace(&mut state.was_down, is_down) && !is_down;
             }
             let release = self.take_release(Tier::Storage);
             let deletes = release.is_some() || schedule.is_due();

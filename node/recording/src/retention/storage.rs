@@ -42,13 +42,15 @@ pub(super) struct StorageState {
     /// The configuration of the last round that succeeded, and the paths that have lost their entries since.
     previous: Arc<Config>,
     pub(super) removed: BTreeSet<PathName>,
+    /// Whether the storage was down a moment ago.
+    pub(super) was_down: bool,
     /// The notes, while the storage's own file lacks them.
     unsaved: Option<RetentionNotes>,
 }
 
 impl StorageState {
     pub(super) const fn new(previous: Arc<Config>) -> Self {
-        Self { previous, removed: BTreeSet::new(), unsaved: None }
+        Self { previous, removed: BTreeSet::new(), was_down: false, unsaved: None }
     }
 }
 

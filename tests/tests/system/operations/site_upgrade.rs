@@ -7,7 +7,7 @@ use weft_tests::cluster::{Cluster, Setup, Timers};
 use weft_tests::deadline::Deadline;
 use weft_tests::numbered::StrictReader;
 
-use crate::cluster::edges::{administer, contents, holds, play, wait_rejoined};
+use crate::cluster::edges::{administer, contents, holds, is_live, play, wait_rejoined};
 
 const USERS: &str = "authInternalUsers:
   - {user: any, ips: [127.0.0.1], permissions: [{action: api}, {action: publish}, {action: read, path: '~door$'}]}
@@ -63,8 +63,9 @@ fn upgrade_in_order(order: [usize; 5]) {
                 cluster.fail(&format!("from {from} to {to}, while {at} was upgraded: {error}"))
             });
         }
-        for site in ["shop", "ship"] {
+        for (edge, site) in [(3, "shop"), (4, "ship")] {
             cluster.wait_owner(&format!("{site}/door"), Some(site));
+            cluster.wait("the source", |cluster| is_live(&cluster.nodes[edge], &format!("{site}/door")));
             play(&cluster.nodes[at], &format!("{site}/door"));
         }
     }

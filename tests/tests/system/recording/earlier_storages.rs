@@ -222,3 +222,18 @@ fn export_outlasts_the_expiry_of_its_oldest_segment() {
     fs::remove_file(&super::stored_files(&nas)[0]).unwrap();
     assert_says(export(), 0, &["2.0 s"]);
 }
+
+#[test]
+fn returning_storage_gets_its_notes() {
+    let _limit = Deadline::seconds(120);
+    let cluster =
+        Cluster::with(&[Setup::new("a").with_path("cam", "recordUploadPath: nas, recordUploadDeleteAfter: 9000d")]);
+    let [away, nas] = ["away", "nas"].map(|name| cluster.nodes[0].data().with_file_name(name));
+    write_expired(&away.join("cam"));
+    // The survey at the start, and the first round. The next is due in ten minutes.
+    cluster.wait("two rounds", |cluster| {
+        cluster.nodes[0].log().matches("a round in the second storage failed").count() >= 2
+    });
+    fs::rename(away, &nas).unwrap();
+    cluster.wait("the notes", |_| nas.join(".weft-retention.json").exists());
+}
