@@ -87,6 +87,7 @@ impl Buckets {
     /// Returns `None` for any other query.
     pub(crate) fn respond(&self, cluster: &Cluster, from: NodeId, query: &[u8]) -> Option<PendingResponse> {
         let RegistryQuery::KnownStorages = serde_json::from_slice(query).ok()?;
+        self.register_reached();
         let files = &self.shared.files;
         let mut response = RegistryResponse { registry: self.registry().for_core(), down: BTreeSet::new() };
         let edge = CallingEdge::of(&cluster.state().read(), from);
@@ -98,6 +99,18 @@ impl Buckets {
             response.down.extend(down.map(|bucket| bucket.target.identity()));
         }
         Some(peers::respond(async { response }))
+    }
+
+    /// Takes in the registry of a core node that is about to leave. It may be the only one that has reached a storage.
+    pub(crate) async fn learn_from(self: &Arc<Self>, cluster: &Cluster, node: NodeId) {
+        let is_other_core = node != cluster.id() && cluster.state().read().is_core(node);
+        if is_other_core
+            && let Some(response) =
+                peers::query::<RegistryResponse>(cluster, node, RegistryQuery::KnownStorages, QUERY_TIMEOUT).await
+        {
+            self.change_registry(|registry| registry.merge(response.registry));
+            self.save_registry().await;
+        }
     }
 
     async fn exchange(&self, cluster: &Cluster, cores: &[NodeId]) {

@@ -83,6 +83,9 @@ impl EvacuationJob {
                 }
             }
         }
+        // One that responds is enough, because it tells the others.
+        let learn = |node| nodes.ask::<()>(node, EvacuationQuery::LearnStoragesFrom(self.node.0));
+        join_all(serving_cores(&nodes.archive.cluster).into_iter().map(learn)).await;
         // The last segment of a path may have been closed, and another begun, during a long run.
         for (path, segments) in &wanted {
             let Some(last) = segments.last() else { continue };

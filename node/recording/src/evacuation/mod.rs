@@ -65,6 +65,7 @@ pub struct EvacuationProgress {
 #[serde(rename_all = "camelCase")]
 enum EvacuationQuery {
     CheckRecordingDisks,
+    LearnStoragesFrom(u64),
     OfferFootage { path: String, start: i64, bytes: u64 },
     SpaceForSegment(OfferedSegment),
     ReceiveSegment(OfferedSegment),
@@ -132,6 +133,10 @@ impl Evacuations {
 
     async fn answer(&self, query: EvacuationQuery) -> EvacuationResponse {
         match query {
+            EvacuationQuery::LearnStoragesFrom(node) => {
+                self.archive.buckets.learn_from(&self.archive.cluster, NodeId(node)).await;
+                Ok(Value::Null)
+            }
             EvacuationQuery::CheckRecordingDisks => {
                 encode(self.archive.local.on_disk(|files, _| files.require_disks()).await)
             }

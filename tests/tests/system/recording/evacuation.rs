@@ -80,6 +80,24 @@ fn footage_moves_with_its_retention_and_protection() {
 }
 
 #[test]
+fn storage_that_only_the_leaving_node_has_reached_stays_known() {
+    let _limit = Deadline::seconds(120);
+    let cluster = Cluster::with(
+        &["a", "b"].map(|name| Setup::new(name).with(DEFAULTS).with_path("cam", "recordUploadPath: nas")),
+    );
+    let api = cluster.nodes[0].api_address();
+    assert_says(run_weft(api, Path::new("/"), "cluster drain b --wait", None), 0, &[]);
+    fs::create_dir(root(&cluster, 1).with_file_name("nas")).unwrap();
+    let knows = |node: usize| {
+        fs::read_to_string(cluster.nodes[node].data().join("storages.json"))
+            .is_ok_and(|text| text.contains(r#""wasReached":true"#))
+    };
+    cluster.wait("the mount", |_| knows(1));
+    assert_says(recordings(api, "evacuate b"), 0, &[]);
+    assert!(knows(0));
+}
+
+#[test]
 fn interrupted_evacuation_continues() {
     let _limit = Deadline::seconds(180);
     let mut cluster = Cluster::with_real_timers(&[Setup::new("a").with(DEFAULTS)]);
