@@ -48,8 +48,14 @@ impl StorageHolder {
         let path = path.clone();
         match self.config.paths.record(&path) {
             Some((_, record)) if record.upload() == Some(&bucket.target) => Ok(!bucket.is_taken(&path).await?),
-            Some(_) => {
-                let search = tokio::spawn(async move { has_stray(&bucket, &path, LAYOUT_FRESHNESS).await });
+            Some((entry, _)) => {
+                // A backlog may have just brought the path's first object.
+                let registry = bucket.shared.registry.load_full();
+                let has_used_it = registry
+                    .get(&bucket.target.identity())
+                    .is_some_and(|known| known.former_entries.contains_key(entry));
+                let freshness = if has_used_it { Freshness::RECENT } else { LAYOUT_FRESHNESS };
+                let search = tokio::spawn(async move { has_stray(&bucket, &path, freshness).await });
                 Ok(matches!(timeout(STRAY_TIMEOUT, search).await, Ok(Ok(Ok(true)))))
             }
             None => has_stray(&bucket, &path, Freshness::RECENT).await,
