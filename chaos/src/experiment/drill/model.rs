@@ -1,4 +1,4 @@
-//! What the manual promises after each step. It shares no logic with the server.
+//! Models the documented effect of each step. It shares no logic with the server.
 
 use std::collections::{BTreeMap, BTreeSet};
 

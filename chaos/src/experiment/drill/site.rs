@@ -25,7 +25,7 @@ pub(super) struct DrillOptions {
     pub(super) patience: Duration,
 }
 
-/// What a client presents.
+/// A client's credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Credential {
     None,

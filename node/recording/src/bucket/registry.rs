@@ -27,7 +27,7 @@ pub(crate) struct KnownStorage {
     pub(crate) was_reached: bool,
     /// The entries of `paths` that upload to it. The configuration may change while the node is stopped.
     entries: BTreeMap<String, EntryRetention>,
-    /// Those that have stopped.
+    /// The entries that no longer upload to it.
     pub(crate) former_entries: BTreeMap<String, EntryRetention>,
     /// Only on an edge: the id in the marker that the core nodes see.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -79,7 +79,7 @@ pub(super) enum Opinion {
     Differs(i64),
 }
 
-/// What is known about a date that this process has given.
+/// The result of checking a date that this process has assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DateVerdict {
     Unknown,

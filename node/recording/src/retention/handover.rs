@@ -17,7 +17,7 @@ use crate::local::{LocalSegment, Series};
 const HOUR: i64 = 3_600_000_000;
 const DAY: i64 = 24 * HOUR;
 
-/// What a segment is owed where it is now. Times are microseconds.
+/// A segment's retention rules and age before it moves. Times are microseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SegmentTerms {

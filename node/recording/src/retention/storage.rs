@@ -37,7 +37,7 @@ pub(super) struct StorageRound<'a> {
     pub(super) deletes: bool,
 }
 
-/// What one round in a storage hands to the next.
+/// A storage's state between rounds.
 pub(super) struct StorageState {
     /// The configuration of the last round that succeeded, and the paths that have lost their entries since.
     previous: Arc<Config>,
