@@ -28,6 +28,9 @@ impl Buckets {
         edge: &CallingEdge,
         (storage, request): (String, StorageRequest),
     ) -> io::Result<StorageResponse> {
+        if edge.scope.is_empty() {
+            return Err(refusal("the storage is not configured"));
+        }
         let bucket = self.find(&storage).ok_or_else(|| refusal("the storage is not configured"))?;
         let in_scope = |key: &str| {
             let path = segment_of(key).map(|(path, _)| path).filter(|path| edge.scope.contains(path.as_str()));
