@@ -1,0 +1,158 @@
+"""Sends a feed in real time: as an RTSP or RTMP publisher, or as an RTSP server for a node to pull from."""
+
+import contextlib
+import http.client
+import socket
+import threading
+import time
+from fractions import Fraction
+
+import av
+
+import clips
+import feeds
+import rtp
+
+REPORT_SECONDS = 2
+
+
+class Clock:
+    """The source time of a scene. It starts when a camera first sends."""
+
+    def __init__(self):
+        self.origin = None
+        self.epoch = None
+        self.is_stopped = False
+
+    def start(self):
+        self.epoch = self.epoch or time.time()
+        self.origin = self.origin or time.monotonic()
+
+    def now(self):
+        return time.monotonic() - self.origin if self.origin else 0
+
+    def wait_until(self, seconds):
+        while (remaining := seconds - self.now()) > 0:
+            time.sleep(remaining)
+
+
+def spawn(function, *arguments):
+    """Starts a thread that ends with the scene's process."""
+    threading.Thread(target=function, args=arguments, daemon=True).start()
+
+
+class Camera:
+    def __init__(self, feed, clock):
+        self.feed = feed
+        self.clock = clock
+        self.description = rtp.describe(feed.encoding)
+
+    def publish(self, node, path):
+        if self.feed.uses_rtmp:
+            self._publish_rtmp(node.url("rtmp", path))
+            return
+        start = 0
+        while start < clips.SECONDS - 1 and not self.clock.is_stopped:
+            with socket.create_connection(("127.0.0.1", node.ports["rtsp"])) as connection:
+                self._announce(connection, node.url("rtsp", path))
+                self._send(connection, start)
+            start = max(self.clock.now(), self.feed.video_gap[1])
+            self.clock.wait_until(start)
+
+    def serve(self, listener):
+        while True:
+            spawn(self._respond, listener.accept()[0])
+
+    def _announce(self, connection, url):
+        transport = "Transport: RTP/AVP/TCP;unicast;mode=record;interleaved="
+        requests = [
+            (f"ANNOUNCE {url}", ["Content-Type: application/sdp"], self.description),
+            (f"SETUP {url}/track0", [transport + "0-1"], ""),
+            (f"SETUP {url}/track1", [transport + "2-3"], ""),
+            (f"RECORD {url}", [], ""),
+        ]
+        session = []
+        with connection.makefile("rb") as incoming:
+            for number, (request, headers, body) in enumerate(requests):
+                connection.sendall(_message([f"{request} RTSP/1.0", f"CSeq: {number}", *headers, *session], body))
+                status, response = _read_head(incoming)
+                assert " 200 " in status, f"{request}: {status}"
+                if response["Session"]:
+                    session = ["Session: " + response["Session"].split(";")[0]]
+
+    def _respond(self, connection):
+        with connection, connection.makefile("rb") as incoming, contextlib.suppress(OSError):
+            while True:
+                line, request = _read_head(incoming)
+                method, url, _ = line.split()
+                headers = {
+                    "OPTIONS": ["Public: DESCRIBE, SETUP, PLAY, TEARDOWN"],
+                    "DESCRIBE": ["Content-Type: application/sdp", f"Content-Base: {url}/"],
+                    "SETUP": ["Session: 1", f"Transport: {request['Transport']}"],
+                }.get(method, ["Session: 1"])
+                body = self.description if method == "DESCRIBE" else ""
+                connection.sendall(_message(["RTSP/1.0 200 OK", f"CSeq: {request['CSeq']}", *headers], body))
+                if method == "PLAY":
+                    spawn(self._send, connection, self.clock.now())
+
+    def _send(self, connection, start):
+        """Sends from the first keyframe at or after `start`, until the connection ends."""
+        tracks = {
+            "video": rtp.Track(0, self.feed.encoding.codec, 90_000),
+            "audio": rtp.Track(1, "aac", clips.AUDIO_RATE),
+        }
+        reported = {}
+        with contextlib.suppress(OSError):
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for due, frames in self._events(start):
+                if self.feed.reconnects and start < feeds.DISTURBANCE <= due:
+                    self.clock.wait_until(feeds.DISTURBANCE)
+                    break
+                # Reports continue during a pause, which keeps the connection open.
+                while due - self.clock.now() > REPORT_SECONDS:
+                    time.sleep(REPORT_SECONDS)
+                    connection.sendall(tracks["video"].sender_report(self.clock.epoch, self.clock.now()))
+                self.clock.wait_until(due)
+                track = tracks[frames[0].kind]
+                if track not in reported or due - reported[track] > REPORT_SECONDS:
+                    reported[track] = due
+                    connection.sendall(track.sender_report(self.clock.epoch, due))
+                connection.sendall(track.pack(frames))
+            connection.shutdown(socket.SHUT_RDWR)
+
+    def _events(self, start):
+        self.clock.start()
+        events = feeds.schedule(self.feed)
+        for index, (_, (frame, *_)) in enumerate(events):
+            if frame.kind == "video" and frame.is_key and frame.pts >= start:
+                return events[index:]
+        return []
+
+    def _publish_rtmp(self, url):
+        with contextlib.suppress(av.FFmpegError), av.open(url, "w", "flv", {"flush_packets": "1"}) as output:
+            encoding = self.feed.encoding
+            streams = {
+                "video": output.add_mux_stream("h264", width=encoding.height * 4 // 3, height=encoding.height),
+                "audio": output.add_stream("aac", clips.AUDIO_RATE, layout="mono"),
+            }
+            for due, (frame,) in self._events(0):
+                self.clock.wait_until(due)
+                packet = av.Packet(frame.data)
+                packet.stream = streams[frame.kind]
+                packet.time_base = Fraction(1, 1000)
+                packet.pts = packet.dts = round(frame.pts * 1000)
+                packet.is_keyframe = frame.is_key
+                output.mux(packet)
+
+
+def _message(lines, body):
+    return "\r\n".join([*lines, f"Content-Length: {len(body)}", "", body]).encode()
+
+
+def _read_head(incoming):
+    """Returns the first line and the headers of the next message, and skips interleaved packets."""
+    while (first := incoming.read(1)) == b"$":
+        incoming.read(int.from_bytes(incoming.read(3)[1:], "big"))
+    if not first:
+        raise ConnectionError("the node closed the camera's connection")
+    return (first + incoming.readline()).decode(), http.client.parse_headers(incoming)

@@ -1,0 +1,78 @@
+"""Encodes the video and audio of the feeds, once for each run."""
+
+from dataclasses import dataclass
+from fractions import Fraction
+from functools import cache
+from typing import NamedTuple
+
+import av
+
+import timecode
+
+SECONDS = 85
+AUDIO_RATE = 16_000
+AAC_SAMPLES = 1024
+AAC_CONFIG = bytes.fromhex("1408")
+
+
+@dataclass(frozen=True)
+class Encoding:
+    codec: str = "h264"
+    height: int = 96
+    frame_rate: int = 10
+    keyframe_seconds: float = 2
+    options: str = "bframes=0"
+    drops_frames: bool = False
+    start: int = 0
+
+    def frame_times(self):
+        numbers = range(self.start * self.frame_rate, SECONDS * self.frame_rate)
+        return [number / self.frame_rate for number in numbers if not (self.drops_frames and number % 47 in (45, 46))]
+
+
+class Frame(NamedTuple):
+    kind: str
+    dts: float
+    pts: float
+    is_key: bool
+    data: bytes
+
+
+@cache
+def video(encoding):
+    """Returns frames in Annex B format, with parameter sets before each keyframe."""
+    library = {"h264": "x264", "h265": "x265"}[encoding.codec]
+    interval = round(encoding.keyframe_seconds * encoding.frame_rate)
+    options = f"keyint={interval}:min-keyint={interval}:scenecut=0:repeat-headers=1:{encoding.options}"
+    encoder = av.CodecContext.create(f"lib{library}", "w")
+    encoder.width = encoding.height * 4 // 3
+    encoder.height = encoding.height
+    encoder.pix_fmt = "yuv420p"
+    encoder.framerate = encoding.frame_rate
+    encoder.time_base = Fraction(1, encoding.frame_rate)
+    encoder.thread_count = 1
+    encoder.options = {"preset": "superfast", f"{library}-params": options}
+    packets = []
+    for seconds in encoding.frame_times():
+        frame = timecode.draw(seconds, encoder.width, encoder.height)
+        frame.pts = round(seconds * encoding.frame_rate)
+        packets += encoder.encode(frame)
+    return _frames("video", packets + encoder.encode(None), encoding.frame_rate)
+
+
+@cache
+def audio():
+    encoder = av.CodecContext.create("aac", "w")
+    encoder.sample_rate = AUDIO_RATE
+    encoder.layout = "mono"
+    encoder.format = "fltp"
+    encoder.bit_rate = 24_000
+    encoder.options = {"aac_coder": "fast", "aac_pns": "0", "cutoff": "5000"}
+    frame = av.AudioFrame.from_ndarray(timecode.tone(SECONDS, AUDIO_RATE)[None], format="fltp", layout="mono")
+    frame.sample_rate = AUDIO_RATE
+    frame.pts = 0
+    return _frames("audio", [packet for packet in encoder.encode(frame) if packet.pts >= 0], AUDIO_RATE)
+
+
+def _frames(kind, packets, rate):
+    return [Frame(kind, packet.dts / rate, packet.pts / rate, packet.is_keyframe, bytes(packet)) for packet in packets]

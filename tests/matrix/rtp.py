@@ -1,0 +1,86 @@
+"""Describes and packs a feed as RTP inside an RTSP connection."""
+
+import base64
+import random
+import struct
+
+import clips
+
+PAYLOAD_BYTES_MAX = 1400
+NTP_EPOCH_OFFSET = 2_208_988_800
+
+
+def describe(encoding):
+    units = _nal_units(clips.video(encoding)[0].data)
+    sets = [base64.b64encode(unit).decode() for unit in units]
+    if encoding.codec == "h264":
+        parameters = f"packetization-mode=1;sprop-parameter-sets={sets[0]},{sets[1]}"
+    else:
+        parameters = f"sprop-vps={sets[0]};sprop-sps={sets[1]};sprop-pps={sets[2]}"
+    return f"""v=0
+o=- 0 0 IN IP4 127.0.0.1
+s=Camera
+c=IN IP4 127.0.0.1
+t=0 0
+m=video 0 RTP/AVP 96
+a=rtpmap:96 {encoding.codec.upper()}/90000
+a=fmtp:96 {parameters}
+a=control:track0
+m=audio 0 RTP/AVP 97
+a=rtpmap:97 MPEG4-GENERIC/{clips.AUDIO_RATE}/1
+a=fmtp:97 streamtype=5;mode=AAC-hbr;sizelength=13;indexlength=3;indexdeltalength=3;config={clips.AAC_CONFIG.hex()}
+a=control:track1
+""".replace("\n", "\r\n")
+
+
+class Track:
+    def __init__(self, index, codec, rate):
+        self.index = index
+        self.codec = codec
+        self.rate = rate
+        self.ssrc = random.getrandbits(32)
+        self.base = random.getrandbits(32)
+        self.count = 0
+
+    def pack(self, frames):
+        if self.codec == "aac":
+            # RFC 3640 section 3.2.
+            headers = struct.pack(f">{len(frames) + 1}H", 16 * len(frames), *(len(frame.data) << 3 for frame in frames))
+            payloads = [headers + b"".join(frame.data for frame in frames)]
+        else:
+            payloads = [payload for unit in _nal_units(frames[0].data) for payload in self._fragment(unit)]
+        data = b""
+        for number, payload in enumerate(payloads, 1):
+            self.count += 1
+            marked_type = (number == len(payloads)) << 7 | 96 + self.index
+            header = struct.pack(">BBHII", 0x80, marked_type, self.count, self._timestamp(frames[0].pts), self.ssrc)
+            data += _interleave(2 * self.index, header + payload)
+        return data
+
+    def sender_report(self, epoch, seconds):
+        date = int((epoch + seconds + NTP_EPOCH_OFFSET) * 2**32) % 2**64
+        report = struct.pack(">BBHIQIII", 0x80, 200, 6, self.ssrc, date, self._timestamp(seconds), self.count, 0)
+        return _interleave(2 * self.index + 1, report)
+
+    def _timestamp(self, seconds):
+        return (self.base + round(seconds * self.rate)) % 2**32
+
+    def _fragment(self, unit):
+        """RFC 6184 section 5.8, and RFC 7798 section 4.4.3."""
+        if len(unit) <= PAYLOAD_BYTES_MAX:
+            return [unit]
+        header = [unit[0] & 0x60 | 28] if self.codec == "h264" else [49 << 1, unit[1]]
+        kind = unit[0] & 31 if self.codec == "h264" else unit[0] >> 1
+        starts = range(len(header), len(unit), PAYLOAD_BYTES_MAX)
+        return [
+            bytes([*header, (at == starts[0]) << 7 | (at == starts[-1]) << 6 | kind]) + unit[at : at + starts.step]
+            for at in starts
+        ]
+
+
+def _nal_units(data):
+    return [unit.rstrip(b"\0") for unit in data.split(b"\0\0\1")[1:]]
+
+
+def _interleave(channel, packet):
+    return struct.pack(">cBH", b"$", channel, len(packet)) + packet
