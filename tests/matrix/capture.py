@@ -1,0 +1,112 @@
+"""Decodes the media of a reader, and keeps each frame's timestamp beside the source time in its content."""
+
+from fractions import Fraction
+from typing import NamedTuple
+
+import av
+import numpy as np
+
+import timecode
+
+MICROSECOND = Fraction(1, 1_000_000)
+
+
+def padded(data):
+    """Copies data into a packet with the padding that decoders need."""
+    packet = av.Packet(len(data))
+    packet.update(data)
+    return packet
+
+
+class Finished(Exception):
+    """Ends a reader whose cell has its verdict."""
+
+
+class Picture(NamedTuple):
+    pts: float
+    source: float
+    height: int
+    announces_audio: bool
+
+
+class Tone(NamedTuple):
+    pts: float
+    source: float
+
+
+class Session:
+    """One connection of a reader. Its tracks share a timeline."""
+
+    def __init__(self, joined, file):
+        self.joined = joined
+        self.file = file
+        self.pictures = []
+        self.tones = []
+        # Includes silence, which keeps a browser playing.
+        self.audio_timestamps = []
+        self.announces_audio = False
+        self.violations = []
+        self.notice = ""
+        self.end = None
+        self.is_finished = False
+        self._decoders = {}
+        self._window = []
+        self._window_pts = 0
+
+    def check_running(self):
+        if self.is_finished:
+            raise Finished
+
+    def save(self, suffix, data):
+        if self.file:
+            with open(f"{self.file}.{suffix}", "ab") as file:
+                file.write(data)
+
+    def configure(self, codec, extradata=None):
+        decoder = av.CodecContext.create(codec, "r")
+        decoder.thread_count = 1
+        decoder.extradata = extradata
+        self._decoders[decoder.type] = decoder
+
+    def decode(self, kind, pts, packet):
+        self.check_running()
+        packet.time_base = MICROSECOND
+        packet.pts = round(pts * 1e6)
+        try:
+            frames = self._decoders[kind].decode(packet)
+        except av.FFmpegError:
+            # The judge notices the missing frame.
+            return
+        for frame in frames:
+            if kind == "video":
+                self.add_picture(frame.pts / 1e6, timecode.frame_time(frame), frame.height)
+            else:
+                self.add_audio(pts, np.frombuffer(frame.planes[0], np.float32, frame.samples), frame.sample_rate)
+                pts += frame.samples / frame.sample_rate
+
+    def add_picture(self, pts, source, height):
+        if source is not None:
+            self.pictures.append(Picture(pts, source, height, self.announces_audio))
+
+    def add_image(self, pts, jpeg):
+        for frame in av.CodecContext.create("mjpeg", "r").decode(padded(jpeg)):
+            self.add_picture(pts, timecode.frame_time(frame), frame.height)
+
+    def add_audio(self, pts, samples, rate):
+        self.audio_timestamps.append(pts)
+        if abs(self._window_pts + sum(map(len, self._window)) / rate - pts) > 0.02 or not self._window:
+            self._window = []
+            self._window_pts = pts
+        self._window.append(samples)
+        duration = sum(map(len, self._window)) / rate
+        if duration >= timecode.WINDOW_SECONDS:
+            source = timecode.tone_time(np.concatenate(self._window), rate)
+            if source is not None:
+                self.tones.append(Tone(self._window_pts + duration / 2, source))
+            self._window = []
+
+    def save_timeline(self):
+        lines = [f"joined at {self.joined:.1f}; end: {self.end}"]
+        for item in sorted(self.pictures + self.tones, key=lambda item: item.source):
+            lines.append(f"{type(item).__name__:7} source {item.source:.3f} offset {item.pts - item.source:.3f}")
+        self.save("txt", "\n".join(lines).encode())

@@ -1,0 +1,122 @@
+"""One function for each output. It reads one connection into a session, and returns when the server ends it."""
+
+import itertools
+import time
+from functools import partial
+
+import av
+
+import flv
+import fmp4
+import hls
+import srt
+import web
+import whep
+
+POLL_SECONDS = 0.5
+
+
+def rtsp(target, session):
+    _demux(session, target.url("rtsp"), "rtsp", rtsp_transport="tcp")
+
+
+def rtmp(target, session):
+    _demux(session, target.url("rtmp"), "flv")
+
+
+def srt_caller(target, session):
+    stream_id = f"read:{target.scene.path}" + (f":rendition={target.rendition}" if target.rendition else "")
+    _demux(session, Pipe(srt.chunks(target.node.ports["srt"], stream_id), session, "ts"), "mpegts")
+
+
+def ts(target, session):
+    _demux(session, Pipe(web.chunks(target.url("hls", "/stream.ts")), session, "ts"), "mpegts")
+
+
+def mjpeg(target, session):
+    _demux(session, Pipe(web.chunks(target.url("hls", "/stream.mjpeg")), session, "mjpeg"), "mpjpeg")
+
+
+def mp4(target, session, transport=web.chunks):
+    demuxer = fmp4.Demuxer(session)
+    for chunk in transport(target.url("hls", "/stream.mp4")):
+        session.save("mp4", chunk)
+        demuxer.append(chunk)
+
+
+def recorder(target, session):
+    """Follows the files as they grow. One hop away, they are the second copy."""
+    target.scene.patch({"record": True, "recordCopies": 2 if target.cell.place == "hop" else 1})
+    demuxer = fmp4.Demuxer(session)
+    positions = {}
+    while True:
+        session.check_running()
+        for file in sorted((target.node.folder / "recordings" / target.scene.path).glob("*.mp4")):
+            data = file.read_bytes()
+            demuxer.append(data[positions.get(file, 0) :])
+            positions[file] = len(data)
+        time.sleep(POLL_SECONDS)
+
+
+def forward(target, session):
+    """Receives the stream as an RTMP server."""
+    _demux(session, target.scene.forward(target), "flv", listen="1")
+
+
+def snapshot(target, session):
+    """Dates each image with the time of its request."""
+    while True:
+        session.check_running()
+        requested = target.scene.clock.now()
+        if not session.pictures or requested >= target.scene.feed.late_join:
+            image = web.Client().open(target.url("hls", "/snapshot.jpg")).read()
+            session.save("mjpeg", image)
+            session.add_image(requested, image)
+        time.sleep(POLL_SECONDS)
+
+
+READERS = {
+    "rtsp": rtsp,
+    "rtmp": rtmp,
+    "srt": srt_caller,
+    "whep": whep.read,
+    "hls": hls.read,
+    "apple": partial(hls.read, is_native=True),
+    "mp4": mp4,
+    "flv": flv.read,
+    "ts": ts,
+    "websocket": partial(mp4, transport=web.messages),
+    "mjpeg": mjpeg,
+    "recorder": recorder,
+    "forward": forward,
+    "snapshot": snapshot,
+}
+
+
+class Pipe:
+    """Presents chunks as a file for libavformat. A refusal is raised by the constructor."""
+
+    def __init__(self, chunks, session, suffix):
+        self.chunks = chunks
+        self.save = partial(session.save, suffix)
+        self.pending = next(chunks, b"")
+
+    def read(self, size):
+        self.pending = self.pending or next(self.chunks, b"")
+        data = self.pending[:size]
+        self.pending = self.pending[size:]
+        self.save(data)
+        return data
+
+
+def _demux(session, source, container_format, **options):
+    options |= {"analyzeduration": "3000000", "fpsprobesize": "0", "threads": "1"}
+    with av.open(source, format=container_format, options=options) as container:
+        streams = [*container.streams.video[:1], *container.streams.audio[:1]]
+        session.announces_audio = bool(container.streams.audio)
+        for stream in streams:
+            if stream.codec_context:
+                session.configure(stream.codec_context.name, stream.codec_context.extradata)
+        for packet in itertools.takewhile(lambda packet: packet.size, container.demux(streams)):
+            # libavformat leaves the first frame over RTSP without a timestamp.
+            session.decode(packet.stream.type, float((packet.pts or 0) * packet.time_base), packet)
