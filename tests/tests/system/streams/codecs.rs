@@ -207,11 +207,15 @@ fn pair(client: Client, transport: Transport) -> String {
 #[test]
 fn client_table_is_up_to_date() {
     let file = weft_tests::rust_files::root().join("tests/CLIENTS.md");
+    // The last section is edited in the file itself, because the matrix reads its refusals from there.
+    let before = std::fs::read_to_string(&file).unwrap_or_default();
+    let matrix = before.find("\n## Feeds, paths and readers").expect("the section on the matrix");
+    let expected = table() + &before[matrix..];
     if std::env::var_os("WEFT_WRITE_CLIENTS").is_some() {
-        std::fs::write(&file, table()).expect("write the table");
+        std::fs::write(&file, &expected).expect("write the table");
     }
     let written = std::fs::read_to_string(&file).unwrap_or_default();
-    assert_eq!(written, table(), "tests/CLIENTS.md is out of date: run this test with WEFT_WRITE_CLIENTS=1");
+    assert_eq!(written, expected, "tests/CLIENTS.md is out of date: run this test with WEFT_WRITE_CLIENTS=1");
     for client in [Ffmpeg, Ffmpeg9, GStreamer] {
         for transport in [Tcp, Udp, Tls, Rtmp] {
             let publishes = CASES.iter().any(|(_, case)| case.publisher == (client, transport));

@@ -1,0 +1,94 @@
+"""The cells of the matrix, and the plans that choose among them."""
+
+from fnmatch import fnmatchcase
+from itertools import combinations, product
+from typing import NamedTuple
+
+from feeds import FEEDS
+from nodes import PLACES
+from players import PLAYERS
+from readers import READERS
+
+PATHS = ("plain", "on-demand", "sub-stream", "transcoded")
+JOINS = ("first", "late")
+CAMERA_FEEDS = [name for name, feed in FEEDS.items() if not feed.uses_rtmp]
+
+
+class Cell(NamedTuple):
+    feed: str
+    path: str
+    output: str
+    place: str
+    join: str
+
+    def __str__(self):
+        return "/".join(self)
+
+    def matches(self, pattern):
+        """A pattern such as `audio-*/plain/hls,apple` has alternatives for each field, and may end early."""
+        fields = zip(self, pattern.split("/"), strict=False)
+        return all(any(fnmatchcase(value, choice) for choice in field.split(",")) for value, field in fields)
+
+    @property
+    def player(self):
+        return self.output.partition("-")[0] if self.output in PLAYERS else None
+
+    @property
+    def is_possible(self):
+        """Only the owner forwards, or records an on-demand source. An RTMP publisher cannot be pulled."""
+        return not any(map(self.matches, ("*/*/forward/hop", "*/on-demand/recorder/hop", "from-rtmp/on-demand")))
+
+
+def full():
+    return _product(CAMERA_FEEDS, READERS)
+
+
+def long():
+    """Reads each feed, path and output at one node, where the late reader finds the first one's muxer running."""
+    cells = []
+    for (i, feed), (j, path), (k, output) in product(*map(enumerate, (CAMERA_FEEDS, PATHS, READERS))):
+        place = PLACES[(i + j + k) % 2] if Cell(feed, path, output, "hop", "first").is_possible else "owner"
+        # A path has one recorder.
+        joins = [JOINS[(i // 2 + j // 2) % 2]] if output == "recorder" else JOINS
+        cells += [Cell(feed, path, output, place, join) for join in joins]
+    assert_coverage(cells)
+    return cells
+
+
+def assert_coverage(cells):
+    possible = full()
+    for fields in [*combinations(range(len(Cell._fields)), 2), (0, 1, 2)]:
+        wanted, covered = ({tuple(cell[field] for field in fields) for cell in group} for group in (possible, cells))
+        assert wanted <= covered, f"the plan lacks {wanted - covered}"
+
+
+def gate():
+    scenes = ["jitter/plain", "audio-absent/plain", "reconnect/on-demand", "h265/sub-stream", "pause/transcoded"]
+    return select(long(), scenes)
+
+
+def players():
+    """VLC's faults depend on the start, so it is the first HLS viewer of several feeds on both nodes."""
+    patterns = [
+        "from-rtmp,audio-bundled/plain/*/owner/late",
+        "audio-bundled,long-gop/plain/*-hls/hop/late",
+        "steady,from-rtmp,long-gop/sub-stream,transcoded/vlc-hls/*/late",
+        "steady/sub-stream,transcoded/mpv-hls/hop/late",
+        "h265/transcoded/*/owner/late",
+    ]
+    return select(_product(FEEDS, PLAYERS), patterns)
+
+
+def everything():
+    return _product(FEEDS, READERS | PLAYERS)
+
+
+def select(cells, patterns):
+    return [cell for cell in cells if any(map(cell.matches, patterns))]
+
+
+PLANS = {"gate": gate, "long": long, "players": players, "all": everything}
+
+
+def _product(feeds, outputs):
+    return [cell for cell in map(Cell._make, product(feeds, PATHS, outputs, PLACES, JOINS)) if cell.is_possible]

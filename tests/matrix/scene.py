@@ -1,0 +1,177 @@
+"""Runs the cells that share a path: one camera, and a thread for each reader. Each scene has its own process."""
+
+import json
+import re
+import socket
+import threading
+import time
+
+import feeds
+import judge
+import nodes
+import refusals
+from camera import Camera, Clock, spawn
+from capture import Finished, Session
+from players import PLAYERS
+from readers import READERS
+
+OUTPUT = f"{judge.TRANSCODED_HEIGHT}p"
+RECONNECT_SECONDS = 1
+
+# A cell fails if it has not recovered this long after the late readers join. Players are several segments behind.
+PATIENCE_SECONDS = 24
+PLAYER_PATIENCE_SECONDS = 62
+
+# These readers do not name the transcoded output: it is a variant, or they cannot take the original.
+AUTOMATIC = ("*/transcoded/hls", "*/transcoded/apple/*/first", "h265/transcoded/rtmp,whep", "b-frames/transcoded/whep")
+
+
+class Scene:
+    def __init__(self, path, cells, cluster, captures):
+        self.path = path
+        self.cells = cells
+        self.cluster = cluster
+        self.captures = captures
+        self.owner = cluster["owner"]
+        self.feed = feeds.FEEDS[cells[0].feed]
+        self.kind = cells[0].path
+        self.clock = Clock()
+        self.ports = nodes.free_ports()
+        self.paths = []
+        self.forwards = {}
+        self.lock = threading.Lock()
+
+    def run(self):
+        """Returns the faults of each cell."""
+        self._set_up()
+        readers = [Reader(self, cell) for cell in self.cells]
+        for reader in readers + self._companions():
+            spawn(reader.run)
+        nodes.wait_for("the camera's start", self.clock.now)
+        self.clock.wait_until(self.feed.late_join)
+        limit = self.feed.late_join + (PLAYER_PATIENCE_SECONDS if self.cells[0].player else PATIENCE_SECONDS)
+        results = {}
+        while len(results) < len(readers):
+            time.sleep(1)
+            for reader in readers:
+                if reader.cell not in results and (self.clock.now() > limit or reader.is_decided()):
+                    results[reader.cell] = reader.finish()
+        self.clock.is_stopped = True
+        for path in reversed(self.paths):
+            self.owner.api(f"v3/config/paths/delete/{path}", "DELETE")
+        return results
+
+    def patch(self, settings):
+        self.owner.api(f"v3/config/paths/patch/{self.path}", "PATCH", settings)
+
+    def forward(self, reader):
+        """Returns the URL at which a reader must listen. The forward is added meanwhile."""
+        with self.lock:
+            if reader not in self.forwards:
+                url = f"rtmp://127.0.0.1:{next(self.ports)}/live/key"
+                self.forwards[reader] = {"dest": url, "rendition": reader.rendition}
+                spawn(self._update_forwards)
+            return self.forwards[reader]["dest"]
+
+    def _update_forwards(self):
+        with self.lock:
+            self.patch({"forward": list(self.forwards.values())})
+
+    def _companions(self):
+        """Returns an unjudged first reader, if the selected cells have none to start the source or the transcoder."""
+        needs_one = self.kind == "on-demand" or (self.kind == "transcoded" and not self.cells[0].player)
+        if not needs_one or any(cell.matches("*/*/rtsp/*/first") for cell in self.cells):
+            return []
+        return [Reader(self, self.cells[0]._replace(output="rtsp", place="owner", join="first"))]
+
+    def _set_up(self):
+        cameras = {self.path: Camera(self.feed, self.clock)}
+        settings = {"source": "publisher"}
+        if self.kind == "on-demand":
+            port = next(self.ports)
+            spawn(cameras.pop(self.path).serve, socket.create_server(("127.0.0.1", port)))
+            settings = {
+                "source": f"rtsp://127.0.0.1:{port}/camera",
+                "rtspTransport": "tcp",
+                "sourceOnDemand": True,
+                "sourceNodes": ["owner"],
+            }
+        elif self.kind == "sub-stream":
+            sub = f"{self.path}_sub"
+            cameras[sub] = Camera(self.feed.sub_stream(), self.clock)
+            self._add(sub, settings)
+            settings = {"renditions": [sub]}
+        elif self.kind == "transcoded":
+            settings = {"transcode": [OUTPUT], "transcodeNodes": ["owner"]}
+        self._add(self.path, settings)
+        for path, camera in cameras.items():
+            spawn(camera.publish, self.owner, path)
+        routes = [f"v3/paths/get/{path}" for path in cameras]
+        nodes.wait_for("the publishers", lambda: all(json.loads(self.owner.api(route))["ready"] for route in routes))
+
+    def _add(self, path, settings):
+        self.owner.api(f"v3/config/paths/add/{path}", "POST", settings)
+        self.paths.append(path)
+        nodes.wait_for("the path", lambda: self.cluster["hop"].api(f"v3/config/paths/get/{path}"))
+
+
+class Reader:
+    """The reader of one cell, and the `target` of its output's function. It reconnects as a player does."""
+
+    def __init__(self, scene, cell):
+        self.scene = scene
+        self.cell = cell
+        self.node = scene.cluster[cell.place]
+        self.refusal = refusals.expected(cell)
+        self.sessions = []
+        self.is_finished = False
+        names_output = cell.path == "transcoded" and not cell.player and not any(map(cell.matches, AUTOMATIC))
+        self.rendition = OUTPUT if names_output else ""
+
+    def url(self, protocol, file=""):
+        query = f"?rendition={self.rendition}" if self.rendition else ""
+        return self.node.url(protocol, self.scene.path + file + query)
+
+    def run(self):
+        scene = self.scene
+        if self.cell.join == "late":
+            scene.clock.wait_until(scene.feed.late_join)
+        elif scene.kind != "on-demand":
+            scene.clock.wait_until(feeds.FIRST_JOIN)
+        while not self.is_finished:
+            file = scene.captures and scene.captures / f"{'_'.join(self.cell)}_{len(self.sessions)}"
+            session = Session(scene.clock.now(), file)
+            self.sessions.append(session)
+            try:
+                (READERS | PLAYERS)[self.cell.output](self, session)
+                session.end = "end of stream"
+            except Finished:
+                return
+            except Exception as error:
+                session.end = getattr(error, "strerror", None) or str(error) or repr(error)
+            if self.refusal:
+                return
+            time.sleep(RECONNECT_SECONDS)
+
+    def is_decided(self):
+        if not self.refusal:
+            return not judge.recovery(self.cell, self.sessions)
+        return any(session.end or session.tones for session in self.sessions) and not self._refusal_faults()
+
+    def finish(self):
+        self.is_finished = True
+        for session in self.sessions:
+            session.is_finished = True
+            session.save_timeline()
+        return self._refusal_faults() if self.refusal else judge.faults(self.cell, self.sessions)
+
+    def _refusal_faults(self):
+        if not judge.recovery(self.cell, self.sessions):
+            return ["plays, but is listed as a refusal"]
+        responses = [f"{session.notice} {session.end}".strip() for session in self.sessions]
+        reasons = responses
+        if self.refusal.channel == "log":
+            reasons = re.findall(rf"^.*\b{self.scene.path}\b.*$", self.node.log.read_text(), re.MULTILINE)
+        if any(all(word in reason for word in self.refusal.words) for reason in reasons):
+            return []
+        return [f"the {self.refusal.channel} lacks the reason {self.refusal.words} [{', '.join(responses)}]"]

@@ -1,0 +1,64 @@
+//! Runs the generated matrix of feeds, paths and readers in `tests/matrix`, which `tests/CLIENTS.md` describes.
+
+use std::process::Command;
+
+use weft_tests::deadline::Deadline;
+use weft_tests::process::Process;
+use weft_tests::{rust_files, tools};
+
+/// The longest that one part of the matrix may take.
+const LIMIT_SECONDS: u64 = 460;
+
+#[test]
+fn checkers_find_faults() {
+    run(python(&["-m", "unittest", "--quiet"]));
+}
+
+#[test]
+fn gate_sample() {
+    run_plan("gate", &[]);
+}
+
+#[test]
+fn long_plain() {
+    run_plan("long", &["*/plain"]);
+}
+
+#[test]
+fn long_on_demand() {
+    run_plan("long", &["*/on-demand"]);
+}
+
+#[test]
+fn long_sub_stream() {
+    run_plan("long", &["*/sub-stream"]);
+}
+
+#[test]
+fn long_transcoded() {
+    run_plan("long", &["*/transcoded"]);
+}
+
+#[test]
+fn long_vlc_and_mpv() {
+    run_plan("players", &[]);
+}
+
+fn run_plan(plan: &str, arguments: &[&str]) {
+    let mut command = python(&["run.py"]);
+    command.arg(std::path::absolute(tools::weft()).unwrap()).arg(plan).args(arguments);
+    run(command);
+}
+
+fn python(arguments: &[&str]) -> Command {
+    let mut command = Command::new(tools::python());
+    command.current_dir(rust_files::root().join("tests/matrix")).arg("-B").args(arguments);
+    command
+}
+
+fn run(command: Command) {
+    let _deadline = Deadline::seconds(LIMIT_SECONDS + 10);
+    let mut process = Process::start("matrix", command);
+    let status = process.wait(LIMIT_SECONDS);
+    assert!(status.success(), "{status}\n{}", process.log());
+}
