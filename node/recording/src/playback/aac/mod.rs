@@ -10,6 +10,8 @@ mod lead_in;
 mod tests;
 mod track;
 
+use std::ops::Range;
+
 use weft_proto::mp4::TrackEntry;
 use weft_proto::recording::ClipSample;
 
@@ -27,6 +29,8 @@ pub(super) struct OutputTracks {
     pub(super) entries: Vec<TrackEntry>,
     /// `None` for a track that is copied.
     converted: Vec<Option<AacTrack>>,
+    /// Silence keeps up with the video. Chunks have none, because they must agree on their borders.
+    follows_video: bool,
 }
 
 impl OutputTracks {
@@ -36,28 +40,49 @@ impl OutputTracks {
             converted.map_or_else(|| (entry.clone(), None), |(entry, track)| (entry, Some(track)))
         };
         let (entries, converted) = stored.iter().enumerate().map(output).unzip();
-        Self { entries, converted }
+        Self { entries, converted, follows_video: true }
     }
 
     pub(super) fn converts(&self) -> bool {
         self.converted.iter().any(Option::is_some)
     }
 
-    /// Puts the frames on a grid through this time, before the first samples are added.
+    /// Puts the frames of a chunk on a grid through this time, before the first samples are added.
     pub(super) fn align(&mut self, micros: i64) {
+        self.follows_video = false;
         self.converted.iter_mut().flatten().for_each(|track| track.align(micros));
     }
 
     /// Returns the output for a fragment's samples, which are sorted by track. Converted audio lags a few frames behind.
     pub(super) fn push(&mut self, samples: &[ClipSample]) -> MediaPart {
         let mut part = MediaPart::default();
-        for run in samples.chunk_by(|a, b| a.sample.track == b.sample.track) {
-            match self.converted.get_mut(run[0].sample.track) {
-                Some(Some(track)) => track.push(run, &mut part),
-                _ => part.add_stored(run),
+        let video_micros = self.video_span(samples);
+        for (index, track) in self.converted.iter_mut().enumerate() {
+            let from = |index| samples.partition_point(|clip| clip.sample.track < index);
+            let run = &samples[from(index)..from(index + 1)];
+            match track {
+                Some(track) => {
+                    if let Some(span) = &video_micros {
+                        track.follow_video(span, run.first(), &mut part);
+                    }
+                    track.push(run, &mut part);
+                }
+                None => part.add_stored(run),
             }
         }
         part
+    }
+
+    /// The time of the video among these samples in microseconds, if silence follows it.
+    fn video_span(&self, samples: &[ClipSample]) -> Option<Range<i64>> {
+        if !self.follows_video {
+            return None;
+        }
+        let video = self.entries.iter().position(|entry| entry.is_video)?;
+        let frames = samples.iter().filter(|clip| clip.sample.track == video);
+        let mut times = frames.map(|clip| self.entries[video].rate.to_micros(clip.sample.dts));
+        let first = times.next()?;
+        Some(first..times.next_back().unwrap_or(first))
     }
 
     /// Returns the remaining converted audio.

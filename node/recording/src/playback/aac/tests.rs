@@ -1,4 +1,4 @@
-use weft_proto::media::{Codec, LpcmConfig, Track};
+use weft_proto::media::{Codec, LpcmConfig, Track, Vp9Config};
 use weft_proto::mp4::Sample;
 use weft_proto::time::ClockRate;
 
@@ -50,4 +50,25 @@ fn only_short_gaps_are_filled() {
     let Some(part) = lay_out([0, 10 * 1024, 1000 * 1024].into_iter()) else { return };
     let frames: Vec<i64> = part.samples.iter().map(|frame| frame.dts / FRAME_SAMPLES).collect();
     assert_eq!(frames, (0..=10).chain([999, 1000]).collect::<Vec<_>>());
+}
+
+#[test]
+fn silence_keeps_up_with_the_video() {
+    let entry = |codec| TrackEntry::of(&Track { codec, clock_rate: ClockRate::new(8000).unwrap() }).unwrap();
+    let audio = entry(Codec::Lpcm(LpcmConfig { bit_depth: 16, sample_rate: 8000, channels: 1 }));
+    let video = entry(Codec::Vp9(Vp9Config { width: 64, height: 48, ..Vp9Config::default() }));
+    let mut tracks = OutputTracks::new(&[video, audio], PlaybackAudio::Aac);
+    let mut part = MediaPart::default();
+    for second in 0..=60 {
+        let dts = second * 8000;
+        let sample = |track| ClipSample {
+            segment: 0,
+            sample: Sample { track, offset: 0, size: 16_000, dts, pts: dts, duration: 8000, is_sync: true },
+        };
+        let has_audio = second == 20 || second == 60;
+        part.append(tracks.push(&[sample(0), sample(1)][..=usize::from(has_audio)]));
+    }
+    part.append(tracks.finish());
+    let length: u32 = part.samples.iter().filter(|frame| frame.track == 1).map(|frame| frame.duration).sum();
+    assert_eq!(length, if tracks.converts() { 61 * 8000 } else { 2 * 8000 });
 }

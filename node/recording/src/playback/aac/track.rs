@@ -2,6 +2,7 @@
 //!
 //! Positions count samples. Frame `n` decodes to those from `n * FRAME_SAMPLES`.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use weft_media::convert::BlockEncoder;
@@ -20,6 +21,9 @@ const JITTER_MICROS: i64 = 60_000;
 
 /// The gaps in one fragment are filled with up to this much silence, because some players would close them.
 const SILENCE_MICROS_MAX: i64 = 10_000_000;
+
+/// Silence ends this long before the video of a fragment without audio, because a later one may have audio for its time.
+const LAG_MICROS_MAX: i64 = 4_000_000;
 
 /// Bounds the time for which one block occupies the playback thread.
 const BLOCK_FRAMES_MAX: i64 = 64;
@@ -63,6 +67,21 @@ impl AacTrack {
 
     pub(super) const fn align(&mut self, micros: i64) {
         self.origin = self.rate.from_micros(micros).rem_euclid(FRAME_SAMPLES);
+    }
+
+    /// Adds silence for video without audio. Browsers would play all later audio too early.
+    pub(super) fn follow_video(&mut self, micros: &Range<i64>, first_packet: Option<&ClipSample>, out: &mut MediaPart) {
+        let start = self.rate.from_micros(micros.start).clamp(0, POSITION_MAX.cast_signed());
+        let audio_start = first_packet.map(|clip| self.stored_rate.convert(clip.sample.dts, self.rate));
+        if self.end.is_none() && audio_start.is_none_or(|audio| audio > start + self.rate.from_micros(JITTER_MICROS)) {
+            self.next_frame = self.next_frame.max(start / FRAME_SAMPLES);
+            self.end = Some(start);
+        }
+        let (Some(end), None) = (self.end, audio_start) else { return };
+        let due = self.rate.from_micros(micros.end.saturating_sub(LAG_MICROS_MAX));
+        let end = due.clamp(end, end + self.rate.from_micros(SILENCE_MICROS_MAX));
+        self.end = Some(end);
+        self.emit(end.div_euclid(FRAME_SAMPLES) - 1, out);
     }
 
     /// Adds the packets of one fragment, and appends the frames whose input is complete.

@@ -146,7 +146,7 @@ class ClipEditor {
     const outcome = await this.#file.save(url, name, Number(headers.get('content-length')));
     const rest = this.recordings.footage.find((one) => Math.min(one.end, interval.end) - Math.max(one.start, end) > 5 * SECOND);
     if (rest) {
-      this.#set({ start: Math.ceil(end / SECOND) * SECOND, end: interval.end });
+      this.#set({ start: end + 1, end: interval.end });
       return `The file ends at ${DATE_FORMATS.second.format(end)}, where the tracks change. Download again for the rest.`;
     }
     const gaps = Number(headers.get('weft-gap-count'));
