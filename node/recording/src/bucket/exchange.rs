@@ -27,6 +27,8 @@ const EDGE_PAUSE_MAX: Duration = Duration::from_secs(1800);
 #[serde(rename_all = "camelCase")]
 enum RegistryQuery {
     KnownStorages,
+    /// Makes the receiver fetch the sender's registry.
+    ReachedStorage,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -64,7 +66,22 @@ impl Buckets {
                 }
             }
         };
-        tokio::join!(save, exchange);
+        tokio::join!(save, exchange, self.keep_announcing(&cluster));
+    }
+
+    /// Reports each newly reached storage to the other core nodes. Until they know it, the loss of this node would hide the
+    /// footage that it uploads there.
+    async fn keep_announcing(&self, cluster: &Cluster) {
+        let mut announced = 0;
+        while !cluster.is_edge() {
+            sleep(TICK).await;
+            let reached = self.registry().0.values().filter(|known| known.was_reached).count();
+            if reached > announced {
+                announced = reached;
+                let announce = |node| peers::query::<()>(cluster, node, RegistryQuery::ReachedStorage, QUERY_TIMEOUT);
+                join_all(cores_to_ask(cluster).into_iter().map(announce)).await;
+            }
+        }
     }
 
     pub(crate) async fn save_registry(self: &Arc<Self>) {
@@ -85,8 +102,12 @@ impl Buckets {
     }
 
     /// Returns `None` for any other query.
-    pub(crate) fn respond(&self, cluster: &Cluster, from: NodeId, query: &[u8]) -> Option<PendingResponse> {
-        let RegistryQuery::KnownStorages = serde_json::from_slice(query).ok()?;
+    pub(crate) fn respond(self: &Arc<Self>, cluster: &Cluster, from: NodeId, query: &[u8]) -> Option<PendingResponse> {
+        if let RegistryQuery::ReachedStorage = serde_json::from_slice(query).ok()? {
+            let buckets = self.clone();
+            let cluster = cluster.clone();
+            return Some(peers::respond(async move { buckets.learn_from(&cluster, from).await }));
+        }
         self.register_reached();
         let files = &self.shared.files;
         let mut response = RegistryResponse { registry: self.registry().for_core(), down: BTreeSet::new() };
@@ -101,7 +122,7 @@ impl Buckets {
         Some(peers::respond(async { response }))
     }
 
-    /// Takes in the registry of a core node that is about to leave. It may be the only one that has reached a storage.
+    /// Takes in the registry of a core node. It may be the only one that has reached a storage.
     pub(crate) async fn learn_from(self: &Arc<Self>, cluster: &Cluster, node: NodeId) {
         let is_other_core = node != cluster.id() && cluster.state().read().is_core(node);
         if is_other_core

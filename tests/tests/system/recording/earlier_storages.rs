@@ -237,3 +237,39 @@ fn returning_storage_gets_its_notes() {
     fs::rename(away, &nas).unwrap();
     cluster.wait("the notes", |_| nas.join(".weft-retention.json").exists());
 }
+
+/// Only `b` has a backlog, so `a` never tries the storage by itself. `a` then lists the storage before it has the path.
+#[test]
+fn late_backlog_is_listed_without_its_uploader() {
+    let _limit = Deadline::seconds(180);
+    let home = tempfile::tempdir().unwrap();
+    let late = home.path().join("late");
+    let keys = uploads_to(&late);
+    let mut cluster = Cluster::with(
+        &["a", "b"].map(|name| setup(name, home.path()).with_path("cam", &keys).with_path("door", &keys)),
+    );
+    let root = cluster.nodes[1].data().with_file_name("r");
+    let [cam, door] = ["cam", "door"].map(|path| write_days(&root.join(path), 2..5));
+    wait_round(&root.join("shop/tick"));
+    set_storage(&cluster, "cam", Path::new(""));
+    set_storage(&cluster, "door", Path::new(""));
+    wait_round(&root.join("shop/tick"));
+
+    // A file in the place of its folder holds up the second path.
+    let draft = home.path().join("draft");
+    fs::create_dir(&draft).unwrap();
+    fs::write(draft.join("door"), "").unwrap();
+    fs::rename(draft, &late).unwrap();
+    let wait_stored = |cluster: &Cluster, path: &str| {
+        cluster.wait("the stored segments", |cluster| {
+            let listed = cluster.nodes[0].get(&format!("/v3/recordings/get/{path}"));
+            listed.is_some_and(|listed| listed["segments"].as_array().unwrap().len() == 3)
+        });
+    };
+    cluster.wait("the first uploads", |_| count_existing(&cam) == 0);
+    wait_stored(&cluster, "cam");
+    fs::remove_file(late.join("door")).unwrap();
+    cluster.wait("the other uploads", |_| count_existing(&door) == 0);
+    cluster.nodes[1].kill();
+    wait_stored(&cluster, "door");
+}
