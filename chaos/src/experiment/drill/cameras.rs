@@ -18,15 +18,15 @@ const BITRATE: u64 = 8_000;
 
 /// They stop when this is dropped.
 pub(super) struct Cameras {
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     started: Instant,
     /// The camera that has an outage.
     pub(super) broken: Mutex<Option<u16>>,
 }
 
 impl Cameras {
-    pub(super) fn start() -> io::Result<Arc<Self>> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    pub(super) fn start(port: u16) -> io::Result<Arc<Self>> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
         socket2::SockRef::from(&listener).set_read_timeout(Some(Duration::from_secs(1)))?;
         let cameras =
             Arc::new(Self { address: listener.local_addr()?, started: Instant::now(), broken: Mutex::default() });

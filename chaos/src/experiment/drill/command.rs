@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
+use super::cameras::Cameras;
 use super::generate::TurnGenerator;
 use super::judge::DrillRule;
+use super::model::Model;
 use super::reduce::reduce;
 use super::run::{DrillOutcome, replay, run};
 use super::site::DrillOptions;
@@ -54,6 +57,9 @@ pub struct DrillArgs {
     /// The folder for journals, reports and failed steps.
     #[arg(long, value_name = "FOLDER", default_value = "chaos-results")]
     out: PathBuf,
+    /// Only serve the drill's cameras on this port of localhost, for repeating its commands by hand.
+    #[arg(long, value_name = "PORT", exclusive = true)]
+    cameras: Option<u16>,
     /// Do not print progress.
     #[arg(long, short)]
     quiet: bool,
@@ -62,10 +68,21 @@ pub struct DrillArgs {
 impl DrillArgs {
     /// Returns the journal of each run.
     pub(in crate::experiment) fn run_all(&self) -> Result<Vec<Journal>> {
+        if let Some(port) = self.cameras {
+            let _cameras = Cameras::start(port).map_err(|error| format!("cannot start the cameras: {error}"))?;
+            loop {
+                std::thread::park();
+            }
+        }
+        let DrillOptions { weft, old_weft, .. } = self.options();
+        check_program(&weft, "--weft")?;
+        old_weft.iter().try_for_each(|old| check_program(old, "--upgrade-from"))?;
         let given = self
             .file
             .as_deref()
-            .map(|file| load(file).map_err(|error| format!("{}: {error}", file.display())))
+            .map(|file| {
+                load(file, Model::new(old_weft.is_some())).map_err(|error| format!("{}: {error}", file.display()))
+            })
             .transpose()?;
         std::fs::create_dir_all(&self.out).map_err(|error| format!("{}: {error}", self.out.display()))?;
         process::catch_interrupts();
@@ -108,9 +125,15 @@ impl DrillArgs {
         if journal.has_verdict()
             && let Some((rule, _)) = outcome.violation
         {
-            self.save_failure(rule, outcome, &stem.with_added_extension("steps"))?;
-        } else if let Some(skipped @ 1..) = given.map(|turns| turns.len() - outcome.turns.len()) {
-            print(&format!("steps that were left out, because they made no sense at their place: {skipped}"));
+            let mut file = stem.with_added_extension("steps");
+            if self.file.as_ref().is_some_and(|input| input.canonicalize().ok() == file.canonicalize().ok()) {
+                file.set_extension("reduced.steps");
+            }
+            self.save_failure(rule, outcome, &file)?;
+        } else if journal.has_verdict()
+            && let Some(skipped @ 1..) = given.map(|turns| turns.len() - outcome.turns.len())
+        {
+            print(&format!("steps that were left out, because they were not possible at their place: {skipped}"));
         }
         terminal::results(&journal).iter().for_each(|line| print(line));
         print(&format!("report: {}\n{}", page.display(), terminal::verdict(&journal)));
@@ -132,12 +155,19 @@ impl DrillArgs {
         });
         let lines: Vec<_> = turns.iter().filter_map(|turn| serde_json::to_string(turn).ok()).collect();
         report::write(file, &(lines.join("\n") + "\n"))?;
-        let (_, why) = shortest.violation.unwrap_or((rule, String::new()));
+        print(&shortest.transcript.join("\n"));
+        if begun.elapsed() >= self.reduce_for {
+            print("# --reduce-for has run out, so fewer steps may fail too.");
+        }
+        let DrillOptions { weft, old_weft, patience } = self.options();
+        let old = old_weft.map(|old| format!(" --upgrade-from '{}'", old.display())).unwrap_or_default();
         print(&format!(
-            "{}\n# Then: {why}\n\nreplay: weft-chaos drill {}",
-            shortest.transcript.join("\n"),
-            file.display()
+            "\nreplay: weft-chaos drill '{}' --weft '{}'{old} --patience {}s",
+            file.display(),
+            weft.display(),
+            patience.as_secs()
         ));
+        print("The run before its reduction:");
         Ok(())
     }
 
@@ -178,7 +208,7 @@ fn record(outcome: &DrillOutcome, journal: &mut Journal) {
 }
 
 /// Reads one JSON object for each turn, in UTF-8 or with a byte order mark.
-fn load(file: &Path) -> Result<Vec<Turn>> {
+fn load(file: &Path, mut model: Model) -> Result<Vec<Turn>> {
     let mut bytes = Vec::new();
     File::open(file)
         .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
@@ -187,7 +217,35 @@ fn load(file: &Path) -> Result<Vec<Turn>> {
         return Err("the file is larger than 1 MB".into());
     }
     let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
-    serde_json::Deserializer::from_str(&text).into_iter().map(|turn| turn.map_err(|error| error.to_string())).collect()
+    let mut turns = Vec::new();
+    // After a fault, the state depends on whether the step was refused.
+    let mut is_certain = true;
+    for (number, value) in (1..).zip(serde_json::Deserializer::from_str(&text).into_iter::<Map<String, Value>>()) {
+        let fields = value.map_err(|error| error.to_string())?;
+        let turn: Turn =
+            serde_json::from_value(fields.clone().into()).map_err(|error| format!("step {number}: {error}"))?;
+        let known = json!(turn);
+        if let Some(key) = fields.keys().find(|key| *key != "during" && known.get(key).is_none()) {
+            return Err(format!("step {number}: unknown key {key:?}"));
+        }
+        if model.allows(&turn) {
+            model = model.after(&turn.step);
+        } else if is_certain {
+            return Err(format!("step {number} is not possible at its place: {known}"));
+        }
+        is_certain &= turn.during.is_none();
+        turns.push(turn);
+    }
+    Ok(turns)
+}
+
+fn check_program(program: &Path, flag: &str) -> Result<()> {
+    let why = match Command::new(program).arg("--version").output() {
+        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) => output.status.to_string(),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("cannot run {}: {why}; check {flag}", program.display()))
 }
 
 fn time(text: &str) -> Result<Duration> {

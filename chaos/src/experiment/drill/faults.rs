@@ -31,6 +31,10 @@ impl DrillSite<'_> {
                 self.inject(node, json!({"plane": "disk", "diskFull": true}))?;
                 &[]
             }
+            DrillFault::NoSpaceToRecord => {
+                self.set_min_free("1000T")?;
+                &["notRecorded"]
+            }
             DrillFault::AbsentStorage => {
                 self.machines.rename(SHARE, UNMOUNTED)?;
                 &["storageDown"]
@@ -49,6 +53,7 @@ impl DrillSite<'_> {
             DrillFault::EdgeCutOff => self.lift(EDGE),
             DrillFault::SlowDisks => self.running_cores().iter().try_for_each(|node| self.lift(node)),
             DrillFault::FullDisk { node } => self.lift(node),
+            DrillFault::NoSpaceToRecord => self.set_min_free("auto"),
             DrillFault::AbsentStorage => self.machines.rename(UNMOUNTED, SHARE),
             DrillFault::CameraOutage { .. } => {
                 self.machines.transcript.push("# Plug it in.".into());
@@ -56,6 +61,11 @@ impl DrillSite<'_> {
                 Ok(())
             }
         }
+    }
+
+    /// The machines share one real disk, so it is made full by raising the limit.
+    fn set_min_free(&mut self, size: &str) -> Result<()> {
+        self.send(&self.contact(), "PATCH /v3/config/pathdefaults/patch", &json!({"recordMinFree": size}))
     }
 
     fn inject(&mut self, node: &str, mut fault: Value) -> Result<()> {

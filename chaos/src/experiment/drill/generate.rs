@@ -7,8 +7,8 @@ use super::step::{API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PAT
 use crate::experiment::schedule::Seeded;
 
 /// The arms of [`TurnGenerator::step`] and [`TurnGenerator::fault`].
-const STEP_CHOICES: usize = 38;
-const FAULT_CHOICES: usize = 6;
+const STEP_CHOICES: usize = 42;
+const FAULT_CHOICES: usize = 7;
 
 /// One turn in this many has a fault.
 const FAULT_EVERY: usize = 5;
@@ -53,7 +53,7 @@ impl TurnGenerator {
         let node = self.pick(&[&CORES[..], &[EDGE]].concat());
         let user = self.pick(&[FILE_USERS, API_USERS].concat());
         let path = self.pick(&PATHS);
-        let storage = Some(self.pick(&STORAGES)).filter(|_| self.below(3) > 0);
+        let storage = (self.below(3) > 0).then(|| self.pick(&STORAGES));
         let flag = self.below(2) == 1;
         let right = if flag { Right::Read } else { Right::Playback };
         match choice {
@@ -81,11 +81,12 @@ impl TurnGenerator {
             26 => DrillStep::Password { user, password: self.serial },
             27 => DrillStep::RemoveUser { user },
             28 | 29 => DrillStep::AddLink { link: self.serial, user, right, path },
-            30 => DrillStep::RemoveLink { link: self.below(self.serial.into()) as u16 },
+            30 | 37 | 38 => DrillStep::RemoveLink { link: self.below(self.serial.into()) as u16 },
             31 => DrillStep::EditFile { user },
             32 => DrillStep::Import { path, camera: self.serial },
             33 => DrillStep::RollBack { changes: 1 + self.below(4) },
             34 => DrillStep::Mistake { path, to: self.pick(&PATHS) },
+            35 | 36 => DrillStep::Bootstrap { used: flag },
             _ => DrillStep::Wait,
         }
     }
@@ -97,6 +98,7 @@ impl TurnGenerator {
             2 => DrillFault::SlowDisks,
             3 => DrillFault::FullDisk { node: self.pick(&CORES) },
             4 => DrillFault::AbsentStorage,
+            5 => DrillFault::NoSpaceToRecord,
             _ => DrillFault::CameraOutage { path: self.pick(&PATHS) },
         }
     }

@@ -19,6 +19,9 @@ use crate::probe::reader::SingleReader;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
 const REFETCH_PAUSE: Duration = Duration::from_millis(400);
 
+/// A problem that keeps returning stays in the list for 30 s.
+const PROBLEM_PATIENCE_MIN: Duration = Duration::from_secs(45);
+
 const RECENT: Duration = Duration::from_secs(5);
 const ALL: Duration = Duration::from_secs(86_400);
 
@@ -68,12 +71,15 @@ impl DrillSite<'_> {
         if self.next_audit <= Instant::now() {
             self.audit()?;
         }
-        DrillRule::Works.unless(retry(patience, || self.check_problems()))
+        DrillRule::Works.unless(retry(patience.max(PROBLEM_PATIENCE_MIN), || self.check_problems()))
     }
 
     /// Fails unless the list of problems has one of these codes.
     pub(super) fn check_named(&self, codes: &[&str]) -> Result<()> {
-        let Some(problems) = self.problems()?.filter(|_| !codes.is_empty()) else { return Ok(()) };
+        if codes.is_empty() {
+            return Ok(());
+        }
+        let Some(problems) = self.problems()? else { return Ok(()) };
         require(problems.iter().any(|problem| codes.contains(&text(&problem["code"]))), || {
             format!("the list of problems lacks {}", codes.join(" or "))
         })
@@ -221,7 +227,10 @@ impl DrillSite<'_> {
     }
 
     fn shown(&self, node: &str, path: &str) -> Option<u16> {
-        self.model.live(path).filter(|_| node != EDGE || self.model.edge_has(path))
+        if node == EDGE && !self.model.edge_has(path) {
+            return None;
+        }
+        self.model.live(path)
     }
 
     fn grants(&self, client: &Credential, right: Right, path: &str) -> bool {
@@ -259,7 +268,9 @@ impl DrillSite<'_> {
             reader => reader.map_err(|error| error.to_string())?,
         };
         let begun = Instant::now();
-        while let Some(frames) = reader.read().filter(|_| begun.elapsed() < CLIENT_TIMEOUT) {
+        while let Some(frames) = reader.read()
+            && begun.elapsed() < CLIENT_TIMEOUT
+        {
             if let Some(frame) = frames.iter().find(|frame| frame.stamp.seq >= since) {
                 return Ok(Some(frame.stamp.path));
             }

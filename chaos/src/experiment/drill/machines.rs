@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::step::{CORES, EDGE};
+use super::transcript::Transcript;
 use crate::access::AccessArgs;
 use crate::experiment::Result;
 use crate::experiment::guardian::{Guardian, Held, Undo};
@@ -33,7 +34,7 @@ pub(super) struct Machines {
     pub(super) folder: PathBuf,
     /// The administrator's password.
     pub(super) password: String,
-    pub(super) transcript: Vec<String>,
+    pub(super) transcript: Transcript,
     ports: BTreeMap<&'static str, PortBlock>,
     processes: BTreeMap<String, (Child, Held)>,
     guardian: Guardian,
@@ -48,7 +49,7 @@ impl Machines {
         let mut this = Self {
             folder: temporary_folder(&guardian)?,
             password,
-            transcript: Vec::new(),
+            transcript: Transcript::default(),
             ports,
             processes: BTreeMap::new(),
             guardian,
@@ -107,7 +108,7 @@ impl Machines {
         self.transcript.push(format!(
             "(cd {node} && exec {}{}) & {node}=$!",
             program.display(),
-            token.map_or("", |_| " --join THAT_TOKEN")
+            token.map_or("", |_| " --join $token")
         ));
         let process = self.spawn(program, node, &join, &format!("{node}.log"))?;
         self.processes.insert(node.to_owned(), process);
@@ -116,7 +117,8 @@ impl Machines {
 
     pub(super) fn stop(&mut self, node: &str, signal: Signal) {
         if let Some(mut process) = self.processes.remove(node) {
-            self.transcript.push(format!("kill {}${node}", if matches!(signal, Signal::Kill) { "-9 " } else { "" }));
+            self.transcript
+                .push(format!("kill {}${node}; wait ${node}", if matches!(signal, Signal::Kill) { "-9 " } else { "" }));
             if matches!(process.0.try_wait(), Ok(None)) {
                 process::signal(process.0.id(), signal);
             }
@@ -130,7 +132,7 @@ impl Machines {
 
     /// Runs a command in a machine's folder, and returns its output.
     pub(super) fn run(&mut self, program: &Path, node: &str, arguments: &str) -> Result<String> {
-        let command = format!("(cd {node} && weft {})", arguments.replace('*', "\\*"));
+        let command = format!("(cd {node} && {} {})", program.display(), arguments.replace('*', "\\*"));
         self.transcript.push(command.clone());
         let _ = fs::remove_file(self.folder.join("output"));
         let has_succeeded = finish(self.spawn(program, node, arguments, "output")?);
@@ -184,8 +186,7 @@ impl Machines {
         isolate(&mut command);
         command.args(arguments.split_whitespace()).current_dir(self.folder.join(node));
         let child = process::spawn_detached(command.stdin(Stdio::null()).stdout(log()?).stderr(log()?));
-        let child = child
-            .map_err(|error| format!("cannot run {}: {error}; specify the server with --weft", program.display()))?;
+        let child = child.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
         let held = self.guardian.hold(Undo::Kill(child.id()))?;
         Ok((child, held))
     }

@@ -4,25 +4,30 @@ use super::footage::frames_below;
 use super::machines::Listener;
 use super::model::Model;
 use super::site::{DrillSite, SHARE, items, require, text};
-use super::step::{CORES, DrillStep, EDGE, PATHS, STORAGES};
+use super::step::{CORES, DrillStep, EDGE, FOUNDERS, PATHS, STORAGES};
 use crate::experiment::Result;
 use crate::experiment::target::retry;
 use crate::sys::process::Signal;
 
 impl DrillSite<'_> {
     pub(super) fn start_lone_node(&mut self) -> Result<()> {
+        let port = self.cameras.address.port();
+        self.machines.transcript.push(format!("weft-chaos drill --cameras {port} &"));
         let model = self.model.clone();
         STORAGES.iter().try_for_each(|storage| self.machines.create_folder(&format!("{SHARE}/{storage}")))?;
         self.machines.create_folder(CORES[0])?;
         self.write_file(&model, CORES[0])?;
         self.start(&model, CORES[0], None)?;
         self.is_legacy = self.machines.run(&self.options.weft, CORES[0], "help problems").is_err();
-        self.machines.transcript.pop();
+        self.machines.transcript.lines.pop();
         Ok(())
     }
 
     /// `next` is the model after the step.
     pub(super) fn change_nodes(&mut self, step: &DrillStep, next: &Model) -> Result<()> {
+        if let DrillStep::Bootstrap { used } = step {
+            return self.bootstrap(next, *used);
+        }
         if next.is_cluster && !self.model.is_cluster {
             self.machines.stop(CORES[0], Signal::Terminate);
             self.write_file(next, CORES[0])?;
@@ -31,10 +36,7 @@ impl DrillSite<'_> {
         match step {
             DrillStep::Grow { node, used } => {
                 if *used {
-                    self.machines.create_folder(node)?;
-                    self.write_file(&Model::default(), node)?;
-                    self.start(next, node, None)?;
-                    self.machines.stop(node, Signal::Terminate);
+                    self.run_alone(next, node)?;
                 }
                 self.join(next, node)
             }
@@ -60,14 +62,50 @@ impl DrillSite<'_> {
     /// Starts a node, and waits until it is ready.
     pub(super) fn start(&mut self, model: &Model, node: &str, token: Option<&str>) -> Result<()> {
         self.machines.start(self.program(model, node), node, token)?;
+        self.wait_until_ready(node)
+    }
+
+    fn wait_until_ready(&self, node: &str) -> Result<()> {
         let api = self.machines.client(node, Listener::Api, None)?;
         retry(self.options.patience, || api.text("/ready").map(drop))
             .map_err(|error| format!("node {node} is not ready: {error}"))
     }
 
+    /// Leaves a machine with the data folder of a lone node.
+    fn run_alone(&mut self, next: &Model, node: &str) -> Result<()> {
+        self.founders.remove(node);
+        self.machines.create_folder(node)?;
+        self.write_file(&Model::default(), node)?;
+        self.start(next, node, None)?;
+        self.machines.stop(node, Signal::Terminate);
+        Ok(())
+    }
+
+    fn bootstrap(&mut self, next: &Model, used: bool) -> Result<()> {
+        if used {
+            self.run_alone(next, FOUNDERS[1])?;
+        }
+        self.machines.write("secret", &format!("{:032x}", rand::random::<u128>()))?;
+        self.founders.extend(FOUNDERS);
+        for node in FOUNDERS.into_iter().cycle().skip(self.turns).take(FOUNDERS.len()) {
+            self.machines.stop(node, Signal::Terminate);
+            self.machines.create_folder(node)?;
+            self.write_file(next, node)?;
+            self.machines.start(self.program(next, node), node, None)?;
+        }
+        FOUNDERS.iter().try_for_each(|node| self.wait_until_ready(node))
+    }
+
     fn join(&mut self, next: &Model, node: &str) -> Result<()> {
-        let scope = next.scope.as_ref().filter(|_| node == EDGE).map(|scope| format!(" --edge --paths {scope}"));
-        let output = self.cli(&self.contact_besides(node), &format!("cluster token{}", scope.unwrap_or_default()))?;
+        let command = match &next.scope {
+            Some(scope) if node == EDGE => format!("cluster token --edge --paths {scope}"),
+            _ => "cluster token".to_owned(),
+        };
+        let output = self.cli(&self.contact_besides(node), &command)?;
+        if let Some(line) = self.machines.transcript.lines.last_mut() {
+            line.insert_str(0, "token=$");
+        }
+        self.founders.remove(node);
         self.machines.create_folder(node)?;
         self.write_file(next, node)?;
         self.start(next, node, output.split_whitespace().max_by_key(|word| word.len()))

@@ -23,3 +23,4 @@ mod reduce;
 mod run;
 mod site;
 mod step;
+mod transcript;

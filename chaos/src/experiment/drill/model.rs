@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::step::{API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, PATHS, Right, SCOPES, STORAGES, Turn};
+use super::step::{
+    API_USERS, CORES, DrillFault, DrillStep, EDGE, FILE_USERS, FOUNDERS, PATHS, Right, SCOPES, STORAGES, Turn,
+};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
@@ -139,6 +141,7 @@ impl Model {
             DrillStep::Upgrade { node } => {
                 self.old_nodes.contains(node) || self.old_nodes.is_empty() && self.nodes().any(|it| it == node)
             }
+            DrillStep::Bootstrap { .. } => !self.is_cluster,
             DrillStep::AddEdge => self.scope.is_none(),
             DrillStep::Scope { paths } => {
                 SCOPES.contains(&&**paths) && self.scope.as_ref().is_some_and(|scope| scope != paths)
@@ -180,6 +183,7 @@ impl Model {
                 self.cores.len() > 1 && self.cores.contains(node) && !step.is_on_nodes()
             }
             DrillFault::EdgeCutOff => self.scope.is_some() && !step.is_on_nodes(),
+            DrillFault::NoSpaceToRecord => PATHS.iter().any(|path| self.live(path).is_some()) && !step.is_on_nodes(),
             DrillFault::SlowDisks => self.is_cluster,
             DrillFault::AbsentStorage => self.settings.paths.values().any(|entry| entry.storage.is_some()),
             DrillFault::CameraOutage { path } => self.live(path).is_some(),
@@ -216,6 +220,10 @@ impl Model {
                 self.cores.insert(node.clone());
                 joined = Some(&**node);
             }
+            DrillStep::Bootstrap { .. } => {
+                self.cores.extend(FOUNDERS.map(str::to_owned));
+                self.is_cluster = true;
+            }
             DrillStep::AddEdge => {
                 self.scope = Some(SCOPES[0].to_owned());
                 joined = Some(EDGE);
@@ -227,7 +235,9 @@ impl Model {
             _ => {}
         }
         self.is_cluster |= joined.is_some();
-        self.old_nodes.extend(joined.filter(|_| !self.old_nodes.is_empty()).map(str::to_owned));
+        if !self.old_nodes.is_empty() {
+            self.old_nodes.extend(joined.map(str::to_owned));
+        }
         if matches!(step, DrillStep::RemoveNode { node } | DrillStep::ReplaceNode { node } if node == CORES[0]) {
             self.file = None;
         }
@@ -278,8 +288,13 @@ impl Model {
             DrillStep::RemoveLink { link } => _ = self.links.remove(&link),
             DrillStep::EditFile { user } => {
                 // A cluster ignores the file. On a lone node, a rollback only restores the changes on top of it.
-                let following = self.history.iter_mut().chain([&mut self.settings]).filter(|_| !self.is_cluster);
-                following.chain(&mut self.file).for_each(|settings| _ = settings.users.remove(&user));
+                let mut following = Vec::from_iter(&mut self.file);
+                if !self.is_cluster {
+                    following.extend(self.history.iter_mut().chain([&mut self.settings]));
+                }
+                for settings in following {
+                    settings.users.remove(&user);
+                }
                 self.excused.insert("usersNotApplied");
             }
             _ => {}

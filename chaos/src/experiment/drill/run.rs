@@ -51,11 +51,14 @@ pub(super) fn run(
         verdict = site.take(&turn);
         turns.push((turn, from..begun.elapsed().as_secs_f64()));
     }
+    if let Err((_, why)) = &verdict {
+        site.machines.transcript.push(format!("# Then: {why}"));
+    }
     let logs = site.machines.logs();
     let panicked = logs.iter().find(|(_, log)| log.contains("panicked"));
     let violation =
         verdict.err().or_else(|| panicked.map(|(node, _)| (DrillRule::Works, format!("node {node} has panicked"))));
-    Ok(DrillOutcome { turns, violation, transcript: std::mem::take(&mut site.machines.transcript), logs })
+    Ok(DrillOutcome { turns, violation, transcript: std::mem::take(&mut site.machines.transcript.lines), logs })
 }
 
 /// Takes those of the turns that the model allows.

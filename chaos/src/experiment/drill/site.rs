@@ -1,6 +1,6 @@
 //! The state of one run, and the model's settings as Weft's configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use super::cameras::Cameras;
 use super::footage::{FootageLedger, SHORT_SECONDS};
 use super::machines::{Listener, Machines};
 use super::model::{CameraEntry, Model, Settings, User};
-use super::step::{CORES, EDGE, Right};
+use super::step::{CORES, EDGE, FOUNDERS, Right};
 use crate::experiment::Result;
 
 /// The folder above all storages.
@@ -48,6 +48,8 @@ pub(super) struct DrillSite<'a> {
     pub(super) links: BTreeMap<u16, Value>,
     /// Logins and links that have ended, with something that they once allowed.
     pub(super) ended: Vec<(Credential, Right, String)>,
+    /// The machines whose file has a `bootstrap` section.
+    pub(super) founders: BTreeSet<&'static str>,
     /// The program is a release without a list of problems and without evacuation.
     pub(super) is_legacy: bool,
 }
@@ -57,7 +59,7 @@ impl<'a> DrillSite<'a> {
         Ok(Self {
             options,
             machines: Machines::new()?,
-            cameras: Cameras::start().map_err(|error| format!("cannot start the cameras: {error}"))?,
+            cameras: Cameras::start(0).map_err(|error| format!("cannot start the cameras: {error}"))?,
             model: Model::new(options.old_weft.is_some()),
             ledger: FootageLedger::default(),
             next_audit: Instant::now(),
@@ -65,12 +67,16 @@ impl<'a> DrillSite<'a> {
             revisions: Vec::new(),
             links: BTreeMap::new(),
             ended: Vec::new(),
+            founders: BTreeSet::new(),
             is_legacy: false,
         })
     }
 
     pub(super) fn program(&self, model: &Model, node: &str) -> &'a Path {
-        self.options.old_weft.as_ref().filter(|_| model.old_nodes.contains(node)).unwrap_or(&self.options.weft)
+        match &self.options.old_weft {
+            Some(old) if model.old_nodes.contains(node) => old,
+            _ => &self.options.weft,
+        }
     }
 
     pub(super) fn running_cores(&self) -> Vec<String> {
@@ -109,7 +115,13 @@ impl<'a> DrillSite<'a> {
             _ => "standalone",
         };
         let mut keys = self.machines.node_keys(node, mode);
-        if let Some(settings) = model.file.as_ref().filter(|_| node == CORES[0]) {
+        if self.founders.contains(node) {
+            let peers = FOUNDERS.map(|peer| self.machines.address(peer, Listener::Mesh));
+            keys["cluster"]["bootstrap"] = json!({"expect": peers.len(), "peers": peers, "secretFile": "../secret"});
+        }
+        if node == CORES[0]
+            && let Some(settings) = &model.file
+        {
             self.add_shared_keys(&mut keys, settings);
         }
         self.machines.write(&format!("{node}/weft.yml"), &keys.to_string())

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 /// There are few names, so that they are used again.
 pub(super) const PATHS: [&str; 4] = ["lobby", "yard", "shop/door", "shop/till"];
 pub(super) const CORES: [&str; 4] = ["a", "b", "c", "d"];
+pub(super) const FOUNDERS: [&str; 3] = ["a", "b", "c"];
 pub(super) const EDGE: &str = "shop";
 pub(super) const SCOPES: [&str; 2] = ["shop/*", "shop/door"];
 pub(super) const STORAGES: [&str; 3] = ["nas", "cloud", "nas/shop"];
@@ -27,6 +28,10 @@ pub(super) enum DrillStep {
     /// A machine that is `used` has run on its own before.
     Grow {
         node: String,
+        used: bool,
+    },
+    /// The lone node and two more machines find each other through `bootstrap`.
+    Bootstrap {
         used: bool,
     },
     Drain {
@@ -140,6 +145,7 @@ pub(super) enum DrillFault {
     EdgeCutOff,
     SlowDisks,
     FullDisk { node: String },
+    NoSpaceToRecord,
     AbsentStorage,
     CameraOutage { path: String },
 }
@@ -165,6 +171,7 @@ impl DrillStep {
         matches!(
             self,
             Self::Grow { .. }
+                | Self::Bootstrap { .. }
                 | Self::Drain { .. }
                 | Self::RemoveNode { .. }
                 | Self::ReplaceNode { .. }

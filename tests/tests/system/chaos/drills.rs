@@ -82,9 +82,21 @@ fn failure_is_reduced_and_saved() {
     fs::write(tool.file("steps"), format!("\u{feff}{{\"step\": \"export\", \"path\": \"lobby\"}}\r\n{import}"))
         .unwrap();
     let output = tool.expect(1, "drill steps --weft liar --patience 15s");
-    assert!(output.contains("weft config import") && output.contains(r#""Exit codes are true": 1"#), "{output}");
+    assert!(output.contains("liar config import") && output.contains(r#""Exit codes are true": 1"#), "{output}");
     assert_eq!(tool.result("drill-replay.steps").trim(), import);
+    assert!(output.contains("liar' --patience 15s"), "{output}");
+}
 
-    fs::write(tool.file("steps"), r#"{"step": "dance"}"#).unwrap();
-    assert!(tool.expect(2, "drill steps").contains("unknown variant `dance`"));
+#[test]
+fn mistakes_are_refused_before_the_start() {
+    let tool = ChaosTool::new(&[]);
+    for (step, words) in [
+        (r#"{"step": "dance"}"#, "unknown variant `dance`"),
+        (r#"{"step": "restore", "durin": {}}"#, "unknown key"),
+        (r#"{"step": "export", "path": "loby"}"#, "step 1 is not possible"),
+    ] {
+        fs::write(tool.file("steps"), step).unwrap();
+        assert!(tool.expect(2, "drill steps").contains(words));
+    }
+    assert!(tool.expect(2, "drill --upgrade-from /bin/false").contains("check --upgrade-from"));
 }
