@@ -14,6 +14,7 @@ mod forwarding;
 mod hls;
 mod hooks;
 mod limits;
+mod matrix;
 mod metrics;
 mod operations;
 mod problems;
