@@ -130,6 +130,12 @@ impl ListingCache {
         }
     }
 
+    pub(super) fn clear(&self) {
+        let mut cache = self.0.lock();
+        cache.changed_at = Some(Instant::now());
+        cache.by_folder.clear();
+    }
+
     /// Forgets the folders above a key, because this node has removed or changed its object.
     pub(super) fn forget(&self, key: &str) {
         let mut cache = self.0.lock();

@@ -102,6 +102,13 @@ impl Buckets {
         [&open.configured[..], &open.earlier].concat()
     }
 
+    /// Makes the latest uploads of other nodes visible at once.
+    pub(crate) fn forget_listings(&self) {
+        for bucket in self.searched() {
+            bucket.listings.clear();
+        }
+    }
+
     /// Finds a configured or remembered storage.
     pub(crate) fn find(&self, identity: &str) -> Option<Arc<Bucket>> {
         let mut open = self.current();

@@ -83,7 +83,7 @@ impl EvacuationJob {
                 }
             }
         }
-        // One that responds is enough, because it tells the others.
+        // The node may be removed next, so the others must list its uploads now. One that misses this catches up by itself.
         let learn = |node| nodes.ask::<()>(node, EvacuationQuery::LearnStoragesFrom(self.node.0));
         join_all(serving_cores(&nodes.archive.cluster).into_iter().map(learn)).await;
         // The last segment of a path may have been closed, and another begun, during a long run.

@@ -135,6 +135,7 @@ impl Evacuations {
         match query {
             EvacuationQuery::LearnStoragesFrom(node) => {
                 self.archive.buckets.learn_from(&self.archive.cluster, NodeId(node)).await;
+                self.archive.buckets.forget_listings();
                 Ok(Value::Null)
             }
             EvacuationQuery::CheckRecordingDisks => {

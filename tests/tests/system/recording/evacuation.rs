@@ -136,3 +136,20 @@ fn evacuation_names_its_obstacle() {
         assert_says(recordings(api, &format!("evacuate {arguments}")), 1, &[cause]);
     }
 }
+
+#[test]
+fn evacuated_footage_is_listed_at_once() {
+    let _limit = Deadline::seconds(120);
+    let nas = tempfile::tempdir().unwrap();
+    let keys = format!("recordUploadPath: '{}'", nas.path().display());
+    let cluster = Cluster::with(&["a", "b"].map(|name| Setup::new(name).with(DEFAULTS).with_path("cam", &keys)));
+    let listed = || cluster.nodes[0].ask("/v3/recordings/get/cam")["segments"].as_array().unwrap().len();
+    let days = write_days(&root(&cluster, 1).join("cam"), 2..5);
+    cluster.wait("the files", |_| listed() == 3);
+    assert_says(recordings(cluster.nodes[0].api_address(), "evacuate b"), 0, &[]);
+    for file in days {
+        // The node may have deleted it after its upload.
+        let _ = fs::remove_file(file);
+    }
+    assert_eq!(listed(), 3);
+}
