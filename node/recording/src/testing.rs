@@ -3,15 +3,18 @@
 use std::fs;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use tempfile::TempDir;
 use weft_base::sys::time_zone::offset_seconds;
+use weft_config::upload::UploadTarget;
 use weft_media::testing::cam;
 use weft_proto::media::{Codec, OpusConfig, Payload, Track, TrackId, Tracks, Unit};
 use weft_proto::recording::{RecordingEvent, RecordingSegmenter, SegmentSummary};
 use weft_proto::time::{ClockRate, WallClock};
 use weft_serve::session::testing::TestNode;
 
+use crate::bucket::{Installation, StorageMarker};
 use crate::holder::{Holder, OverlapQuery};
 use crate::local::{LocalFiles, LocalHolder, template_of};
 use crate::metrics::RecordMetrics;
@@ -107,5 +110,23 @@ impl Disk {
     pub(crate) async fn starts(&self) -> Vec<i64> {
         let paths = self.holder.all_starts(&cam(), &cam()).await.unwrap();
         paths.into_iter().flat_map(|(_, starts)| starts).map(|start| start.micros).collect()
+    }
+}
+
+/// An installation that owns every storage.
+pub(crate) struct Alone;
+
+#[async_trait]
+impl Installation for Alone {
+    fn marker(&self) -> Option<StorageMarker> {
+        Some(StorageMarker::default())
+    }
+
+    async fn owns(&self, _: &UploadTarget, _: &StorageMarker) -> bool {
+        true
+    }
+
+    async fn has_uploaded(&self, _: &UploadTarget) -> bool {
+        false
     }
 }

@@ -83,8 +83,14 @@ impl Archive {
     pub(crate) fn storages(&self, scope: ArchiveScope) -> Audience {
         let config = self.config();
         let mut audience = Audience::default();
-        for bucket in self.buckets.searched().into_iter().filter(|_| scope == ArchiveScope::Cluster) {
-            audience.add(STORAGE_LABEL, None, HolderKind::Storage(StorageHolder { bucket, config: config.clone() }));
+        if scope == ArchiveScope::Cluster {
+            for bucket in self.buckets.searched() {
+                audience.add(
+                    STORAGE_LABEL,
+                    None,
+                    HolderKind::Storage(StorageHolder { bucket, config: config.clone() }),
+                );
+            }
         }
         audience
     }

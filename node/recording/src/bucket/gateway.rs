@@ -134,7 +134,10 @@ fn visible(scope: &PathScope, mut listing: RawListing) -> RawListing {
 
 #[cfg(test)]
 mod tests {
+    use weft_cluster::ownership::NodeId;
+
     use super::*;
+    use crate::testing::{Alone, Disk};
 
     const NAME: &str = "2026-11-27/07-40-36-000000Z_0_1000000_0000002a.mp4";
 
@@ -148,6 +151,23 @@ mod tests {
             assert_eq!(path_of(key.clone()), None, "{key}");
         }
         assert_eq!(path_of(format!("shop/{MARKER_KEY}")), None);
+    }
+
+    #[actix::test]
+    async fn edge_without_a_scope_is_refused() {
+        let disk = Disk::new("");
+        let storage = disk.folder.path().display().to_string();
+        let config =
+            Arc::new(weft_config::testing::config(&format!("paths: {{door: {{recordUploadPath: '{storage}'}}}}")));
+        disk.context.files.config.store(config.clone());
+        let buckets = Buckets::load(Arc::new(Alone), disk.context.files.clone(), disk.folder.path());
+        for (scope, is_served) in
+            [(PathScope::none().clone(), false), (PathScope::parse(&["door".into()]).unwrap(), true)]
+        {
+            let edge = CallingEdge { node: NodeId(2), scope };
+            let response = buckets.serve_edge(&config, &edge, (storage.clone(), StorageRequest::Claim)).await;
+            assert_eq!(response.is_ok(), is_served);
+        }
     }
 
     #[test]

@@ -84,7 +84,10 @@ impl Evacuations {
     async fn upload(&self, local: &LocalSegment) -> Option<SegmentOffer> {
         let files = &self.archive.local.files;
         let file = &local.summary.file;
-        let target = self.retention.upload_target(&local.path).filter(|_| !self.retention.is_past_storage(local))?;
+        if self.retention.is_past_storage(local) {
+            return None;
+        }
+        let target = self.retention.upload_target(&local.path)?;
         let storage = target.identity();
         let bucket = self.archive.buckets.of(&target);
         let is_confirmed = files.ledger.is_confirmed(&storage, file);

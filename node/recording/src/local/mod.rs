@@ -70,7 +70,7 @@ pub(crate) struct LocalFiles {
     /// The paths in each place whose retention is remembered.
     pub(crate) noted: Mutex<BTreeMap<FileTemplate, BTreeSet<PathName>>>,
     /// Set when the retention has something new to note, such as the first file of a path.
-    pub(crate) has_unnoted: AtomicBool,
+    pub(crate) needs_survey: AtomicBool,
     /// When another node last read media from here.
     pub(crate) served_at: Arc<Mutex<Option<Instant>>>,
     /// The last places, and when they were made.
@@ -105,7 +105,7 @@ impl LocalFiles {
             open: Mutex::default(),
             begun: Mutex::default(),
             noted: Mutex::default(),
-            has_unnoted: AtomicBool::new(false),
+            needs_survey: AtomicBool::new(false),
             served_at: Arc::default(),
             places: Mutex::default(),
         }
@@ -131,7 +131,7 @@ impl LocalFiles {
     }
 
     pub(crate) fn request_survey(&self) {
-        self.has_unnoted.store(true, Ordering::Relaxed);
+        self.needs_survey.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn is_open(&self, file: &str) -> bool {

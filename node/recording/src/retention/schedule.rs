@@ -68,8 +68,8 @@ impl Retention {
         loop {
             let config = self.files.config.load_full();
             let is_changed = schedule.follow(&config, |record| record.delete_after, DISK_ROUND_MAX, DISK_ROUND_MAX);
-            let has_unnoted = self.files.has_unnoted.swap(false, Ordering::Relaxed);
-            schedule.wants_survey |= is_changed || has_unnoted;
+            let needs_survey = self.files.needs_survey.swap(false, Ordering::Relaxed);
+            schedule.wants_survey |= is_changed || needs_survey;
             let release = self.take_release(Tier::Disk);
             let deletes = release.is_some() || schedule.is_due() && self.hear_clocks(&cluster, schedule.started).await;
             if deletes || schedule.is_survey_due() {

@@ -3,42 +3,22 @@
 use std::fs;
 use std::time::{Duration, SystemTime};
 
-use async_trait::async_trait;
 use weft_base::sys::fs::symlink;
-use weft_config::upload::UploadTarget;
 use weft_media::testing::cam;
 
 use super::clock::{ClockLog, ClockView, Opinion};
 use super::rules::EvictionRank;
 use super::survey::SurveyGoal;
 use super::*;
-use crate::bucket::{Installation, StorageMarker};
 use crate::files::NOTES_FILE;
 use crate::holder::{Deletion, OverlapQuery};
 use crate::problems::ProblemKind;
-use crate::testing::{Disk, START};
+use crate::testing::{Alone, Disk, START};
 use crate::write::WriteError;
 
 const LOCAL_TIME: &str = "%Y-%m-%d_%H-%M-%S-%f";
 const HOUR: i64 = 3_600_000_000;
 const DAY_SECONDS: u64 = 86_400;
-
-struct Alone;
-
-#[async_trait]
-impl Installation for Alone {
-    fn marker(&self) -> Option<StorageMarker> {
-        Some(StorageMarker::default())
-    }
-
-    async fn owns(&self, _: &UploadTarget, _: &StorageMarker) -> bool {
-        true
-    }
-
-    async fn has_uploaded(&self, _: &UploadTarget) -> bool {
-        false
-    }
-}
 
 /// A clock without a history, `seconds` after [`START`].
 const fn clock(seconds: u64) -> ClockView {

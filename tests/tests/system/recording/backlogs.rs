@@ -69,3 +69,43 @@ fn backlog_of_a_forgotten_storage_is_held() {
     assert_says(recordings(api, "release door"), 0, &["3 segments"]);
     weft_tests::wait::until("the deletion", 40, || (count_existing(&backlog) == 0).then_some(()));
 }
+
+#[test]
+fn upgrade_uploads_stranded_files() {
+    let old = weft_tests::tools::release("f2b4f03");
+    let _limit = Deadline::seconds(180);
+    let paths = ["renamed", "deleted"];
+    let setup =
+        paths.iter().fold(Setup::new("a").with(DEFAULTS), |setup, path| setup.with_path(path, "recordUploadPath: nas"));
+    let mut cluster = Cluster::with(&[setup.with_path("tick", TICK)]);
+    let node = &mut cluster.nodes[0];
+    let [root, storage] = ["r", "nas"].map(|name| node.data().with_file_name(name));
+    node.kill();
+    node.wipe();
+    let _ = fs::remove_dir_all(&root);
+    let backlog = paths.map(|path| write_days(&root.join(path), 2..5)).concat();
+    node.set_program(Some(old));
+    node.start();
+    cluster.wait_formed();
+    wait_round(&root.join("tick"));
+
+    let node = &mut cluster.nodes[0];
+    // With `all_others`, that release would delete the files.
+    for (method, route) in [("DELETE", "delete/all_others"), ("POST", "rename/renamed"), ("DELETE", "delete/deleted")] {
+        assert_eq!(
+            node.send_as_owner(method, &format!("/v3/config/paths/{route}"), &json!({"name": "till"})).status,
+            200
+        );
+    }
+    wait_round(&root.join("tick"));
+    fs::create_dir(&storage).unwrap();
+    node.start();
+    wait_round(&root.join("tick"));
+    let stored_days = || paths.iter().flat_map(|path| fs::read_dir(storage.join(path))).flatten().count();
+    assert_eq!((count_existing(&backlog), stored_days()), (6, 0));
+
+    node.set_program(None);
+    node.start();
+    cluster.wait("the uploads", |_| stored_days() == 6);
+    cluster.wait("the local files to expire", |_| count_existing(&backlog) == 0);
+}
