@@ -15,6 +15,9 @@ use crate::peers::serving_cores;
 /// The time for the node's own list, and then for those of the others.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A copy whose date differs by more may begin with another frame. If it is only a clock that differs, both are kept.
+const SAME_FRAME_MICROS: u64 = 30_000;
+
 impl Archive {
     /// Returns `false` if a path's footage expires sooner in its storage than on a disk.
     pub(crate) fn storage_suffices(&self, path: &PathName) -> bool {
@@ -94,7 +97,9 @@ fn stands_in(other: &ListedSegment, segment: &ListedSegment) -> bool {
         other.bytes == segment.bytes
             && [segment.start_micros, segment.start_micros / 1_000_000 * 1_000_000].contains(&other.start_micros)
     } else {
-        segment.duration_micros.is_some() && other.duration_micros >= segment.duration_micros
+        other.start_micros.abs_diff(segment.start_micros) <= SAME_FRAME_MICROS
+            && segment.duration_micros.is_some()
+            && other.duration_micros >= segment.duration_micros
     };
     has_all && (other.is_protected || !segment.is_protected)
 }
@@ -104,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shorter_or_unprotected_file_is_no_substitute() {
+    fn shorter_shifted_or_unprotected_file_is_no_substitute() {
         let own = ListedSegment {
             start_micros: 1_000_500,
             duration_micros: Some(9),
@@ -116,6 +121,8 @@ mod tests {
             (ListedSegment { start_micros: 1_000_000, ..own }, true),
             (ListedSegment { start_micros: 1_000_700, bytes: 8, is_copy: true, ..own }, true),
             (ListedSegment { duration_micros: Some(8), is_copy: true, ..own }, false),
+            (ListedSegment { start_micros: 2_000_500, is_copy: true, ..own }, false),
+            (ListedSegment { start_micros: 500, is_copy: true, ..own }, false),
             (ListedSegment { bytes: 8, ..own }, false),
             (ListedSegment { is_protected: false, ..own }, false),
         ] {
