@@ -1,6 +1,7 @@
 //! One run of an evacuation: finds the segments that only the source has, and has them saved one by one.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -26,10 +27,15 @@ const LEASE: Duration = Duration::from_secs(30);
 const RETRIES: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
+/// A drained node records a copy until its lease runs out.
+const CLOSE_WAIT: Duration = Duration::from_secs(10);
+
 const UPLOAD_POLL: Duration = Duration::from_millis(500);
 
 pub(super) struct EvacuationJob {
     node: NodeId,
+    /// The source was still recording during this pass.
+    found_open: AtomicBool,
     pub(super) source: Arc<LabelledHolder>,
     pub(super) only: Option<PathName>,
     progress: Mutex<EvacuationProgress>,
@@ -38,7 +44,14 @@ pub(super) struct EvacuationJob {
 
 impl EvacuationJob {
     pub(super) fn new(node: NodeId, source: Arc<LabelledHolder>, only: Option<PathName>) -> Self {
-        Self { node, source, only, progress: Mutex::default(), polled_at: Mutex::new(Instant::now()) }
+        Self {
+            node,
+            found_open: AtomicBool::new(false),
+            source,
+            only,
+            progress: Mutex::default(),
+            polled_at: Mutex::new(Instant::now()),
+        }
     }
 
     pub(super) fn poll(&self) -> EvacuationProgress {
@@ -51,8 +64,17 @@ impl EvacuationJob {
     }
 
     pub(super) async fn run(self: Arc<Self>, nodes: Arc<Evacuations>) {
-        if let Err(error) = self.save_all(&nodes).await {
-            self.fail(cause(&error));
+        let begun = Instant::now();
+        loop {
+            if let Err(error) = self.save_all(&nodes).await {
+                self.fail(cause(&error));
+            }
+            let is_in_service = serving_cores(&nodes.archive.cluster).contains(&self.node);
+            if !self.found_open.swap(false, Ordering::Relaxed) || is_in_service || begun.elapsed() > CLOSE_WAIT {
+                break;
+            }
+            *self.progress.lock() = EvacuationProgress::default();
+            sleep(RETRY_PAUSE).await;
         }
         let mut progress = self.progress.lock();
         progress.finished = true;
@@ -192,6 +214,7 @@ impl EvacuationJob {
     }
 
     fn still_records(&self, path: &PathName) -> ArchiveError {
+        self.found_open.store(true, Ordering::Relaxed);
         ArchiveError::Failed(format!("{} still records {path}: drain it", self.source.label))
     }
 

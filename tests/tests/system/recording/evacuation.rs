@@ -153,3 +153,17 @@ fn evacuated_footage_is_listed_at_once() {
     }
     assert_eq!(listed(), 3);
 }
+
+#[test]
+fn evacuation_waits_for_a_copy_to_end() {
+    let _limit = Deadline::seconds(120);
+    let cluster =
+        Cluster::with(&["a", "b"].map(|name| Setup::new(name).with(DEFAULTS).with_path("cam", "recordCopies: 2")));
+    let _publisher = cluster.publish_numbered(0, "cam", 1);
+    wait_files(&root(&cluster, 1).join("cam"), 1);
+    // The original is no substitute for a protected copy.
+    fs::write(files(&root(&cluster, 1).join("cam"))[0].with_extension("mp4.protected"), "").unwrap();
+    let api = cluster.nodes[0].api_address();
+    assert_says(run_weft(api, Path::new("/"), "cluster drain b --wait", None), 0, &[]);
+    assert_says(recordings(api, "evacuate b"), 0, &["No footage is only on b"]);
+}
