@@ -19,19 +19,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 const SAME_FRAME_MICROS: u64 = 30_000;
 
 impl Archive {
-    /// Returns `false` if a path's footage expires sooner in its storage than on a disk.
-    pub(crate) fn storage_suffices(&self, path: &PathName) -> bool {
-        let config = self.config();
-        let record = config.record(path);
-        record.upload_delete_after.zip(record.delete_after).is_none_or(|(stored, local)| stored >= local)
-    }
-
     /// Lists a node's segments from a start on that no storage and no other core node in service has whole, and as well protected.
     pub(crate) async fn unsaved_segments(
         &self,
         source: &LabelledHolder,
         path: &PathName,
         from_micros: i64,
+        storage_suffices: bool,
     ) -> HolderResult<Vec<ListedSegment>> {
         let mut own = source.all_listed(path, from_micros..i64::MAX).await?;
         let Some((first, last)) = own.first().zip(own.last()) else { return Ok(own) };
@@ -40,7 +34,7 @@ impl Archive {
         let cores = serving_cores(&self.cluster);
         let mut others = self.holders(ArchiveScope::Cluster, Some(path));
         others.holders.retain(|holder| {
-            holder.node != source.node && holder.node.map_or(self.storage_suffices(path), |node| cores.contains(&node))
+            holder.node != source.node && holder.node.map_or(storage_suffices, |node| cores.contains(&node))
         });
         // A holder that does not respond counts as empty.
         let answers = others.ask(|holder| async move { holder.all_listed(path, starts.clone()).await }).await;

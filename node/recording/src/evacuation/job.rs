@@ -111,12 +111,7 @@ impl EvacuationJob {
         // The last segment of a path may have been closed, and another begun, during a long run.
         for (path, segments) in &wanted {
             let Some(last) = segments.last() else { continue };
-            if !nodes
-                .archive
-                .unsaved_segments(&self.source, path, last.start_micros.saturating_add(1))
-                .await?
-                .is_empty()
-            {
+            if !self.unsaved(nodes, path, last.start_micros.saturating_add(1)).await?.is_empty() {
                 return Err(self.still_records(path));
             }
         }
@@ -135,7 +130,7 @@ impl EvacuationJob {
         let mut wanted = Vec::new();
         self.progress.lock().total = Amount::default();
         for path in paths {
-            let segments = nodes.archive.unsaved_segments(&self.source, &path, i64::MIN).await?;
+            let segments = self.unsaved(nodes, &path, i64::MIN).await?;
             self.progress.lock().total += segments.iter().map(|segment| Amount::of(segment.bytes)).sum();
             // A stolen edge must not plant footage under other names.
             if self.only.is_some() || scope.contains(path.as_str()) {
@@ -145,6 +140,16 @@ impl EvacuationJob {
             }
         }
         Ok(wanted)
+    }
+
+    async fn unsaved(
+        &self,
+        nodes: &Evacuations,
+        path: &PathName,
+        from_micros: i64,
+    ) -> HolderResult<Vec<ListedSegment>> {
+        let storage_suffices = nodes.ask(self.node, EvacuationQuery::StorageSuffices(path.to_string())).await?;
+        nodes.archive.unsaved_segments(&self.source, path, from_micros, storage_suffices).await
     }
 
     async fn save(

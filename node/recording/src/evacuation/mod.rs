@@ -66,6 +66,7 @@ pub struct EvacuationProgress {
 enum EvacuationQuery {
     CheckRecordingDisks,
     LearnStoragesFrom(u64),
+    StorageSuffices(String),
     OfferFootage { path: String, start: i64, bytes: u64 },
     SpaceForSegment(OfferedSegment),
     ReceiveSegment(OfferedSegment),
@@ -137,6 +138,10 @@ impl Evacuations {
                 self.archive.buckets.learn_from(&self.archive.cluster, NodeId(node)).await;
                 self.archive.buckets.forget_listings();
                 Ok(Value::Null)
+            }
+            EvacuationQuery::StorageSuffices(path) => {
+                self.retention.first_survey().await;
+                encode(path_name(&path).map(|path| self.retention.storage_suffices(&path)).map_err(ArchiveError::from))
             }
             EvacuationQuery::CheckRecordingDisks => {
                 encode(self.archive.local.on_disk(|files, _| files.require_disks()).await)

@@ -63,7 +63,7 @@ impl Evacuations {
             return Ok(SegmentOffer::Open);
         }
         if self.retention.storage_of(&series, start_micros).is_some()
-            && self.archive.storage_suffices(&local.path)
+            && self.retention.storage_suffices(&local.path)
             && let Some(state) = self.upload(&local).await
         {
             return Ok(state);

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
 use weft_base::clock::unix_micros;
+use weft_proto::id::PathName;
 
 use super::Retention;
 use super::clock::ClockView;
@@ -50,6 +51,18 @@ impl SegmentTerms {
 }
 
 impl Retention {
+    /// Returns `false` if any of a path's footage expires sooner in its storage than on this node's disks.
+    pub(crate) fn storage_suffices(&self, path: &PathName) -> bool {
+        let fresh = SeriesRules::fresh(&self.files.config.load(), path);
+        let stored_micros = |rules: &SeriesRules| Some(rules.upload.as_ref()?.retention.setting.effective_micros());
+        self.remembered(path).iter().chain(&fresh).all(|rules| {
+            let local = rules.retention.setting.effective_micros().max(rules.retention.promised_micros(i64::MIN));
+            // The rules follow a change of the configuration only at the next survey.
+            let stored = fresh.as_ref().and_then(stored_micros).or_else(|| stored_micros(rules));
+            stored.is_none_or(|stored| stored >= local)
+        })
+    }
+
     pub(crate) fn terms_of(&self, series: &Series, local: &LocalSegment) -> SegmentTerms {
         let fresh = || SeriesRules::fresh(&self.files.config.load(), &series.path).filter(|_| series.is_current);
         let rules = self.rules_of(series, Clone::clone).or_else(fresh);

@@ -167,3 +167,21 @@ fn evacuation_waits_for_a_copy_to_end() {
     assert_says(run_weft(api, Path::new("/"), "cluster drain b --wait", None), 0, &[]);
     assert_says(recordings(api, "evacuate b"), 0, &["No footage is only on b"]);
 }
+
+#[test]
+fn earlier_camera_keeps_its_longer_retention() {
+    let _limit = Deadline::seconds(120);
+    let nas = tempfile::tempdir().unwrap();
+    let setup =
+        |name| Setup::new(name).with(DEFAULTS).with_path("tick", TICK).with_path("cam", "recordDeleteAfter: 30d");
+    let cluster = Cluster::with(&["a", "b"].map(setup));
+    write_days(&root(&cluster, 1).join("cam"), 2..5);
+    let keys = json!({"recordDeleteAfter": "1d", "recordUploadDeleteAfter": "9d", "recordUploadPath": nas.path()});
+    for (method, route) in [("DELETE", "delete"), ("POST", "add")] {
+        wait_round(&root(&cluster, 1).join("tick"));
+        assert_eq!(cluster.nodes[0].send_as_owner(method, &format!("/v3/config/paths/{route}/cam"), &keys).status, 200);
+    }
+    cluster.wait("the uploads", |_| stored_files(nas.path()).len() == 3);
+    assert_says(recordings(cluster.nodes[0].api_address(), "evacuate b cam"), 0, &[]);
+    assert_eq!(files(&root(&cluster, 0).join("cam")).len(), 3);
+}
