@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tracing::warn;
 use weft_proto::id::PathName;
-use weft_proto::recording::{RecordingFormat, SegmentSummary, drop_redundant_copies};
+use weft_proto::recording::{RecordingFormat, SegmentSummary, drop_redundant_copies, is_copy};
 use weft_proto::wire::recording::{SegmentFile, StoredFragment};
 
 use super::damage::DamageLog;
@@ -50,7 +50,7 @@ impl Archive {
     /// copies only where the originals are missing.
     pub(crate) async fn segments(&self, query: &OverlapQuery) -> HolderResult<Gathered<Vec<LocatedSegment>>> {
         let mut all = self.all_segments(query).await?;
-        drop_redundant_copies(&mut all.found, &query.interval, self.growing_after(&query.path));
+        keep_needed_copies(&mut all.found, &query.interval, self.growing_after(&query.path));
         add_read_ahead(&mut all.found);
         Ok(all)
     }
@@ -272,5 +272,32 @@ fn add_read_ahead(segments: &mut [LocatedSegment]) {
         for (index, segment) in segments.into_iter().enumerate() {
             segment.read_ahead = Some((read_ahead.clone(), index));
         }
+    }
+}
+
+/// An original has stopped growing once another has begun after its end. The time between them needs its copy at once.
+fn keep_needed_copies<T: AsRef<SegmentSummary>>(segments: &mut Vec<T>, interval: &Range<i64>, growing_after: i64) {
+    let originals = segments.iter().map(AsRef::as_ref).filter(|segment| !is_copy(&segment.file));
+    let growing_after = originals.map(|segment| segment.start_micros).fold(growing_after, i64::max);
+    drop_redundant_copies(segments, interval, growing_after);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_fills_a_recent_gap() {
+        let segment = |(file, second): (&str, i64)| SegmentSummary {
+            file: file.to_owned(),
+            start_micros: second * 1_000_000,
+            duration_micros: 5_000_000,
+            link: None,
+            tracks_checksum: 0,
+        };
+        let mut segments =
+            [("0.ts", 0), ("5@copy.ts", 5), ("10.ts", 10), ("15@copy.ts", 15)].map(segment).map(Box::new).to_vec();
+        keep_needed_copies(&mut segments, &(0..i64::MAX), 0);
+        assert_eq!(Vec::from_iter(segments.iter().map(|it| &it.file)), ["0.ts", "5@copy.ts", "10.ts"]);
     }
 }
