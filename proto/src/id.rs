@@ -14,6 +14,21 @@ use crate::limits::PATH_NAME_BYTES_MAX;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PathName(Arc<str>);
 
+/// The role of a path. All but plain paths are companions: they belong to another path, and are hidden from clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PathKind<'a> {
+    /// A path that clients can name.
+    Plain,
+    /// The transcoded output with this name.
+    Output(&'a str),
+    /// A further profile of a camera, by its number.
+    Profile(u8),
+    /// The audio that is sent to a camera.
+    Talk,
+    /// A reserved name that no path can have.
+    Reserved,
+}
+
 /// The reason a path name is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -62,6 +77,20 @@ impl PathName {
         &self.0
     }
 
+    /// The path's role, which its name encodes.
+    pub fn kind(&self) -> PathKind<'_> {
+        let (original, suffix) = self.0.split_at(original_name(&self.0).len());
+        match suffix {
+            "" => PathKind::Plain,
+            // A companion has no companions.
+            _ if original.ends_with(TALK) => PathKind::Reserved,
+            TALK => PathKind::Talk,
+            _ if let Some(output) = suffix.strip_prefix(TRANSCODED) => PathKind::Output(output),
+            _ if let Some(Ok(number)) = suffix.strip_prefix(PROFILE).map(str::parse) => PathKind::Profile(number),
+            _ => PathKind::Reserved,
+        }
+    }
+
     /// The path that carries one of this path's transcoded outputs. `None` if the name would be invalid.
     pub fn transcoded(&self, output: &str) -> Option<Self> {
         Self::new(&format!("{self}{TRANSCODED}{output}")).ok().filter(|_| !output.contains('/'))
@@ -69,12 +98,13 @@ impl PathName {
 
     /// Whether the name is reserved for a transcoded output. No client can use such a path directly.
     pub fn is_transcoded(&self) -> bool {
-        self.0.contains(TRANSCODED)
+        matches!(self.kind(), PathKind::Output(_))
     }
 
     /// The original's path and the output's name, for the path of a transcoded output.
     pub fn split_transcoded(&self) -> Option<(Self, &str)> {
-        self.0.split_once(TRANSCODED).map(|(original, output)| (Self(original.into()), output))
+        let PathKind::Output(output) = self.kind() else { return None };
+        Some((self.original(), output))
     }
 
     /// The path that carries a further profile of this path's camera. `None` if the name would be too long.
@@ -82,24 +112,14 @@ impl PathName {
         Self::new(&format!("{self}{PROFILE}{number}")).ok()
     }
 
-    /// The number of the profile, for the path of one.
-    pub fn profile_number(&self) -> Option<u8> {
-        self.0[original_name(&self.0).len()..].strip_prefix(PROFILE)?.parse().ok()
-    }
-
     /// The path that carries audio to this path's camera. `None` if the name would be too long.
     pub fn talk(&self) -> Option<Self> {
         Self::new(&format!("{self}{TALK}")).ok()
     }
 
-    /// Whether this is such a path.
-    pub fn is_talk(&self) -> bool {
-        self.0[original_name(&self.0).len()..] == *TALK
-    }
-
     /// Whether the name is reserved for a hidden path that belongs to another: a transcoded output, a profile, or talk.
     pub fn is_companion(&self) -> bool {
-        original_name(&self.0).len() < self.0.len()
+        self.kind() != PathKind::Plain
     }
 
     /// The path that a companion belongs to, or else this path.
@@ -173,6 +193,20 @@ mod tests {
     fn valid_names_are_accepted() {
         for name in ["cam", "cam/front", "a.b/c_d-9", ".hidden/x"] {
             assert_eq!(PathName::new(name).unwrap().as_str(), name);
+        }
+    }
+
+    #[test]
+    fn name_encodes_the_kind() {
+        for (name, kind) in [
+            ("a/.talker", PathKind::Plain),
+            ("a/b/.transcode/720p", PathKind::Output("720p")),
+            ("a/.profile/2", PathKind::Profile(2)),
+            ("a/.talk", PathKind::Talk),
+            ("a/.profile/2/.talk", PathKind::Reserved),
+            ("a/.talk/.transcode/720p", PathKind::Reserved),
+        ] {
+            assert_eq!(PathName::new(name).unwrap().kind(), kind, "{name}");
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use regex::Regex;
 use weft_cluster::ownership::{PathScope, SourceRule, State};
-use weft_proto::id::PathName;
+use weft_proto::id::{PathKind, PathName};
 
 use super::auth::StoredSecret;
 use super::build::{self, PathDefaults};
@@ -142,21 +142,23 @@ impl Paths {
 
     /// See [`Config::path`](super::Config::path).
     pub(crate) fn lookup(&self, name: &PathName) -> Option<(&str, &PathConfig)> {
-        let original = Some(name.original()).filter(|original| !original.is_companion())?;
-        let (entry, original) = self.entry(&original).map(|(name, entry)| (name, entry.config()))?;
+        let (entry, original) = self.entry(&name.original()).map(|(name, entry)| (name, entry.config()))?;
         let mut renditions = original.renditions.iter();
-        let config = if !name.is_companion() {
-            original
-        } else if let Some(number) = name.profile_number() {
-            renditions.find(|entry| entry.camera_profile() == Some(number))?;
-            original.camera_profiles.as_deref()?
-        } else if name.is_talk() {
-            original.pulled().filter(|source| source.may_take_talk() && !original.is_disabled)?;
-            &build::TALK
-        } else {
-            let (_, output) = name.split_transcoded().filter(|(own, _)| !own.is_companion())?;
-            renditions.filter_map(RenditionEntry::profile).find(|profile| profile.name == output)?;
-            original.transcoded.as_deref()?
+        let config = match name.kind() {
+            PathKind::Plain => original,
+            PathKind::Profile(number) => {
+                renditions.find(|entry| entry.camera_profile() == Some(number))?;
+                original.camera_profiles.as_deref()?
+            }
+            PathKind::Talk => {
+                original.pulled().filter(|source| source.may_take_talk() && !original.is_disabled)?;
+                &build::TALK
+            }
+            PathKind::Output(output) => {
+                renditions.filter_map(RenditionEntry::profile).find(|profile| profile.name == output)?;
+                original.transcoded.as_deref()?
+            }
+            PathKind::Reserved => return None,
         };
         Some((entry, config))
     }

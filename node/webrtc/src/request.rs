@@ -10,7 +10,7 @@ use bytes::Buf as _;
 use uuid::Uuid;
 use weft_cluster::Fabric;
 use weft_proto::credentials::ClientCredentials;
-use weft_proto::id::PathName;
+use weft_proto::id::{PathKind, PathName};
 use weft_proto::webrtc::description::{self, DESCRIPTION_BYTES_MAX};
 use weft_proto::webrtc::fragment::FRAGMENT_BYTES_MAX;
 use weft_proto::webrtc::screen::ScreenSize;
@@ -106,7 +106,7 @@ where
 pub(super) fn is_for_player(path: &str) -> bool {
     match Route::of(path) {
         Ok(Route::Endpoint(_, Role::Reader) | Route::Session(_, Role::Reader)) => true,
-        Ok(Route::Endpoint(path, Role::Publisher)) => path.is_talk(),
+        Ok(Route::Endpoint(path, Role::Publisher)) => path.kind() == PathKind::Talk,
         Ok(Route::Session(..)) => path.contains("/.talk/whip/"),
         _ => false,
     }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use weft_cluster::path::STANDBY_RANK;
 use weft_cluster::{PublishError, SubscribeError};
 use weft_proto::credentials::ClientCredentials;
-use weft_proto::id::{PathName, original_name};
+use weft_proto::id::{PathKind, PathName, original_name};
 use weft_proto::query::StandbyRequest;
 
 use super::Services;
@@ -125,7 +125,7 @@ impl Services {
     pub async fn permit_action(&self, action: Action, request: PermitRequest<'_>) -> Result<Permit, Refusal> {
         let PermitRequest { path, query, protocol, peer, credentials, id, user_agent, needs_login, .. } = request;
         let path = PathName::new(path).map_err(|error| Refusal::Malformed(error.to_string()))?;
-        if action == Action::Publish && path.is_talk() {
+        if action == Action::Publish && path.kind() == PathKind::Talk {
             let request = PermitRequest { path: original_name(path.as_str()), credentials, ..request };
             let permit = Permit { path: path.clone(), ..Box::pin(self.permit_action(Action::Talk, request)).await? };
             // A request without a session only asks whether it would be let in.

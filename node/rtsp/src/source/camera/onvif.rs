@@ -3,6 +3,7 @@
 use std::io;
 
 use url::Url;
+use weft_proto::id::PathKind;
 use weft_proto::onvif::ReportedAddress;
 use weft_proto::onvif::device::{self, CameraServices};
 use weft_proto::onvif::media::{self, MediaProfile, MediaVersion};
@@ -70,7 +71,7 @@ impl OnvifCamera {
         }
         // go2rtc calls it `subtype`.
         let ranked = media::ranked(&profiles, parameter("profile").or_else(|| parameter("subtype")).as_deref());
-        let position = usize::from(pull.path.profile_number().unwrap_or(1));
+        let position = if let PathKind::Profile(number) = pull.path.kind() { usize::from(number) } else { 1 };
         let profile = ranked.iter().take(position).next_back().ok_or_else(|| no_profile(&profiles))?;
         let stream = media::read_stream(&self.soap.call(service, &version.get_stream(profile)).await?);
         let stream = stream.ok_or_else(|| SourceEnd::Server("the camera names no RTSP stream".into()))?;
