@@ -121,12 +121,10 @@ impl Session {
                 while let Some(control) =
                     decoder.decode(frames, self.reader.buffer()).map_err(|error| broken(error.into()))?
                 {
-                    let queue = &mut self.connection.write_queue;
-                    let WebSocketControl::Ping(payload) = control else {
-                        queue.push_unframed_reply(frame_header(FrameKind::Close, 0).into());
+                    self.connection.write_queue.push_unframed_reply(control.response().into());
+                    if matches!(control, WebSocketControl::Close(_)) {
                         return Err(SessionEnd::Teardown);
-                    };
-                    queue.push_unframed_reply([frame_header(FrameKind::Pong, payload.len()), payload].concat().into());
+                    }
                 }
             }
             Tunnel::Get(get) => get.ignored.clear(),
@@ -163,7 +161,7 @@ impl Session {
         let key = |cookie: &String| (cookie.clone(), accepted.peer.ip(), accepted.is_encrypted);
         let encoded = self.reader.buffer().split();
         let opened = match &request {
-            TunnelRequest::WebSocket { .. } => Ok(Tunnel::WebSocket(WebSocketDecoder::default(), encoded)),
+            TunnelRequest::WebSocket { .. } => Ok(Tunnel::WebSocket(WebSocketDecoder::for_server(), encoded)),
             TunnelRequest::Get(cookie) => tunnels.open(key(cookie)).map(|get| Tunnel::Get(Box::new(get))),
             TunnelRequest::Post(cookie) => {
                 tunnels.join(&key(cookie)).map(|tunnel| Tunnel::Post(Box::new(PostHalf { tunnel, encoded })))

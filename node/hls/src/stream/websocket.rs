@@ -6,10 +6,7 @@
 
 use std::io::{self, IoSlice};
 
-use axum::http::header::{
-    CONNECTION, HOST, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL,
-    SEC_WEBSOCKET_VERSION, UPGRADE,
-};
+use axum::http::header::{HeaderName, HeaderValue};
 use axum::http::{Request, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -19,7 +16,10 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
-use weft_proto::websocket::{FrameKind, WebSocketControl, WebSocketDecoder, accept_key, frame_header};
+use weft_proto::websocket::{
+    FrameKind, PROTOCOL_ERROR, WebSocketControl, WebSocketDecoder, WebSocketOffer, accept_fields, close_frame,
+    frame_header,
+};
 use weft_serve::auth::web::is_named;
 use weft_serve::http::UpgradedConnection;
 
@@ -37,7 +37,8 @@ const GOING_AWAY: u16 = 1001;
 
 /// A request to change to a WebSocket.
 pub(super) struct WebSocketRequest {
-    accept: HeaderValue,
+    /// The header fields of the response.
+    fields: Vec<(&'static str, String)>,
     upgrade: OnUpgrade,
     pub(super) has_subprotocol: bool,
 }
@@ -50,19 +51,15 @@ impl WebSocketRequest {
         head: &mut RequestHead,
         allowed_origins: &[String],
     ) -> Result<Option<Self>, HttpError> {
-        let text = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
-        if !text(UPGRADE).is_some_and(|protocol| protocol.eq_ignore_ascii_case("websocket")) {
-            return Ok(None);
-        }
-        let key = text(SEC_WEBSOCKET_KEY).filter(|_| text(SEC_WEBSOCKET_VERSION) == Some("13"));
-        let accept = key.and_then(|key| HeaderValue::try_from(accept_key(key)).ok());
-        let accept = accept.ok_or_else(|| HttpError::Bad("a WebSocket needs a key and version 13".into()))?;
+        let lines = |name| request.headers().get_all(name).iter().filter_map(|value| value.to_str().ok());
+        let offer = WebSocketOffer::parse(lines).map_err(|error| HttpError::Bad(error.to_string().into()))?;
+        let Some(WebSocketOffer { key, protocols }) = offer else { return Ok(None) };
         let is_own = |origin: &HeaderValue| {
             origin
                 .to_str()
                 .ok()
                 .and_then(|origin| origin.split_once("://"))
-                .is_some_and(|(_, host)| Some(host) == text(HOST))
+                .is_some_and(|(_, host)| Some(host) == lines("Host").next())
         };
         if head.origin.as_ref().is_some_and(|origin| !is_own(origin) && !is_named(allowed_origins, origin)) {
             if !allowed_origins.iter().any(|pattern| pattern == "*") {
@@ -70,13 +67,13 @@ impl WebSocketRequest {
             }
             head.authorization = None;
         }
-        let protocols = || text(SEC_WEBSOCKET_PROTOCOL).unwrap_or_default().split(',').map(str::trim);
-        if let Some(encoded) = protocols().find_map(|protocol| protocol.strip_prefix(AUTHORIZATION_PREFIX)) {
+        if let Some(encoded) = protocols.iter().find_map(|protocol| protocol.strip_prefix(AUTHORIZATION_PREFIX)) {
             let decoded = URL_SAFE_NO_PAD.decode(encoded).unwrap_or_default();
             head.authorization = Some(String::from_utf8_lossy(&decoded).into());
         }
-        let has_subprotocol = protocols().any(|protocol| protocol == SUBPROTOCOL);
-        Ok(Some(Self { accept, has_subprotocol, upgrade: hyper::upgrade::on(request) }))
+        let has_subprotocol = protocols.contains(&SUBPROTOCOL);
+        let fields = accept_fields(key, has_subprotocol.then_some(SUBPROTOCOL));
+        Ok(Some(Self { fields, has_subprotocol, upgrade: hyper::upgrade::on(request) }))
     }
 
     /// Returns the response, after which the stream is sent.
@@ -84,13 +81,8 @@ impl WebSocketRequest {
         let (mut response, (connection, in_use)) = (done(), UpgradedConnection::new());
         *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
         response.extensions_mut().insert(connection);
-        response.headers_mut().extend([
-            (UPGRADE, HeaderValue::from_static("websocket")),
-            (CONNECTION, HeaderValue::from_static("Upgrade")),
-            (SEC_WEBSOCKET_ACCEPT, self.accept),
-        ]);
-        if self.has_subprotocol {
-            response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(SUBPROTOCOL));
+        for (name, value) in self.fields {
+            response.headers_mut().extend(HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok()));
         }
         actix_rt::spawn(async move {
             if let Ok(socket) = self.upgrade.await {
@@ -127,7 +119,9 @@ async fn serve(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     mut batches: mpsc::Receiver<MuxedBatch>,
 ) -> io::Result<()> {
-    let (mut decoder, mut input, mut chunk) = (WebSocketDecoder::default(), BytesMut::new(), [0; 256]);
+    let mut decoder = WebSocketDecoder::for_server();
+    let mut input = BytesMut::new();
+    let mut chunk = [0; 256];
     loop {
         tokio::select! {
             batch = batches.recv() => match batch {
@@ -139,12 +133,11 @@ async fn serve(
                 count => input.extend_from_slice(&chunk[..count]),
             },
         }
-        while let Some(control) = decoder.decode(&mut input, &mut BytesMut::new()).map_err(io::Error::other)? {
-            match control {
-                WebSocketControl::Ping(payload) => {
-                    send(&mut socket, &[&frame_header(FrameKind::Pong, payload.len()), &payload]).await?;
-                }
-                WebSocketControl::Close => return send(&mut socket, &[&frame_header(FrameKind::Close, 0)]).await,
+        while let Some(control) = decoder.decode(&mut input, &mut BytesMut::new()).transpose() {
+            let Ok(control) = control else { return send(&mut socket, &[&close_frame(PROTOCOL_ERROR)]).await };
+            send(&mut socket, &[&control.response()]).await?;
+            if matches!(control, WebSocketControl::Close(_)) {
+                return Ok(());
             }
         }
     }
@@ -152,7 +145,7 @@ async fn serve(
 }
 
 async fn close(socket: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-    send(socket, &[&frame_header(FrameKind::Close, 2), &GOING_AWAY.to_be_bytes()]).await
+    send(socket, &[&close_frame(GOING_AWAY)]).await
 }
 
 async fn send_text(socket: &mut (impl AsyncWrite + Unpin), message: &Value) -> io::Result<()> {

@@ -173,7 +173,7 @@ impl ServerLink {
         };
         while let Some(control) = decoder.decode(&mut self.input, out).map_err(|error| broken(error.into()))? {
             match control {
-                WebSocketControl::Close => return Err(SourceEnd::Closed),
+                WebSocketControl::Close(_) => return Err(SourceEnd::Closed),
                 // A server that reads nothing gets no further replies.
                 WebSocketControl::Ping(_) if self.write_queue.is_backlogged() => {}
                 WebSocketControl::Ping(payload) => {

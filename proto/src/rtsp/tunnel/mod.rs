@@ -10,14 +10,15 @@ use bytes::{Buf, BytesMut};
 use super::Headers;
 use super::reader::{head_end, parse_fields};
 use crate::limits::RTSP_HEAD_BYTES_MAX;
-use crate::websocket::{InvalidFrame, accept_key};
+use crate::websocket::{InvalidFrame, InvalidHandshake, WebSocketOffer, accept_fields, accept_key};
 
 const CONTENT_TYPE: &str = "application/x-rtsp-tunnelled";
 const SUBPROTOCOL: &str = "rtsp.onvif.org";
 const NO_CACHE: &str = "Cache-Control: no-store\r\nPragma: no-cache\r\n";
 
 /// The response to an HTTP request that does not open a tunnel.
-pub const BAD_REQUEST: &str = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+pub const BAD_REQUEST: &str =
+    "HTTP/1.1 400 Bad Request\r\nSec-WebSocket-Version: 13\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
 
 /// A fatal error in a tunnel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,6 +32,9 @@ pub enum TunnelError {
     /// The body of a POST is not Base64.
     #[error("invalid Base64 in the HTTP tunnel")]
     Base64,
+    /// The request for a WebSocket is invalid.
+    #[error(transparent)]
+    Handshake(#[from] InvalidHandshake),
     /// A frame violates RFC 6455.
     #[error(transparent)]
     Frame(#[from] InvalidFrame),
@@ -95,11 +99,10 @@ impl TunnelRequest {
     /// Interprets a request. Its target is ignored, because the RTSP requests name the path.
     pub fn of(head: &HttpHead) -> Result<Self, TunnelError> {
         let (headers, is_get) = (&head.headers, head.line.starts_with("GET "));
-        let is_upgrade = headers.list("Upgrade").any(|name| name.eq_ignore_ascii_case("websocket"));
-        if let Some(key) = headers.get("Sec-WebSocket-Key").filter(|_| is_get && is_upgrade) {
+        if is_get && let Some(WebSocketOffer { key, protocols }) = WebSocketOffer::parse(|name| headers.get_all(name))?
+        {
             // Browser players for Axis cameras offer `binary`.
-            let is_offered = |name: &&str| headers.list("Sec-WebSocket-Protocol").any(|offer| offer == *name);
-            let protocol = [SUBPROTOCOL, "binary"].into_iter().find(is_offered);
+            let protocol = [SUBPROTOCOL, "binary"].into_iter().find(|name| protocols.contains(name));
             return Ok(Self::WebSocket { key: key.to_owned(), protocol });
         }
         let cookie = headers.get("x-sessioncookie").filter(|cookie| !cookie.is_empty());
@@ -116,12 +119,9 @@ impl TunnelRequest {
                  X-Accel-Buffering: no\r\n\r\n"
             ),
             Self::Post(_) => String::new(),
-            Self::WebSocket { key, protocol } => format!(
-                "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
-                 Sec-WebSocket-Accept: {}\r\n{}\r\n",
-                accept_key(key),
-                protocol.map(|name| format!("Sec-WebSocket-Protocol: {name}\r\n")).unwrap_or_default(),
-            ),
+            Self::WebSocket { key, protocol } => {
+                format!("HTTP/1.1 101 Switching Protocols\r\n{}\r\n", header_lines(&accept_fields(key, *protocol)))
+            }
         }
     }
 
@@ -155,7 +155,7 @@ impl TunnelRequest {
                 ),
             ),
         };
-        let fields: String = fields.iter().flat_map(|(name, value)| [name, ": ", value, "\r\n"]).collect();
+        let fields = header_lines(fields);
         format!("{} {target} HTTP/1.{minor}\r\n{fields}{own}\r\n", self.method())
     }
 
@@ -168,6 +168,10 @@ impl TunnelRequest {
             Self::Get(_) | Self::Post(_) => response.status() == Some(200),
         }
     }
+}
+
+fn header_lines(fields: &[(&str, String)]) -> String {
+    fields.iter().flat_map(|(name, value)| [name, ": ", value, "\r\n"]).collect()
 }
 
 /// Encodes a message for the body of a POST.

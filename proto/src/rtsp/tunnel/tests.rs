@@ -38,8 +38,30 @@ fn websocket_matches_rfc_examples() {
     let frames = b"\x81\x85\x37\xfa\x21\x3d\x7f\x9f\x4d\x51\x58\x01\x03Hel\x89\x02hi\x80\x02lo\x88\x00";
     let (mut decoder, mut input, mut out) = (WebSocketDecoder::default(), BytesMut::from(&frames[..]), BytesMut::new());
     assert_eq!(decoder.decode(&mut input, &mut out), Ok(Some(WebSocketControl::Ping(b"hi".to_vec()))));
-    assert_eq!(decoder.decode(&mut input, &mut out), Ok(Some(WebSocketControl::Close)));
+    assert_eq!(decoder.decode(&mut input, &mut out), Ok(Some(WebSocketControl::Close(None))));
     assert_eq!(out, "HelloHello");
+}
+
+#[test]
+fn handshake_reads_all_lines() {
+    let request = |more: &str| {
+        TunnelRequest::of(&head(&format!(
+            "GET / HTTP/1.1\r\nUpgrade: websocket\r\nSec-WebSocket-Key: k\r\n{more}\r\n\r\n"
+        )))
+    };
+    let offers = "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: a\r\nSec-WebSocket-Protocol: b, binary";
+    assert_eq!(request(offers), Ok(TunnelRequest::WebSocket { key: "k".into(), protocol: Some("binary") }));
+    assert_eq!(request("Sec-WebSocket-Version: 8"), Err(InvalidHandshake.into()));
+}
+
+#[test]
+fn server_echoes_masked_close() {
+    let decode = |frame: &[u8]| WebSocketDecoder::for_server().decode(&mut frame.into(), &mut BytesMut::new());
+    for (code, echoed) in [(1000u16, 1000), (4000, 4000), (1005, PROTOCOL_ERROR)] {
+        let close = decode(&masked_frame(FrameKind::Close, &code.to_be_bytes(), [1, 2, 3, 4]));
+        assert_eq!(close.unwrap().unwrap().response(), close_frame(echoed));
+    }
+    assert_eq!(decode(&close_frame(1000)), Err(InvalidFrame));
 }
 
 #[test]
